@@ -86,9 +86,7 @@ impl Code {
     pub const fn explained(self) -> (&'static str, &'static str) {
         match self {
             Code::Ok => ("the request succeeded", "nothing"),
-            Code::SystemError => {
-                ("the server's disk is nearly full or has failed", "check the server's log")
-            }
+            Code::SystemError => ("the server's disk is nearly full or has failed", "check the server's log"),
             Code::RuntimeInconsistency => (
                 "this operation of a multi was not executed, because an earlier one failed",
                 "look for the operation that has a different error code",
@@ -147,7 +145,9 @@ impl Code {
                 "use the existing znode; if a sequential create fails this way, the parent was restored \
                  with a sequence counter that is too low",
             ),
-            Code::NotEmpty => ("the znode has children", "delete the children first, for example with deleteall"),
+            Code::NotEmpty => {
+                ("the znode has children", "delete the children first, for example with deleteall")
+            }
             Code::SessionExpired => (
                 "the server did not hear from the client within the session timeout, or the session was \
                  closed",
@@ -174,7 +174,9 @@ impl Code {
             Code::EphemeralOnLocalSession => {
                 ("a local session cannot own an ephemeral znode", "set localSessionsUpgradingEnabled=true")
             }
-            Code::NoWatcher => ("there is no such watch", "nothing: the watch has already fired, or was never set"),
+            Code::NoWatcher => {
+                ("there is no such watch", "nothing: the watch has already fired, or was never set")
+            }
             Code::ReconfigDisabled => {
                 ("reconfiguration is disabled", "set reconfigEnabled=true on every member")
             }
@@ -315,9 +317,10 @@ impl ExitCode {
                 "an error that has no specific exit status",
                 "the last line of the log gives the cause, and usually the remedy",
             ),
-            ExitCode::Invocation => {
-                ("the command line or the configuration is invalid, so the server did not start", "run oxkeeper check <zoo.cfg>")
-            }
+            ExitCode::Invocation => (
+                "the command line or the configuration is invalid, so the server did not start",
+                "run oxkeeper check <zoo.cfg>",
+            ),
             ExitCode::DataDir => (
                 "a data directory is missing, not writable or in use, or its epoch files do not match \
                  its data",
@@ -327,7 +330,9 @@ impl ExitCode {
             ExitCode::AdminServer => {
                 ("the admin server cannot start", "correct the admin.* keys, or free the port")
             }
-            ExitCode::Snapshot => ("ZooKeeper only: a snapshot failed", "Oxkeeper logs the failure and keeps running"),
+            ExitCode::Snapshot => {
+                ("ZooKeeper only: a snapshot failed", "Oxkeeper logs the failure and keeps running")
+            }
             ExitCode::UnmatchedCommit => (
                 "ZooKeeper only: the leader committed a different transaction than it proposed",
                 "Oxkeeper disconnects from the leader and rejoins",
@@ -336,9 +341,10 @@ impl ExitCode {
                 "ZooKeeper only: the leader sent an unexpected packet, or a truncation failed",
                 "Oxkeeper rejoins the leader; if its disk has failed, it exits with status 1",
             ),
-            ExitCode::QuorumPort => {
-                ("the quorum port or the election port cannot be bound", "free the port, or correct the server.N lines")
-            }
+            ExitCode::QuorumPort => (
+                "the quorum port or the election port cannot be bound",
+                "free the port, or correct the server.N lines",
+            ),
         }
     }
 }

@@ -372,7 +372,7 @@ pub const SMALL_FILE_BYTES: usize = 1024;
 
 /// Size in bytes from which a deleted file is closed on a background thread. The last close frees the file's
 /// blocks, which can be slow for a large file.
-pub const FREED_ELSEWHERE_BYTES: u64 = 64 << 20;
+pub const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 
 /// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
 /// but still accepts deletes and session closes. This leaves room for about 200,000 of those.
@@ -486,10 +486,10 @@ pub const DIGEST_NAME: usize = 255;
 
 /// Minimum interval between two checks of whether a Kerberos ticket needs renewal, in seconds. It prevents
 /// constant retries while the KDC is unavailable.
-pub const TICKET_LOOK_MIN_S: u64 = 30;
+pub const TICKET_CHECK_MIN_S: u64 = 30;
 /// Maximum interval between two checks of whether a Kerberos ticket needs renewal, in seconds. It ensures
 /// that a change of the system clock does not let a ticket expire unnoticed.
-pub const TICKET_LOOK_MAX_S: u64 = 600;
+pub const TICKET_CHECK_MAX_S: u64 = 600;
 /// Minimum interval between two attempts to replace a ticket that a peer has refused, in seconds. If the
 /// refusal has some other cause, a new ticket does not help, and the member must not flood the KDC.
 pub const TICKET_REPLACE_PAUSE_S: u64 = 2;
@@ -584,7 +584,7 @@ pub const RESCUE_LINE: u64 = 512;
 pub const RESCUE_ANSWER: u64 = 256 << 10;
 
 /// Maximum number of connections that the rescue socket lists. Further connections are only counted.
-pub const SESSIONS_TOLD: usize = 20_000;
+pub const SESSIONS_LISTED: usize = 20_000;
 
 /// Number of bytes allowed per connection when a tool reads the rescue socket's list of connections. This
 /// fits a principal of the maximum length, an address and a few numbers.
@@ -592,11 +592,11 @@ pub const SESSION_ROW_BYTES: usize = 2 << 10;
 
 /// How long the rescue socket waits for a client to send its command, in milliseconds. After it, the
 /// connection is closed.
-pub const RESCUE_PATIENCE_MS: u64 = 5000;
+pub const RESCUE_TIMEOUT_MS: u64 = 5000;
 
 /// Interval at which the server checks whether a session with temporary superuser rights is still connected,
 /// in milliseconds. The rights end when its connection closes.
-pub const RESCUE_LOOK_MS: u64 = 500;
+pub const RESCUE_POLL_MS: u64 = 500;
 
 /// Interval between two attempts to write to an audit file after a failure, in milliseconds.
 pub const AUDIT_RETRY_MS: u64 = 500;

@@ -4,5 +4,5 @@ fn main() -> ! {
     let code = oxkeeper::cli::main();
     // Exit without running exit handlers. The Kerberos library's handler destroys its locks, which aborts the
     // process if another thread is still using the library.
-    oxkeeper::kerberos::leave(u8::try_from(code).unwrap_or(1))
+    oxkeeper::kerberos::exit_immediately(u8::try_from(code).unwrap_or(1))
 }

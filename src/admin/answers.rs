@@ -17,12 +17,12 @@ use std::ops::ControlFlow;
 use super::command::Command;
 use super::facts::AdminSource;
 use super::fourlw::{FourLetterWords, NOT_SERVING};
-use super::json::{Fields, Json};
+use super::json::{Json, JsonObject};
 use super::members;
-use super::status::{ConnectionRow, Item, SessionsStatus, VisitRow};
+use super::status::{ConnectionRow, ConnectionVisitor, ListItem, SessionsStatus};
 use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER, USAGE_DEPTH};
 use crate::metrics::{BufferSizes, Value, mntr};
-use crate::types::usage::is_near;
+use crate::types::usage::is_near_max_buffer;
 use crate::types::version::FULL_VERSION;
 use crate::types::{ServerRole, Usage};
 
@@ -30,7 +30,7 @@ use crate::types::{ServerRole, Usage};
 const DIGEST_VERSION: i32 = 2;
 
 /// Completes a response by appending the `command` and `error` fields, unless `data` already has them.
-pub fn finish(command: &str, mut data: Fields, error: Option<&str>) -> Fields {
+pub fn finish(command: &str, mut data: JsonObject, error: Option<&str>) -> JsonObject {
     if data.get("command").is_none() {
         data.push("command", command);
     }
@@ -41,16 +41,16 @@ pub fn finish(command: &str, mut data: Fields, error: Option<&str>) -> Fields {
 }
 
 /// Returns the response to an unknown command name.
-pub fn unknown(name: &str) -> Fields {
-    finish(name, Fields::new(), Some(&format!("Unknown command: {name}")))
+pub fn unknown(name: &str) -> JsonObject {
+    finish(name, JsonObject::new(), Some(&format!("Unknown command: {name}")))
 }
 
 /// Returns an error response if `command` requires a serving server and this server is not serving.
 ///
 /// `asked_as` is the name or alias that the client used. The response repeats it.
-pub fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -> Option<Fields> {
+pub fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -> Option<JsonObject> {
     let refuses = command.needs_serving() && !source.serving();
-    refuses.then(|| finish(asked_as, Fields::new(), Some(NOT_SERVING)))
+    refuses.then(|| finish(asked_as, JsonObject::new(), Some(NOT_SERVING)))
 }
 
 /// Runs a command that reads state, resets statistics or sets the trace mask, and returns its response.
@@ -62,8 +62,8 @@ pub fn answer(
     parameter: &dyn Fn(&str) -> Option<String>,
     source: &dyn AdminSource,
     words: &FourLetterWords,
-) -> Fields {
-    let mut data = Fields::new();
+) -> JsonObject {
+    let mut data = JsonObject::new();
     match command {
         Command::Configuration => configuration(source, &mut data),
         Command::Connections => connections(source, false, &mut data),
@@ -86,7 +86,7 @@ pub fn answer(
         Command::Hash => {
             let row = |(zxid, digest): (crate::types::Zxid, u64)| {
                 Json::from(
-                    Fields::new()
+                    JsonObject::new()
                         .with("zxid", zxid.0)
                         .with("digest", digest.cast_signed())
                         .with("digest_version", DIGEST_VERSION),
@@ -120,11 +120,11 @@ pub fn answer(
             data.put("num_total_watches", sum.watches);
         }
         Command::Watches => {
-            let visit = |visit: super::VisitItem<'_>| source.watches_by_session(visit);
+            let visit = |visit: super::ItemVisitor<'_>| source.watches_by_session(visit);
             grouped("session_id_to_watched_paths", visit, &mut data);
         }
         Command::WatchesByPath => {
-            let visit = |visit: super::VisitItem<'_>| source.watches_by_path(visit);
+            let visit = |visit: super::ItemVisitor<'_>| source.watches_by_path(visit);
             grouped("path_to_session_ids", visit, &mut data);
         }
         // Resetting observer statistics has no effect, because they are kept for the lifetime of each
@@ -137,46 +137,46 @@ pub fn answer(
 }
 
 /// Tracks how many more bytes the lists of a response may use, and whether an element has been dropped.
-struct Room {
-    left: usize,
-    cut: bool,
+struct ListBudget {
+    remaining: usize,
+    truncated: bool,
 }
 
-impl Room {
-    fn new() -> Room {
-        Room { left: FOUR_LETTER_ANSWER, cut: false }
+impl ListBudget {
+    fn new() -> ListBudget {
+        ListBudget { remaining: FOUR_LETTER_ANSWER, truncated: false }
     }
 
     /// Reserves `bytes` for an element. Returns `Break` and marks the list as truncated if they do not fit.
-    fn take(&mut self, bytes: usize) -> ControlFlow<()> {
-        match self.left.checked_sub(bytes) {
+    fn reserve(&mut self, bytes: usize) -> ControlFlow<()> {
+        match self.remaining.checked_sub(bytes) {
             Some(left) => {
-                self.left = left;
+                self.remaining = left;
                 ControlFlow::Continue(())
             }
             None => {
-                self.cut = true;
+                self.truncated = true;
                 ControlFlow::Break(())
             }
         }
     }
 
     /// Adds the field `truncated` to the response if an element was dropped.
-    fn tell(&self, data: &mut Fields) {
-        if self.cut {
+    fn report_truncation(&self, data: &mut JsonObject) {
+        if self.truncated {
             data.put("truncated", true);
         }
     }
 }
 
 /// Estimated size of a list element in bytes, not counting its own text.
-const ELEMENT: usize = 24;
+const ELEMENT_OVERHEAD_BYTES: usize = 24;
 /// Estimated size of one connection's JSON object, in bytes.
-const CONNECTION: usize = 640;
+const CONNECTION_BYTES: usize = 640;
 
 /// Adds the result of `usage`: the size of the subtree at `path`, the largest subtrees within it, and the
 /// znodes that come closest to `jute.maxbuffer`.
-fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, data: &mut Fields) {
+fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, data: &mut JsonObject) {
     let number =
         |name: &str, usual: usize, most: usize| match parameter(name).map(|text| text.parse::<usize>()) {
             None => Ok(usual),
@@ -191,14 +191,14 @@ fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, d
     let Some(usage) = source.usage(&path, depth, top) else {
         return data.put("error", format!("there is no znode {path}"));
     };
-    let put = |to: &mut Fields, path: String, usage: Usage| {
+    let put = |to: &mut JsonObject, path: String, usage: Usage| {
         to.push("path", path);
         to.push("znodes", usage.znodes);
         to.push("bytes", usage.bytes);
     };
-    put(data, path, usage.all);
+    put(data, path, usage.total);
     let rows = usage.largest.into_iter().map(|part| {
-        let mut row = Fields::new();
+        let mut row = JsonObject::new();
         put(&mut row, part.path, part.below);
         row.push("writes", part.writes);
         row.push("sessions", part.sessions);
@@ -207,20 +207,20 @@ fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, d
     data.push("below", rows.collect::<Vec<_>>());
     for (name, znodes) in [("largest_data", usage.large.data), ("longest_lists", usage.large.lists)] {
         let rows = znodes.into_iter().map(|znode| {
-            let row = Fields::new()
+            let row = JsonObject::new()
                 .with("path", znode.path)
                 .with("bytes", znode.bytes)
                 .with("children", znode.children);
-            Json::from(row.with("near_max_buffer", is_near(znode.bytes, usage.max_buffer)))
+            Json::from(row.with("near_max_buffer", is_near_max_buffer(znode.bytes, usage.max_buffer)))
         });
         data.push(name, rows.collect::<Vec<_>>());
     }
-    if usage.cut {
+    if usage.truncated {
         data.push("truncated", true);
     }
 }
 
-fn configuration(source: &dyn AdminSource, data: &mut Fields) {
+fn configuration(source: &dyn AdminSource, data: &mut JsonObject) {
     let conf = source.conf();
     data.put("client_port", conf.client_port);
     data.put("data_dir", conf.data_dir);
@@ -234,12 +234,12 @@ fn configuration(source: &dyn AdminSource, data: &mut Fields) {
 }
 
 /// Adds the connections of the plaintext port and of the TLS port. `brief` omits the session details.
-fn connections(source: &dyn AdminSource, brief: bool, data: &mut Fields) {
-    let mut room = Room::new();
-    let mut rows = |list: &dyn Fn(VisitRow<'_>)| {
+fn connections(source: &dyn AdminSource, brief: bool, data: &mut JsonObject) {
+    let mut room = ListBudget::new();
+    let mut rows = |list: &dyn Fn(ConnectionVisitor<'_>)| {
         let mut rows = Vec::new();
         list(&mut |row| {
-            room.take(CONNECTION)?;
+            room.reserve(CONNECTION_BYTES)?;
             rows.push(Json::from(connection(row, brief)));
             ControlFlow::Continue(())
         });
@@ -247,7 +247,7 @@ fn connections(source: &dyn AdminSource, brief: bool, data: &mut Fields) {
     };
     data.put("connections", rows(&|visit| source.connections(visit)));
     data.put("secure_connections", rows(&|visit| source.secure_connections(visit)));
-    room.tell(data);
+    room.report_truncation(data);
 }
 
 /// Formats a socket address as `host:port`, which is how Jackson serializes it.
@@ -255,8 +255,8 @@ pub(super) fn host_and_port(address: SocketAddr) -> String {
     SocketAddr::new(address.ip().to_canonical(), address.port()).to_string()
 }
 
-fn connection(row: &ConnectionRow, brief: bool) -> Fields {
-    let mut fields = Fields::new();
+fn connection(row: &ConnectionRow, brief: bool) -> JsonObject {
+    let mut fields = JsonObject::new();
     fields.push("remote_socket_address", host_and_port(row.peer));
     fields.push("interest_ops", i64::from(row.interest_ops));
     fields.push("outstanding_requests", row.outstanding);
@@ -282,21 +282,21 @@ fn connection(row: &ConnectionRow, brief: bool) -> Fields {
     fields
 }
 
-fn sizes(sizes: BufferSizes) -> Fields {
-    Fields::new()
+fn sizes(sizes: BufferSizes) -> JsonObject {
+    JsonObject::new()
         .with("last_buffer_size", sizes.last)
         .with("min_buffer_size", sizes.min)
         .with("max_buffer_size", sizes.max)
 }
 
 /// Adds the fields of `server_stats`, which are also the first part of `stats`.
-fn server_stats(source: &dyn AdminSource, data: &mut Fields) {
+fn server_stats(source: &dyn AdminSource, data: &mut JsonObject) {
     let (status, gauges, dirs) = (source.server(), source.gauges(), source.dirs());
     let counted = &source.metrics().stats;
     let replies = sizes(counted.client_responses.read());
     data.put("version", FULL_VERSION);
     data.put("read_only", status.mode == ServerRole::ReadOnly);
-    let stats = Fields::new()
+    let stats = JsonObject::new()
         .with("packets_sent", status.sent)
         .with("packets_received", status.received)
         .with("fsync_threshold_exceed_count", counted.fsync_threshold_exceeded.get())
@@ -323,14 +323,14 @@ fn server_stats(source: &dyn AdminSource, data: &mut Fields) {
     data.put("node_count", status.node_count);
 }
 
-fn dump(source: &dyn AdminSource, data: &mut Fields) {
-    let mut room = Room::new();
-    let mut expiry = Fields::new();
+fn dump(source: &dyn AdminSource, data: &mut JsonObject) {
+    let mut room = ListBudget::new();
+    let mut expiry = JsonObject::new();
     // Only a leader or a standalone server tracks the expiry of global sessions. On a learner the object
     // stays empty.
     if let SessionsStatus::Tracker { global, .. } = source.sessions() {
         for (time, sessions) in global.buckets {
-            if room.take(ELEMENT * (1 + sessions.len())).is_break() {
+            if room.reserve(ELEMENT_OVERHEAD_BYTES * (1 + sessions.len())).is_break() {
                 break;
             }
             let ids = sessions.iter().map(|id| Json::from(id.0)).collect::<Vec<_>>();
@@ -339,27 +339,27 @@ fn dump(source: &dyn AdminSource, data: &mut Fields) {
     }
     data.put("expiry_time_to_session_ids", expiry);
     grouped("session_id_to_ephemeral_paths", |visit| source.ephemerals(visit), data);
-    room.tell(data);
+    room.report_truncation(data);
 }
 
 /// Adds the field `name`: an object that maps sessions to lists of paths, or paths to lists of sessions.
 ///
 /// `list` yields a flat sequence in which each key is followed by its values. The first item determines
 /// whether the keys are sessions or paths, and every later item of that kind starts a new group.
-fn grouped(name: &str, list: impl FnOnce(super::VisitItem<'_>), data: &mut Fields) {
-    let mut room = Room::new();
+fn grouped(name: &str, list: impl FnOnce(super::ItemVisitor<'_>), data: &mut JsonObject) {
+    let mut room = ListBudget::new();
     let mut groups: Vec<(String, Vec<Json>)> = Vec::new();
     let mut heads_are_sessions = None;
     list(&mut |item| {
         let (is_session, text) = match item {
-            Item::Session(id) => (true, id.0.to_string()),
-            Item::Path(path) => (false, path.to_owned()),
+            ListItem::Session(id) => (true, id.0.to_string()),
+            ListItem::Path(path) => (false, path.to_owned()),
         };
-        room.take(ELEMENT + text.len())?;
+        room.reserve(ELEMENT_OVERHEAD_BYTES + text.len())?;
         match groups.last_mut() {
             Some((_, group)) if heads_are_sessions != Some(is_session) => group.push(match item {
-                Item::Session(id) => Json::from(id.0),
-                Item::Path(_) => Json::from(text),
+                ListItem::Session(id) => Json::from(id.0),
+                ListItem::Path(_) => Json::from(text),
             }),
             _ => {
                 heads_are_sessions = Some(is_session);
@@ -368,13 +368,13 @@ fn grouped(name: &str, list: impl FnOnce(super::VisitItem<'_>), data: &mut Field
         }
         ControlFlow::Continue(())
     });
-    let mut object = Fields::new();
+    let mut object = JsonObject::new();
     groups.into_iter().for_each(|(head, group)| object.push(head, group));
     data.put(name, object);
-    room.tell(data);
+    room.report_truncation(data);
 }
 
-fn monitor(source: &dyn AdminSource, data: &mut Fields) {
+fn monitor(source: &dyn AdminSource, data: &mut JsonObject) {
     let status = source.monitor();
     data.push("version", FULL_VERSION);
     data.push("server_state", status.mode.as_str());
@@ -390,12 +390,12 @@ fn monitor(source: &dyn AdminSource, data: &mut Fields) {
     });
 }
 
-fn set_trace_mask(mask: Option<String>, words: &FourLetterWords, data: &mut Fields) {
+fn set_trace_mask(mask: Option<String>, words: &FourLetterWords, data: &mut JsonObject) {
     const NEEDS: &str = "setTraceMask requires long traceMask argument";
     let Some(text) = mask else { return data.put("error", NEEDS) };
     match text.parse::<i64>() {
         Ok(mask) => {
-            words.trace_mask_is(mask);
+            words.store_trace_mask(mask);
             data.put("tracemask", mask);
         }
         Err(_) => data.put("error", format!("{NEEDS}, got {text}")),

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_one_commands_and_sorted() {
+    fn names_are_unique_and_sorted() {
         let mut all: Vec<&str> = Command::ALL.iter().flat_map(|c| c.names()).copied().collect();
         let count = all.len();
         all.sort_unstable();
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_expensive_as_a_word_is_expensive_here() {
+    fn expensive_commands_match_expensive_words() {
         let expensive: Vec<&str> =
             Command::ALL.iter().filter(|c| c.is_expensive()).map(|c| c.name()).collect();
         assert_eq!(expensive, ["connections", "dump", "stats", "watches", "watches_by_path"]);

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use super::status::{Source, VisitRow};
+use super::status::{ConnectionVisitor, StatusSource};
 use crate::config::quorum::Ensemble;
 use crate::types::usage::LargeZnodes;
 use crate::types::{ServerId, Subtree, Usage, Zxid};
@@ -14,12 +14,12 @@ use crate::types::{ServerId, Subtree, Usage, Zxid};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UsageFacts {
     /// Total usage of the requested znode and all of its descendants.
-    pub all: Usage,
+    pub total: Usage,
     /// The largest subtrees below the requested znode, largest first.
     pub largest: Vec<Subtree>,
     /// Whether the scan stopped before it had examined every candidate. If so, `largest` may be missing a
     /// larger subtree.
-    pub cut: bool,
+    pub truncated: bool,
     /// The znodes that come closest to `jute.maxbuffer` in the whole tree, regardless of the requested path.
     pub large: LargeZnodes,
     /// The value of `jute.maxbuffer`, in bytes.
@@ -43,7 +43,7 @@ pub struct MemberFacts {
 
 impl MemberFacts {
     /// Returns whether this server is the leader.
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.leader == Some(self.me)
     }
 }
@@ -66,10 +66,10 @@ pub struct ObserverRow {
 }
 
 /// Provides the server state for HTTP admin commands.
-pub trait AdminSource: Source {
+pub trait AdminSource: StatusSource {
     /// Visits the connections of the TLS port, for `connections` and `stats`. [`StatusSource::connections`]
     /// visits those of the plaintext port.
-    fn secure_connections(&self, visit: VisitRow<'_>);
+    fn secure_connections(&self, visit: ConnectionVisitor<'_>);
     /// Returns this server's position in its ensemble, or `None` on a standalone server.
     fn member(&self) -> Option<MemberFacts>;
     /// Returns the observers that are connected to this server.

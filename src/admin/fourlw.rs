@@ -10,10 +10,10 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU32};
 
-use super::command_limiter::{CommandLimiter, Permit};
+use super::command_limiter::{CommandLimiter, CommandPermit};
 use super::lists;
-use super::status::{ConfStatus, Source};
-use super::text::Text;
+use super::status::{ConfStatus, StatusSource};
+use super::text::BoundedText;
 use super::word::{Whitelist, Word};
 use crate::limits::FOUR_LETTER_ANSWER;
 use crate::metrics::{Value, mntr};
@@ -30,12 +30,12 @@ pub const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
 
 /// The response to a four-letter word. The server closes the connection after sending it.
 #[derive(Debug)]
-pub struct Answer {
+pub struct WordResponse {
     /// The text to send, which may be empty.
     pub text: String,
     /// The limiter's permit, if the word is expensive. The caller must hold it until the text has been sent,
     /// so that large responses for slow clients cannot pile up in memory.
-    pub permit: Option<Permit>,
+    pub permit: Option<CommandPermit>,
 }
 
 /// The handler for four-letter words. It holds the whitelist, the limiter for expensive words and the trace
@@ -55,7 +55,7 @@ impl FourLetterWords {
     }
 
     /// Replaces the whitelist.
-    pub fn allow(&self, whitelist: Whitelist) {
+    pub fn set_whitelist(&self, whitelist: Whitelist) {
         self.whitelist.store(whitelist.bits(), Relaxed);
     }
 
@@ -73,10 +73,16 @@ impl FourLetterWords {
     /// Runs `word` and returns its response. `argument` holds the bytes that followed the word.
     ///
     /// This call may block while it waits for the server's threads.
-    pub fn answer(&self, word: Word, argument: &[u8], source: &dyn Source, now: Instant) -> Answer {
+    pub fn answer(
+        &self,
+        word: Word,
+        argument: &[u8],
+        source: &dyn StatusSource,
+        now: Instant,
+    ) -> WordResponse {
         if !self.allows(word) {
             let text = format!("{} is not executed because it is not in the whitelist.\n", word.name());
-            return Answer { text, permit: None };
+            return WordResponse { text, permit: None };
         }
         let mut permit = None;
         // A server that is not serving replies with one fixed line, which needs no limit.
@@ -84,20 +90,20 @@ impl FourLetterWords {
             permit = self.limiter.admit(now);
             if permit.is_none() {
                 let text = format!("{} is not executed because it was asked for too often.\n", word.name());
-                return Answer { text, permit };
+                return WordResponse { text, permit };
             }
         }
         let text = match word {
             Word::Gtmk => self.trace_mask.load(Relaxed).to_string(),
-            Word::Stmk => self.set_trace_mask(argument),
+            Word::Stmk => self.handle_stmk(argument),
             word => render(word, source, FOUR_LETTER_ANSWER),
         };
-        Answer { text, permit }
+        WordResponse { text, permit }
     }
 
     /// Handles `stmk`: sets the trace mask to the big-endian value of the first eight bytes and returns it as
     /// text. As in ZooKeeper, a shorter argument gets an empty response.
-    fn set_trace_mask(&self, argument: &[u8]) -> String {
+    fn handle_stmk(&self, argument: &[u8]) -> String {
         let Some(mask) = argument.first_chunk().map(|bytes| i64::from_be_bytes(*bytes)) else {
             return String::new();
         };
@@ -106,7 +112,7 @@ impl FourLetterWords {
     }
 
     /// Sets the trace mask.
-    pub fn trace_mask_is(&self, mask: i64) {
+    pub fn store_trace_mask(&self, mask: i64) {
         self.trace_mask.store(mask, Relaxed);
     }
 
@@ -124,34 +130,34 @@ impl FourLetterWords {
 /// Returns the response text for `word`, without checking the whitelist or the limiter.
 ///
 /// The text is at most `limit` bytes long, plus one final line if it had to be truncated.
-pub fn render(word: Word, source: &dyn Source, limit: usize) -> String {
+pub fn render(word: Word, source: &dyn StatusSource, limit: usize) -> String {
     if word.needs_serving() && !source.serving() {
         // ZooKeeper ends this message with a newline for every word except `hash`.
         let end = if word == Word::Hash { "" } else { "\n" };
         return format!("{NOT_SERVING}{end}");
     }
-    let mut text = Text::new(limit);
+    let mut text = BoundedText::new(limit);
     // The result can be ignored, because `text` remembers a truncation and `finish` reports it.
     let _ = match word {
-        Word::Ruok => text.put(format_args!("imok")),
-        Word::Isro => text.put(format_args!("{}", read_only(source))),
+        Word::Ruok => text.append(format_args!("imok")),
+        Word::Isro => text.append(format_args!("{}", read_only(source))),
         Word::Crst => {
             source.reset_connection_stats();
-            text.put(format_args!("Connection stats reset.\n"))
+            text.append(format_args!("Connection stats reset.\n"))
         }
         Word::Srst => {
             source.reset_server_stats();
-            text.put(format_args!("Server stats reset.\n"))
+            text.append(format_args!("Server stats reset.\n"))
         }
         Word::Dirs => {
             let sizes = source.dirs();
-            text.put(format_args!("datadir_size: {}\nlogdir_size: {}\n", sizes.data, sizes.log))
+            text.append(format_args!("datadir_size: {}\nlogdir_size: {}\n", sizes.data, sizes.log))
         }
-        Word::Conf => text.put(format_args!("{}", conf(&source.conf()))),
+        Word::Conf => text.append(format_args!("{}", conf(&source.conf()))),
         Word::Envi => {
             let pairs = source.environment();
             let lines: String = pairs.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
-            text.put(format_args!("Environment:\n{lines}"))
+            text.append(format_args!("Environment:\n{lines}"))
         }
         Word::Srvr | Word::Stat => {
             return server(word, source, text);
@@ -161,7 +167,7 @@ pub fn render(word: Word, source: &dyn Source, limit: usize) -> String {
         Word::Wchs => {
             let sum = source.watch_summary();
             let (connections, paths, watches) = (sum.connections, sum.paths, sum.watches);
-            text.put(format_args!(
+            text.append(format_args!(
                 "{connections} connections watching {paths} paths\nTotal watches:{watches}\n"
             ))
         }
@@ -170,17 +176,17 @@ pub fn render(word: Word, source: &dyn Source, limit: usize) -> String {
         Word::Hash => {
             let digests = source.digests();
             let lines = digests.iter().map(|(zxid, digest)| format!("{:x}: {}\n", zxid.0, *digest as i64));
-            text.put(format_args!("{}", lines.collect::<String>()))
+            text.append(format_args!("{}", lines.collect::<String>()))
         }
         Word::Mntr => monitor(source, &mut text),
         // `FourLetterWords::answer` handles the trace mask, and telnet's closing sequence has no response.
-        Word::Gtmk | Word::Stmk | Word::TelnetClose => text.put(format_args!("")),
+        Word::Gtmk | Word::Stmk | Word::TelnetClose => text.append(format_args!("")),
     };
     text.finish()
 }
 
 /// Returns the response to `isro`.
-fn read_only(source: &dyn Source) -> &'static str {
+fn read_only(source: &dyn StatusSource) -> &'static str {
     if !source.serving() {
         "null"
     } else if source.server().mode == ServerRole::ReadOnly {
@@ -191,17 +197,17 @@ fn read_only(source: &dyn Source) -> &'static str {
 }
 
 /// Returns the response to `srvr` or `stat`. They differ only in that `stat` also lists the connections.
-fn server(word: Word, source: &dyn Source, mut text: Text) -> String {
+fn server(word: Word, source: &dyn StatusSource, mut text: BoundedText) -> String {
     let status = source.server();
-    let _ = text.put(format_args!("Zookeeper version: {FULL_VERSION}\n"));
+    let _ = text.append(format_args!("Zookeeper version: {FULL_VERSION}\n"));
     if status.mode == ServerRole::ReadOnly {
-        let _ = text.put(format_args!("READ-ONLY mode; serving only read-only clients\n"));
+        let _ = text.append(format_args!("READ-ONLY mode; serving only read-only clients\n"));
     }
     if word == Word::Stat {
-        let _ = text.put(format_args!("Clients:\n"));
+        let _ = text.append(format_args!("Clients:\n"));
         let _ = lists::connections(source, true, &mut text);
     }
-    let _ = text.put(format_args!(
+    let _ = text.append(format_args!(
         "Latency min/avg/max: {}/{}/{}\nReceived: {}\nSent: {}\nConnections: {}\n",
         status.min_latency,
         java_double(status.avg_latency),
@@ -210,7 +216,7 @@ fn server(word: Word, source: &dyn Source, mut text: Text) -> String {
         status.sent,
         status.connections,
     ));
-    let _ = text.put(format_args!(
+    let _ = text.append(format_args!(
         "Outstanding: {}\nZxid: {}\nMode: {}\nNode count: {}\n",
         status.outstanding,
         status.zxid,
@@ -218,7 +224,7 @@ fn server(word: Word, source: &dyn Source, mut text: Text) -> String {
         status.node_count,
     ));
     if let (ServerRole::Leader, Some(sizes)) = (status.mode, status.proposal_sizes) {
-        let _ = text.put(format_args!("Proposal sizes last/min/max: {sizes}\n"));
+        let _ = text.append(format_args!("Proposal sizes last/min/max: {sizes}\n"));
     }
     text.finish()
 }
@@ -264,21 +270,21 @@ fn conf(conf: &ConfStatus) -> String {
 }
 
 /// Writes the response to `mntr`.
-fn monitor(source: &dyn Source, text: &mut Text) -> std::ops::ControlFlow<()> {
+fn monitor(source: &dyn StatusSource, text: &mut BoundedText) -> std::ops::ControlFlow<()> {
     let status = source.monitor();
-    text.put(format_args!("zk_version\t{FULL_VERSION}\nzk_server_state\t{}\n", status.mode.as_str()))?;
+    text.append(format_args!("zk_version\t{FULL_VERSION}\nzk_server_state\t{}\n", status.mode.as_str()))?;
     if let Some(state) = &status.peer_state {
-        text.put(format_args!("zk_peer_state\t{state}\n"))?;
+        text.append(format_args!("zk_peer_state\t{state}\n"))?;
     }
     if let Some(id) = status.observer_master_id {
-        text.put(format_args!("zk_observer_master_id\t{id}\n"))?;
+        text.append(format_args!("zk_observer_master_id\t{id}\n"))?;
     }
     mntr::lines(source.metrics(), &source.gauges(), &mut |key, value| {
         // Keys of per-namespace metrics contain a path component that a client chose.
         let key = escape(key);
         let _ = match value {
-            Value::Int(value) => text.put(format_args!("zk_{key}\t{value}\n")),
-            Value::Double(value) => text.put(format_args!("zk_{key}\t{}\n", java_double(value))),
+            Value::Int(value) => text.append(format_args!("zk_{key}\t{value}\n")),
+            Value::Double(value) => text.append(format_args!("zk_{key}\t{}\n", java_double(value))),
         };
     });
     std::ops::ControlFlow::Continue(())

@@ -22,17 +22,17 @@ pub enum Json {
     Double(f64),
     Text(String),
     List(Vec<Json>),
-    Object(Fields),
+    Object(JsonObject),
 }
 
 /// A JSON object whose fields keep their insertion order.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Fields(Vec<(String, Json)>);
+pub struct JsonObject(Vec<(String, Json)>);
 
-impl Fields {
+impl JsonObject {
     /// Creates an empty object.
-    pub fn new() -> Fields {
-        Fields::default()
+    pub fn new() -> JsonObject {
+        JsonObject::default()
     }
 
     /// Appends a field. If the field already exists, it keeps its position and its value is replaced.
@@ -52,7 +52,7 @@ impl Fields {
 
     /// Sets a field like `put` and returns the object, so that calls can be chained.
     #[must_use]
-    pub fn with(mut self, name: &str, value: impl Into<Json>) -> Fields {
+    pub fn with(mut self, name: &str, value: impl Into<Json>) -> JsonObject {
         self.put(name, value);
         self
     }
@@ -117,14 +117,14 @@ impl From<Vec<Json>> for Json {
     }
 }
 
-impl From<Fields> for Json {
-    fn from(value: Fields) -> Json {
+impl From<JsonObject> for Json {
+    fn from(value: JsonObject) -> Json {
         Json::Object(value)
     }
 }
 
 /// Serializes an object to pretty-printed JSON.
-pub fn print(fields: &Fields) -> String {
+pub fn print(fields: &JsonObject) -> String {
     let mut text = String::new();
     object(fields, 0, &mut text);
     text
@@ -152,7 +152,7 @@ fn list(values: &[Json], depth: usize, out: &mut String) {
     out.push_str(" ]");
 }
 
-fn object(fields: &Fields, depth: usize, out: &mut String) {
+fn object(fields: &JsonObject, depth: usize, out: &mut String) {
     if fields.0.is_empty() {
         return out.push_str("{ }");
     }
@@ -197,11 +197,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_is_jacksons() {
-        let inner = Fields::new().with("a", 1).with("b", 0.5).with("none", Json::Null);
+    fn output_matches_jackson() {
+        let inner = JsonObject::new().with("a", 1).with("b", 0.5).with("none", Json::Null);
         let list = vec![Json::from(1), Json::from("x\"\\\n\u{1}é")];
-        let rows = vec![Json::from(inner.clone()), Json::from(Fields::new())];
-        let fields = Fields::new()
+        let rows = vec![Json::from(inner.clone()), Json::from(JsonObject::new())];
+        let fields = JsonObject::new()
             .with("inner", inner)
             .with("list", list)
             .with("rows", rows)
@@ -215,8 +215,8 @@ mod tests {
     }
 
     #[test]
-    fn a_field_keeps_its_place() {
-        let mut fields = Fields::new().with("a", 1).with("b", 2);
+    fn a_replaced_field_keeps_its_position() {
+        let mut fields = JsonObject::new().with("a", 1).with("b", 2);
         fields.put("a", 3);
         assert_eq!(print(&fields), "{\n  \"a\" : 3,\n  \"b\" : 2\n}");
     }

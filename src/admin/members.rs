@@ -5,8 +5,8 @@
 //! no ZAB phase.
 
 use super::facts::AdminSource;
-use super::json::{Fields, Json};
-use crate::config::quorum::{Member, MemberKind};
+use super::json::{Json, JsonObject};
+use crate::config::quorum::{ConfiguredMember, MemberKind};
 use crate::types::ServerRole;
 
 /// Formats `host:port`, with brackets around an IPv6 address.
@@ -14,26 +14,26 @@ fn host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn texts(texts: impl IntoIterator<Item = String>) -> Vec<Json> {
+fn string_list(texts: impl IntoIterator<Item = String>) -> Vec<Json> {
     texts.into_iter().map(Json::from).collect()
 }
 
 /// Adds the fields of the `leader` command.
-pub(super) fn leader(source: &dyn AdminSource, data: &mut Fields) {
+pub(super) fn leader(source: &dyn AdminSource, data: &mut JsonObject) {
     let Some(member) = source.member() else {
         return data.put("error", "server is not initialized");
     };
     let id = member.leader.map_or(-1, |leader| leader.0);
     let of_leader = u64::try_from(id).ok().and_then(|id| member.ensemble.members.get(&id));
     let host = of_leader.and_then(|m| m.addresses.first()).map(|a| a.host.clone());
-    data.put("is_leader", member.leads());
+    data.put("is_leader", member.is_leader());
     data.put("leader_id", id);
     data.put("leader_ip", host.unwrap_or_default());
 }
 
 /// Adds the fields of the `voting_view` command.
-pub(super) fn voting_view(source: &dyn AdminSource, data: &mut Fields) {
-    let mut view = Fields::new();
+pub(super) fn voting_view(source: &dyn AdminSource, data: &mut JsonObject) {
+    let mut view = JsonObject::new();
     if let Some(member) = source.member() {
         for (id, voter) in member.ensemble.members.iter().filter(|(_, m)| m.role == MemberKind::Participant) {
             view.push(id.to_string(), server(voter));
@@ -42,24 +42,24 @@ pub(super) fn voting_view(source: &dyn AdminSource, data: &mut Fields) {
     data.put("current_config", view);
 }
 
-fn server(member: &Member) -> Fields {
+fn server(member: &ConfiguredMember) -> JsonObject {
     let quorum = member.addresses.iter().map(|a| host_port(&a.host, a.quorum_port));
     let election = member.addresses.iter().map(|a| host_port(&a.host, a.election_port));
     let client = member.client.as_ref().map(|c| host_port(&c.host, c.port));
-    Fields::new()
-        .with("server_addresses", texts(quorum))
-        .with("election_addresses", texts(election))
+    JsonObject::new()
+        .with("server_addresses", string_list(quorum))
+        .with("election_addresses", string_list(election))
         .with("client_address", client.unwrap_or_default())
         .with("learner_type", if member.role == MemberKind::Participant { "participant" } else { "observer" })
 }
 
 /// Adds the fields of the `observers` command.
-pub(super) fn observers(source: &dyn AdminSource, data: &mut Fields) {
+pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
     let rows = source.observers();
     data.put("synced_observers", rows.len());
     let rows = rows.into_iter().map(|row| {
         let address = row.address.map(|a| format!("/{}", super::answers::host_and_port(a)));
-        let fields = Fields::new()
+        let fields = JsonObject::new()
             .with("remote_socket_address", address.unwrap_or_default())
             .with("sid", row.server.0)
             .with("established", row.established_ms)
@@ -78,15 +78,15 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut Fields) {
 
 /// Describes a server's addresses with the same fields that ZooKeeper outputs when it serializes its Java
 /// object for them. Reachability is not tested: every address is reported as reachable.
-fn addresses(all: &[(String, u16)]) -> Fields {
-    let shown = || texts(all.iter().map(|(host, port)| host_port(host, *port)));
-    let wildcard = texts(all.iter().map(|(host, port)| {
+fn addresses(all: &[(String, u16)]) -> JsonObject {
+    let shown = || string_list(all.iter().map(|(host, port)| host_port(host, *port)));
+    let wildcard = string_list(all.iter().map(|(host, port)| {
         let any = if host.contains(':') { "::" } else { "0.0.0.0" };
         host_port(any, *port)
     }));
     let one = all.first().map_or(Json::Null, |(host, port)| Json::from(host_port(host, *port)));
     let ports = all.iter().map(|(_, port)| Json::from(i64::from(*port))).collect::<Vec<_>>();
-    Fields::new()
+    JsonObject::new()
         .with("empty", all.is_empty())
         .with("all_addresses", shown())
         .with("all_reachable_addresses", shown())
@@ -94,13 +94,13 @@ fn addresses(all: &[(String, u16)]) -> Fields {
         .with("reachable_address", one.clone())
         .with("wildcard_addresses", wildcard)
         .with("all_ports", ports)
-        .with("all_host_strings", texts(all.iter().map(|(host, _)| host.clone())))
+        .with("all_host_strings", string_list(all.iter().map(|(host, _)| host.clone())))
         .with("all_reachable_addresses_or_all", shown())
         .with("reachable_or_one", one)
 }
 
 /// Adds the fields of the `zabstate` command.
-pub(super) fn zab_state(source: &dyn AdminSource, data: &mut Fields) {
+pub(super) fn zab_state(source: &dyn AdminSource, data: &mut JsonObject) {
     let Some(member) = source.member().filter(|_| source.serving()) else {
         data.put("voting", false);
         data.put("zabstate", "");

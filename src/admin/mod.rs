@@ -53,9 +53,10 @@ pub mod word;
 
 pub use command::Command;
 pub use facts::{AdminSource, MemberFacts, ObserverRow, UsageFacts};
-pub use fourlw::{Answer, FourLetterWords, render};
+pub use fourlw::{FourLetterWords, WordResponse, render};
 pub use status::{
-    ConfStatus, ConnectionRow, ConnectionSession, DirSizes, ExpirySets, Item, MonitorStatus, QuorumConf,
-    ServerStatus, SessionsStatus, Source, VisitItem, VisitRow, WatchSummary,
+    ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
+    ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, QuorumConf, ServerStatus, SessionsStatus,
+    StatusSource,
 };
 pub use word::{Whitelist, Word};

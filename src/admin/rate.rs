@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_passes_an_interval() {
+    fn one_call_is_allowed_per_interval() {
         let limiter = RateLimiter::new(Duration::from_millis(100));
         let at = Instant::from_millis;
         assert!(limiter.allow(at(5)));

@@ -41,7 +41,7 @@ pub struct ServerStatus {
 impl ServerStatus {
     /// Creates a status with the latencies and packet counts from `stats`. The caller must fill in the other
     /// fields, which start at zero.
-    pub fn of(mode: ServerRole, stats: &ServerStats) -> Self {
+    pub fn from_stats(mode: ServerRole, stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         Self {
             mode,
@@ -164,19 +164,19 @@ pub struct ConnectionSession {
 
 /// Sessions or connections grouped by expiry time, like the contents of ZooKeeper's `ExpiryQueue`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExpirySets<T> {
+pub struct ExpiryBuckets<T> {
     /// Each expiry time, in milliseconds since the Unix epoch, with the elements that expire then. The
     /// buckets are sorted by time.
     pub buckets: Vec<(i64, Vec<T>)>,
 }
 
-impl<T> Default for ExpirySets<T> {
+impl<T> Default for ExpiryBuckets<T> {
     fn default() -> Self {
         Self { buckets: Vec::new() }
     }
 }
 
-impl<T> ExpirySets<T> {
+impl<T> ExpiryBuckets<T> {
     /// Groups elements by expiry time. Each item pairs that time, in milliseconds since the Unix epoch, with
     /// an element.
     pub fn group(elements: impl IntoIterator<Item = (i64, T)>) -> Self {
@@ -204,14 +204,14 @@ pub enum SessionsStatus {
     /// The sessions on a leader or a standalone server, which tracks the expiry of all global sessions.
     Tracker {
         /// The local sessions, or `None` if local sessions are disabled.
-        local: Option<ExpirySets<SessionId>>,
+        local: Option<ExpiryBuckets<SessionId>>,
         /// The global sessions, which the whole ensemble knows.
-        global: ExpirySets<SessionId>,
+        global: ExpiryBuckets<SessionId>,
     },
     /// The sessions on a follower or an observer. Only the leader knows when global sessions expire.
     Learner {
         /// The local sessions, or `None` if local sessions are disabled.
-        local: Option<ExpirySets<SessionId>>,
+        local: Option<ExpiryBuckets<SessionId>>,
         /// The global sessions, each with its timeout in milliseconds.
         global: Vec<(SessionId, i32)>,
     },
@@ -219,7 +219,7 @@ pub enum SessionsStatus {
 
 /// The values that `wchs` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct WatchSummary {
+pub struct DataWatchCounts {
     /// Number of connections that have data watches.
     pub connections: usize,
     /// Number of paths that have data watches.
@@ -243,22 +243,22 @@ pub struct MonitorStatus {
 /// An element of a flattened list, in which each session is followed by its paths or each path is followed by
 /// its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Item<'a> {
+pub enum ListItem<'a> {
     Session(SessionId),
     Path(&'a str),
 }
 
 /// A callback that receives one connection at a time. It returns `Break` to stop the iteration.
-pub type VisitRow<'a> = &'a mut dyn FnMut(&ConnectionRow) -> ControlFlow<()>;
+pub type ConnectionVisitor<'a> = &'a mut dyn FnMut(&ConnectionRow) -> ControlFlow<()>;
 
 /// A callback that receives one session or path at a time. It returns `Break` to stop the iteration.
-pub type VisitItem<'a> = &'a mut dyn FnMut(Item<'_>) -> ControlFlow<()>;
+pub type ItemVisitor<'a> = &'a mut dyn FnMut(ListItem<'_>) -> ControlFlow<()>;
 
 /// Provides the server state for four-letter words and admin commands.
 ///
 /// A method may block while it waits for the server's threads, so commands must run on a thread that is
 /// allowed to block.
-pub trait Source {
+pub trait StatusSource {
     /// Returns whether the server is currently serving requests.
     fn serving(&self) -> bool;
     /// Returns the role and the statistics, for `srvr`, `stat` and `isro`.
@@ -272,22 +272,22 @@ pub trait Source {
     fn environment(&self) -> Vec<(&'static str, String)>;
     /// Visits the connections of the client port on which the command arrived, for `cons` and `stat`. For
     /// HTTP admin commands, this is the plaintext port.
-    fn connections(&self, visit: VisitRow<'_>);
+    fn connections(&self, visit: ConnectionVisitor<'_>);
     /// Returns the sessions, for `dump`.
     fn sessions(&self) -> SessionsStatus;
     /// Returns the number of sessions that own ephemeral znodes, for `dump`.
     fn ephemeral_owners(&self) -> usize;
     /// Visits each session that owns ephemeral znodes, followed by their paths, for `dump`.
-    fn ephemerals(&self, visit: VisitItem<'_>);
+    fn ephemerals(&self, visit: ItemVisitor<'_>);
     /// Returns the connections of the client port on which the command arrived, grouped by expiry time, for
     /// `dump`.
-    fn connection_expiry(&self) -> ExpirySets<(SocketAddr, SessionId)>;
+    fn connection_expiry(&self) -> ExpiryBuckets<(SocketAddr, SessionId)>;
     /// Returns the data watch counts, for `wchs`.
-    fn watch_summary(&self) -> WatchSummary;
+    fn watch_summary(&self) -> DataWatchCounts;
     /// Visits each session that has data watches, followed by the watched paths, for `wchc`.
-    fn watches_by_session(&self, visit: VisitItem<'_>);
+    fn watches_by_session(&self, visit: ItemVisitor<'_>);
     /// Visits each path that has data watches, followed by the watching sessions, for `wchp`.
-    fn watches_by_path(&self, visit: VisitItem<'_>);
+    fn watches_by_path(&self, visit: ItemVisitor<'_>);
     /// Returns the logged tree digests, oldest first, for `hash`.
     fn digests(&self) -> Vec<(Zxid, u64)>;
     /// Returns the values that `mntr` prints before the metrics.

@@ -28,7 +28,7 @@ use super::scan::{Scan, fragment, scan};
 use crate::error::Code;
 use crate::limits::{AUDIT_BATCH, AUDIT_LINE};
 use crate::os::clock;
-use crate::types::decision::{Decision, Operation, Who};
+use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// About the bytes that the chain adds to a record.
 const CHAIN_FIELD: usize = 96;
@@ -176,8 +176,10 @@ impl Files {
 
     /// Writes one record of the audit log's own.
     fn own(&mut self, operation: Operation, extra: &[(&'static str, &str)]) -> io::Result<()> {
-        let decision =
-            Decision { extra, ..Decision::new(Who::default(), operation, Code::Ok, clock::wall_ms()) };
+        let decision = Decision {
+            extra,
+            ..Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms())
+        };
         let (mut out, mut last) = (Vec::new(), self.last);
         append(&mut out, self.config.layout, &self.config.layout.line(&decision), &mut last);
         self.write(&out, last)

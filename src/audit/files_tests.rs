@@ -158,7 +158,7 @@ fn a_record_of_the_longest_lists_is_read_back() {
         acl: lists,
         acl_before: lists,
         acl_after: lists,
-        ..Decision::new(Who::default(), Operation::SetAcl, Code::Ok, 0)
+        ..Decision::new(AuditSubject::default(), Operation::SetAcl, Code::Ok, 0)
     };
     let home = tempfile::tempdir().expect("a directory");
     let mut files = Files::open(config(home.path(), Layout::Json, 1 << 30)).expect("opened");
@@ -171,8 +171,11 @@ fn write_as(folder: &Path, layout: Layout, address: Option<u8>, user: &str, coun
     let mut files = Files::open(FilesConfig { keep: 3, ..config(folder, layout, 10_000) }).expect("opened");
     for n in 0..count {
         let user = user.replace('#', &n.to_string());
-        let who =
-            Who { user: Some(&user), address: address.map(|host| [10, 0, 0, host].into()), ..Who::default() };
+        let who = AuditSubject {
+            user: Some(&user),
+            address: address.map(|host| [10, 0, 0, host].into()),
+            ..AuditSubject::default()
+        };
         let line = layout.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at(&format!("/{user}")));
         files.append(&mut VecDeque::from([line])).expect("written");
     }
@@ -209,7 +212,7 @@ fn without_a_flood_rotation_removes_the_oldest_file() {
     let home = tempfile::tempdir().expect("a directory");
     let config = FilesConfig { keep: 3, ..config(home.path(), Layout::Java, 10_000) };
     let line = |n: usize| {
-        let who = Who { address: Some([10, 0, 0, (n % 3) as u8].into()), ..Who::default() };
+        let who = AuditSubject { address: Some([10, 0, 0, (n % 3) as u8].into()), ..AuditSubject::default() };
         Layout::Java.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at("/a"))
     };
     Files::open(config).expect("opened").append(&mut (0..600).map(line).collect()).expect("written");

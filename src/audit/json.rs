@@ -86,7 +86,7 @@ pub(super) fn event(decision: &Decision<'_>) -> String {
     escaped(serde_json::to_string(&event).unwrap_or_default())
 }
 
-fn part<'a>(part: &crate::types::decision::Part<'a>) -> Part<'a> {
+fn part<'a>(part: &crate::types::decision::AuditedPart<'a>) -> Part<'a> {
     Part { operation: part.operation.record_name(), znode: part.path, code: part.code.number() }
 }
 

@@ -177,7 +177,7 @@ impl Fields {
         if let Some(path) = decision.path {
             self.put("znode", path);
         }
-        if let Some(mode) = decision.mode.filter(|_| decision.mode_in_java && !mrs) {
+        if let Some(mode) = decision.mode.filter(|_| decision.zookeeper_logs_mode && !mrs) {
             self.put("znode_type", znode_type(mode));
         }
         if let Some(acl) = decision.acl {

@@ -2,25 +2,25 @@
 
 use super::*;
 use crate::error::Code;
-use crate::types::decision::{Operation, Part, Who};
+use crate::types::decision::{AuditSubject, AuditedPart, Operation};
 use crate::types::{Id, SessionId, Zxid};
 
 /// Lines of a Java ZooKeeper 3.9.5 without the logger's prefix.
 const JAVA: &str = include_str!("../../tests/data/audit.txt");
 
-fn who(session: i64) -> Who<'static> {
-    Who {
+fn who(session: i64) -> AuditSubject<'static> {
+    AuditSubject {
         session: Some(SessionId(session)),
         user: Some("127.0.0.1"),
         address: Some([127, 0, 0, 1].into()),
-        ..Who::default()
+        ..AuditSubject::default()
     }
 }
 
 #[test]
 fn lines_are_those_of_zookeeper() {
     let (one, two) = (0x0100_001e_7c71_0000, 0x0100_001e_7c71_0001);
-    let account = Who { user: Some("root"), ..Who::default() };
+    let account = AuditSubject { user: Some("root"), ..AuditSubject::default() };
     let done = |who, operation| Decision::new(who, operation, Code::Ok, 0);
     let failed = |session, operation, code| Decision::new(who(session), operation, code, 0);
     let with = |mode, decision| Decision { mode: Some(mode), ..decision };
@@ -28,7 +28,7 @@ fn lines_are_those_of_zookeeper() {
     let exists = failed(one, Operation::Create, Code::NodeExists);
     let open = [Acl::open()];
     let gone = |path| {
-        let expired = Who { session: Some(SessionId(one)), ..account };
+        let expired = AuditSubject { session: Some(SessionId(one)), ..account };
         done(expired, Operation::EphemeralDelete).at(path)
     };
     let decisions = [
@@ -81,11 +81,11 @@ fn a_name_cannot_forge_a_field_or_a_line() {
 
 #[test]
 fn the_layout_of_mrs_is_that_of_its_manual() {
-    let who = Who {
+    let who = AuditSubject {
         session: Some(SessionId(0x1200_0007_553b_4903)),
         user: Some("10.177.223.78,zkcli/hadoop.hadoop.com@HADOOP.COM"),
         address: Some([10, 177, 223, 78].into()),
-        ..Who::default()
+        ..AuditSubject::default()
     };
     let created =
         Decision { mode: Some(CreateMode::Persistent), ..Decision::new(who, Operation::Create, Code::Ok, 0) };
@@ -124,8 +124,8 @@ fn json_tells_everything_and_no_hash() {
 #[test]
 fn a_failed_multi_tells_its_parts_in_json() {
     let parts = [
-        Part { operation: Operation::Create, path: "/a", code: Code::Ok },
-        Part { operation: Operation::Check, path: "/b", code: Code::BadVersion },
+        AuditedPart { operation: Operation::Create, path: "/a", code: Code::Ok },
+        AuditedPart { operation: Operation::Check, path: "/b", code: Code::BadVersion },
     ];
     let failed = Decision { parts: &parts, ..Decision::new(who(1), Operation::Multi, Code::BadVersion, 0) };
     let read: serde_json::Value = serde_json::from_str(&Layout::Json.event(&failed)).expect("an object");

@@ -15,7 +15,7 @@ use super::files::{kept_path, of_age};
 use super::layout::{Layout, escaped};
 use super::shorten;
 use crate::limits::AUDIT_SEARCHED;
-use crate::types::decision::{Recorded, RecordsOfZnode};
+use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::iso8601_to_rfc3339;
 
 /// Up to `most` records of a znode from the last [`AUDIT_SEARCHED`] bytes of the files.
@@ -23,7 +23,7 @@ use crate::types::java::iso8601_to_rfc3339;
 /// # Errors
 ///
 /// A file cannot be read.
-pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<RecordsOfZnode> {
+pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
     Search::new(znode, most, AUDIT_SEARCHED).run(file)
 }
 
@@ -32,7 +32,7 @@ pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<RecordsOfZn
 /// # Errors
 ///
 /// A file cannot be read.
-pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<RecordsOfZnode> {
+pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
     Search::new(znode, most, u64::MAX).run(file)
 }
 
@@ -41,19 +41,19 @@ struct Search {
     most: usize,
     /// Bytes that may still be read.
     budget: u64,
-    found: RecordsOfZnode,
+    found: ZnodeAuditRecords,
 }
 
 impl Search {
     fn new(znode: &str, most: usize, budget: u64) -> Search {
-        Search { znode: Znode::new(znode), most, budget, found: RecordsOfZnode::default() }
+        Search { znode: Znode::new(znode), most, budget, found: ZnodeAuditRecords::default() }
     }
 
-    fn run(mut self, newest: &Path) -> io::Result<RecordsOfZnode> {
+    fn run(mut self, newest: &Path) -> io::Result<ZnodeAuditRecords> {
         for chain in [newest, &kept_path(newest)] {
             for path in (0..).map(|age| of_age(chain, age)) {
                 match File::open(&path).and_then(|file| self.search(file)) {
-                    Ok(()) if self.found.cut => return Ok(self.found),
+                    Ok(()) if self.found.truncated => return Ok(self.found),
                     Ok(()) => {}
                     Err(e) if e.kind() == ErrorKind::NotFound && path != newest => break,
                     Err(e) => return Err(io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
@@ -67,7 +67,7 @@ impl Search {
         let size = file.metadata()?.len();
         let length = size.min(self.budget);
         self.budget -= length;
-        self.found.cut |= length < size;
+        self.found.truncated |= length < size;
         file.seek(SeekFrom::Start(size - length))?;
         let room = self.most - self.found.newest.len();
         let mut matches = VecDeque::new();
@@ -75,7 +75,7 @@ impl Search {
             matches.extend(self.znode.record_in(line));
             if matches.len() > room {
                 matches.pop_front();
-                self.found.cut = true;
+                self.found.truncated = true;
             }
             Ok(())
         })?;
@@ -105,7 +105,7 @@ impl Znode {
         Znode { java: spelled('\t'), mrs: spelled('?'), plain, start }
     }
 
-    fn record_in(&self, line: &[u8]) -> Option<Recorded> {
+    fn record_in(&self, line: &[u8]) -> Option<ParsedAuditRecord> {
         let record = Line::parse(line)?.record;
         if !record.contains(&self.start) {
             return None;
@@ -128,7 +128,7 @@ fn as_in_old_files(path: &str, separator: char) -> String {
     path.chars().map(spell).collect()
 }
 
-fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<Recorded> {
+fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<ParsedAuditRecord> {
     let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
     let parts = fields.pairs().filter(|(key, _)| *key == "part").filter_map(|(_, part)| part.split_once(' '));
     let requested = match fields.value("znode") {
@@ -146,7 +146,7 @@ fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<Recorded> {
     ))
 }
 
-fn json_record(record: &str, spellings: &[String]) -> Option<Recorded> {
+fn json_record(record: &str, spellings: &[String]) -> Option<ParsedAuditRecord> {
     let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
     let record: Value = serde_json::from_str(&format!("{record}}}")).ok()?;
     let parts = record["parts"].as_array().into_iter().flatten();
@@ -158,7 +158,7 @@ fn json_record(record: &str, spellings: &[String]) -> Option<Recorded> {
     let value = |key: &str| record[key].as_str().unwrap_or_default();
     let who = record["principal"].as_str().unwrap_or(value("user"));
     let zxid = record["zxid"].as_str().map(|zxid| escaped(zxid, '\t'));
-    Some(Recorded {
+    Some(ParsedAuditRecord {
         zxid,
         ..printable(value("time"), who, value("ip"), value("operation"), &requested, value("result"))
     })
@@ -186,14 +186,14 @@ fn printable(
     operation: &str,
     requested: &[&str],
     result: &str,
-) -> Recorded {
+) -> ParsedAuditRecord {
     let operation = match requested {
         [] => operation.to_owned(),
         _ => format!("{operation} ({})", requested.join(", ")),
     };
     let [time, who, address, operation, result] =
         [time, who, address, &operation, result].map(|text| escaped(text, '\t'));
-    Recorded { time, who, address, operation, result, zxid: None }
+    ParsedAuditRecord { time, who, address, operation, result, zxid: None }
 }
 
 #[cfg(test)]
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
     use crate::audit::files::{Files, FilesConfig};
     use crate::error::Code;
-    use crate::types::decision::{Decision, Operation, Part, Who};
+    use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation};
 
     #[test]
     fn records_are_found_in_every_layout_and_over_rotation() {
@@ -212,7 +212,7 @@ mod tests {
             let mut files = Files::open(config).unwrap();
             for n in 0..20 {
                 let user = format!("user{n}");
-                let who = Who { user: Some(&user), ..Who::default() };
+                let who = AuditSubject { user: Some(&user), ..AuditSubject::default() };
                 let decision = Decision::new(who, Operation::SetData, Code::Ok, n);
                 let lines = ["/a\t?b", "/a", "/a/b"].map(|path| layout.line(&decision.at(path)));
                 files.append(&mut VecDeque::from(lines)).unwrap();
@@ -226,7 +226,7 @@ mod tests {
                     (5..20).rev().map(|n| format!("user{n}")).collect::<Vec<_>>(),
                     "{layout:?}"
                 );
-                assert!(found.cut && found.newest.iter().all(|r| r.operation.starts_with("setData")));
+                assert!(found.truncated && found.newest.iter().all(|r| r.operation.starts_with("setData")));
                 assert!(
                     found
                         .newest
@@ -235,7 +235,7 @@ mod tests {
                 );
             }
             let all = of_znode(&path, "/a/b", 100).unwrap();
-            assert_eq!((all.newest.len(), all.cut), (20, false));
+            assert_eq!((all.newest.len(), all.truncated), (20, false));
             assert_eq!(of_znode(&path, "/", 100).unwrap().newest.len(), 0);
         }
         assert!(of_znode(Path::new("/none/audit.log"), "/a", 1).unwrap_err().to_string().contains("/none"));
@@ -244,8 +244,8 @@ mod tests {
     #[test]
     fn a_direction_control_is_found_as_earlier_releases_wrote_it() {
         let path = "/a\u{202e}b";
-        let line =
-            Layout::Java.line(&Decision::new(Who::default(), Operation::SetData, Code::Ok, 0).at(path));
+        let line = Layout::Java
+            .line(&Decision::new(AuditSubject::default(), Operation::SetData, Code::Ok, 0).at(path));
         let old = line.replace("\\u202e", "\u{202e}");
         assert_ne!(old, line);
         for record in [line, old] {
@@ -274,8 +274,8 @@ mod tests {
             let mut files = Files::open(config).unwrap();
             for text in texts {
                 let znode = format!("/{text}");
-                let who = Who { user: Some(text), principal: Some(text), ..Who::default() };
-                let parts = [Part { operation: Operation::Delete, path: &znode, code: Code::Ok }];
+                let who = AuditSubject { user: Some(text), principal: Some(text), ..AuditSubject::default() };
+                let parts = [AuditedPart { operation: Operation::Delete, path: &znode, code: Code::Ok }];
                 let alone = Decision::new(who, Operation::SetData, Code::Ok, 0).at(&znode);
                 let in_multi =
                     Decision { parts: &parts, ..Decision::new(who, Operation::WriteRequest, Code::Ok, 0) };
@@ -296,12 +296,16 @@ mod tests {
         let path = home.path().join("audit.log");
         let config = FilesConfig { path: path.clone(), layout: Layout::Java, max_bytes: 1 << 30, keep: 1 };
         let line = |znode| {
-            Layout::Java.line(&Decision::new(Who::default(), Operation::Delete, Code::Ok, 0).at(znode))
+            Layout::Java
+                .line(&Decision::new(AuditSubject::default(), Operation::Delete, Code::Ok, 0).at(znode))
         };
         let filler = "/x".repeat(AUDIT_SEARCHED as usize / 2);
         Files::open(config).unwrap().append(&mut VecDeque::from([line("/a"), line(&filler)])).unwrap();
-        assert_eq!(of_znode(&path, "/a", 10).unwrap(), RecordsOfZnode { newest: Vec::new(), cut: true });
+        assert_eq!(
+            of_znode(&path, "/a", 10).unwrap(),
+            ZnodeAuditRecords { newest: Vec::new(), truncated: true }
+        );
         let all = of_znode_in_all_files(&path, "/a", 10).unwrap();
-        assert_eq!((all.newest.len(), all.cut), (1, false));
+        assert_eq!((all.newest.len(), all.truncated), (1, false));
     }
 }

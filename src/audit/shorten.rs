@@ -12,7 +12,7 @@ use crate::limits::{
     AUDIT_ACL, AUDIT_DIGEST_IDENTITIES, AUDIT_DIGEST_NAME, AUDIT_DIGEST_NAMES, AUDIT_PATH,
     AUDIT_PROVEN_NAMES, AUDIT_TEXT,
 };
-use crate::types::decision::{Decision, Part};
+use crate::types::decision::{AuditedPart, Decision};
 use crate::types::text::is_control;
 use crate::types::{Acl, Id};
 
@@ -111,7 +111,7 @@ pub fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) ->
         [decision.acl, decision.acl_before, decision.acl_after].map(|list| list.map(acl));
     let paths: Vec<_> = decision.parts.iter().map(|part| path(part.path)).collect();
     let parts: Vec<_> =
-        decision.parts.iter().zip(&paths).map(|(part, path)| Part { path, ..*part }).collect();
+        decision.parts.iter().zip(&paths).map(|(part, path)| AuditedPart { path, ..*part }).collect();
     let values: Vec<_> = decision.extra.iter().map(|(key, value)| (*key, text(value, AUDIT_TEXT))).collect();
     let extra: Vec<_> = values.iter().map(|(key, value)| (*key, &**value)).collect();
     let mut bounded = Decision {
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use crate::audit::Layout;
     use crate::error::Code;
-    use crate::types::decision::{Operation, Who};
+    use crate::types::decision::{AuditSubject, Operation};
 
     #[test]
     fn a_record_is_bounded_whatever_its_texts_are() {
@@ -143,7 +143,12 @@ mod tests {
             let list: Vec<_> =
                 ids.iter().map(|id| Acl { perms: 31, id: id.clone() }).cycle().take(200).collect();
             let named = identities(&ids);
-            let who = Who { user: Some(&long), principal: Some(&long), identities: &named, ..Who::default() };
+            let who = AuditSubject {
+                user: Some(&long),
+                principal: Some(&long),
+                identities: &named,
+                ..AuditSubject::default()
+            };
             let decision = Decision {
                 acl: Some(&list),
                 acl_before: Some(&list),

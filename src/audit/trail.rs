@@ -26,7 +26,7 @@ use crate::error::Code;
 use crate::limits::AUDIT_RETRY_MS;
 use crate::metrics::Metrics;
 use crate::os::clock;
-use crate::types::decision::{Decision, Operation, Who};
+use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// The target of audit events in the server's own log.
 pub const TARGET: &str = "audit";
@@ -63,7 +63,7 @@ impl Trail {
     ///
     /// A file cannot be opened: the text names it, and the cure.
     pub fn start(
-        audit: &settings::Audit,
+        audit: &settings::AuditSettings,
         account: String,
         metrics: Arc<Metrics>,
         notices: Arc<dyn Notices>,
@@ -122,7 +122,7 @@ impl Trail {
 
     /// What the server does by itself.
     pub fn server(&self, operation: Operation, decided: impl FnOnce(&mut Decision<'_>)) {
-        let mut decision = Decision::new(Who::default(), operation, Code::Ok, clock::wall_ms());
+        let mut decision = Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms());
         decided(&mut decision);
         self.record(&decision);
     }
@@ -206,7 +206,7 @@ impl Writer {
     /// A record of how many records are gone.
     fn lost(&self, count: u64) -> String {
         let (count, now) = (count.to_string(), clock::wall_ms());
-        let lost = Decision::new(Who::default(), Operation::AuditLost, Code::SystemError, now);
+        let lost = Decision::new(AuditSubject::default(), Operation::AuditLost, Code::SystemError, now);
         self.layout.line(&Decision { extra: &[("count", &count), ("why", "full")], ..lost })
     }
 

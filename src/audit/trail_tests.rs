@@ -23,12 +23,17 @@ impl Notices for Told {
     }
 }
 
-fn settings(path: &Path, required: bool) -> settings::Audit {
-    settings::Audit { enable: true, file: Some(path.to_owned()), required, ..settings::Audit::default() }
+fn settings(path: &Path, required: bool) -> settings::AuditSettings {
+    settings::AuditSettings {
+        enable: true,
+        file: Some(path.to_owned()),
+        required,
+        ..settings::AuditSettings::default()
+    }
 }
 
 fn decision(code: Code) -> Decision<'static> {
-    let who = Who { user: Some("zk"), ..Who::default() };
+    let who = AuditSubject { user: Some("zk"), ..AuditSubject::default() };
     Decision::new(who, Operation::Delete, code, 1_795_162_472_007).at("/a")
 }
 
@@ -110,7 +115,7 @@ fn a_disk_that_fails_stops_service_and_one_that_is_well_again_resumes_it() {
 #[test]
 fn without_a_file_records_go_into_the_servers_log() {
     let metrics = Arc::new(Metrics::default());
-    let audit = settings::Audit { enable: true, ..settings::Audit::default() };
+    let audit = settings::AuditSettings { enable: true, ..settings::AuditSettings::default() };
     let trail = Trail::start(&audit, "root".into(), metrics, Arc::new(Told::default())).expect("a log");
     assert_eq!(trail.record(&decision(Code::Ok)), None);
     assert_eq!(trail.metrics.own.audit_records.get(), 1);

@@ -7,7 +7,7 @@
 //! * A `super` identity passes every check of a znode's ACL, but does not bypass any other check.
 
 use super::Providers;
-use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_A_UNIT, ACL_ID_BYTES_AN_ENTRY};
+use crate::limits::{ACL_COMPARED_PAIRWISE, ACL_ENTRIES_PER_UNIT, ACL_ID_BYTES_PER_ENTRY};
 use crate::types::{Acl, Id, mutant};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// The client whose permissions are being checked.
 #[derive(Clone, Copy, Debug)]
-pub struct Caller<'a> {
+pub struct AclCaller<'a> {
     /// The server's authentication schemes.
     pub providers: &'a Providers,
     /// The identities of the client's connection.
@@ -28,7 +28,7 @@ pub fn is_super(identities: &[Id]) -> bool {
 }
 
 /// Returns whether the ACL `list` grants the caller at least one of the permission bits in `perms`.
-pub fn any_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
+pub fn any_of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> bool {
     if caller.providers.skip_acl || list.is_empty() {
         return true;
     }
@@ -65,12 +65,12 @@ fn search_key(id: &Id) -> (u64, &Id) {
 
 /// Returns the worst-case cost of [`any_of`] in work units. The cost is 0 for ACLs and identity lists of
 /// typical size.
-fn check_cost(list: &[Acl], caller: Caller<'_>) -> u64 {
+fn check_cost(list: &[Acl], caller: AclCaller<'_>) -> u64 {
     if caller.providers.skip_acl {
         return 0;
     }
-    let entries: usize = list.iter().map(|entry| 1 + entry.id.id.len() / ACL_ID_BYTES_AN_ENTRY).sum();
-    ((entries + caller.identities.len()) / ACL_ENTRIES_A_UNIT) as u64
+    let entries: usize = list.iter().map(|entry| 1 + entry.id.id.len() / ACL_ID_BYTES_PER_ENTRY).sum();
+    ((entries + caller.identities.len()) / ACL_ENTRIES_PER_UNIT) as u64
 }
 
 /// The result of a permission check.
@@ -84,7 +84,7 @@ pub struct CheckOutcome {
 impl CheckOutcome {
     /// Runs [`any_of`] and computes its cost.
     #[inline]
-    pub fn of(list: &[Acl], perms: i32, caller: Caller<'_>) -> CheckOutcome {
+    pub fn of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> CheckOutcome {
         CheckOutcome { is_allowed: any_of(list, perms, caller), cost: check_cost(list, caller) }
     }
 }
@@ -96,12 +96,12 @@ impl CheckOutcome {
 #[derive(Debug, Default)]
 pub struct AclChecks {
     /// The cached results, keyed by the memory address of the ACL and the permission bits.
-    verdicts: RefCell<BTreeMap<(usize, i32), Verdict>>,
+    verdicts: RefCell<BTreeMap<(usize, i32), CachedCheck>>,
     cost: Cell<u64>,
 }
 
 #[derive(Debug)]
-struct Verdict {
+struct CachedCheck {
     is_allowed: bool,
     /// Keeps the ACL alive, so that no other ACL can be allocated at the address that is used as the key.
     _list: Arc<[Acl]>,
@@ -110,7 +110,7 @@ struct Verdict {
 impl AclChecks {
     /// Like [`any_of`], but uses the cache. `caller` must be the same in all calls until
     /// [`AclChecks::clear_cache`] is called.
-    pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: Caller<'_>) -> bool {
+    pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: AclCaller<'_>) -> bool {
         self.check_once(list, perms, || CheckOutcome::of(list, perms, caller))
     }
 
@@ -125,14 +125,14 @@ impl AclChecks {
         self.cost.set(self.cost.get() + cost);
         // Cheap checks are not cached, so a typical request does not allocate here.
         if cost > 0 && !mutant::on("acl-checks-unbounded") {
-            self.verdicts.borrow_mut().insert(key, Verdict { is_allowed, _list: list.clone() });
+            self.verdicts.borrow_mut().insert(key, CachedCheck { is_allowed, _list: list.clone() });
         }
         is_allowed
     }
 
     /// Discards the cached results. Must be called before checking the request of a different caller.
     #[inline]
-    pub fn forget_verdicts(&self) {
+    pub fn clear_cache(&self) {
         let mut verdicts = self.verdicts.borrow_mut();
         if !verdicts.is_empty() {
             verdicts.clear();
@@ -153,11 +153,11 @@ impl AclChecks {
 
 /// Returns whether the ACL `list` grants the caller all of the permission bits in `perms`. Different bits may
 /// be granted by different entries.
-pub fn all_of(list: &[Acl], perms: i32, caller: Caller<'_>) -> bool {
+pub fn all_of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> bool {
     (0..32).map(|bit| 1i32 << bit).filter(|bit| perms & bit != 0).all(|bit| any_of(list, bit, caller))
 }
 
-fn matches(held: &Id, entry: &Acl, caller: Caller<'_>) -> bool {
+fn matches(held: &Id, entry: &Acl, caller: AclCaller<'_>) -> bool {
     held.scheme == entry.id.scheme && caller.providers.matches(&held.scheme, &held.id, &entry.id.id)
 }
 
@@ -175,7 +175,7 @@ pub struct InvalidAcl;
 /// Exact duplicates are removed, and the order is preserved. Each `auth` entry is replaced by one entry for
 /// every authenticated identity of the caller. These new entries may take up to `room` bytes, and their size
 /// is subtracted from `room`.
-pub fn fix_up(list: &[Acl], caller: Caller<'_>, room: &mut usize) -> Fixup {
+pub fn fix_up(list: &[Acl], caller: AclCaller<'_>, room: &mut usize) -> Fixup {
     let mut seen = BTreeSet::new();
     let mut fixed = Vec::with_capacity(list.len());
     for entry in list {
@@ -194,12 +194,12 @@ pub fn fix_up(list: &[Acl], caller: Caller<'_>, room: &mut usize) -> Fixup {
 
 fn expand_auth(
     perms: i32,
-    caller: Caller<'_>,
+    caller: AclCaller<'_>,
     room: &mut usize,
     out: &mut Vec<Acl>,
 ) -> Result<(), InvalidAcl> {
     let before = out.len();
-    for id in caller.identities.iter().filter(|i| caller.providers.authenticates(&i.scheme)) {
+    for id in caller.identities.iter().filter(|i| caller.providers.counts_as_authenticated(&i.scheme)) {
         // An encoded entry has three 4-byte fields: the permissions and the lengths of the two strings.
         let bytes = 12 + id.scheme.len() + id.id.len();
         *room = room.checked_sub(bytes).ok_or(InvalidAcl)?;
@@ -224,7 +224,7 @@ pub fn masked(list: &[Acl]) -> Vec<Acl> {
 mod tests {
     use super::super::DigestAlgorithm;
     use super::*;
-    use crate::os::clock::worked;
+    use crate::os::clock::thread_cpu_time;
     use crate::types::perms;
 
     fn acl(perms: i32, scheme: &str, id: &str) -> Acl {
@@ -235,9 +235,9 @@ mod tests {
         Providers { digest: Some(DigestAlgorithm::Sha1), ..Default::default() }
     }
 
-    fn with<R>(ids: &[(&str, &str)], f: impl FnOnce(Caller<'_>) -> R) -> R {
+    fn with<R>(ids: &[(&str, &str)], f: impl FnOnce(AclCaller<'_>) -> R) -> R {
         let identities: Vec<Id> = ids.iter().map(|(s, i)| Id::new(*s, *i)).collect();
-        f(Caller { providers: &providers(), identities: &identities })
+        f(AclCaller { providers: &providers(), identities: &identities })
     }
 
     #[test]
@@ -273,7 +273,11 @@ mod tests {
             let mut room = 60;
             let twice = [acl(1, "auth", ""), acl(2, "auth", "")];
             assert_eq!(fix_up(&twice, c, &mut room).map(|fixed| fixed.len()), Ok(2));
-            assert_eq!(fix_up(&twice, c, &mut room), Err(InvalidAcl), "the remaining room is too small for a second expansion");
+            assert_eq!(
+                fix_up(&twice, c, &mut room),
+                Err(InvalidAcl),
+                "the remaining room is too small for a second expansion"
+            );
         });
         with(&[("ip", "1.2.3.4")], |c| {
             assert_eq!(fix_up(&[acl(31, "auth", "")], c, &mut 1000), Err(InvalidAcl))
@@ -281,11 +285,11 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_are_looked_at_in_passing() {
+    fn fix_up_is_fast_for_long_lists() {
         let list: Vec<Acl> = (0..60_000).map(|n| acl(n / 2, "digest", "a:x")).collect();
-        let begun = worked();
+        let begun = thread_cpu_time();
         with(&[], |c| assert_eq!(fix_up(&list, c, &mut 0).map(|fixed| fixed.len()), Ok(30_000)));
-        let used = worked().since(begun);
+        let used = thread_cpu_time().since(begun);
         assert!(used.as_secs() < 1, "{used:?}");
     }
 
@@ -309,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_that_end_alike_are_told_apart() {
+    fn identities_with_the_same_suffix_are_distinguished() {
         let names: Vec<String> = (0..20).map(|n| format!("u{n}:the-same-hash")).collect();
         let ids: Vec<(&str, &str)> = names.iter().map(|name| ("digest", name.as_str())).collect();
         for n in 0..40 {
@@ -327,7 +331,7 @@ mod tests {
             assert!(checks.any_of(&list, perms::READ, c) && checks.take_cost() == 0);
             assert!(!checks.any_of(&list, perms::WRITE, c));
         });
-        checks.forget_verdicts();
+        checks.clear_cache();
         with(&[("digest", "other:x")], |c| assert!(!checks.any_of(&list, perms::READ, c)));
     }
 

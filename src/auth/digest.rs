@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digests_are_javas() {
+    fn digests_match_those_of_zookeeper() {
         // This is the example from ZooKeeper's administrator's guide.
         assert_eq!(generate(DigestAlgorithm::Sha1, "super:admin"), "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=");
     }

@@ -9,7 +9,7 @@
 //! that depend on krb5.conf are in this module, and all others are in the `config` module.
 
 use super::names::NamePolicy;
-use crate::config::settings::Auth;
+use crate::config::settings::AuthSettings;
 
 /// The authentication that is required of clients. Corresponds to ZooKeeper's `AuthenticationHelper`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -25,7 +25,7 @@ pub struct Enforcement {
 impl Enforcement {
     /// Derives the requirements from the settings. `sessionRequireClientSASLAuth` takes precedence over
     /// `enforce.auth.*`.
-    pub fn of(auth: &Auth) -> Enforcement {
+    pub fn of(auth: &AuthSettings) -> Enforcement {
         let schemes = if auth.session_require_client_sasl_auth {
             Some(vec!["sasl".to_owned()])
         } else {
@@ -42,11 +42,12 @@ impl Enforcement {
 
 /// Checks the settings against the realms in `names`. If the server must not start with them, returns a
 /// message with the problem and the remedy.
-pub fn refusal(auth: &Auth, names: &NamePolicy) -> Option<String> {
+pub fn configuration_error(auth: &AuthSettings, names: &NamePolicy) -> Option<String> {
     if auth.require_kerberos_config && names.default_realm().is_none() {
         return Some(
             "requireKerberosConfig=true, but krb5.conf has no default_realm: set default_realm in its \
-             [libdefaults] section".to_owned(),
+             [libdefaults] section"
+                .to_owned(),
         );
     }
     // Short-name comparison treats an ID without a realm as belonging to the default realm. That is wrong if
@@ -68,19 +69,19 @@ pub fn refusal(auth: &Auth, names: &NamePolicy) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn refused(auth: &Auth, realm: Option<&str>) -> bool {
-        refusal(auth, &NamePolicy::new(auth, realm).unwrap()).is_some()
+    fn refused(auth: &AuthSettings, realm: Option<&str>) -> bool {
+        configuration_error(auth, &NamePolicy::new(auth, realm).unwrap()).is_some()
     }
 
     #[test]
-    fn secure_mode_is_either_switch() {
-        let plain = Auth::default();
-        let both = |schemes: &[&str]| Auth {
+    fn either_setting_enables_secure_mode() {
+        let plain = AuthSettings::default();
+        let both = |schemes: &[&str]| AuthSettings {
             enforce_auth_enabled: true,
             enforce_auth_schemes: schemes.iter().map(|s| (*s).to_owned()).collect(),
             ..plain.clone()
         };
-        let required = Auth { session_require_client_sasl_auth: true, ..both(&["digest"]) };
+        let required = AuthSettings { session_require_client_sasl_auth: true, ..both(&["digest"]) };
         assert!(!Enforcement::of(&plain).is_secure() && Enforcement::of(&plain).schemes.is_none());
         assert!(!Enforcement::of(&both(&["digest"])).is_secure());
         assert!(Enforcement::of(&both(&["digest", "sasl"])).is_secure());
@@ -89,12 +90,15 @@ mod tests {
 
     #[test]
     fn contradictions_are_refused() {
-        let required = Auth { require_kerberos_config: true, ..Auth::default() };
+        let required = AuthSettings { require_kerberos_config: true, ..AuthSettings::default() };
         assert!(refused(&required, None) && !refused(&required, Some("R")));
-        let short =
-            Auth { compare_short_name: true, kerberos_remove_realm_from_principal: true, ..Auth::default() };
-        assert!(!refused(&short, Some("R")) && !refused(&Auth::default(), None));
+        let short = AuthSettings {
+            compare_short_name: true,
+            kerberos_remove_realm_from_principal: true,
+            ..AuthSettings::default()
+        };
+        assert!(!refused(&short, Some("R")) && !refused(&AuthSettings::default(), None));
         let realms = vec!["R".to_owned(), "S".to_owned()];
-        assert!(refused(&Auth { kerberos_allowed_realms: realms, ..short }, Some("R")));
+        assert!(refused(&AuthSettings { kerberos_allowed_realms: realms, ..short }, Some("R")));
     }
 }

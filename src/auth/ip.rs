@@ -50,17 +50,17 @@ pub fn matches(held: &str, wanted: &str) -> bool {
 
 /// An IPv4 or IPv6 address. Parsing one does not allocate, which matters because a permission check parses
 /// every `ip` entry of an ACL.
-struct Address {
+struct IpBits {
     /// The address, left-aligned so that prefixes of both families can be compared in the same way.
     bits: u128,
     /// The number of bits in the address: 32 or 128.
     width: i64,
 }
 
-fn parse(text: &str) -> Option<Address> {
+fn parse(text: &str) -> Option<IpBits> {
     Some(match text.parse().ok()? {
-        IpAddr::V4(v4) => Address { bits: u128::from(v4.to_bits()) << 96, width: 32 },
-        IpAddr::V6(v6) => Address { bits: v6.to_bits(), width: 128 },
+        IpAddr::V4(v4) => IpBits { bits: u128::from(v4.to_bits()) << 96, width: 32 },
+        IpAddr::V6(v6) => IpBits { bits: v6.to_bits(), width: 128 },
     })
 }
 

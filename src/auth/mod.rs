@@ -22,7 +22,7 @@ pub mod rules;
 pub mod sasl;
 mod x509;
 
-pub use acl::{AclChecks, Caller, CheckOutcome, Fixup, all_of, any_of, fix_up, is_super, masked};
+pub use acl::{AclCaller, AclChecks, CheckOutcome, Fixup, all_of, any_of, fix_up, is_super, masked};
 pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;
@@ -31,7 +31,7 @@ use crate::config::Secret;
 use crate::limits::QUOTED_INPUT;
 use crate::types::Id;
 use reason::Reason;
-use sasl::{Login, Mechanism, Refusal};
+use sasl::{AuthRefusal, Mechanism, SaslLogin};
 use std::net::IpAddr;
 use std::sync::Arc;
 use zeroize::Zeroizing;
@@ -72,16 +72,16 @@ pub enum AuthOutcome {
     /// Authentication succeeded. The connection gains these identities, of which there may be none.
     Added(Vec<Id>),
     /// Authentication failed. The server replies with `AUTHFAILED` and closes the connection.
-    Failed(Refusal),
+    Failed(AuthRefusal),
     /// The server closes the connection without a reply, so that the client tries another server.
-    Closed(Refusal),
+    Closed(AuthRefusal),
 }
 
 impl Providers {
     /// Processes an auth packet from the client at address `peer`. `held` are the identities that the
     /// connection already has.
     pub fn authenticate(&self, scheme: &str, auth: &[u8], peer: IpAddr, held: &[Id]) -> AuthOutcome {
-        let failed = |reason, why: &str| AuthOutcome::Failed(Refusal::new(reason, why));
+        let failed = |reason, why: &str| AuthOutcome::Failed(AuthRefusal::new(reason, why));
         match scheme {
             "digest" => match self.digest {
                 Some(algorithm) => AuthOutcome::Added(self.digest_identities(algorithm, auth)),
@@ -95,11 +95,12 @@ impl Providers {
                 AuthOutcome::Added(Vec::new())
             }
             "x509" if self.x509 => failed(Reason::AuthRefused, "no client certificate on this connection"),
-            "sasl" if self.sasl => {
-                failed(Reason::AuthRefused, "the sasl scheme requires SASL authentication and cannot be used with addauth")
-            }
+            "sasl" if self.sasl => failed(
+                Reason::AuthRefused,
+                "the sasl scheme requires SASL authentication and cannot be used with addauth",
+            ),
             "ensemble" => match &self.ensemble {
-                Some(names) => ensemble(names.as_deref(), auth),
+                Some(names) => check_ensemble_name(names.as_deref(), auth),
                 None => failed(Reason::AuthScheme, "the ensemble scheme is not registered"),
             },
             _ => failed(Reason::AuthScheme, "no provider is registered for this scheme"),
@@ -108,7 +109,7 @@ impl Providers {
 
     /// Returns the identities that a successful SASL authentication grants: the `sasl` ID and, for a super
     /// user, `super`.
-    pub fn login_identities(&self, login: &Login) -> Vec<Id> {
+    pub fn login_identities(&self, login: &SaslLogin) -> Vec<Id> {
         let mut ids = vec![Id::new("sasl", login.id.as_str())];
         if self.is_super_user(login) {
             ids.push(Id::new("super", ""));
@@ -120,7 +121,7 @@ impl Providers {
     ///
     /// An entry with a realm matches only a Kerberos principal, and an entry without one matches only a
     /// DIGEST-MD5 user. The comparison uses the original name, not the result of the `auth_to_local` rules.
-    fn is_super_user(&self, login: &Login) -> bool {
+    fn is_super_user(&self, login: &SaslLogin) -> bool {
         let kerberos = login.mechanism == Mechanism::Gssapi;
         self.super_users.iter().any(|entry| *entry == login.principal && entry.contains('@') == kerberos)
     }
@@ -134,7 +135,7 @@ impl Providers {
             }
         };
         let mut ids = Vec::with_capacity(2);
-        if self.super_digest.as_ref().is_some_and(|digest| digest.is(id.as_bytes())) {
+        if self.super_digest.as_ref().is_some_and(|digest| digest.matches(id.as_bytes())) {
             ids.push(Id::new("super", ""));
         }
         ids.push(Id::new("digest", id));
@@ -142,7 +143,7 @@ impl Providers {
     }
 
     /// Returns whether a provider is registered for `scheme`.
-    pub fn knows(&self, scheme: &str) -> bool {
+    pub fn is_registered(&self, scheme: &str) -> bool {
         match scheme {
             "ip" => true,
             "digest" => self.digest.is_some(),
@@ -155,13 +156,13 @@ impl Providers {
 
     /// Returns whether an identity of `scheme` counts as authenticated. An `auth` entry in an ACL expands to
     /// these identities.
-    pub fn authenticates(&self, scheme: &str) -> bool {
-        !matches!(scheme, "ip" | "ensemble") && self.knows(scheme)
+    pub fn counts_as_authenticated(&self, scheme: &str) -> bool {
+        !matches!(scheme, "ip" | "ensemble") && self.is_registered(scheme)
     }
 
     /// Returns whether `id` is well-formed for `scheme`, and may therefore be used in an ACL.
     pub fn valid(&self, scheme: &str, id: &str) -> bool {
-        if !self.knows(scheme) {
+        if !self.is_registered(scheme) {
             return false;
         }
         match scheme {
@@ -176,7 +177,7 @@ impl Providers {
     /// Returns whether the client's ID `held` matches the ID `wanted` from an ACL entry. Both belong to
     /// `scheme`.
     pub fn matches(&self, scheme: &str, held: &str, wanted: &str) -> bool {
-        if !self.knows(scheme) {
+        if !self.is_registered(scheme) {
             return false;
         }
         match scheme {
@@ -222,7 +223,7 @@ pub fn address_identity(peer: IpAddr) -> Id {
 
 /// Implements the `ensemble` scheme (`EnsembleAuthenticationProvider`), with which a client checks that it
 /// has connected to the intended ensemble. The scheme does not authenticate the client and adds no identity.
-fn ensemble(names: Option<&[String]>, auth: &[u8]) -> AuthOutcome {
+fn check_ensemble_name(names: Option<&[String]>, auth: &[u8]) -> AuthOutcome {
     let Some(names) = names.filter(|_| !auth.is_empty()) else { return AuthOutcome::Added(Vec::new()) };
     let said = String::from_utf8_lossy(auth);
     if names.iter().any(|name| *name == said) {
@@ -230,7 +231,7 @@ fn ensemble(names: Option<&[String]>, auth: &[u8]) -> AuthOutcome {
     }
     // The name comes from the client and will be logged, so limit its length.
     let said: String = said.chars().take(QUOTED_INPUT).collect();
-    AuthOutcome::Closed(Refusal::new(
+    AuthOutcome::Closed(AuthRefusal::new(
         Reason::AuthRefused,
         format!("the client expects the ensemble {said:?}, which is not listed in ensembleAuthName"),
     ))

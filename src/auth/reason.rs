@@ -161,7 +161,7 @@ impl Reason {
     }
 
     /// Returns what the operator should do about the problem.
-    pub const fn cure(self) -> &'static str {
+    pub const fn remedy(self) -> &'static str {
         self.text().2
     }
 
@@ -253,9 +253,11 @@ impl Reason {
                 "the client asked to act as a different user than the one it authenticated as",
                 "leave the client's authorization ID empty, or set it to the client's own principal",
             ),
-            Reason::SaslSequence => {
-                ("SASL_SEQUENCE", "a SASL token arrived out of sequence", "this is probably a bug in the client, so upgrade the client")
-            }
+            Reason::SaslSequence => (
+                "SASL_SEQUENCE",
+                "a SASL token arrived out of sequence",
+                "this is probably a bug in the client, so upgrade the client",
+            ),
             Reason::SaslEnded => (
                 "SASL_ENDED",
                 "the peer closed the connection before authentication was complete",
@@ -361,9 +363,11 @@ impl Reason {
                 "the client will retry automatically; find where the connections come from, or raise \
                  netty.server.outstandingHandshake.limit",
             ),
-            Reason::TlsHandshake => {
-                ("TLS_HANDSHAKE", "the TLS handshake failed", "see the TLS error message, which is reported with this code")
-            }
+            Reason::TlsHandshake => (
+                "TLS_HANDSHAKE",
+                "the TLS handshake failed",
+                "see the TLS error message, which is reported with this code",
+            ),
             Reason::AuthScheme => (
                 "AUTH_SCHEME",
                 "the authentication scheme is not enabled on this server",
@@ -419,11 +423,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn codes_differ_and_every_reason_has_a_cure() {
+    fn codes_are_unique_and_every_reason_has_a_remedy() {
         let codes: BTreeSet<_> = Reason::ALL.iter().map(|r| r.code()).collect();
         assert_eq!(codes.len(), Reason::ALL.len());
         for reason in Reason::ALL {
-            assert!(reason.cause().len() > 10 && reason.cure().len() > 10, "{reason}");
+            assert!(reason.cause().len() > 10 && reason.remedy().len() > 10, "{reason}");
             assert!(reason.code().chars().all(|c| c.is_ascii_uppercase() || c == '_'), "{reason}");
         }
     }

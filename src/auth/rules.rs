@@ -16,7 +16,7 @@ use crate::types::perms;
 /// The permission that an operation requires. If a variant has several permission bits, any one of them is
 /// enough.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Rule {
+pub enum AccessRule {
     /// No permission is required, because the operation reads no znode or affects only the caller.
     Open,
     /// The permission is required on the znode itself.
@@ -33,36 +33,39 @@ pub enum Rule {
     ServerOnly,
 }
 
-impl Rule {
+impl AccessRule {
     /// Returns the permission bits, of which at least one must be granted. Returns 0 if the rule does not
     /// refer to an ACL.
     pub const fn bits(self) -> i32 {
         match self {
-            Rule::Node(bits) | Rule::Parent(bits) | Rule::NodeIfExists(bits) | Rule::Config(bits) => bits,
-            Rule::Open | Rule::PerPart | Rule::ServerOnly => 0,
+            AccessRule::Node(bits)
+            | AccessRule::Parent(bits)
+            | AccessRule::NodeIfExists(bits)
+            | AccessRule::Config(bits) => bits,
+            AccessRule::Open | AccessRule::PerPart | AccessRule::ServerOnly => 0,
         }
     }
 }
 
 /// Returns the permission that `op` requires.
-pub const fn rule(op: OpCode) -> Rule {
+pub const fn rule(op: OpCode) -> AccessRule {
     match op {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
-            Rule::Parent(perms::CREATE)
+            AccessRule::Parent(perms::CREATE)
         }
-        OpCode::Delete => Rule::Parent(perms::DELETE),
-        OpCode::Exists => Rule::NodeIfExists(perms::READ),
+        OpCode::Delete => AccessRule::Parent(perms::DELETE),
+        OpCode::Exists => AccessRule::NodeIfExists(perms::READ),
         OpCode::GetData
         | OpCode::GetChildren
         | OpCode::GetChildren2
         | OpCode::GetAllChildrenNumber
-        | OpCode::Check => Rule::Node(perms::READ),
-        OpCode::SetData => Rule::Node(perms::WRITE),
-        OpCode::GetAcl => Rule::Node(perms::READ | perms::ADMIN),
-        OpCode::SetAcl => Rule::Node(perms::ADMIN),
-        OpCode::Reconfig => Rule::Config(perms::WRITE),
-        OpCode::Multi | OpCode::MultiRead => Rule::PerPart,
-        OpCode::DeleteContainer => Rule::ServerOnly,
+        | OpCode::Check => AccessRule::Node(perms::READ),
+        OpCode::SetData => AccessRule::Node(perms::WRITE),
+        OpCode::GetAcl => AccessRule::Node(perms::READ | perms::ADMIN),
+        OpCode::SetAcl => AccessRule::Node(perms::ADMIN),
+        OpCode::Reconfig => AccessRule::Config(perms::WRITE),
+        OpCode::Multi | OpCode::MultiRead => AccessRule::PerPart,
+        OpCode::DeleteContainer => AccessRule::ServerOnly,
         OpCode::Sync
         | OpCode::Ping
         | OpCode::CheckWatches
@@ -75,13 +78,13 @@ pub const fn rule(op: OpCode) -> Rule {
         | OpCode::AddWatch
         | OpCode::WhoAmI
         | OpCode::CreateSession
-        | OpCode::CloseSession => Rule::Open,
+        | OpCode::CloseSession => AccessRule::Open,
     }
 }
 
 /// The permission that is needed to see the digest hashes in an ACL. Other callers see `x` instead of each
 /// hash.
-pub const SEES_HASHES: i32 = perms::ADMIN;
+pub const VIEW_HASHES_PERMISSION: i32 = perms::ADMIN;
 
 /// The kind of compound request in which an operation may appear.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -185,12 +188,12 @@ mod tests {
 
     #[test]
     fn container_deletes_are_not_for_clients() {
-        assert_eq!(rule(OpCode::DeleteContainer), Rule::ServerOnly);
-        assert_eq!(rule(OpCode::Create2), Rule::Parent(perms::CREATE));
+        assert_eq!(rule(OpCode::DeleteContainer), AccessRule::ServerOnly);
+        assert_eq!(rule(OpCode::Create2), AccessRule::Parent(perms::CREATE));
     }
 
     #[test]
-    fn parts_write_or_read_and_none_has_parts() {
+    fn sub_operations_have_matching_permissions_and_cannot_be_nested() {
         for op in OpCode::ALL.iter().copied() {
             let bits = rule(op).bits();
             match part_of(op) {
@@ -198,7 +201,7 @@ mod tests {
                 PartOf::MultiRead => assert_eq!(bits, perms::READ, "{op:?}"),
                 PartOf::Nothing => continue,
             }
-            assert!(bits != 0 && !matches!(rule(op), Rule::PerPart | Rule::ServerOnly), "{op:?}");
+            assert!(bits != 0 && !matches!(rule(op), AccessRule::PerPart | AccessRule::ServerOnly), "{op:?}");
         }
     }
 }

@@ -33,7 +33,7 @@ impl Mechanism {
 
 /// The result of a successful SASL authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Login {
+pub struct SaslLogin {
     /// The mechanism that was used.
     pub mechanism: Mechanism,
     /// The authenticated name: a full Kerberos principal or a DIGEST-MD5 user name.
@@ -44,12 +44,12 @@ pub struct Login {
     /// The service principal for which the ticket was issued (GSSAPI only).
     pub service: Option<String>,
     /// The expiry time of the ticket, in seconds since the Unix epoch (GSSAPI only).
-    pub ends: Option<i64>,
+    pub expires_at: Option<i64>,
 }
 
 /// Describes why a peer was refused during the TLS handshake or authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refusal {
+pub struct AuthRefusal {
     /// The reason code.
     pub reason: Reason,
     /// The name that the peer claimed or authenticated as, if known. It must be escaped before it is logged.
@@ -58,15 +58,15 @@ pub struct Refusal {
     pub detail: String,
 }
 
-impl Refusal {
+impl AuthRefusal {
     /// Creates a refusal for a peer whose name is not known.
-    pub fn new(reason: Reason, detail: impl Into<String>) -> Refusal {
-        Refusal { reason, who: None, detail: detail.into() }
+    pub fn new(reason: Reason, detail: impl Into<String>) -> AuthRefusal {
+        AuthRefusal { reason, who: None, detail: detail.into() }
     }
 
     /// Adds the peer's name to the refusal.
-    pub fn of(self, who: impl Into<String>) -> Refusal {
-        Refusal { who: Some(who.into()), ..self }
+    pub fn with_peer_name(self, who: impl Into<String>) -> AuthRefusal {
+        AuthRefusal { who: Some(who.into()), ..self }
     }
 }
 
@@ -81,12 +81,12 @@ pub enum SaslStep {
         /// be sent as a null buffer.
         last: Option<Vec<u8>>,
         /// The authenticated client.
-        login: Login,
+        login: SaslLogin,
     },
     /// Authentication failed.
-    Refused(Refusal),
+    Refused(AuthRefusal),
     /// Authentication could not be completed because of a server-side or temporary problem, such as an
     /// unreadable keytab or a full queue. The connection is closed without a reply, so that the client tries
     /// another server instead of giving up.
-    Broken(Refusal),
+    ServerError(AuthRefusal),
 }

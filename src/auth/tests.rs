@@ -11,44 +11,44 @@ fn providers() -> Providers {
     }
 }
 
-fn home() -> IpAddr {
+fn localhost() -> IpAddr {
     IpAddr::from([127, 0, 0, 1])
 }
 
 #[test]
 fn a_super_digest_adds_super_beside_the_digest() {
     let p = providers();
-    match p.authenticate("digest", b"super:test", home(), &[]) {
+    match p.authenticate("digest", b"super:test", localhost(), &[]) {
         AuthOutcome::Added(ids) => {
             assert!(ids.iter().any(|i| i.scheme == "digest" && i.id.starts_with("super:")));
         }
         other => panic!("{other:?}"),
     }
     let address = AuthOutcome::Added(vec![Id::new("ip", "127.0.0.1")]);
-    assert_eq!(p.authenticate("ip", b"10.0.0.1", home(), &[]), address);
+    assert_eq!(p.authenticate("ip", b"10.0.0.1", localhost(), &[]), address);
     for scheme in ["world", "auth", "super", "sasl", "x509", "ensemble", "nope", ""] {
-        assert!(matches!(p.authenticate(scheme, b"x", home(), &[]), AuthOutcome::Failed(_)), "{scheme}");
+        assert!(matches!(p.authenticate(scheme, b"x", localhost(), &[]), AuthOutcome::Failed(_)), "{scheme}");
     }
 }
 
 #[test]
-fn a_certificate_is_proven_by_the_connection_alone() {
+fn an_x509_identity_comes_only_from_the_connection() {
     let p = Providers { x509: true, ..providers() };
-    assert!(matches!(p.authenticate("x509", b"CN=a", home(), &[]), AuthOutcome::Failed(_)));
+    assert!(matches!(p.authenticate("x509", b"CN=a", localhost(), &[]), AuthOutcome::Failed(_)));
     let held = [Id::new("x509", "CN=a")];
-    assert_eq!(p.authenticate("x509", b"CN=b", home(), &held), AuthOutcome::Added(vec![]));
+    assert_eq!(p.authenticate("x509", b"CN=b", localhost(), &held), AuthOutcome::Added(vec![]));
 }
 
 #[test]
-fn the_ensemble_scheme_closes_for_another_ensemble_and_proves_nothing() {
+fn the_ensemble_scheme_closes_on_a_mismatch_and_adds_no_identity() {
     let named = Providers { ensemble: Some(Some(vec!["a".into(), "b".into()])), ..providers() };
-    let ask = |p: &Providers, name: &[u8]| p.authenticate("ensemble", name, home(), &[]);
+    let ask = |p: &Providers, name: &[u8]| p.authenticate("ensemble", name, localhost(), &[]);
     for fits in [b"a".as_slice(), b"b", b""] {
         assert_eq!(ask(&named, fits), AuthOutcome::Added(vec![]));
     }
     assert!(matches!(ask(&named, b"c"), AuthOutcome::Closed(_)));
     assert_eq!(ask(&Providers { ensemble: Some(None), ..providers() }, b"c"), AuthOutcome::Added(vec![]));
-    assert!(!named.authenticates("ensemble") && !named.valid("ensemble", "a"));
+    assert!(!named.counts_as_authenticated("ensemble") && !named.valid("ensemble", "a"));
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn nothing_secret_is_printed() {
     assert!(!format!("{:?}", providers()).contains("Udx"));
 }
 
-fn login(mechanism: Mechanism, principal: &str, id: &str) -> Login {
-    Login { mechanism, principal: principal.into(), id: id.into(), service: None, ends: None }
+fn login(mechanism: Mechanism, principal: &str, id: &str) -> SaslLogin {
+    SaslLogin { mechanism, principal: principal.into(), id: id.into(), service: None, expires_at: None }
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn sasl_ids_match_as_a_whole_unless_short_names_are_compared() {
 }
 
 #[test]
-fn an_entry_that_names_nobody_is_invalid() {
+fn an_entry_with_an_empty_scheme_is_invalid() {
     let providers = Providers { sasl: true, x509: true, ..Providers::default() };
     assert!(!providers.valid("", ""));
     assert!(providers.valid("sasl", "alice@R"));

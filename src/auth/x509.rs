@@ -64,7 +64,7 @@ pub fn valid(id: &str) -> bool {
         if !valid_keyword(keyword.trim()) {
             return false;
         }
-        match end_of_value(value) {
+        match split_value(value) {
             Some((_, None)) => return true,
             Some((_, Some(next))) => rest = next,
             None => return false,
@@ -89,7 +89,7 @@ fn valid_keyword(keyword: &str) -> bool {
 
 /// Parses the attribute value at the start of `text`. Returns the value and, if a separator follows, the text
 /// after the separator. Returns `None` if the value is malformed.
-fn end_of_value(text: &str) -> Option<(&str, Option<&str>)> {
+fn split_value(text: &str) -> Option<(&str, Option<&str>)> {
     let trimmed = text.trim_start_matches(' ');
     // A value that starts with `#` is written in hexadecimal.
     if let Some(hex) = trimmed.strip_prefix('#') {
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_super_user_is_the_whole_name_alone() {
+    fn the_super_user_must_match_the_whole_name() {
         let admin = "CN=admin,O=zk";
         assert_eq!(identities(admin, None), [Id::new("x509", admin)]);
         assert_eq!(identities(admin, Some(admin)), [Id::new("super", admin), Id::new("x509", admin)]);
@@ -142,7 +142,7 @@ mod tests {
 
     /// The expected results are those of `new X500Principal(id)` in Java 17.
     #[test]
-    fn names_of_acls_are_judged_as_java_does() {
+    fn names_in_acls_are_validated_as_in_java() {
         for good in [
             "",
             "CN=a",

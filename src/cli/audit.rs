@@ -56,8 +56,10 @@ pub fn run(args: &AuditArgs) -> i32 {
     let report = match verify(&args.paths) {
         Ok(report) if report.files > 0 => report,
         Ok(_) => {
-            eprintln!("oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
-                 or its directory");
+            eprintln!(
+                "oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
+                 or its directory"
+            );
             return EXIT_BAD_CONFIG;
         }
         Err(e) => {
@@ -78,7 +80,11 @@ fn printable(text: &impl std::fmt::Display) -> String {
 
 fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     for (file, line) in &report.marked {
-        writeln!(out, "{}:{line}: this line was cut short by a crash, and the server marked it when it restarted", printable(&file.display()))?;
+        writeln!(
+            out,
+            "{}:{line}: this line was cut short by a crash, and the server marked it when it restarted",
+            printable(&file.display())
+        )?;
     }
     for finding in &report.findings {
         writeln!(out, "{}", printable(finding))?;
@@ -92,8 +98,11 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     let (files, records) = (report.files, report.records);
     match report.findings.len() {
         0 => writeln!(out, "{records} records in {files} files: the chain is intact"),
-        n => writeln!(out, "{records} records in {files} files match the chain, but {n} problems were found: the chain \
-             is NOT intact"),
+        n => writeln!(
+            out,
+            "{records} records in {files} files match the chain, but {n} problems were found: the chain \
+             is NOT intact"
+        ),
     }
 }
 

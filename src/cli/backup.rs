@@ -11,10 +11,10 @@
 //! The exit status is 0 if the archive is complete and durable, 1 if it is not, and 2 for a usage error.
 
 use super::archive::manifest::{Manifest, RecordedDigest, Source};
-use super::archive::plan::{self, Known, Plan};
-use super::archive::{Pace, folder, open, tar, verify};
+use super::archive::plan::{self, BackupPlan, PreviousBackup};
+use super::archive::{CopyThrottle, folder, open, tar, verify};
 use super::directories::DataArgs;
-use super::fault::Fault;
+use super::fault::CommandError;
 use super::progress::Progress;
 use crate::cli::output::{self, Destination};
 use crate::disk::Disk;
@@ -46,7 +46,7 @@ const FAILED: i32 = 1;
   oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to - > zk.tar")]
 pub struct BackupArgs {
     #[command(subcommand)]
-    what: Option<What>,
+    what: Option<BackupCommand>,
     /// The server whose data is backed up.
     #[command(flatten)]
     data: DataArgs,
@@ -65,7 +65,7 @@ pub struct BackupArgs {
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum BackupCommand {
     /// Verify every checksum, record and znode of an archive
     #[command(after_help = "Examples:
   oxkeeper backup verify /backup/zk")]
@@ -78,7 +78,7 @@ enum What {
 /// Runs `oxkeeper backup` and returns the exit status.
 pub fn run(args: &BackupArgs) -> i32 {
     let done = match &args.what {
-        Some(What::Verify { archive }) => check(archive),
+        Some(BackupCommand::Verify { archive }) => verify_archive(archive),
         None => backup(args),
     };
     match done {
@@ -87,9 +87,9 @@ pub fn run(args: &BackupArgs) -> i32 {
     }
 }
 
-fn check(path: &Path) -> Result<(), Fault> {
+fn verify_archive(path: &Path) -> Result<(), CommandError> {
     let archive = open(&RealDisk::new(), path)?;
-    verify::verify(&archive, &mut Pace::new(None), &mut Progress::on_terminal())?;
+    verify::verify(&archive, &mut CopyThrottle::new(None), &mut Progress::on_terminal())?;
     let mut out = output::stdout();
     describe(&archive.manifest, &mut out)?;
     writeln!(out, "the archive is intact: all checksums and records are valid")?;
@@ -97,7 +97,7 @@ fn check(path: &Path) -> Result<(), Fault> {
 }
 
 /// Prints a human-readable summary of an archive's contents.
-pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), Fault> {
+pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), CommandError> {
     let bytes: u64 = m.files().map(|f| f.size).sum();
     writeln!(out, "created {} by {}, {bytes} bytes", m.made, m.by)?;
     for s in &m.snapshots {
@@ -115,15 +115,18 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), Fault> {
     Ok(())
 }
 
-fn backup(args: &BackupArgs) -> Result<(), Fault> {
+fn backup(args: &BackupArgs) -> Result<(), CommandError> {
     let Some(to) = &args.to else {
-        return Err(Fault::Usage("no destination given: pass --to DIR, or --to - to write a tar archive to standard output".to_owned()));
+        return Err(CommandError::Usage(
+            "no destination given: pass --to DIR, or --to - to write a tar archive to standard output"
+                .to_owned(),
+        ));
     };
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
     for dir in [dirs.snap(), dirs.log()] {
-        if !disk.exists(&dir).map_err(|e| Fault::io("cannot access", &dir, &e))? {
-            return Err(Fault::Usage(format!(
+        if !disk.exists(&dir).map_err(|e| CommandError::io("cannot access", &dir, &e))? {
+            return Err(CommandError::Usage(format!(
                 "{} does not exist: check that dataDir and dataLogDir are those in the server's \
                  configuration",
                 dir.display()
@@ -135,83 +138,94 @@ fn backup(args: &BackupArgs) -> Result<(), Fault> {
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, BACKUP_NICENESS.max(own));
     let rate = Some(args.rate << 20).filter(|r| *r > 0);
-    let mut pace = Pace::new(rate);
+    let mut pace = CopyThrottle::new(rate);
     if to.as_os_str() == "-" {
-        return stream(&disk, &dirs, args.all, &mut pace);
+        return backup_to_stdout(&disk, &dirs, args.all, &mut pace);
     }
-    into_folder(&disk, &dirs, to, args, &mut pace)
+    backup_to_directory(&disk, &dirs, to, args, &mut pace)
 }
 
 /// Writes a full backup to standard output as a tar archive.
-fn stream(disk: &RealDisk, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<(), Fault> {
+fn backup_to_stdout(
+    disk: &RealDisk,
+    dirs: &Dirs,
+    all: bool,
+    pace: &mut CopyThrottle,
+) -> Result<(), CommandError> {
     let destination = Destination::of_stdout();
     if destination == Destination::Terminal {
         let why =
             "--to - writes a tar archive, but standard output is a terminal; redirect it to a file or a pipe";
-        return Err(Fault::Usage(why.to_owned()));
+        return Err(CommandError::Usage(why.to_owned()));
     }
     let begun = now();
-    let plan = planned(disk, dirs, &mut || plan::first(disk, dirs, all, pace))?;
+    let plan = plan_with_retries(disk, dirs, &mut || plan::full(disk, dirs, all, pace))?;
     let notices = plan.notices.clone();
-    let manifest = Manifest::new(begun, source(disk, dirs));
+    let manifest = Manifest::new(begun, read_source(disk, dirs));
     let seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
     let mut out = io::BufWriter::new(destination.stdout());
     let done = tar::write(manifest, plan, seconds, pace, &mut Progress::on_terminal(), &mut out)?;
     // Standard output carries the archive, so the summary goes to standard error.
-    say(&notices, &done, &done.snapshots.iter().map(|s| s.zxid.0).collect::<Vec<_>>(), &mut output::stderr())
+    print_summary(
+        &notices,
+        &done,
+        &done.snapshots.iter().map(|s| s.zxid.0).collect::<Vec<_>>(),
+        &mut output::stderr(),
+    )
 }
 
 /// Writes a backup into the directory `root`. The backup is incremental if the directory already has a
 /// manifest.
-fn into_folder(
+fn backup_to_directory(
     disk: &RealDisk,
     dirs: &Dirs,
     root: &Path,
     args: &BackupArgs,
-    pace: &mut Pace,
-) -> Result<(), Fault> {
-    let _ours = occupy(root)?;
+    pace: &mut CopyThrottle,
+) -> Result<(), CommandError> {
+    let _ours = create_and_lock(root)?;
     let begun = now();
-    let (mut manifest, plan) = match folder::manifest(disk, root)? {
+    let (mut manifest, plan) = match folder::read_manifest(disk, root)? {
         Some(manifest) => {
             // The checksum of the archive's last transaction shows whether the server still has the same
             // history. There is no checksum if the archive ends with a snapshot.
             let checksum =
                 manifest.logs.last().filter(|l| l.last.0 == manifest.last()).map(|l| l.last_checksum);
-            let known = Known { last: manifest.last(), checksum };
+            let known = PreviousBackup { last: manifest.last(), checksum };
             let have = manifest.snapshots.last().map(|s| s.zxid.0).unwrap_or_default();
-            let plan =
-                planned(disk, dirs, &mut || plan::further(disk, dirs, known, have, args.snapshot, pace))?;
+            let plan = plan_with_retries(disk, dirs, &mut || {
+                plan::incremental(disk, dirs, known, have, args.snapshot, pace)
+            })?;
             (manifest, plan)
         }
         None => {
-            begin(root)?;
-            let plan = planned(disk, dirs, &mut || plan::first(disk, dirs, args.all, pace))?;
+            mark_in_progress(root)?;
+            let plan = plan_with_retries(disk, dirs, &mut || plan::full(disk, dirs, args.all, pace))?;
             (Manifest::new(begun.clone(), Source::default()), plan)
         }
     };
     let notices = plan.notices.clone();
     let snapshots: Vec<Zxid> = plan.snapshots.iter().map(|(s, _)| s.zxid.0).collect();
-    let about = (begun, source(disk, dirs));
+    let about = (begun, read_source(disk, dirs));
     folder::add(disk, root, &mut manifest, about, plan, pace, &mut Progress::on_terminal())?;
-    match std::fs::remove_file(root.join(BEGUN)) {
+    match std::fs::remove_file(root.join(IN_PROGRESS_MARKER)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => {
-            return Err(Fault::io("cannot remove the marker file in", root, &e));
+            return Err(CommandError::io("cannot remove the marker file in", root, &e));
         }
         _ => {}
     }
-    say(&notices, &manifest, &snapshots, &mut output::stdout())
+    print_summary(&notices, &manifest, &snapshots, &mut output::stdout())
 }
 
 /// Calls `plan`, and retries if it fails while the server's set of files changes.
 ///
 /// The server may purge a file while `plan` is reading it. If the oldest log and the newest snapshot are the
 /// same as before the attempt, the failure has another cause and is returned at once.
-fn planned(
+fn plan_with_retries(
     disk: &RealDisk,
     dirs: &Dirs,
-    plan: &mut dyn FnMut() -> Result<Plan<RealDisk>, Fault>,
-) -> Result<Plan<RealDisk>, Fault> {
+    plan: &mut dyn FnMut() -> Result<BackupPlan<RealDisk>, CommandError>,
+) -> Result<BackupPlan<RealDisk>, CommandError> {
     for _ in 1..BACKUP_ATTEMPTS {
         let before = names::logs(disk, &dirs.log())?.first().map(|l| l.first);
         let snapshots = names::snapshots(disk, &dirs.snap())?.last().map(|s| s.zxid);
@@ -229,7 +243,12 @@ fn planned(
     plan()
 }
 
-fn say(notices: &[String], m: &Manifest, snapshots: &[Zxid], out: &mut dyn Write) -> Result<(), Fault> {
+fn print_summary(
+    notices: &[String],
+    m: &Manifest,
+    snapshots: &[Zxid],
+    out: &mut dyn Write,
+) -> Result<(), CommandError> {
     for n in notices {
         eprintln!("note: {n}");
     }
@@ -242,47 +261,47 @@ fn say(notices: &[String], m: &Manifest, snapshots: &[Zxid], out: &mut dyn Write
 }
 
 /// Name of the marker file that exists in a backup directory until the first backup has written its manifest.
-const BEGUN: &str = ".oxkeeper-backup-begun";
+const IN_PROGRESS_MARKER: &str = ".oxkeeper-backup-begun";
 
 /// Creates the marker file for a first backup.
 ///
 /// The directory must be empty, unless it already has the marker from an interrupted first backup.
-fn begin(root: &Path) -> Result<(), Fault> {
-    let begun = root.join(BEGUN);
+fn mark_in_progress(root: &Path) -> Result<(), CommandError> {
+    let begun = root.join(IN_PROGRESS_MARKER);
     if begun.exists() {
         return Ok(());
     }
-    let mut entries = std::fs::read_dir(root).map_err(|e| Fault::io("cannot list", root, &e))?;
+    let mut entries = std::fs::read_dir(root).map_err(|e| CommandError::io("cannot list", root, &e))?;
     if let Some(entry) = entries.next() {
-        let entry = entry.map_err(|e| Fault::io("cannot list", root, &e))?;
-        let name = super::fault::plain(&entry.file_name().to_string_lossy());
+        let entry = entry.map_err(|e| CommandError::io("cannot list", root, &e))?;
+        let name = super::fault::sanitize(&entry.file_name().to_string_lossy());
         let root = root.display();
-        return Err(Fault::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "{root} is not a backup directory and is not empty (it contains {name}): choose a new or \
              empty directory"
         )));
     }
-    File::create(&begun).map(drop).map_err(|e| Fault::io("cannot create", &begun, &e))
+    File::create(&begun).map(drop).map_err(|e| CommandError::io("cannot create", &begun, &e))
 }
 
 /// Creates the directory if necessary and locks it against other backups. Dropping the returned file releases
 /// the lock.
-fn occupy(root: &Path) -> Result<File, Fault> {
+fn create_and_lock(root: &Path) -> Result<File, CommandError> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(root);
-    made.map_err(|e| Fault::io("cannot create", root, &e))?;
-    let folder = File::open(root).map_err(|e| Fault::io("cannot open", root, &e))?;
+    made.map_err(|e| CommandError::io("cannot create", root, &e))?;
+    let folder = File::open(root).map_err(|e| CommandError::io("cannot open", root, &e))?;
     match rustix::fs::flock(&folder, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(folder),
-        Err(rustix::io::Errno::WOULDBLOCK) => Err(Fault::Refused(format!(
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(CommandError::Refused(format!(
             "another backup into {} is in progress: wait for it to finish",
             root.display()
         ))),
-        Err(e) => Err(Fault::io("cannot lock", root, &e.into())),
+        Err(e) => Err(CommandError::io("cannot lock", root, &e.into())),
     }
 }
 
 /// Reads the server's `myid` and epoch files for the manifest. A file that is missing or invalid is omitted.
-fn source(disk: &RealDisk, dirs: &Dirs) -> Source {
+fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
     let line = |path: PathBuf| {
         let bytes = disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
         Some(String::from_utf8_lossy(&bytes).lines().next()?.trim().to_owned())

@@ -6,17 +6,17 @@
 
 use crate::config::report::KeyReport;
 use crate::config::settings::{Settings, TlsSide};
-use crate::config::{Loaded, Place};
+use crate::config::{ConfigLocation, LoadedConfig};
 use crate::tls::material::Material;
 use crate::tls::quorum::QuorumTls;
 
 /// Adds the warnings about the key and trust stores of the TLS ports.
-pub fn check(loaded: &mut Loaded) {
+pub fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let mut told = Vec::new();
     for (prefix, notice) in notices(settings) {
         if !told.contains(&notice) {
-            let (place, key) = named(&loaded.keys, prefix, &notice);
+            let (place, key) = key_for_notice(&loaded.keys, prefix, &notice);
             loaded.findings.warn(&place, &key, notice.clone(), "");
             told.push(notice);
         }
@@ -28,7 +28,7 @@ fn notices(settings: &Settings) -> Vec<(&'static str, String)> {
     let client = &settings.client;
     let mut found = Vec::new();
     if client.secure_client_port.is_some() || client.port_unification {
-        found.extend(of_side(&settings.tls.client, "ssl."));
+        found.extend(notices_of_side(&settings.tls.client, "ssl."));
     }
     if let Ok(Some((_, notices))) = QuorumTls::new(settings) {
         found.extend(notices.into_iter().map(|notice| ("ssl.quorum.", notice)));
@@ -36,7 +36,7 @@ fn notices(settings: &Settings) -> Vec<(&'static str, String)> {
     found
 }
 
-fn of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, String)> {
+fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, String)> {
     let notices = Material::load(side, prefix).map(|material| material.notices).unwrap_or_default();
     notices.into_iter().map(|notice| (prefix, notice)).collect()
 }
@@ -44,13 +44,13 @@ fn of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, String)> 
 /// Returns the location and name of the configuration key that a warning is reported against.
 ///
 /// This is the key whose file the warning mentions, or else the key store setting with the given prefix.
-fn named(keys: &[KeyReport], prefix: &str, notice: &str) -> (Place, String) {
+fn key_for_notice(keys: &[KeyReport], prefix: &str, notice: &str) -> (ConfigLocation, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
     let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));
     let store = || of_side().find(|key| key.key.ends_with("keyStore.location"));
     match by_file.or_else(store) {
-        Some(key) => (Place { source: key.source.clone(), line: key.line }, key.key.clone()),
-        None => (Place::whole("start"), String::new()),
+        Some(key) => (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone()),
+        None => (ConfigLocation::whole("start"), String::new()),
     }
 }
 
@@ -66,7 +66,7 @@ mod tests {
     /// Uses certificates like those in ZooKeeper's own guide: each has its host name as the common name, and
     /// every server trusts all of them.
     #[test]
-    fn certificates_that_keep_members_apart_are_a_warning_with_the_line_to_write() {
+    fn certificate_name_mismatch_warns_and_suggests_allowed_names() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
         let mut trusted = String::new();
@@ -101,6 +101,10 @@ mod tests {
         let line = "ssl.quorum.allowedNames=zk1.example,zk2.example,zk3.example";
         let told = warnings(["zk1", "zk2", "zk3"], "");
         assert!(told.len() == 1 && told[0].contains("zoo.cfg:4") && told[0].ends_with(line), "{told:?}");
-        assert_eq!(warnings(["zk1", "zk2", "zk3"], line), Vec::<String>::new(), "the suggested line removes the warning");
+        assert_eq!(
+            warnings(["zk1", "zk2", "zk3"], line),
+            Vec::<String>::new(),
+            "the suggested line removes the warning"
+        );
     }
 }

@@ -23,14 +23,14 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::cli::output;
-use crate::config::jaas::{Jaas, LoginModule, Module};
-use crate::config::report::{KeyReport, Verdict};
+use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
+use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
-use crate::config::{EXIT_BAD_CONFIG, Findings, Loaded, Place, Severity};
+use crate::config::{ConfigLocation, EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity};
 use crate::kerberos::{keytab_of, use_krb5_conf};
 use crate::os::secrecy::exposed;
 use crate::server::lifecycle::preflight;
-use ensemble::{Against, AgainstArgs};
+use ensemble::{AgainstArgs, EnsembleComparison};
 
 use super::certificates;
 use super::configuration::ConfigArgs;
@@ -72,15 +72,15 @@ pub fn run(args: &CheckArgs) -> i32 {
     // `check_startup` discards the settings if it finds an error. They are still needed to connect to the
     // ensemble, so the connection is prepared first.
     let connection = args.against.connection(loaded.settings.clone(), &args.config.property);
-    rehearse(&mut loaded);
+    check_startup(&mut loaded);
     ports::check(&mut loaded);
     addresses::check(&mut loaded);
     certificates::check(&mut loaded);
-    kerberos::realms(&mut loaded);
-    kerberos::members(&mut loaded);
+    kerberos::report_realms(&mut loaded);
+    kerberos::check_quorum_auth(&mut loaded);
     limits::check(&mut loaded);
     let against = ensemble::run(&args.against, &connection, loaded.settings.as_ref());
-    let report = Report { against, ..Report::new(loaded) };
+    let report = CheckReport { against, ..CheckReport::new(loaded) };
     let out = &mut output::stdout();
     let written = match args.json {
         true => serde_json::to_writer_pretty(&mut *out, &report)
@@ -95,7 +95,7 @@ pub fn run(args: &CheckArgs) -> i32 {
 
 /// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints
 /// the configuration errors instead.
-fn print_directories(loaded: &Loaded) -> i32 {
+fn print_directories(loaded: &LoadedConfig) -> i32 {
     let Some((data, logs)) = &loaded.directories else {
         let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
         let _ = output::stderr().write_all(errors.as_bytes());
@@ -107,7 +107,7 @@ fn print_directories(loaded: &Loaded) -> i32 {
 
 /// The complete result of `check`, which is printed as text or as JSON.
 #[derive(Debug, Serialize)]
-struct Report {
+struct CheckReport {
     /// Whether a server would start.
     starts: bool,
     findings: Findings,
@@ -115,7 +115,7 @@ struct Report {
     ignored_flags: Vec<IgnoredFlag>,
     jaas: Vec<JaasReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    against: Option<Against>,
+    against: Option<EnsembleComparison>,
 }
 
 /// One login module of the JAAS file, without its secrets.
@@ -132,10 +132,10 @@ struct JaasReport {
     users: Vec<String>,
 }
 
-impl Report {
-    fn new(mut loaded: Loaded) -> Self {
-        secrets(&mut loaded);
-        Report {
+impl CheckReport {
+    fn new(mut loaded: LoadedConfig) -> Self {
+        check_secret_permissions(&mut loaded);
+        CheckReport {
             starts: loaded.settings.is_some(),
             findings: loaded.findings,
             keys: loaded.keys,
@@ -146,7 +146,7 @@ impl Report {
     }
 
     fn exit_code(&self) -> i32 {
-        let fits = self.against.as_ref().is_none_or(Against::agrees);
+        let fits = self.against.as_ref().is_none_or(EnsembleComparison::agrees);
         if self.findings.has_errors() { EXIT_BAD_CONFIG } else { i32::from(!fits) }
     }
 
@@ -160,7 +160,7 @@ impl Report {
             let line = key.line.map(|l| l.to_string()).unwrap_or_default();
             let pair = format!("{}={}", key.key, key.value);
             let used = key.used.as_ref().map(|used| format!(", with {used}")).unwrap_or_default();
-            writeln!(out, "{line:>5}  {pair:<42}  {}{used}", words(&key.verdict))?;
+            writeln!(out, "{line:>5}  {pair:<42}  {}{used}", describe_verdict(&key.verdict))?;
         }
         if !self.jaas.is_empty() {
             writeln!(out, "JAAS:")?;
@@ -211,7 +211,7 @@ impl Report {
 ///
 /// This must be called before any thread is started, because it selects the `krb5.conf` through an
 /// environment variable.
-fn rehearse(loaded: &mut Loaded) {
+fn check_startup(loaded: &mut LoadedConfig) {
     let Some(settings) = loaded.settings.clone() else { return };
     let chosen = settings.auth.krb5_conf.as_deref().map_or(Ok(()), use_krb5_conf);
     let failures = match chosen {
@@ -219,15 +219,15 @@ fn rehearse(loaded: &mut Loaded) {
         Err(why) => vec![why.to_string()],
     };
     for text in failures {
-        let (place, key) = blame(&mut loaded.keys, &text);
+        let (place, key) = mark_key_for_error(&mut loaded.keys, &text);
         loaded.findings.error(&place, &key, text, "");
         loaded.settings = None;
     }
-    for blocked in preflight::blocked(&settings) {
+    for blocked in preflight::unusable_directories(&settings) {
         let directory = blocked.directory.display().to_string();
-        let by = blocked.by.display();
-        if blocked.for_everybody {
-            let (place, key) = blame(&mut loaded.keys, &directory);
+        let by = blocked.obstacle.display();
+        if blocked.affects_all_users {
+            let (place, key) = mark_key_for_error(&mut loaded.keys, &directory);
             let cure = "use an existing directory, or a path where one can be created";
             loaded.findings.error(&place, &key, format!("{by} is not a directory"), cure);
             loaded.settings = None;
@@ -236,7 +236,7 @@ fn rehearse(loaded: &mut Loaded) {
             let what = format!("the current user cannot write to {by}");
             let cure = "run the check as the user that the server runs as, or give that user write access to \
                  the directory";
-            loaded.findings.warn(&Place::whole(&directory), "", what, cure);
+            loaded.findings.warn(&ConfigLocation::whole(&directory), "", what, cure);
         }
     }
 }
@@ -246,41 +246,41 @@ fn rehearse(loaded: &mut Loaded) {
 ///
 /// If several paths appear, the longest one wins. If none does, the error is attributed to startup in
 /// general.
-fn blame(keys: &mut [KeyReport], text: &str) -> (Place, String) {
+fn mark_key_for_error(keys: &mut [KeyReport], text: &str) -> (ConfigLocation, String) {
     let named = |k: &&mut KeyReport| {
-        k.verdict == Verdict::Works && k.value.starts_with('/') && text.contains(k.value.as_str())
+        k.verdict == KeyVerdict::Works && k.value.starts_with('/') && text.contains(k.value.as_str())
     };
     let Some(key) = keys.iter_mut().filter(named).max_by_key(|k| k.value.len()) else {
-        return (Place::whole("start"), String::new());
+        return (ConfigLocation::whole("start"), String::new());
     };
-    key.verdict = Verdict::Wrong { why: "see below".to_owned() };
-    (Place { source: key.source.clone(), line: key.line }, key.key.clone())
+    key.verdict = KeyVerdict::Wrong { why: "see below".to_owned() };
+    (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone())
 }
 
 /// Adds a finding for each file that contains secrets and is readable by other users.
-fn secrets(loaded: &mut Loaded) {
+fn check_secret_permissions(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let strict = settings.safety.strict_permissions;
     for file in &settings.secret_files {
         let Some(open) = exposed(&file.path) else { continue };
-        let place = Place::whole(&file.path.display().to_string());
-        let what = format!("{} is readable by other users (mode {:04o})", file.what, open.mode);
+        let place = ConfigLocation::whole(&file.path.display().to_string());
+        let what = format!("{} is readable by other users (mode {:04o})", file.description, open.mode);
         let severity = if strict { Severity::Error } else { Severity::Warning };
-        loaded.findings.add(severity, &place, "", what, format!("run {}", open.cure));
+        loaded.findings.add(severity, &place, "", what, format!("run {}", open.remedy));
     }
 }
 
 /// Formats the verdict on a key for the text report.
-fn words(verdict: &Verdict) -> String {
+fn describe_verdict(verdict: &KeyVerdict) -> String {
     match verdict {
-        Verdict::Works => "works".to_owned(),
-        Verdict::NoMeaning { why } => format!("has no effect: {why}"),
-        Verdict::Refused { why } => format!("refused: {why}"),
-        Verdict::Later { why } => format!("not implemented yet: {why}"),
-        Verdict::Unknown { nearest: Some(nearest) } => format!("unknown; did you mean {nearest}?"),
-        Verdict::Unknown { nearest: None } => "unknown".to_owned(),
-        Verdict::Wrong { why } => format!("wrong: {why}"),
-        Verdict::Overridden { by } => format!("overridden by {by}"),
+        KeyVerdict::Works => "works".to_owned(),
+        KeyVerdict::NoMeaning { why } => format!("has no effect: {why}"),
+        KeyVerdict::Refused { why } => format!("refused: {why}"),
+        KeyVerdict::Later { why } => format!("not implemented yet: {why}"),
+        KeyVerdict::Unknown { nearest: Some(nearest) } => format!("unknown; did you mean {nearest}?"),
+        KeyVerdict::Unknown { nearest: None } => "unknown".to_owned(),
+        KeyVerdict::Wrong { why } => format!("wrong: {why}"),
+        KeyVerdict::Overridden { by } => format!("overridden by {by}"),
     }
 }
 
@@ -297,11 +297,11 @@ fn describe_module(section: &str, module: &LoginModule) -> JaasReport {
     JaasReport {
         section: section.to_owned(),
         line: module.line,
-        module: match module.module() {
-            Module::Kerberos => "Kerberos",
-            Module::IbmKerberos => "Kerberos (IBM's form)",
-            Module::Digest => "DIGEST-MD5",
-            Module::Other => "a login module that is not built in",
+        module: match module.kind() {
+            LoginModuleKind::Kerberos => "Kerberos",
+            LoginModuleKind::IbmKerberos => "Kerberos (IBM's form)",
+            LoginModuleKind::Digest => "DIGEST-MD5",
+            LoginModuleKind::Other => "a login module that is not built in",
         },
         principal: kerberos.principal,
         keytab: keytab.map(|path| path.display().to_string()),
@@ -318,22 +318,22 @@ mod tests {
 
     use super::*;
 
-    fn report(folder: &Path) -> Report {
+    fn report(folder: &Path) -> CheckReport {
         let config = ConfigArgs {
             config: vec![OsString::from(folder.join("zoo.cfg"))],
             property: vec!["zookeeper.snapCount=9".to_owned()],
         };
-        Report::new(config.load())
+        CheckReport::new(config.load())
     }
 
-    fn text(report: &Report, folder: &Path) -> String {
+    fn text(report: &CheckReport, folder: &Path) -> String {
         let mut out = Vec::new();
         report.print(&mut out).unwrap();
         String::from_utf8(out).unwrap().replace(&folder.display().to_string(), "DIR")
     }
 
     #[test]
-    fn every_key_flag_and_section_is_told() {
+    fn report_lists_every_key_flag_and_jaas_section() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
         let zoo = "dataDir=/var/lib/zk\nclientPort=2181\nnio.numWorkerThreads=4\nsnapCount=7\ntickTme=5\n\
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_store_or_directory_that_no_server_could_use_is_an_error_of_its_line() {
+    fn unusable_key_store_or_directory_is_an_error_at_its_line() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().display().to_string();
         fs::write(folder.path().join("file"), "").unwrap();
@@ -388,8 +388,8 @@ mod tests {
         let config = ConfigArgs { config: vec![folder.path().join("zoo.cfg").into()], property: Vec::new() };
         let mut loaded = config.load();
         assert!(loaded.settings.is_some(), "its values are right: {:?}", loaded.findings);
-        rehearse(&mut loaded);
-        let report = Report::new(loaded);
+        check_startup(&mut loaded);
+        let report = CheckReport::new(loaded);
         let said = text(&report, folder.path());
         assert!(said.contains("error: DIR/zoo.cfg:4: ssl.keyStore.location: tls: DIR/key.pem: "), "{said}");
         assert!(said.contains("error: DIR/zoo.cfg:2: dataLogDir: DIR/file is no directory"), "{said}");

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use crate::config::{Files, Invocation, Loaded, Request, load};
+use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, load};
 
 /// The arguments that select a server's configuration.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ pub struct ConfigArgs {
 /// The form in which clap parses [`ConfigArgs`]. It accepts `--config`, like every other command, as well as
 /// ZooKeeper's positional arguments.
 #[derive(Debug, Args)]
-struct Spellings {
+struct ConfigFlags {
     /// The server's zoo.cfg (the same as --config), or instead of a file:
     /// `port dataDir [tickTime [maxClientCnxns]]`
     #[arg(value_name = "ZOO_CFG", num_args = 1..=4, required_unless_present = "config")]
@@ -40,17 +40,17 @@ struct Spellings {
 
 impl Args for ConfigArgs {
     fn augment_args(command: Command) -> Command {
-        Spellings::augment_args(command)
+        ConfigFlags::augment_args(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        Spellings::augment_args_for_update(command)
+        ConfigFlags::augment_args_for_update(command)
     }
 }
 
 impl FromArgMatches for ConfigArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let Spellings { arguments, config, property } = Spellings::from_arg_matches(matches)?;
+        let ConfigFlags { arguments, config, property } = ConfigFlags::from_arg_matches(matches)?;
         Ok(ConfigArgs { config: config.map_or(arguments, |file| vec![file]), property })
     }
 
@@ -62,13 +62,13 @@ impl FromArgMatches for ConfigArgs {
 
 impl ConfigArgs {
     /// Loads the configuration, taking this process's environment variables into account.
-    pub fn load(&self) -> Loaded {
+    pub fn load(&self) -> LoadedConfig {
         load(&self.request(), &OnDisk)
     }
 
     /// Builds the request to load this configuration. Environment variables that are not valid UTF-8 are
     /// skipped.
-    pub fn request(&self) -> Request {
+    pub fn request(&self) -> LoadRequest {
         let invocation = match self.config.as_slice() {
             [file] => Invocation::File(PathBuf::from(file)),
             arguments => {
@@ -78,7 +78,7 @@ impl ConfigArgs {
         };
         let readable =
             |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
-        Request {
+        LoadRequest {
             invocation,
             properties: self.property.clone(),
             environment: std::env::vars_os().filter_map(readable).collect(),
@@ -90,7 +90,7 @@ impl ConfigArgs {
 #[derive(Debug, Clone, Copy)]
 pub struct OnDisk;
 
-impl Files for OnDisk {
+impl ConfigFileReader for OnDisk {
     fn read(&self, path: &Path, limit: usize) -> Result<Option<Vec<u8>>, String> {
         let file = match File::open(path) {
             Ok(file) => file,
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn one_argument_is_a_file_and_several_are_javas_other_form() {
+    fn one_argument_is_a_file_and_several_are_positional_settings() {
         let args = |config: &[&str]| ConfigArgs {
             config: config.iter().map(OsString::from).collect(),
             property: vec!["a=b".to_owned()],

@@ -5,8 +5,8 @@
 //! directory as an error, and not treat it as empty.
 
 use super::configuration::OnDisk;
-use super::fault::Fault;
-use crate::config::{Invocation, Request, load};
+use super::fault::CommandError;
+use crate::config::{Invocation, LoadRequest, load};
 use crate::storage::Dirs;
 use clap::Args;
 use std::path::PathBuf;
@@ -37,13 +37,14 @@ impl DataArgs {
     ///
     /// Fails if neither `--config` nor `--data-dir` was given, or if the directories cannot be determined
     /// from the configuration.
-    pub fn dirs(&self) -> Result<Dirs, Fault> {
+    pub fn dirs(&self) -> Result<Dirs, CommandError> {
         match (&self.config, &self.data_dir) {
             (Some(config), _) => {
-                let request = Request { invocation: Invocation::File(config.clone()), ..Request::file("") };
+                let request =
+                    LoadRequest { invocation: Invocation::File(config.clone()), ..LoadRequest::file("") };
                 let Some((data, log)) = load(&request, &OnDisk).directories else {
                     let what = format!("cannot determine dataDir from {}", config.display());
-                    return Err(Fault::Usage(format!(
+                    return Err(CommandError::Usage(format!(
                         "{what}: run oxkeeper check {} to see why",
                         config.display()
                     )));
@@ -51,7 +52,9 @@ impl DataArgs {
                 Ok(Dirs::new(&data, &log))
             }
             (None, Some(data)) => Ok(Dirs::new(data, self.data_log_dir.as_ref().unwrap_or(data))),
-            (None, None) => Err(Fault::Usage("no data directory given: pass --config ZOO_CFG or --data-dir DIR".to_owned())),
+            (None, None) => Err(CommandError::Usage(
+                "no data directory given: pass --config ZOO_CFG or --data-dir DIR".to_owned(),
+            )),
         }
     }
 }

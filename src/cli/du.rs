@@ -2,10 +2,10 @@
 //!
 //! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
 
-use super::fault::{Fault, plain};
-use super::tree_args::{Seen, TreeArgs};
+use super::fault::{CommandError, sanitize};
+use super::tree_args::{TreeArgs, VisitedZnode};
 use crate::cli::output;
-use crate::types::usage::{is_near, list_reply_bytes};
+use crate::types::usage::{is_near_max_buffer, list_reply_bytes};
 use crate::types::{Usage, path};
 use clap::Args;
 use hashbrown::HashMap;
@@ -53,7 +53,7 @@ pub struct DuArgs {
 
 /// Runs `oxkeeper du` and returns the exit status.
 pub fn run(args: &DuArgs) -> i32 {
-    match look(args) {
+    match measure_and_print(args) {
         Ok(near) => i32::from(near),
         Err(fault) => fault.report("du", FAILED),
     }
@@ -61,28 +61,28 @@ pub fn run(args: &DuArgs) -> i32 {
 
 /// Measures the tree and prints the tables. Returns whether any znode's data or child list is close to
 /// `jute.maxbuffer` or above it.
-fn look(args: &DuArgs) -> Result<bool, Fault> {
+fn measure_and_print(args: &DuArgs) -> Result<bool, CommandError> {
     let mut sizes = Sizes::new(&args.path, args.depth, args.top);
     let forbidden = args.tree.visit(&args.property, &args.path, &mut |seen| {
         sizes.add(seen);
         Ok(())
     })?;
     sizes.print(args, forbidden)?;
-    Ok(is_near(sizes.longest, args.max_buffer))
+    Ok(is_near_max_buffer(sizes.max_bytes, args.max_buffer))
 }
 
 /// The size of one znode's list of children.
 #[derive(Clone, Copy, Default)]
-struct Children {
+struct ChildListSize {
     count: u64,
     /// Total length of the children's names, in bytes.
-    names: u64,
+    name_bytes: u64,
 }
 
-impl Children {
+impl ChildListSize {
     /// Returns the size in bytes of a `getChildren2` reply that contains this list.
-    fn answer(&self) -> u64 {
-        list_reply_bytes(self.count, self.names)
+    fn reply_bytes(&self) -> u64 {
+        list_reply_bytes(self.count, self.name_bytes)
     }
 }
 
@@ -97,106 +97,109 @@ fn largest<V: Copy, K: Ord>(of: &HashMap<String, V>, most: usize, size: impl Fn(
 /// The statistics that are collected while the tree is visited.
 struct Sizes {
     /// Length of the path of the subtree's root.
-    from: usize,
+    root_len: usize,
     /// Number of levels below the root that get rows in `descendants`.
     depth: usize,
     /// Maximum number of rows in each table.
-    most: usize,
-    all: Usage,
+    max_rows: usize,
+    total: Usage,
     /// For each znode within `depth` levels of the root, the usage of its descendants, excluding the znode
     /// itself.
-    below: HashMap<String, Usage>,
+    descendants: HashMap<String, Usage>,
     /// The size of the child list of each znode that has children.
-    children: HashMap<String, Children>,
+    children: HashMap<String, ChildListSize>,
     /// Data size and path of the `max_rows` largest znodes, largest first.
-    data: Vec<(u64, String)>,
+    largest_data: Vec<(u64, String)>,
     /// Size in bytes of the largest data or child list seen so far.
-    longest: u64,
+    max_bytes: u64,
 }
 
 impl Sizes {
     fn new(top: &str, depth: usize, most: usize) -> Sizes {
         Sizes {
-            from: top.len(),
+            root_len: top.len(),
             depth,
-            most,
-            all: Usage::default(),
-            below: HashMap::new(),
+            max_rows: most,
+            total: Usage::default(),
+            descendants: HashMap::new(),
             children: HashMap::new(),
-            data: Vec::new(),
-            longest: 0,
+            largest_data: Vec::new(),
+            max_bytes: 0,
         }
     }
 
-    fn add(&mut self, seen: &Seen<'_>) {
+    fn add(&mut self, seen: &VisitedZnode<'_>) {
         let bytes = seen.data_len as u64;
-        self.all.znodes += 1;
-        self.all.bytes += bytes;
-        self.longest = self.longest.max(bytes);
+        self.total.znodes += 1;
+        self.total.bytes += bytes;
+        self.max_bytes = self.max_bytes.max(bytes);
         let at = self
-            .data
+            .largest_data
             .partition_point(|(size, path)| (Reverse(*size), path.as_str()) < (Reverse(bytes), seen.path));
-        if at < self.most {
-            self.data.insert(at, (bytes, seen.path.to_owned()));
-            self.data.truncate(self.most);
+        if at < self.max_rows {
+            self.largest_data.insert(at, (bytes, seen.path.to_owned()));
+            self.largest_data.truncate(self.max_rows);
         }
         // The root of the subtree counts only towards the total, because its parent is outside the subtree.
-        let Some((parent, name)) = path::split(seen.path).filter(|_| seen.path.len() > self.from) else {
+        let Some((parent, name)) = path::split(seen.path).filter(|_| seen.path.len() > self.root_len) else {
             return;
         };
         // Each slash after the root's path marks the end of an ancestor's path.
-        let ends = seen.path.match_indices('/').map(|(at, _)| at).filter(|at| *at > self.from);
+        let ends = seen.path.match_indices('/').map(|(at, _)| at).filter(|at| *at > self.root_len);
         for end in ends.take(self.depth) {
-            let row = self.below.entry_ref(&seen.path[..end]).or_default();
+            let row = self.descendants.entry_ref(&seen.path[..end]).or_default();
             row.znodes += 1;
             row.bytes += bytes;
         }
         let children = self.children.entry_ref(parent).or_default();
         children.count += 1;
-        children.names += name.len() as u64;
-        self.longest = self.longest.max(children.answer());
+        children.name_bytes += name.len() as u64;
+        self.max_bytes = self.max_bytes.max(children.reply_bytes());
     }
 
-    fn print(&self, args: &DuArgs, forbidden: u64) -> Result<(), Fault> {
+    fn print(&self, args: &DuArgs, forbidden: u64) -> Result<(), CommandError> {
         let mut out = output::stdout();
-        let rows = largest(&self.below, self.most, |below| *below);
-        let lists = largest(&self.children, self.most, Children::answer);
+        let rows = largest(&self.descendants, self.max_rows, |below| *below);
+        let lists = largest(&self.children, self.max_rows, ChildListSize::reply_bytes);
         if args.json {
             let below =
                 rows.iter().map(|(path, b)| json!({ "path": path, "znodes": b.znodes, "bytes": b.bytes }));
-            let data = self.data.iter().map(|(size, path)| json!({ "path": path, "bytes": size }));
-            let lists = lists
-                .iter()
-                .map(|(path, list)| json!({ "path": path, "children": list.count, "bytes": list.answer() }));
-            let all = json!({ "path": args.path, "znodes": self.all.znodes, "bytes": self.all.bytes,
+            let data = self.largest_data.iter().map(|(size, path)| json!({ "path": path, "bytes": size }));
+            let lists = lists.iter().map(
+                |(path, list)| json!({ "path": path, "children": list.count, "bytes": list.reply_bytes() }),
+            );
+            let all = json!({ "path": args.path, "znodes": self.total.znodes, "bytes": self.total.bytes,
                 "forbidden": forbidden, "below": below.collect::<Vec<_>>(), "largestData": data.collect::<Vec<_>>(),
                 "longestLists": lists.collect::<Vec<_>>(), "maxBuffer": args.max_buffer });
             writeln!(out, "{all}")?;
             return Ok(());
         }
-        let Usage { znodes, bytes } = self.all;
+        let Usage { znodes, bytes } = self.total;
         writeln!(out, "{:>12} {:>14}  path", "znodes", "bytes")?;
-        writeln!(out, "{znodes:>12} {bytes:>14}  {} and below", plain(&args.path))?;
+        writeln!(out, "{znodes:>12} {bytes:>14}  {} and below", sanitize(&args.path))?;
         for (path, Usage { znodes, bytes }) in rows {
-            writeln!(out, "{znodes:>12} {bytes:>14}  below {}", plain(path))?;
+            writeln!(out, "{znodes:>12} {bytes:>14}  below {}", sanitize(path))?;
         }
         if forbidden > 0 {
-            writeln!(out, "{forbidden} znodes could not be read because of their ACLs: authenticate as the super \
-                 user to include them")?;
+            writeln!(
+                out,
+                "{forbidden} znodes could not be read because of their ACLs: authenticate as the super \
+                 user to include them"
+            )?;
         }
         let mark = |size: u64| match size > args.max_buffer {
             true => "  exceeds jute.maxbuffer",
-            false if is_near(size, args.max_buffer) => "  close to jute.maxbuffer",
+            false if is_near_max_buffer(size, args.max_buffer) => "  close to jute.maxbuffer",
             false => "",
         };
         writeln!(out, "\nlargest znodes by data size in bytes (jute.maxbuffer is {}):", args.max_buffer)?;
-        for (size, path) in &self.data {
-            writeln!(out, "{size:>27}  {}{}", plain(path), mark(*size))?;
+        for (size, path) in &self.largest_data {
+            writeln!(out, "{size:>27}  {}{}", sanitize(path), mark(*size))?;
         }
         writeln!(out, "\nlongest lists of children (number of children, reply size in bytes):")?;
         for (path, list) in lists {
-            let size = list.answer();
-            writeln!(out, "{:>12} {size:>14}  {}{}", list.count, plain(path), mark(size))?;
+            let size = list.reply_bytes();
+            writeln!(out, "{:>12} {size:>14}  {}{}", list.count, sanitize(path), mark(size))?;
         }
         Ok(())
     }
@@ -209,7 +212,7 @@ mod tests {
     fn sizes(top: &str, depth: usize, most: usize, tree: &[(&str, usize)]) -> Sizes {
         let mut sizes = Sizes::new(top, depth, most);
         for (path, data_len) in tree {
-            sizes.add(&Seen { path, acl: &[], data_len: *data_len, ephemeral: false });
+            sizes.add(&VisitedZnode { path, acl: &[], data_len: *data_len, ephemeral: false });
         }
         sizes
     }
@@ -220,8 +223,8 @@ mod tests {
     #[test]
     fn each_znode_counts_in_all_levels_above_it() {
         let sizes = sizes("/", 2, 9, &TREE);
-        assert_eq!(sizes.all, Usage { znodes: 7, bytes: 173 });
-        let rows = largest(&sizes.below, 9, |b| b.bytes);
+        assert_eq!(sizes.total, Usage { znodes: 7, bytes: 173 });
+        let rows = largest(&sizes.descendants, 9, |b| b.bytes);
         let row = |path: &str| rows.iter().find(|(p, _)| *p == path).map(|(_, b)| (b.znodes, b.bytes));
         assert_eq!((row("/a"), row("/a/b"), rows.len()), (Some((4, 118)), Some((2, 101)), 2));
         assert_eq!(rows[0].0, "/a", "the largest comes first");
@@ -231,29 +234,29 @@ mod tests {
     fn equal_sizes_come_in_the_order_of_their_paths_however_the_tree_is_walked() {
         for walk in [["/a", "/b", "/c"], ["/c", "/b", "/a"]] {
             let sizes = sizes("/", 1, 2, &walk.map(|path| (path, 7)));
-            assert_eq!(sizes.data, [(7, "/a".to_owned()), (7, "/b".to_owned())]);
+            assert_eq!(sizes.largest_data, [(7, "/a".to_owned()), (7, "/b".to_owned())]);
         }
     }
 
     #[test]
-    fn levels_count_from_where_it_begins() {
+    fn levels_count_from_the_subtree_root() {
         let of_a: Vec<_> =
             TREE.into_iter().filter(|(path, _)| path.starts_with("/a") && *path != "/ab").collect();
         let sizes = sizes("/a", 1, 9, &of_a);
-        let rows = largest(&sizes.below, 9, |b| b.bytes);
+        let rows = largest(&sizes.descendants, 9, |b| b.bytes);
         assert_eq!(rows, [("/a/b", Usage { znodes: 2, bytes: 101 })]);
         assert!(!sizes.children.contains_key("/"), "the parent of the subtree is not counted");
     }
 
     #[test]
-    fn the_largest_come_first_and_the_longest_counts_without_a_row() {
+    fn largest_come_first_and_the_maximum_is_tracked_even_without_rows() {
         let sizes = sizes("/", 1, 2, &TREE);
-        assert_eq!(sizes.data, [(100, "/a/b/c".to_owned()), (50, "/ab".to_owned())]);
+        assert_eq!(sizes.largest_data, [(100, "/a/b/c".to_owned()), (50, "/ab".to_owned())]);
         let answer = |names: &[&str]| 88 + names.iter().map(|n| 4 + n.len() as u64).sum::<u64>();
-        let lists = largest(&sizes.children, 2, Children::answer);
-        let told: Vec<_> = lists.iter().map(|(path, list)| (*path, list.count, list.answer())).collect();
+        let lists = largest(&sizes.children, 2, ChildListSize::reply_bytes);
+        let told: Vec<_> = lists.iter().map(|(path, list)| (*path, list.count, list.reply_bytes())).collect();
         assert_eq!(told, [("/", 2, answer(&["a", "ab"])), ("/a", 2, answer(&["b", "e"]))]);
-        assert_eq!(super::tests::sizes("/", 1, 0, &TREE).longest, 100);
-        assert!(is_near(80, 100) && !is_near(79, 100));
+        assert_eq!(super::tests::sizes("/", 1, 0, &TREE).max_bytes, 100);
+        assert!(is_near_max_buffer(80, 100) && !is_near_max_buffer(79, 100));
     }
 }

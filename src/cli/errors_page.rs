@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 /// The calls that take a message and a remedy. Each entry has the text to search for, the index of the
 /// message argument, and the index of the remedy argument.
-const MAKERS: &[(&str, usize, usize)] = &[
+const MESSAGE_CALLS: &[(&str, usize, usize)] = &[
     ("StorageError::directory(", 0, 1),
     ("StorageError::epochs(", 0, 1),
     ("findings.error(", 2, 3),
@@ -69,7 +69,7 @@ fn page() -> String {
          they also appear in the audit log and in metrics. Only `doctor` reports `ACL_DENIED`.\n\n";
     out += "| reason | cause | remedy |\n|---|---|---|\n";
     for reason in Reason::ALL {
-        row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.cure()]);
+        row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.remedy()]);
     }
     out += "\n## Findings of doctor\n\n| code | cause | remedy |\n|---|---|---|\n";
     for doc in Doc::ALL {
@@ -102,7 +102,7 @@ fn cell(text: &str) -> String {
 fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
-    collect(&src, &mut files);
+    collect_sources(&src, &mut files);
     files.sort();
     let mut modules: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
     for file in files {
@@ -111,13 +111,13 @@ fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
         let inside = file.strip_prefix(&src).unwrap();
         let module = inside.iter().next().unwrap().to_string_lossy().trim_end_matches(".rs").to_owned();
         let found = modules.entry(module).or_default();
-        for (maker, what, cure) in MAKERS {
+        for (maker, what, cure) in MESSAGE_CALLS {
             for (at, _) in text.match_indices(maker) {
                 // Skip matches that are only the end of a longer name or path.
                 if text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':') {
                     continue;
                 }
-                message(text, at, maker, *what, *cure, found);
+                extract_messages(text, at, maker, *what, *cure, found);
             }
         }
     }
@@ -126,12 +126,12 @@ fn messages() -> BTreeMap<String, BTreeMap<String, String>> {
 }
 
 /// Adds the source files under `dir` to `files`, except for tests and this file.
-fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
+fn collect_sources(dir: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         if path.is_dir() && name != "tests" && name != "golden" {
-            collect(&path, files);
+            collect_sources(&path, files);
         } else if name.ends_with(".rs") && !name.contains("tests") && name != "errors_page.rs" {
             files.push(path);
         }
@@ -140,7 +140,7 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
 
 /// Extracts the messages and the remedy from the call at offset `at` of `text`, and adds them to `found`.
 /// `what` and `cure` are the indexes of those arguments.
-fn message(
+fn extract_messages(
     text: &str,
     at: usize,
     maker: &str,
@@ -258,20 +258,20 @@ fn the_committed_page_is_up_to_date() {
 }
 
 #[test]
-fn the_sources_are_read_as_they_are_meant() {
+fn messages_and_remedies_are_extracted_from_source_text() {
     let code = r#"let what = format!("{} is; not {x}", 1);
         let cure = "do \
             this";
         Err(StorageError::directory(what, cure))"#;
     let mut found = BTreeMap::new();
     let at = code.find("StorageError").unwrap();
-    message(code, at, "StorageError::directory(", 0, 1, &mut found);
+    extract_messages(code, at, "StorageError::directory(", 0, 1, &mut found);
     assert_eq!(found.into_iter().collect::<Vec<_>>(), [("{} is; not {x}".to_owned(), "do this".to_owned())]);
     assert_eq!(arguments(r#"a(b, c), "x, \")", d) rest"#), ["a(b, c)", r#" "x, \")""#, " d"]);
 }
 
 #[test]
-fn modules_that_name_cures_have_messages() {
+fn storage_and_config_messages_are_found() {
     let modules = messages();
     for module in ["storage", "config"] {
         assert!(modules.get(module).is_some_and(|m| m.len() > 2), "{module}");

@@ -14,7 +14,7 @@ use std::path::Path;
 
 /// A problem in an archive, and its location.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Flaw {
+pub struct ArchiveDamage {
     /// The name of the affected file in the archive, or a description of another part, such as the
     /// end-of-archive marker.
     pub member: String,
@@ -26,11 +26,11 @@ pub struct Flaw {
 
 /// The reason why a command failed.
 #[derive(Debug)]
-pub enum Fault {
+pub enum CommandError {
     /// A file or data directory could not be read or written, or is damaged.
     Storage(StorageError),
     /// An archive is truncated, modified or otherwise invalid.
-    Archive(Flaw),
+    Archive(ArchiveDamage),
     /// The invocation is invalid. The text says what is wrong and what is expected instead.
     Usage(String),
     /// The invocation is valid, but the command will not carry it out. The text gives the cause and the
@@ -42,21 +42,21 @@ pub enum Fault {
     Output(io::Error),
 }
 
-impl Fault {
+impl CommandError {
     /// Creates the error for a problem at `offset` in the archive file `member`.
-    pub fn archive(member: &str, offset: u64, what: impl Into<String>) -> Fault {
-        Fault::Archive(Flaw { member: plain(member), offset, what: what.into() })
+    pub fn archive(member: &str, offset: u64, what: impl Into<String>) -> CommandError {
+        CommandError::Archive(ArchiveDamage { member: sanitize(member), offset, what: what.into() })
     }
 
     /// Creates the error for a failed file operation. `doing` starts the message, as in "cannot read".
-    pub fn io(doing: &str, path: &Path, e: &io::Error) -> Fault {
-        Fault::Storage(StorageError::io(doing, path, e))
+    pub fn io(doing: &str, path: &Path, e: &io::Error) -> CommandError {
+        CommandError::Storage(StorageError::io(doing, path, e))
     }
 
     /// Returns the exit status for this error: 2 for a usage error, and `failed` for any other.
     pub fn exit_code(&self, failed: i32) -> i32 {
         match self {
-            Fault::Usage(_) => EXIT_BAD_CONFIG,
+            CommandError::Usage(_) => EXIT_BAD_CONFIG,
             _ => failed,
         }
     }
@@ -65,18 +65,18 @@ impl Fault {
     pub fn report(&self, command: &str, failed: i32) -> i32 {
         match self {
             // The reader has stopped reading (`| head`), which is not worth a message.
-            Fault::Output(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
+            CommandError::Output(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
             other => eprintln!("oxkeeper {command}: {other}"),
         }
         self.exit_code(failed)
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Storage(e) => e.fmt(f),
-            Fault::Archive(flaw) => write!(
+            CommandError::Storage(e) => e.fmt(f),
+            CommandError::Archive(flaw) => write!(
                 f,
                 "{}: the archive failed verification: {} (in {}, offset {}). Remedy: use another copy \
                  of the archive, or another backup; nothing was written",
@@ -85,35 +85,35 @@ impl fmt::Display for Fault {
                 flaw.member,
                 flaw.offset
             ),
-            Fault::Usage(what) => f.write_str(what),
-            Fault::Refused(what) => write!(f, "{}: {what}", Culprit::Refused),
-            Fault::Client(e) => e.fmt(f),
-            Fault::Output(e) => write!(f, "cannot write the output: {e}"),
+            CommandError::Usage(what) => f.write_str(what),
+            CommandError::Refused(what) => write!(f, "{}: {what}", Culprit::Refused),
+            CommandError::Client(e) => e.fmt(f),
+            CommandError::Output(e) => write!(f, "cannot write the output: {e}"),
         }
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for CommandError {}
 
-impl From<StorageError> for Fault {
-    fn from(e: StorageError) -> Fault {
-        Fault::Storage(e)
+impl From<StorageError> for CommandError {
+    fn from(e: StorageError) -> CommandError {
+        CommandError::Storage(e)
     }
 }
 
-impl From<ClientError> for Fault {
-    fn from(e: ClientError) -> Fault {
-        Fault::Client(e)
+impl From<ClientError> for CommandError {
+    fn from(e: ClientError) -> CommandError {
+        CommandError::Client(e)
     }
 }
 
-impl From<io::Error> for Fault {
-    fn from(e: io::Error) -> Fault {
-        Fault::Output(e)
+impl From<io::Error> for CommandError {
+    fn from(e: io::Error) -> CommandError {
+        CommandError::Output(e)
     }
 }
 
 /// Truncates and escapes untrusted text so that it can be quoted in a message.
-pub fn plain(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     text.chars().take(QUOTED_INPUT).flat_map(char::escape_debug).collect()
 }

@@ -18,11 +18,11 @@ use clap_mangen::Man;
 #[derive(Debug, Clone, Args)]
 pub struct GenerateArgs {
     #[command(subcommand)]
-    what: What,
+    what: GenerateCommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum GenerateCommand {
     /// Write oxkeeper.1 and one man page for each command
     Man {
         /// The output directory, which must exist
@@ -40,8 +40,8 @@ enum What {
 /// Runs `oxkeeper generate` for the command line that `command` defines, and returns the exit status.
 pub fn run(args: &GenerateArgs, command: Command) -> i32 {
     let done = match &args.what {
-        What::Man { directory } => man(command, directory),
-        What::Completions { shell, directory } => {
+        GenerateCommand::Man { directory } => write_man_pages(command, directory),
+        GenerateCommand::Completions { shell, directory } => {
             let mut command = command;
             generate_to(*shell, &mut command, "oxkeeper", directory).map(drop)
         }
@@ -56,19 +56,19 @@ pub fn run(args: &GenerateArgs, command: Command) -> i32 {
 }
 
 /// Writes the main man page, and one page for each subcommand that is not hidden.
-fn man(command: Command, directory: &Path) -> io::Result<()> {
+fn write_man_pages(command: Command, directory: &Path) -> io::Result<()> {
     let version = env!("CARGO_PKG_VERSION");
     let mut command = command.disable_help_subcommand(true).version(version);
     command.build();
-    page(command.clone(), directory, "oxkeeper")?;
+    write_man_page(command.clone(), directory, "oxkeeper")?;
     for part in command.get_subcommands().filter(|part| !part.is_hide_set()) {
         let name = format!("oxkeeper-{}", part.get_name());
-        page(part.clone().version(version), directory, &name)?;
+        write_man_page(part.clone().version(version), directory, &name)?;
     }
     Ok(())
 }
 
-fn page(command: Command, directory: &Path, name: &str) -> io::Result<()> {
+fn write_man_page(command: Command, directory: &Path, name: &str) -> io::Result<()> {
     // The page is named with a single word, such as `oxkeeper-check`. clap requires a `'static` string for
     // the name, so it is leaked.
     let leaked: &'static str = Box::leak(name.to_owned().into_boxed_str());

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::cli::output;
-use crate::config::{Files, Invocation, Request, load};
+use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 
 use super::configuration::OnDisk;
 
@@ -63,7 +63,7 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     if !matches!(OnDisk.read(config, 0), Ok(Some(_))) {
         return Err(format!("Unable to find config file at {}", config.display()));
     }
-    let request = Request { invocation: Invocation::File(config.to_owned()), ..Request::file("") };
+    let request = LoadRequest { invocation: Invocation::File(config.to_owned()), ..LoadRequest::file("") };
     let Some((data, log)) = load(&request, &OnDisk).directories else {
         return Err(format!("Unable to determine dataDir from {}", config.display()));
     };
@@ -74,14 +74,16 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
         refuse_existing(&data, "data")?;
         refuse_existing(&log, "txnlog")?;
     }
-    for directory in both(&data, &log) {
+    for directory in distinct_directories(&data, &log) {
         prepare(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
     }
     match args.myid {
         Some(id) => {
             say(format!("Using myid of {id}"))?;
             if !(1..=255).contains(&id) {
-                say(format!("{id} is outside the range 1 to 255; note that TTL nodes require an id of at most 254"))?;
+                say(format!(
+                    "{id} is outside the range 1 to 255; note that TTL nodes require an id of at most 254"
+                ))?;
             }
             write_synced(&data, "myid", &format!("{id}\n"))?;
         }
@@ -92,14 +94,14 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     }
     // The ZooKeeper server looks for this file in `dataLogDir`, but its script creates it in `dataDir`.
     // Create it in both.
-    for directory in both(&data, &log) {
+    for directory in distinct_directories(&data, &log) {
         write_synced(directory, "initialize", "")?;
     }
     Ok(())
 }
 
 /// Returns the data directory and the log directory, or only one path if they are the same.
-fn both<'a>(data: &'a Path, log: &'a Path) -> impl Iterator<Item = &'a Path> {
+fn distinct_directories<'a>(data: &'a Path, log: &'a Path) -> impl Iterator<Item = &'a Path> {
     std::iter::once(data).chain((log != data).then_some(log))
 }
 
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_or_directory_is_told() {
+    fn a_missing_config_file_or_data_dir_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("zoo.cfg");
         let none = args(None, false);

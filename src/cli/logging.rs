@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
 
-use crate::config::Files as _;
-use crate::config::properties::{Entry, parse_properties};
+use crate::config::ConfigFileReader as _;
+use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::config::shell::unquote;
 use crate::limits::CONFIG_MAX_BYTES;
-use crate::os::log::Format;
+use crate::os::log::LogFormat;
 
 use super::configuration::OnDisk;
 
@@ -24,7 +24,7 @@ pub struct Logging {
     /// `level`: the log level, optionally with levels for individual targets.
     pub level: Option<String>,
     /// `format`: the format of log lines.
-    pub format: Option<Format>,
+    pub format: Option<LogFormat>,
     /// `file`: the file to log to instead of standard error.
     pub file: Option<PathBuf>,
     /// `fileSizeMB`: the size in MiB at which the log file is rotated, at least 1.
@@ -51,20 +51,20 @@ pub fn read(path: &Path) -> Result<Logging, String> {
     })?;
     let mut logging = Logging::default();
     for entry in &entries {
-        logging.take(entry).map_err(|why| format!("{shown}:{}: {why}", entry.line))?;
+        logging.apply_entry(entry).map_err(|why| format!("{shown}:{}: {why}", entry.line))?;
     }
     Ok(logging)
 }
 
 impl Logging {
-    fn take(&mut self, entry: &Entry) -> Result<(), String> {
+    fn apply_entry(&mut self, entry: &PropertyEntry) -> Result<(), String> {
         let (key, value) = (entry.key.as_str(), unquote(&entry.value));
         let wrong = |cure: &str| format!("{key}={}: {cure}", value.escape_debug());
         match key {
             _ if value.is_empty() => {}
             "level" => self.level = Some(value.to_owned()),
             "format" => {
-                let format = Format::from_str(value, true);
+                let format = LogFormat::from_str(value, true);
                 self.format = Some(format.map_err(|_| wrong("expected text, journal or json"))?);
             }
             "file" => self.file = Some(PathBuf::from(value)),
@@ -72,7 +72,10 @@ impl Logging {
                 let size = value.parse().ok().filter(|&size| size > 0);
                 self.file_size = Some(size.ok_or_else(|| wrong("expected a whole number of at least 1"))?);
             }
-            "fileCount" => self.file_count = Some(value.parse().map_err(|_| wrong("expected a whole number of 0 or more"))?),
+            "fileCount" => {
+                self.file_count =
+                    Some(value.parse().map_err(|_| wrong("expected a whole number of 0 or more"))?)
+            }
             _ => {
                 return Err(format!(
                     "unknown key {}; the valid keys are level, format, file, fileSizeMB and fileCount",
@@ -96,11 +99,11 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_taken_and_empty_ones_are_unset() {
+    fn keys_are_parsed_and_empty_ones_are_unset() {
         let text = "# how\nlevel=debug\nformat=JSON\nfile=/var/log/x\nfileSizeMB=5\nfileCount=0\n";
         let logging = Logging {
             level: Some("debug".to_owned()),
-            format: Some(Format::Json),
+            format: Some(LogFormat::Json),
             file: Some(PathBuf::from("/var/log/x")),
             file_size: Some(5),
             file_count: Some(0),
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_line() {
+    fn errors_are_reported_with_their_line() {
         for (text, why) in [
             ("level=info\nlevels=x\n", "FILE:2: levels is no key of this file"),
             ("format=xml\n", "FILE:1: format=xml: give text, journal or json"),

@@ -60,7 +60,7 @@ use crate::types::version::LONG_VERSION;
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
-pub struct Raw {
+pub struct RawArgs {
     /// Options and arguments of the command
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
@@ -88,7 +88,7 @@ enum Command {
     #[command(after_help = "Examples:
   oxkeeper container
   oxkeeper container zkServer.sh status")]
-    Container(Raw),
+    Container(RawArgs),
     Diff(Box<diff::DiffArgs>),
     Doctor(Box<doctor::DoctorArgs>),
     Du(Box<du::DuArgs>),
@@ -105,7 +105,7 @@ enum Command {
     /// snapshots to keep, and must be at least 3.
     #[command(after_help = "Examples:
   oxkeeper purge /var/lib/oxkeeper -n 5")]
-    Purge(Raw),
+    Purge(RawArgs),
     Rescue(rescue::RescueArgs),
     Restore(Box<restore::RestoreArgs>),
     Serve(serve::ServeArgs),
@@ -114,7 +114,7 @@ enum Command {
     ///
     /// Run "oxkeeper shell --help" for a list of its options and commands.
     #[command(after_help = shell::EXAMPLES)]
-    Shell(Raw),
+    Shell(RawArgs),
     Status(Box<status::StatusArgs>),
     Transfer(transfer::TransferArgs),
     /// Print, repair or truncate a transaction log
@@ -130,7 +130,7 @@ enum Command {
     #[command(after_help = "Examples:
   oxkeeper txnlog version-2/log.100000001
   oxkeeper txnlog -c -z 0x1000000ff version-2/log.100000001")]
-    Txnlog(Raw),
+    Txnlog(RawArgs),
 }
 
 impl Command {
@@ -177,7 +177,7 @@ fn print_help(name: &str) -> i32 {
 /// Returns the script name and the arguments if the program was invoked under the name of a ZooKeeper script.
 ///
 /// In the container image, those scripts are links to this program.
-fn words_of_script() -> Option<Vec<String>> {
+fn script_invocation() -> Option<Vec<String>> {
     let mut args = std::env::args_os();
     let program = args.next()?;
     let name = Path::new(&program).file_name()?.to_str()?;
@@ -191,7 +191,7 @@ pub fn main() -> i32 {
     if let Ok(name) = std::env::var("OXKEEPER_MUTANT") {
         crate::types::mutant::everywhere(name);
     }
-    if let Some(words) = words_of_script() {
+    if let Some(words) = script_invocation() {
         return container::run(&words);
     }
     let matches = help::grouped(CommandLine::command()).try_get_matches();

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn controls_and_stray_bytes_do_not_pass() {
+    fn control_characters_are_escaped_and_invalid_utf8_is_replaced() {
         let mut out = Escaping(Vec::new());
         out.write_all(b"a\tb\n\x1b[2J\x9b").unwrap();
         assert_eq!(String::from_utf8(out.0).unwrap(), "a\tb\n\\u001b[2J\u{fffd}");

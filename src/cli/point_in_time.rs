@@ -13,12 +13,12 @@
 //!   same transactions.
 
 use super::archive::walk::walk;
-use super::fault::Fault;
+use super::fault::CommandError;
 use super::progress::Progress;
 use crate::disk::Disk;
-use crate::storage::names::{self, Dirs, LogFile, SnapshotFile};
+use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};
 use crate::storage::snapshot::{SnapshotVisitor, find_valid, read_snapshot};
-use crate::storage::{StorageError, Trouble};
+use crate::storage::{StorageError, StorageErrorKind};
 use crate::tree::{Changes, NodeView, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, Record, SubTxn, Txn, kind};
@@ -28,46 +28,49 @@ use std::ops::{Bound, ControlFlow};
 
 /// The snapshot and the range of transactions from which a state is rebuilt.
 #[derive(Clone, Debug)]
-pub struct Base {
+pub struct ReplayRange {
     pub snapshot: SnapshotFile,
     /// The log segments that may contain transactions after the snapshot, oldest first.
-    pub logs: Vec<LogFile>,
+    pub logs: Vec<SegmentFile>,
     /// The last transaction to apply, or `None` to apply all of them.
     pub until: Option<Zxid>,
 }
 
-impl Base {
+impl ReplayRange {
     /// Returns the range that leads to the newest state of a data directory. The server may be running.
     ///
     /// # Errors
     ///
     /// Fails if the directory cannot be read or has no valid snapshot.
-    pub fn newest<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Base, Fault> {
+    pub fn newest<D: Disk>(disk: &D, dirs: &Dirs) -> Result<ReplayRange, CommandError> {
         let logs = names::logs(disk, &dirs.log())?;
         let mut damage = None;
         for snapshot in find_valid(disk, &dirs.snap(), crate::limits::SNAPSHOT_CANDIDATES)? {
-            match read_snapshot(disk, &snapshot, &mut Nobody) {
+            match read_snapshot(disk, &snapshot, &mut DiscardingVisitor) {
                 Ok(_) => {
                     let logs = names::logs_after(&logs, snapshot.zxid).to_vec();
-                    return Ok(Base { snapshot, logs, until: None });
+                    return Ok(ReplayRange { snapshot, logs, until: None });
                 }
                 // Fall back to an older snapshot. If none is valid, the damage in the newest one is reported.
-                Err(e) if e.trouble == Trouble::Damage => damage = damage.or(Some(e)),
+                Err(e) if e.kind == StorageErrorKind::Damage => damage = damage.or(Some(e)),
                 Err(e) => return Err(e.into()),
             }
         }
         let none = || {
             let what = format!("{} contains no valid snapshot", dirs.snap().display());
-            StorageError::directory(what, "pass the dataDir of a server, or an archive written by oxkeeper backup")
+            StorageError::directory(
+                what,
+                "pass the dataDir of a server, or an archive written by oxkeeper backup",
+            )
         };
         Err(damage.unwrap_or_else(none).into())
     }
 }
 
 /// A visitor that discards everything, for reading a snapshot only to validate it.
-struct Nobody;
+struct DiscardingVisitor;
 
-impl SnapshotVisitor for Nobody {
+impl SnapshotVisitor for DiscardingVisitor {
     fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
         Ok(())
     }
@@ -80,29 +83,30 @@ impl SnapshotVisitor for Nobody {
 /// Selects the znodes to rebuild in memory, and receives the znodes of the snapshot that it does not select.
 ///
 /// Paths are absolute, and the path of the root is `/`.
-pub trait Wanted {
+pub trait ZnodeSelector {
     /// Returns whether the znode should be rebuilt. If it is selected, all of its ancestors must be selected
     /// too.
     fn wants(&self, path: &str) -> bool;
     /// Returns whether a transaction on this path can affect a selected znode.
-    fn concerns(&self, path: &str) -> bool;
+    fn is_affected_by(&self, path: &str) -> bool;
     /// Receives a znode that is not selected, in the state that it has in the snapshot.
-    fn pass(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String>;
+    fn visit_unselected(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String>;
 }
 
 /// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid that it is
 /// current to.
-pub fn rebuild<D: Disk, W: Wanted>(
+pub fn rebuild<D: Disk, W: ZnodeSelector>(
     disk: &D,
-    base: &Base,
+    base: &ReplayRange,
     wanted: &mut W,
     progress: &mut Progress,
-) -> Result<(Tree, Zxid), Fault> {
+) -> Result<(Tree, Zxid), CommandError> {
     // A digest covers the whole tree, so it could not be verified on a partial one.
     let config = TreeConfig { digest: false, extended_types: true, ..TreeConfig::default() };
-    let mut load = Load { tree: TreeBuilder::new(config), acls: HashMap::new(), wanted, nodes: 0, progress };
+    let mut load =
+        SelectiveLoader { tree: TreeBuilder::new(config), acls: HashMap::new(), wanted, nodes: 0, progress };
     let info = read_snapshot(disk, &base.snapshot, &mut load)?;
-    let Load { tree, wanted, progress, .. } = load;
+    let SelectiveLoader { tree, wanted, progress, .. } = load;
     let damaged = |e: String| StorageError::damage(&base.snapshot.path, 0, Some(info.zxid), e);
     let mut tree = tree.finish(info.zxid).map_err(|e| damaged(e.to_string()))?;
     let (mut last, mut applied) = (info.zxid, 0);
@@ -118,7 +122,7 @@ pub fn rebuild<D: Disk, W: Wanted>(
         let path = base.logs.get(step.segment).map(|l| l.path.clone()).unwrap_or_default();
         let record = txn::decode(step.entry.bytes)
             .map_err(|e| StorageError::damage(&path, step.entry.offset, Some(zxid), e.to_string()))?;
-        if let Some(record) = filtered(record, wanted) {
+        if let Some(record) = filter_record(record, wanted) {
             tree.apply(&record.header, &record.txn, &mut Changes::default());
         }
         (last, applied) = (zxid, applied + 1);
@@ -133,7 +137,10 @@ pub fn rebuild<D: Disk, W: Wanted>(
 /// # Errors
 ///
 /// Stops at the first error that `visit` returns, and returns it.
-pub fn each<E>(tree: &Tree, visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result<(), E>) -> Result<(), E> {
+pub fn for_each_znode<E>(
+    tree: &Tree,
+    visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result<(), E>,
+) -> Result<(), E> {
     let mut todo = vec![String::from("/")];
     while let Some(path) = todo.pop() {
         let Some(node) = tree.get(&path) else { continue };
@@ -149,14 +156,14 @@ pub fn each<E>(tree: &Tree, visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result
 
 /// Returns the part of a transaction that affects selected znodes, or `None` if the transaction can be
 /// skipped.
-fn filtered<W: Wanted>(record: Record, wanted: &W) -> Option<Record> {
+fn filter_record<W: ZnodeSelector>(record: Record, wanted: &W) -> Option<Record> {
     let txn = match record.txn {
         // A multi with a failed operation has no effect at all.
         Txn::Multi(parts) if parts.iter().any(|p| p.kind == kind::ERROR) => return None,
         Txn::Multi(parts) => {
             let mine: Vec<SubTxn> = parts
                 .into_iter()
-                .filter(|p| path(&p.txn).is_some_and(|path| wanted.concerns(path)))
+                .filter(|p| changed_path(&p.txn).is_some_and(|path| wanted.is_affected_by(path)))
                 .collect();
             if mine.is_empty() {
                 return None;
@@ -164,10 +171,10 @@ fn filtered<W: Wanted>(record: Record, wanted: &W) -> Option<Record> {
             Txn::Multi(mine)
         }
         Txn::CloseSession { paths } => Txn::CloseSession {
-            paths: paths.map(|all| all.into_iter().filter(|path| wanted.concerns(path)).collect()),
+            paths: paths.map(|all| all.into_iter().filter(|path| wanted.is_affected_by(path)).collect()),
         },
         other => {
-            if !path(&other).is_some_and(|path| wanted.concerns(path)) {
+            if !changed_path(&other).is_some_and(|path| wanted.is_affected_by(path)) {
                 return None;
             }
             other
@@ -178,7 +185,7 @@ fn filtered<W: Wanted>(record: Record, wanted: &W) -> Option<Record> {
 
 /// Returns the path of the znode that a transaction changes, or `None` if it is not a change to a single
 /// znode.
-fn path(txn: &Txn) -> Option<&str> {
+fn changed_path(txn: &Txn) -> Option<&str> {
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => Some(&c.path),
         Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => Some(path),
@@ -187,7 +194,7 @@ fn path(txn: &Txn) -> Option<&str> {
 }
 
 /// A snapshot visitor that adds the selected znodes to a tree, and passes all others to the selector.
-struct Load<'a, W> {
+struct SelectiveLoader<'a, W> {
     tree: TreeBuilder,
     acls: HashMap<i64, Vec<Acl>>,
     wanted: &'a mut W,
@@ -195,7 +202,7 @@ struct Load<'a, W> {
     progress: &'a mut Progress,
 }
 
-impl<W: Wanted> SnapshotVisitor for Load<'_, W> {
+impl<W: ZnodeSelector> SnapshotVisitor for SelectiveLoader<'_, W> {
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         for (id, list) in head.acls {
             self.tree.acl(id, list.clone());
@@ -219,29 +226,29 @@ impl<W: Wanted> SnapshotVisitor for Load<'_, W> {
             crate::tree::OPEN_ACL_ID => &open[..],
             id => self.acls.get(&id).map(Vec::as_slice).unwrap_or_default(),
         };
-        self.wanted.pass(node, acl)
+        self.wanted.visit_unselected(node, acl)
     }
 }
 
 /// The znodes that the transactions in a [`ReplayRange`] change, together with all of their ancestors.
 #[derive(Default)]
-pub struct Touched {
+pub struct TouchedPaths {
     /// The changed paths. Ancestors are not stored, because their total length grows with the square of a
     /// path's depth.
     paths: BTreeSet<String>,
     /// Sessions whose close transaction does not list all of their ephemerals. Logs of ZooKeeper 3.5 and
     /// older have no such list, and the list is truncated if a session has very many ephemerals.
-    ended: HashSet<i64>,
+    closed_without_paths: HashSet<i64>,
 }
 
-impl Touched {
+impl TouchedPaths {
     /// Reads the log and collects the paths that it changes. Memory use is proportional to those paths.
     ///
     /// # Errors
     ///
     /// Fails if the log or the snapshot cannot be read.
-    pub fn by<D: Disk>(disk: &D, base: &Base) -> Result<Touched, Fault> {
-        let mut touched = Touched::default();
+    pub fn collect<D: Disk>(disk: &D, base: &ReplayRange) -> Result<TouchedPaths, CommandError> {
+        let mut touched = TouchedPaths::default();
         walk(disk, &base.logs, base.snapshot.zxid, &mut |step| {
             let zxid = step.entry.zxid;
             if base.until.is_some_and(|until| zxid > until) {
@@ -250,30 +257,30 @@ impl Touched {
             if zxid > base.snapshot.zxid
                 && let Ok(record) = txn::decode(step.entry.bytes)
             {
-                touched.txn(record.header.client_id, &record.txn);
+                touched.add_txn(record.header.client_id, &record.txn);
             }
             Ok(ControlFlow::Continue(()))
         })?;
         touched.add("/");
         // Closing these sessions deleted ephemerals that the log does not list, so look them up in the
         // snapshot.
-        if !touched.ended.is_empty() {
-            read_snapshot(disk, &base.snapshot, &mut Ephemerals(&mut touched))?;
+        if !touched.closed_without_paths.is_empty() {
+            read_snapshot(disk, &base.snapshot, &mut EphemeralCollector(&mut touched))?;
         }
         Ok(touched)
     }
 
-    fn txn(&mut self, session: i64, txn: &Txn) {
+    fn add_txn(&mut self, session: i64, txn: &Txn) {
         match txn {
-            Txn::Multi(parts) => parts.iter().for_each(|p| self.txn(session, &p.txn)),
+            Txn::Multi(parts) => parts.iter().for_each(|p| self.add_txn(session, &p.txn)),
             Txn::CloseSession { paths } => {
                 paths.iter().flatten().for_each(|p| self.add(p));
-                if !paths.as_deref().is_some_and(txn::names_all) {
-                    self.ended.insert(session);
+                if !paths.as_deref().is_some_and(txn::close_paths_are_complete) {
+                    self.closed_without_paths.insert(session);
                 }
             }
             other => {
-                if let Some(path) = path(other) {
+                if let Some(path) = changed_path(other) {
                     self.add(path);
                 }
             }
@@ -287,7 +294,7 @@ impl Touched {
     }
 
     /// Returns whether the log changes this znode or one of its descendants.
-    pub fn has(&self, path: &str) -> bool {
+    pub fn contains(&self, path: &str) -> bool {
         if self.paths.contains(path) {
             return true;
         }
@@ -302,15 +309,15 @@ impl Touched {
 
 /// A snapshot visitor that adds the ephemerals of the sessions in `closed_without_paths` to the changed
 /// paths.
-struct Ephemerals<'t>(&'t mut Touched);
+struct EphemeralCollector<'t>(&'t mut TouchedPaths);
 
-impl SnapshotVisitor for Ephemerals<'_> {
+impl SnapshotVisitor for EphemeralCollector<'_> {
     fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
         Ok(())
     }
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
-        if self.0.ended.contains(&node.stat.ephemeral_owner) {
+        if self.0.closed_without_paths.contains(&node.stat.ephemeral_owner) {
             self.0.add(node.path);
         }
         Ok(())
@@ -322,18 +329,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_touched_brings_its_ancestors() {
-        let mut t = Touched::default();
-        t.txn(7, &Txn::Delete { path: "/a/b/c".into() });
-        t.txn(7, &Txn::CloseSession { paths: Some(vec!["/e".into()]) });
-        assert!(t.ended.is_empty());
+    fn touched_paths_include_their_ancestors() {
+        let mut t = TouchedPaths::default();
+        t.add_txn(7, &Txn::Delete { path: "/a/b/c".into() });
+        t.add_txn(7, &Txn::CloseSession { paths: Some(vec!["/e".into()]) });
+        assert!(t.closed_without_paths.is_empty());
         let many = (0..crate::limits::CLOSE_PATHS_BYTES).map(|n| format!("/{n:09}"));
-        t.txn(8, &Txn::CloseSession { paths: Some(txn::named(many)) });
-        assert!(t.ended.contains(&8), "a truncated list counts as incomplete");
+        t.add_txn(8, &Txn::CloseSession { paths: Some(txn::limit_close_paths(many)) });
+        assert!(t.closed_without_paths.contains(&8), "a truncated list counts as incomplete");
         for (path, has) in
             [("/", true), ("/a", true), ("/a/b", true), ("/a/b/c", true), ("/e", true), ("/b", false)]
         {
-            assert_eq!(t.has(path), has, "{path}");
+            assert_eq!(t.contains(path), has, "{path}");
         }
     }
 }

@@ -12,10 +12,10 @@ use std::time::Duration;
 /// Reports the progress of a long-running operation.
 pub struct Progress {
     /// The output, or `None` if progress is not shown.
-    to: Option<Box<dyn Write>>,
+    out: Option<Box<dyn Write>>,
     /// The name of the file that is being processed.
-    what: String,
-    said: Instant,
+    file_name: String,
+    last_update: Instant,
     /// Whether anything has been printed, in which case the line must be terminated on drop.
     shown: bool,
 }
@@ -37,37 +37,37 @@ impl Progress {
     }
 
     fn new(to: Option<Box<dyn Write>>) -> Progress {
-        Progress { to, what: String::new(), said: clock::mono(), shown: false }
+        Progress { out: to, file_name: String::new(), last_update: clock::mono(), shown: false }
     }
 
     /// Starts reporting on `file`, at byte offset `at`.
     pub fn begin(&mut self, file: &Path, at: u64) {
-        self.what = file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        self.at(at);
+        self.file_name = file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+        self.set_offset(at);
     }
 
     /// Reports that the current file has been processed up to byte offset `at`.
-    pub fn at(&mut self, at: u64) {
+    pub fn set_offset(&mut self, at: u64) {
         if self.is_due() {
-            self.say(format!("{}: {} MiB  ", self.what, at >> 20));
+            self.print_line(format!("{}: {} MiB  ", self.file_name, at >> 20));
         }
     }
 
     /// Reports that `done` items have been processed. `what` is their plural name, such as "znodes".
     pub fn count(&mut self, done: u64, what: &str) {
         if self.is_due() {
-            self.say(format!("{done} {what}  "));
+            self.print_line(format!("{done} {what}  "));
         }
     }
 
     fn is_due(&self) -> bool {
-        self.to.is_some() && clock::mono().since(self.said) >= Duration::from_secs(1)
+        self.out.is_some() && clock::mono().since(self.last_update) >= Duration::from_secs(1)
     }
 
-    fn say(&mut self, text: String) {
-        self.said = clock::mono();
+    fn print_line(&mut self, text: String) {
+        self.last_update = clock::mono();
         self.shown = true;
-        if let Some(to) = self.to.as_mut() {
+        if let Some(to) = self.out.as_mut() {
             // The carriage return overwrites the previous update. Write errors are ignored.
             let _ = write!(to, "\r{}", escape(&text)).and_then(|()| to.flush());
         }
@@ -76,7 +76,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if let Some(to) = self.to.as_mut().filter(|_| self.shown) {
+        if let Some(to) = self.out.as_mut().filter(|_| self.shown) {
             let _ = writeln!(to);
         }
     }

@@ -18,39 +18,39 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::rescue::{self, AskError};
-use crate::limits::{HEARTBEAT_TIMEOUT_MS, RESCUE_PATIENCE_MS, SWITCH_TIMEOUT_MS};
-use crate::zab::sites::{Promotion, PromotionReport, SiteState, Verdict};
+use super::rescue::{self, RescueSocketError};
+use crate::limits::{HEARTBEAT_TIMEOUT_MS, RESCUE_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
+use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict, SiteState};
 
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How often the command prints that it is still waiting for the active site to time out.
-const WAIT_NOTICE: Duration = Duration::from_secs(2);
+const WAIT_NOTICE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long to wait before reporting that a planned switch has failed. This is longer than the switch
 /// timeout, because the leader can still hand over until it learns that the request has expired.
-const SWITCH_GIVEN_UP: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
+const PLANNED_SWITCH_WAIT: Duration = Duration::from_millis(SWITCH_TIMEOUT_MS + HEARTBEAT_TIMEOUT_MS);
 
 /// The minimum time to wait for an answer, regardless of `--timeout`. It is longer than the time for which
 /// the server itself waits for the member's state machine to answer.
-const MIN_PATIENCE: Duration = Duration::from_millis(RESCUE_PATIENCE_MS + 1000);
+const MIN_ANSWER_TIMEOUT: Duration = Duration::from_millis(RESCUE_TIMEOUT_MS + 1000);
 
-const LAPSED: &str =
-    "either a majority of this site did not answer in time, or the active site became reachable again; \
+const REQUEST_EXPIRED: &str = "either a majority of this site did not answer in time, or the active site became reachable again; \
      nothing was changed";
 
-const STILL_IN_DOUBT: &str = "Nothing was changed. If syncLimit times tickTime is longer than --timeout, raise --timeout. \
+const ACTIVE_SITE_NOT_TIMED_OUT: &str = "Nothing was changed. If syncLimit times tickTime is longer than --timeout, raise --timeout. \
      Otherwise the members named above can still reach the active site: run oxkeeper promote --dry-run \
      on one of them.";
 
-const NOT_HANDED_OVER: &str = "the other site did not hand over and is still the active site: check the log of its leader";
+const NOT_HANDED_OVER: &str =
+    "the other site did not hand over and is still the active site: check the log of its leader";
 
-const RECORDED: &str = "The promotion is recorded and stays in effect: the members of this site are now the voters, and \
+const PROMOTION_RECORDED: &str = "The promotion is recorded and stays in effect: the members of this site are now the voters, and \
      the other site will stop serving as soon as it reaches this member. To complete the promotion, \
      start the remaining members of this site. To undo it, start the other site while it can reach this \
      member, and run oxkeeper promote --force there.";
 
-const UNKNOWN: &str = "The promotion may be recorded. Before the other site serves again, run oxkeeper promote --dry-run \
+const OUTCOME_UNKNOWN: &str = "The promotion may be recorded. Before the other site serves again, run oxkeeper promote --dry-run \
      here to see which site is active. To undo a recorded promotion, start the other site while it can \
      reach this member, and run oxkeeper promote --force there.";
 
@@ -95,15 +95,15 @@ fn promote(args: &PromoteArgs) -> Result<String, i32> {
     if !args.planned && !args.force {
         wait_for_timeout_of_active_site(args)?;
     }
-    let if_unknown = if args.dry_run { "A dry run changes nothing." } else { UNKNOWN };
-    let report = ask(args, asked).map_err(|e| e.report("promote", if_unknown))?;
+    let if_unknown = if args.dry_run { "A dry run changes nothing." } else { OUTCOME_UNKNOWN };
+    let report = send_request(args, asked).map_err(|e| e.report("promote", if_unknown))?;
     report.findings.iter().for_each(|line| println!("{line}"));
     match report.verdict {
-        Verdict::Refused(why) => Err(failed(&format!("refused: {why}"))),
-        Verdict::Serving => Ok("this site is already the active site".to_owned()),
-        Verdict::Possible => Ok("this site can be promoted; nothing was changed".to_owned()),
-        Verdict::UnderWay if args.dry_run => Ok("this site is about to start serving".to_owned()),
-        Verdict::UnderWay => wait_until_serving(args),
+        PromotionVerdict::Refused(why) => Err(report_failure(&format!("refused: {why}"))),
+        PromotionVerdict::Serving => Ok("this site is already the active site".to_owned()),
+        PromotionVerdict::Possible => Ok("this site can be promoted; nothing was changed".to_owned()),
+        PromotionVerdict::UnderWay if args.dry_run => Ok("this site is about to start serving".to_owned()),
+        PromotionVerdict::UnderWay => wait_until_serving(args),
     }
 }
 
@@ -114,21 +114,26 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
     let begun = Instant::now();
     let mut next_notice = Duration::ZERO;
     loop {
-        let report = ask(args, Promotion { dry_run: true, ..Promotion::default() })
+        let report = send_request(args, Promotion { dry_run: true, ..Promotion::default() })
             .map_err(|e| e.report("promote", "Nothing was changed."))?;
         // Only a temporary refusal is worth waiting for. The caller's own request will report any other
         // result.
-        let (Verdict::Refused(why), true) = (&report.verdict, report.is_temporary) else { return Ok(()) };
+        let (PromotionVerdict::Refused(why), true) = (&report.verdict, report.is_temporary) else {
+            return Ok(());
+        };
         let waited = begun.elapsed();
         if waited.as_secs() >= u64::from(args.timeout) {
             report.findings.iter().for_each(|line| println!("{line}"));
-            return Err(failed(&format!("gave up after {} s: {why}\n{STILL_IN_DOUBT}", args.timeout)));
+            return Err(report_failure(&format!(
+                "gave up after {} s: {why}\n{ACTIVE_SITE_NOT_TIMED_OUT}",
+                args.timeout
+            )));
         }
         if waited >= next_notice {
             println!("waiting ({} of at most {} s): {why}", waited.as_secs(), args.timeout);
-            next_notice = waited + WAIT_NOTICE;
+            next_notice = waited + WAIT_NOTICE_INTERVAL;
         }
-        sleep(POLL);
+        sleep(POLL_INTERVAL);
     }
 }
 
@@ -139,56 +144,60 @@ fn wait_for_timeout_of_active_site(args: &PromoteArgs) -> Result<(), i32> {
 fn wait_until_serving(args: &PromoteArgs) -> Result<String, i32> {
     let begun = Instant::now();
     loop {
-        sleep(POLL);
-        let report = ask(args, Promotion { planned: args.planned, force: false, dry_run: true })
+        sleep(POLL_INTERVAL);
+        let report = send_request(args, Promotion { planned: args.planned, force: false, dry_run: true })
             .map_err(|e| poll_failed(&e))?;
         let why = match report.verdict {
-            Verdict::Serving => {
+            PromotionVerdict::Serving => {
                 return Ok(format!("this site is serving after {:.1} s", begun.elapsed().as_secs_f64()));
             }
             // A refusal is not final here. Members do not report their last zxid while they write the new
             // generation to disk, so a dry run can be refused during a successful promotion.
-            Verdict::Refused(why) => why,
-            Verdict::UnderWay | Verdict::Possible => {
-                "its members are still electing a leader or synchronizing with it: check their logs".to_owned()
+            PromotionVerdict::Refused(why) => why,
+            PromotionVerdict::UnderWay | PromotionVerdict::Possible => {
+                "its members are still electing a leader or synchronizing with it: check their logs"
+                    .to_owned()
             }
         };
         let is_late = begun.elapsed().as_secs() >= u64::from(args.timeout);
         let remains = match report.site {
             // The site is still on standby with no request pending, so the request has expired without
             // effect.
-            Some(SiteState::Standby) if !args.planned => return Err(failed(LAPSED)),
-            Some(SiteState::Standby) if begun.elapsed() >= SWITCH_GIVEN_UP => {
-                return Err(failed(NOT_HANDED_OVER));
+            Some(SiteState::Standby) if !args.planned => return Err(report_failure(REQUEST_EXPIRED)),
+            Some(SiteState::Standby) if begun.elapsed() >= PLANNED_SWITCH_WAIT => {
+                return Err(report_failure(NOT_HANDED_OVER));
             }
-            Some(SiteState::Active) if is_late => RECORDED,
-            None if is_late => UNKNOWN,
+            Some(SiteState::Active) if is_late => PROMOTION_RECORDED,
+            None if is_late => OUTCOME_UNKNOWN,
             _ => continue,
         };
-        return Err(failed(&format!("this site is still not serving after {} s: {why}\n{remains}", args.timeout)));
+        return Err(report_failure(&format!(
+            "this site is still not serving after {} s: {why}\n{remains}",
+            args.timeout
+        )));
     }
 }
 
-fn ask(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, AskError> {
-    let patience = Duration::from_secs(args.timeout.into()).clamp(MIN_PATIENCE, rescue::PATIENCE);
-    let answer = args.socket.ask(&format!("promote {}", serde_json::json!(asked)), patience)?;
+fn send_request(args: &PromoteArgs, asked: Promotion) -> Result<PromotionReport, RescueSocketError> {
+    let patience = Duration::from_secs(args.timeout.into()).clamp(MIN_ANSWER_TIMEOUT, rescue::ANSWER_TIMEOUT);
+    let answer = args.socket.send_request(&format!("promote {}", serde_json::json!(asked)), patience)?;
     serde_json::from_str(&answer)
-        .map_err(|e| AskError::OutcomeUnknown(format!("cannot parse the server's answer: {e}")))
+        .map_err(|e| RescueSocketError::OutcomeUnknown(format!("cannot parse the server's answer: {e}")))
 }
 
 /// Reports a failure to poll the member, and returns the exit status.
 ///
 /// The member has already accepted the promotion, so any such failure leaves the outcome unknown.
-fn poll_failed(error: &AskError) -> i32 {
-    let code = error.report("promote", UNKNOWN);
+fn poll_failed(error: &RescueSocketError) -> i32 {
+    let code = error.report("promote", OUTCOME_UNKNOWN);
     // `report` has already printed this advice for `OutcomeUnknown`.
-    if !matches!(error, AskError::OutcomeUnknown(_)) {
-        eprintln!("oxkeeper promote: {UNKNOWN}");
+    if !matches!(error, RescueSocketError::OutcomeUnknown(_)) {
+        eprintln!("oxkeeper promote: {OUTCOME_UNKNOWN}");
     }
     code
 }
 
-fn failed(why: &str) -> i32 {
+fn report_failure(why: &str) -> i32 {
     eprintln!("oxkeeper promote: {why}");
     1
 }

@@ -79,13 +79,13 @@ fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), String> {
     let old = outdated(&disk, dirs, keep).map_err(|e| e.to_string())?;
     for path in old.logs.iter().chain(&old.snapshots) {
         // A closed pipe must not stop the purge.
-        let _ = writeln!(out, "Removing file: {}\t{}", changed(path), path.display());
+        let _ = writeln!(out, "Removing file: {}\t{}", format_mtime(path), path.display());
     }
     remove_all(&disk, dirs, old).map(drop).map_err(|e| e.to_string())
 }
 
 /// Formats a file's modification time in UTC, as in `Nov 20, 2026, 5:40:12 PM`.
-fn changed(path: &Path) -> String {
+fn format_mtime(path: &Path) -> String {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let since = std::fs::metadata(path).and_then(|m| m.modified()).ok();
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_judged_as_purge_txn_log_judges_them() {
+    fn arguments_are_validated_like_purge_txn_log() {
         let dir = tempfile::tempdir().unwrap();
         let here = dir.path().to_str().unwrap();
         assert!(parse(&words(&[here, "-n", "3"])).is_ok());
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_named_before_they_go_and_without_snapshots_all_stay() {
+    fn removed_files_are_listed_and_nothing_is_removed_without_snapshots() {
         let dir = tempfile::tempdir().unwrap();
         let version = dir.path().join("version-2");
         fs::create_dir(&version).unwrap();

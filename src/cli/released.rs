@@ -34,7 +34,7 @@ fn offered() -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     let mut line = CommandLine::command();
     line.build();
-    commands(&line, "oxkeeper", &mut all);
+    add_command(&line, "oxkeeper", &mut all);
     for key in keys::all() {
         let names = [("key", key.name), ("property", key.property)];
         all.extend(names.iter().filter(|(_, n)| !n.is_empty()).map(|(what, name)| format!("{what} {name}")));
@@ -58,7 +58,7 @@ fn offered() -> BTreeSet<String> {
 
 /// Adds a command to `all`, together with its flags, their possible values, its positional arguments and,
 /// recursively, its subcommands.
-fn commands(command: &Command, path: &str, all: &mut BTreeSet<String>) {
+fn add_command(command: &Command, path: &str, all: &mut BTreeSet<String>) {
     all.insert(path.to_owned());
     for argument in command.get_arguments() {
         let long = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
@@ -75,7 +75,7 @@ fn commands(command: &Command, path: &str, all: &mut BTreeSet<String>) {
     }
     for below in command.get_subcommands().filter(|below| below.get_name() != "help") {
         for name in [below.get_name()].into_iter().chain(below.get_all_aliases()) {
-            commands(below, &format!("{path} {name}"), all);
+            add_command(below, &format!("{path} {name}"), all);
         }
     }
 }
@@ -86,7 +86,7 @@ fn missing<'a>(released: &'a str, offered: &BTreeSet<String>) -> Vec<&'a str> {
 }
 
 #[test]
-fn whatever_was_released_is_offered() {
+fn everything_released_is_still_offered() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/offered.txt");
     let released = std::fs::read_to_string(&path).unwrap_or_default();
     let offered = offered();
@@ -105,7 +105,7 @@ fn whatever_was_released_is_offered() {
 }
 
 #[test]
-fn what_is_taken_away_is_found() {
+fn a_removed_item_is_detected() {
     let all = offered();
     let released: String = all.iter().map(|line| format!("{line}\n")).collect();
     for gone in [

@@ -15,16 +15,16 @@ use clap::Args;
 
 use super::connection::{HEADING, read_settings};
 use crate::config::EXIT_BAD_CONFIG;
-use crate::limits::{ACTION_PATIENCE_MS, RESCUE_ANSWER, RESCUE_PATIENCE_MS};
+use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_ANSWER, RESCUE_TIMEOUT_MS};
 
 /// The default socket paths: the one used in the manual's examples, and the one in the packaged zoo.cfg.
-const USUAL_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
+const DEFAULT_SOCKETS: [&str; 2] = ["/run/oxkeeper/rescue.sock", "/run/oxkeeper/rescue.socket"];
 
 /// How long a command waits for the server's answer. This is longer than the server itself waits for the
 /// requested action to complete.
-pub(super) const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS + RESCUE_PATIENCE_MS);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_millis(ACTION_TIMEOUT_MS + RESCUE_TIMEOUT_MS);
 
-const UNKNOWN: &str = "The session may have been given super user rights for the requested time: check the server's log. \
+const OUTCOME_UNKNOWN: &str = "The session may have been given super user rights for the requested time: check the server's log. \
      To revoke them, close the session's connection.";
 
 /// The arguments that locate the rescue socket of the local server.
@@ -40,31 +40,35 @@ pub struct SocketArgs {
 }
 
 impl SocketArgs {
-    fn path(&self) -> Result<PathBuf, AskError> {
+    fn path(&self) -> Result<PathBuf, RescueSocketError> {
         match (&self.socket, &self.config) {
             (Some(socket), _) => Ok(socket.clone()),
             (None, Some(config)) => {
                 let settings =
-                    read_settings(config).map_err(|error| AskError::NoSocket(error.to_string()))?;
+                    read_settings(config).map_err(|error| RescueSocketError::NoSocket(error.to_string()))?;
                 let unset = || {
                     format!("{} does not set rescue.socket; add it and restart the server", config.display())
                 };
-                settings.safety.rescue_socket.ok_or_else(|| AskError::NoSocket(unset()))
+                settings.safety.rescue_socket.ok_or_else(|| RescueSocketError::NoSocket(unset()))
             }
-            (None, None) => Ok(usual_socket(|path| Path::new(path).exists()).into()),
+            (None, None) => Ok(default_socket(|path| Path::new(path).exists()).into()),
         }
     }
 
     /// Sends a one-line request to the rescue socket and returns the server's answer. `patience` is the
     /// timeout for sending and for receiving.
-    pub(super) fn ask(&self, request: &str, patience: Duration) -> Result<String, AskError> {
-        ask(&self.path()?, request, patience)
+    pub(super) fn send_request(
+        &self,
+        request: &str,
+        patience: Duration,
+    ) -> Result<String, RescueSocketError> {
+        send_request(&self.path()?, request, patience)
     }
 }
 
 /// Returns the first default socket path that exists, or the first of them if none does.
-fn usual_socket(exists: impl Fn(&str) -> bool) -> &'static str {
-    USUAL_SOCKETS.into_iter().find(|path| exists(path)).unwrap_or(USUAL_SOCKETS[0])
+fn default_socket(exists: impl Fn(&str) -> bool) -> &'static str {
+    DEFAULT_SOCKETS.into_iter().find(|path| exists(path)).unwrap_or(DEFAULT_SOCKETS[0])
 }
 
 /// Give one session the rights of the super user for a few minutes
@@ -94,7 +98,7 @@ pub fn run(args: &RescueArgs) -> i32 {
         return EXIT_BAD_CONFIG;
     }
     let request = format!("super {} {}", args.session, args.minutes);
-    print(args.socket.ask(&request, PATIENCE).map_err(|e| e.report("rescue", UNKNOWN)))
+    print(args.socket.send_request(&request, ANSWER_TIMEOUT).map_err(|e| e.report("rescue", OUTCOME_UNKNOWN)))
 }
 
 /// Prints a successful answer and returns 0. An error has already been printed, so only its exit status is
@@ -105,7 +109,7 @@ pub(super) fn print(answer: Result<String, i32>) -> i32 {
 
 /// The reason why a request to the rescue socket failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum AskError {
+pub(super) enum RescueSocketError {
     #[error(
         "{}: {source}: run this command as root on the server's machine, and pass the server's zoo.cfg \
          with --config or its rescue.socket with --socket",
@@ -121,15 +125,15 @@ pub(super) enum AskError {
     OutcomeUnknown(String),
 }
 
-impl AskError {
+impl RescueSocketError {
     /// Prints the error with `command` as its prefix, and returns the exit status. If the outcome is unknown,
     /// also prints the advice `if_unknown`.
     pub(super) fn report(&self, command: &str, if_unknown: &str) -> i32 {
         eprintln!("oxkeeper {command}: {self}");
         match self {
-            AskError::NotSent { .. } | AskError::NoSocket(_) => EXIT_BAD_CONFIG,
-            AskError::Refused(_) => 1,
-            AskError::OutcomeUnknown(_) => {
+            RescueSocketError::NotSent { .. } | RescueSocketError::NoSocket(_) => EXIT_BAD_CONFIG,
+            RescueSocketError::Refused(_) => 1,
+            RescueSocketError::OutcomeUnknown(_) => {
                 eprintln!("oxkeeper {command}: {if_unknown}");
                 1
             }
@@ -140,16 +144,19 @@ impl AskError {
 /// Sends a one-line request to the rescue socket and returns the text of the server's answer.
 ///
 /// The connection is closed on return, which cancels the request if the server has not started on it yet.
-fn ask(socket: &Path, request: &str, patience: Duration) -> Result<String, AskError> {
+fn send_request(socket: &Path, request: &str, patience: Duration) -> Result<String, RescueSocketError> {
     let stream = send(socket, request, patience)
-        .map_err(|source| AskError::NotSent { socket: socket.to_owned(), source })?;
+        .map_err(|source| RescueSocketError::NotSent { socket: socket.to_owned(), source })?;
     let mut answer = String::new();
     match BufReader::new(stream.take(RESCUE_ANSWER)).read_line(&mut answer) {
         Ok(_) => parse_answer(&answer),
-        Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => Err(
-            AskError::OutcomeUnknown(format!("the server did not answer within {} s", patience.as_secs())),
-        ),
-        Err(e) => Err(AskError::OutcomeUnknown(format!("the server did not answer: {e}"))),
+        Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
+            Err(RescueSocketError::OutcomeUnknown(format!(
+                "the server did not answer within {} s",
+                patience.as_secs()
+            )))
+        }
+        Err(e) => Err(RescueSocketError::OutcomeUnknown(format!("the server did not answer: {e}"))),
     }
 }
 
@@ -161,13 +168,13 @@ fn send(socket: &Path, request: &str, patience: Duration) -> io::Result<UnixStre
     Ok(stream)
 }
 
-fn parse_answer(answer: &str) -> Result<String, AskError> {
+fn parse_answer(answer: &str) -> Result<String, RescueSocketError> {
     // An answer without its final line feed was cut off, so it does not prove either outcome.
     match answer.strip_suffix('\n').and_then(|line| line.split_once(' ')) {
         Some(("ok", text)) => Ok(text.to_owned()),
-        Some(("unknown", why)) => Err(AskError::OutcomeUnknown(why.to_owned())),
-        Some((_, why)) => Err(AskError::Refused(why.to_owned())),
-        None => Err(AskError::OutcomeUnknown("the server did not answer".to_owned())),
+        Some(("unknown", why)) => Err(RescueSocketError::OutcomeUnknown(why.to_owned())),
+        Some((_, why)) => Err(RescueSocketError::Refused(why.to_owned())),
+        None => Err(RescueSocketError::OutcomeUnknown("the server did not answer".to_owned())),
     }
 }
 
@@ -178,9 +185,12 @@ mod tests {
     #[test]
     fn only_a_complete_answer_settles_the_outcome() {
         assert_eq!(parse_answer("ok done\n").expect("a result"), "done");
-        assert!(matches!(parse_answer("refused no\n"), Err(AskError::Refused(why)) if why == "no"));
+        assert!(matches!(parse_answer("refused no\n"), Err(RescueSocketError::Refused(why)) if why == "no"));
         for unsettled in ["", "ok do", "unknown it is queued\n"] {
-            assert!(matches!(parse_answer(unsettled), Err(AskError::OutcomeUnknown(_))), "{unsettled:?}");
+            assert!(
+                matches!(parse_answer(unsettled), Err(RescueSocketError::OutcomeUnknown(_))),
+                "{unsettled:?}"
+            );
         }
     }
 
@@ -188,7 +198,7 @@ mod tests {
     fn the_socket_of_a_packaged_server_is_found_without_a_flag() {
         let mut lines = include_str!("../../packaging/etc/zoo.cfg").lines();
         let packaged = lines.find_map(|line| line.strip_prefix("rescue.socket=")).expect("a socket");
-        assert_eq!(usual_socket(|path| path == packaged), packaged);
-        assert_eq!([usual_socket(|_| true), usual_socket(|_| false)], ["/run/oxkeeper/rescue.sock"; 2]);
+        assert_eq!(default_socket(|path| path == packaged), packaged);
+        assert_eq!([default_socket(|_| true), default_socket(|_| false)], ["/run/oxkeeper/rescue.sock"; 2]);
     }
 }

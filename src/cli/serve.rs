@@ -20,12 +20,12 @@ use tracing::{Level, error, info, warn};
 
 use super::configuration::{ConfigArgs, OnDisk};
 use super::logging::{self, Logging};
-use crate::config::report::{KeyReport, differences};
-use crate::config::{EXIT_BAD_CONFIG, Findings, Loaded, Severity, load};
+use crate::config::report::{KeyReport, changed_keys};
+use crate::config::{EXIT_BAD_CONFIG, Findings, LoadedConfig, Severity, load};
 use crate::kerberos::use_krb5_conf;
-use crate::os::log::{Format, LogFile, LogGuard, LogLevel, LogOptions, install};
+use crate::os::log::{LogFileOptions, LogFormat, LogGuard, LogLevel, LogOptions, install};
 use crate::server;
-use crate::server::lifecycle::reload::Fresh;
+use crate::server::lifecycle::reload::ReloadedConfig;
 
 /// Run a server in the foreground
 #[derive(Debug, Clone, Args)]
@@ -46,7 +46,7 @@ pub struct ServeArgs {
     pub log_level: Option<String>,
     /// Format of log lines [default: text, or journal under systemd]
     #[arg(long, value_enum, value_name = "FORMAT")]
-    pub log_format: Option<Format>,
+    pub log_format: Option<LogFormat>,
     /// Log to this file instead of standard error
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
@@ -64,7 +64,7 @@ pub struct ServeArgs {
 
 /// Additional input that the container's entry point passes to `serve`.
 #[derive(Default)]
-pub struct Additions {
+pub struct ContainerOverrides {
     /// Environment variables that override those of the process when the configuration is loaded.
     pub environment: BTreeMap<String, String>,
     /// Warnings that arose before logging was set up.
@@ -72,20 +72,20 @@ pub struct Additions {
 }
 
 /// The default maximum size of a log file in MiB, and the default number of rotated files to keep.
-const LOG_FILE: (u64, u32) = (64, 10);
+const LOG_FILE_DEFAULTS: (u64, u32) = (64, 10);
 
 impl ServeArgs {
     fn logging(&self) -> Result<Logging, String> {
         self.logging.as_deref().map_or_else(|| Ok(Logging::default()), logging::read)
     }
 
-    fn log_options(&self, loaded: &Loaded) -> Result<LogOptions, String> {
+    fn log_options(&self, loaded: &LoadedConfig) -> Result<LogOptions, String> {
         let file = self.logging()?;
-        let megabytes = self.log_file_size.or(file.file_size).unwrap_or(LOG_FILE.0);
-        let log_file = self.log_file.clone().or(file.file.clone()).map(|path| LogFile {
+        let megabytes = self.log_file_size.or(file.file_size).unwrap_or(LOG_FILE_DEFAULTS.0);
+        let log_file = self.log_file.clone().or(file.file.clone()).map(|path| LogFileOptions {
             path,
             max_bytes: megabytes.saturating_mul(1 << 20),
-            keep: self.log_file_count.or(file.file_count).unwrap_or(LOG_FILE.1),
+            keep: self.log_file_count.or(file.file_count).unwrap_or(LOG_FILE_DEFAULTS.1),
         });
         Ok(LogOptions {
             level: self.level(&file, loaded),
@@ -96,13 +96,13 @@ impl ServeArgs {
 
     /// Returns the log level from the first source that sets one: `--log-level` or `OXKEEPER_LOG`, then the
     /// logging file, then `ZOO_LOG4J_PROP`.
-    fn level(&self, file: &Logging, loaded: &Loaded) -> LogLevel {
+    fn level(&self, file: &Logging, loaded: &LoadedConfig) -> LogLevel {
         let sources = [&self.log_level, &file.level, &loaded.log_level];
         let text = sources.into_iter().flatten().find(|text| !text.trim().is_empty());
         LogLevel::parse(text.map_or("", String::as_str))
     }
 
-    fn load(&self, additions: &Additions) -> Loaded {
+    fn load(&self, additions: &ContainerOverrides) -> LoadedConfig {
         let mut request = self.config.request();
         request.environment.extend(additions.environment.clone());
         load(&request, &OnDisk)
@@ -112,30 +112,35 @@ impl ServeArgs {
     ///
     /// `before` holds the keys of the last valid configuration. It is used to find the keys that have
     /// changed, and is updated if the new configuration is valid.
-    fn again(&self, additions: &Additions, before: &mut Vec<KeyReport>, log: &LogGuard) -> Fresh {
+    fn reload(
+        &self,
+        additions: &ContainerOverrides,
+        before: &mut Vec<KeyReport>,
+        log: &LogGuard,
+    ) -> ReloadedConfig {
         let loaded = self.load(additions);
         let level = self.logging().map(|file| self.level(&file, &loaded));
         match level.and_then(|level| log.set_level(&level).map_err(|e| e.to_string())) {
             Ok(()) => {}
             Err(why) => warn!("reload: {why}; the log level is unchanged"),
         }
-        say(&loaded.findings);
+        log_findings(&loaded.findings);
         if loaded.settings.is_none() {
-            return Fresh { settings: None, changed: Vec::new() };
+            return ReloadedConfig { settings: None, changed: Vec::new() };
         }
-        let changed = differences(before, &loaded.keys);
+        let changed = changed_keys(before, &loaded.keys);
         *before = loaded.keys;
-        Fresh { settings: loaded.settings, changed }
+        ReloadedConfig { settings: loaded.settings, changed }
     }
 }
 
 /// Runs `oxkeeper serve` and returns the exit status.
 pub fn run(args: &ServeArgs) -> i32 {
-    run_with(args, &Additions::default())
+    run_with(args, &ContainerOverrides::default())
 }
 
 /// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
-pub fn run_with(args: &ServeArgs, additions: &Additions) -> i32 {
+pub fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 {
     // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
     // is safe only before the first thread starts. So this comes before logging is set up, and a failure is
     // reported afterwards.
@@ -165,15 +170,17 @@ pub fn run_with(args: &ServeArgs, additions: &Additions) -> i32 {
     code
 }
 
-fn serve(args: &ServeArgs, additions: &Additions, loaded: Loaded, log: &LogGuard) -> i32 {
-    say(&loaded.findings);
+fn serve(args: &ServeArgs, additions: &ContainerOverrides, loaded: LoadedConfig, log: &LogGuard) -> i32 {
+    log_findings(&loaded.findings);
     let Some(settings) = loaded.settings else {
-        report_error(&"the configuration has errors, so the server was not started (run `oxkeeper check` for a \
-             report on every key)");
+        report_error(
+            &"the configuration has errors, so the server was not started (run `oxkeeper check` for a \
+             report on every key)",
+        );
         return EXIT_BAD_CONFIG;
     };
     let mut keys = loaded.keys;
-    match server::run(settings, &mut || args.again(additions, &mut keys, log)) {
+    match server::run(settings, &mut || args.reload(additions, &mut keys, log)) {
         Ok(()) => 0,
         Err(failure) => {
             report_error(&failure.text);
@@ -192,7 +199,7 @@ fn report_error(error: &dyn Display) {
     }
 }
 
-fn say(findings: &Findings) {
+fn log_findings(findings: &Findings) {
     for finding in &findings.0 {
         match finding.severity {
             Severity::Error => report_error(finding),

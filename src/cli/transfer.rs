@@ -6,9 +6,9 @@
 
 use clap::Args;
 
-use super::rescue::{PATIENCE, SocketArgs, print};
+use super::rescue::{ANSWER_TIMEOUT, SocketArgs, print};
 
-const UNKNOWN: &str =
+const OUTCOME_UNKNOWN: &str =
     "Leadership may have been transferred. Run oxkeeper status --ensemble to see which member is the leader.";
 
 /// Transfer leadership to another member
@@ -30,5 +30,9 @@ pub struct TransferArgs {
 /// Runs `oxkeeper transfer` and returns the exit status.
 pub fn run(args: &TransferArgs) -> i32 {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
-    print(args.socket.ask(&format!("transfer{to}"), PATIENCE).map_err(|e| e.report("transfer", UNKNOWN)))
+    print(
+        args.socket
+            .send_request(&format!("transfer{to}"), ANSWER_TIMEOUT)
+            .map_err(|e| e.report("transfer", OUTCOME_UNKNOWN)),
+    )
 }

@@ -8,13 +8,13 @@
 //! * Every znode is visited once. Znodes whose ACL denies access are counted, so that the command can report
 //!   them.
 
-use super::archive::{Pace, open, verify};
+use super::archive::{CopyThrottle, open, verify};
 use super::connection::{ConnectionArgs, HEADING};
 use super::directories::DataArgs;
-use super::fault::{Fault, plain};
-use super::point_in_time::{Base, Touched, Wanted, each, rebuild};
+use super::fault::{CommandError, sanitize};
+use super::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use super::progress::Progress;
-use super::walking::{Ask, Walk};
+use super::walking::{Walk, WalkOptions};
 use crate::client::{Blocking, ClientError};
 use crate::disk::Disk;
 use crate::error::Code;
@@ -41,7 +41,7 @@ pub struct TreeArgs {
 }
 
 /// The information about a znode that a visitor receives.
-pub struct Seen<'a> {
+pub struct VisitedZnode<'a> {
     /// The absolute path of the znode.
     pub path: &'a str,
     /// The znode's ACL.
@@ -53,7 +53,7 @@ pub struct Seen<'a> {
 }
 
 /// A callback that is called once for each znode.
-pub type Visit<'v> = dyn FnMut(&Seen<'_>) -> Result<(), Fault> + 'v;
+pub type ZnodeVisitor<'v> = dyn FnMut(&VisitedZnode<'_>) -> Result<(), CommandError> + 'v;
 
 impl TreeArgs {
     /// Returns whether the tree is read from a data directory. With `--live` or `--server`, `--config` only
@@ -63,7 +63,7 @@ impl TreeArgs {
         self.data.data_dir.is_some() || (self.data.config.is_some() && !connects)
     }
 
-    fn session(&self, property: &[String]) -> Result<Blocking, Fault> {
+    fn session(&self, property: &[String]) -> Result<Blocking, CommandError> {
         let connection = self.connection.resolve(self.data.config.as_deref(), property)?;
         Ok(connection.open(&connection.connect_string())?)
     }
@@ -74,7 +74,7 @@ impl TreeArgs {
     ///
     /// Fails if the tree or the ACL cannot be read. For a data directory or an archive, a missing znode is
     /// also an error.
-    pub fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, Fault> {
+    pub fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, CommandError> {
         if self.archive.is_some() || self.reads_directory() {
             let mut found = None;
             self.visit(property, path, &mut |seen| {
@@ -101,21 +101,26 @@ impl TreeArgs {
     /// # Errors
     ///
     /// Fails if `visit` returns an error, or if the tree cannot be read.
-    pub fn visit(&self, property: &[String], top: &str, visit: &mut Visit<'_>) -> Result<u64, Fault> {
+    pub fn visit(
+        &self,
+        property: &[String],
+        top: &str,
+        visit: &mut ZnodeVisitor<'_>,
+    ) -> Result<u64, CommandError> {
         let mut progress = Progress::on_terminal();
         let disk = RealDisk::new();
         if let Some(path) = &self.archive {
             let archive = open(&disk, path)?;
-            verify::verify(&archive, &mut Pace::new(None), &mut progress)?;
-            let base = Base::newest(&archive.disk, &archive.dirs)?;
-            return of_files(&archive.disk, &base, top, visit, &mut progress).map(|()| 0);
+            verify::verify(&archive, &mut CopyThrottle::new(None), &mut progress)?;
+            let base = ReplayRange::newest(&archive.disk, &archive.dirs)?;
+            return visit_stored_tree(&archive.disk, &base, top, visit, &mut progress).map(|()| 0);
         }
         if self.reads_directory() {
-            let base = Base::newest(&disk, &self.data.dirs()?)?;
-            return of_files(&disk, &base, top, visit, &mut progress).map(|()| 0);
+            let base = ReplayRange::newest(&disk, &self.data.dirs()?)?;
+            return visit_stored_tree(&disk, &base, top, visit, &mut progress).map(|()| 0);
         }
         let session = self.session(property)?;
-        let forbidden = of_session(&session, top, visit)?;
+        let forbidden = visit_live_tree(&session, top, visit)?;
         session.close();
         Ok(forbidden)
     }
@@ -127,13 +132,22 @@ impl TreeArgs {
 /// # Errors
 ///
 /// Fails if `visit` returns an error, or if the session fails.
-pub fn of_session(session: &Blocking, top: &str, visit: &mut Visit<'_>) -> Result<u64, Fault> {
+pub fn visit_live_tree(
+    session: &Blocking,
+    top: &str,
+    visit: &mut ZnodeVisitor<'_>,
+) -> Result<u64, CommandError> {
     let mut progress = Progress::on_terminal();
-    let mut walk = Walk::new(session, top, Ask { data: false });
+    let mut walk = Walk::new(session, top, WalkOptions { data: false });
     let mut seen = 0;
     while let Some(z) = walk.step()? {
         let data_len = usize::try_from(z.stat.data_length).unwrap_or(0);
-        visit(&Seen { path: &z.path, acl: &z.acl, data_len, ephemeral: z.stat.ephemeral_owner != 0 })?;
+        visit(&VisitedZnode {
+            path: &z.path,
+            acl: &z.acl,
+            data_len,
+            ephemeral: z.stat.ephemeral_owner != 0,
+        })?;
         seen += 1;
         progress.count(seen, "znodes");
     }
@@ -144,56 +158,56 @@ pub fn of_session(session: &Blocking, top: &str, visit: &mut Visit<'_>) -> Resul
 ///
 /// To save memory, only the znodes that the log changes are rebuilt. All others are visited directly as the
 /// snapshot is read.
-fn of_files<D: Disk>(
+fn visit_stored_tree<D: Disk>(
     disk: &D,
-    base: &Base,
+    base: &ReplayRange,
     top: &str,
-    visit: &mut Visit<'_>,
+    visit: &mut ZnodeVisitor<'_>,
     progress: &mut Progress,
-) -> Result<(), Fault> {
-    let touched = Touched::by(disk, base)?;
+) -> Result<(), CommandError> {
+    let touched = TouchedPaths::collect(disk, base)?;
     let mut any = false;
-    let visit: &mut Visit<'_> = &mut |seen| {
+    let visit: &mut ZnodeVisitor<'_> = &mut |seen| {
         any = true;
         visit(seen)
     };
-    let mut rest = Rest { touched, top, visit, failed: None };
+    let mut rest = UntouchedVisitor { touched, top, visit, failed: None };
     let rebuilt = rebuild(disk, base, &mut rest, progress);
-    let Rest { visit, failed, .. } = rest;
+    let UntouchedVisitor { visit, failed, .. } = rest;
     // An error from the visitor also makes `rebuild` fail, but only as a string. Return the original error.
     if let Some(fault) = failed {
         return Err(fault);
     }
     let (tree, _) = rebuilt?;
-    each(&tree, &mut |path, node| match is_at_or_below(path, top) {
+    for_each_znode(&tree, &mut |path, node| match is_at_or_below(path, top) {
         true => {
             let ephemeral = matches!(node.owner(), Owner::Session(_));
-            visit(&Seen { path, acl: node.acl(), data_len: node.data_len(), ephemeral })
+            visit(&VisitedZnode { path, acl: node.acl(), data_len: node.data_len(), ephemeral })
         }
         false => Ok(()),
     })?;
-    if any { Ok(()) } else { Err(Fault::Refused(format!("{} does not exist", plain(top)))) }
+    if any { Ok(()) } else { Err(CommandError::Refused(format!("{} does not exist", sanitize(top)))) }
 }
 
 /// Selects the znodes that the log changes for rebuilding, and visits all others as the snapshot is read.
-struct Rest<'v, 'w> {
-    touched: Touched,
+struct UntouchedVisitor<'v, 'w> {
+    touched: TouchedPaths,
     top: &'v str,
-    visit: &'v mut Visit<'w>,
+    visit: &'v mut ZnodeVisitor<'w>,
     /// The error that `visit` returned, if any.
-    failed: Option<Fault>,
+    failed: Option<CommandError>,
 }
 
-impl Wanted for Rest<'_, '_> {
+impl ZnodeSelector for UntouchedVisitor<'_, '_> {
     fn wants(&self, path: &str) -> bool {
-        self.touched.has(path)
+        self.touched.contains(path)
     }
 
-    fn concerns(&self, _: &str) -> bool {
+    fn is_affected_by(&self, _: &str) -> bool {
         true
     }
 
-    fn pass(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String> {
+    fn visit_unselected(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String> {
         if !is_at_or_below(node.path, self.top) {
             return Ok(());
         }
@@ -201,7 +215,7 @@ impl Wanted for Rest<'_, '_> {
         // In a snapshot, the path of the root is the empty string.
         let path = if node.path.is_empty() { "/" } else { node.path };
         let data_len = node.data.map_or(0, <[u8]>::len);
-        (self.visit)(&Seen { path, acl, data_len, ephemeral }).map_err(|fault| {
+        (self.visit)(&VisitedZnode { path, acl, data_len, ephemeral }).map_err(|fault| {
             let what = fault.to_string();
             self.failed = Some(fault);
             what

@@ -38,7 +38,7 @@ const BAD_INVOCATION: i32 = 2;
 
 /// The parsed command line.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Flags {
+struct TxnlogOptions {
     help: bool,
     recover: bool,
     verbose: bool,
@@ -50,16 +50,16 @@ struct Flags {
 }
 
 /// The exit status and message with which the command stops early.
-type Stop = (i32, String);
+type EarlyExit = (i32, String);
 
-fn system(e: &io::Error) -> Stop {
+fn io_failure(e: &io::Error) -> EarlyExit {
     (FAILED, e.to_string())
 }
 
 /// Runs `oxkeeper txnlog` and returns the exit status.
 pub fn run(words: &[String]) -> i32 {
-    let flags = match Flags::parse(words) {
-        Ok(flags) => Flags { destination: Destination::of_stdout(), ..flags },
+    let flags = match TxnlogOptions::parse(words) {
+        Ok(flags) => TxnlogOptions { destination: Destination::of_stdout(), ..flags },
         Err(why) => {
             eprintln!("{why}\n");
             println!("{USAGE}");
@@ -85,9 +85,9 @@ pub fn run(words: &[String]) -> i32 {
     }
 }
 
-impl Flags {
-    fn parse(words: &[String]) -> Result<Flags, String> {
-        let mut flags = Flags::default();
+impl TxnlogOptions {
+    fn parse(words: &[String]) -> Result<TxnlogOptions, String> {
+        let mut flags = TxnlogOptions::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
             let letters: Vec<char> = match word.as_str() {
@@ -117,7 +117,8 @@ impl Flags {
                     'c' => flags.chop = true,
                     'z' => {
                         let text = words.next().ok_or("Missing argument for option: z")?;
-                        flags.zxid = Some(number(text).ok_or_else(|| format!("{text:?} is not a valid zxid"))?);
+                        flags.zxid =
+                            Some(parse_zxid(text).ok_or_else(|| format!("{text:?} is not a valid zxid"))?);
                     }
                     _ => return Err(format!("Unrecognized option: {word}")),
                 }
@@ -128,7 +129,7 @@ impl Flags {
 }
 
 /// Parses a zxid, given in decimal or in hexadecimal with the prefix `0x`.
-fn number(text: &str) -> Option<i64> {
+fn parse_zxid(text: &str) -> Option<i64> {
     match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         Some(digits) => i64::from_str_radix(digits, 16).ok(),
         None => text.parse().ok(),
@@ -136,30 +137,30 @@ fn number(text: &str) -> Option<i64> {
 }
 
 /// Reads a log file record by record, without verifying checksums.
-struct Log {
+struct RawLogReader {
     input: BufReader<File>,
     header: [u8; HEADER],
 }
 
 /// A log record, with the checksum that is stored in the file.
-struct Entry {
+struct RawLogRecord {
     checksum: u64,
     bytes: Vec<u8>,
 }
 
-impl Entry {
-    fn computed(&self) -> u64 {
+impl RawLogRecord {
+    fn computed_checksum(&self) -> u64 {
         u64::from(simd_adler32::adler32(&self.bytes.as_slice()))
     }
 
-    fn text(&self, destination: Destination) -> Result<String, Stop> {
+    fn text(&self, destination: Destination) -> Result<String, EarlyExit> {
         let record = txn::decode(&self.bytes).map_err(|e| (FAILED, e.to_string()))?;
         Ok(line(&record, destination).trim_end_matches('\n').to_owned())
     }
 }
 
-impl Log {
-    fn open(path: &Path) -> Result<Log, Stop> {
+impl RawLogReader {
+    fn open(path: &Path) -> Result<RawLogReader, EarlyExit> {
         let missing = || (FAILED, format!("File doesn't exist or not readable: {}", path.display()));
         let mut input = BufReader::new(File::open(path).map_err(|_| missing())?);
         let mut header = [0; HEADER];
@@ -168,10 +169,10 @@ impl Log {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             return Err((BAD_INVOCATION, format!("Invalid magic number for {name}")));
         }
-        Ok(Log { input, header })
+        Ok(RawLogReader { input, header })
     }
 
-    fn greeting(&self) -> String {
+    fn describe_header(&self) -> String {
         let [_, _, _, _, a, b, c, d, database @ ..] = self.header;
         let (version, database) = (i32::from_be_bytes([a, b, c, d]), i64::from_be_bytes(database));
         format!("ZooKeeper Transactional Log File with dbid {database} txnlog format version {version}")
@@ -179,11 +180,11 @@ impl Log {
 
     /// Returns the next record, or `None` at the end of the written data. A record that is cut off also
     /// counts as the end.
-    fn next(&mut self) -> Result<Option<Entry>, Stop> {
+    fn next(&mut self) -> Result<Option<RawLogRecord>, EarlyExit> {
         let mut head = [0; 12];
         match self.input.read_exact(&mut head) {
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-            read => read.map_err(|e| system(&e))?,
+            read => read.map_err(|e| io_failure(&e))?,
         }
         let [sum @ .., a, b, c, d] = head;
         let len = u32::from_be_bytes([a, b, c, d]);
@@ -196,15 +197,15 @@ impl Log {
         }
         let mut bytes = Vec::new();
         let read = self.input.by_ref().take(u64::from(len)).read_to_end(&mut bytes);
-        if read.map_err(|e| system(&e))? < len as usize {
+        if read.map_err(|e| io_failure(&e))? < len as usize {
             return Ok(None);
         }
-        Ok(Some(Entry { checksum: u64::from_be_bytes(sum), bytes }))
+        Ok(Some(RawLogRecord { checksum: u64::from_be_bytes(sum), bytes }))
     }
 
     /// Reads and checks the byte that terminates a record. As in `TxnLogToolkit`, this happens after the
     /// record has been printed.
-    fn close(&mut self) -> Result<(), Stop> {
+    fn read_end_marker(&mut self) -> Result<(), EarlyExit> {
         let mut end = [0];
         match self.input.read_exact(&mut end) {
             Ok(()) if end == [END] => Ok(()),
@@ -214,14 +215,14 @@ impl Log {
 }
 
 /// A new log file that records are copied into.
-struct Copy(BufWriter<File>);
+struct LogCopy(BufWriter<File>);
 
-impl Copy {
-    fn create(path: &Path) -> io::Result<Copy> {
-        OpenOptions::new().write(true).create_new(true).open(path).map(|file| Copy(BufWriter::new(file)))
+impl LogCopy {
+    fn create(path: &Path) -> io::Result<LogCopy> {
+        OpenOptions::new().write(true).create_new(true).open(path).map(|file| LogCopy(BufWriter::new(file)))
     }
 
-    fn add(&mut self, entry: &Entry) -> io::Result<()> {
+    fn add(&mut self, entry: &RawLogRecord) -> io::Result<()> {
         self.0.write_all(&entry.checksum.to_be_bytes())?;
         self.0.write_all(&u32::try_from(entry.bytes.len()).unwrap_or(u32::MAX).to_be_bytes())?;
         self.0.write_all(&entry.bytes)?;
@@ -235,61 +236,66 @@ impl Copy {
 }
 
 /// Prints the records of a log. In recovery mode, copies them to `<file>.fixed` and repairs their checksums.
-fn dump(path: &Path, flags: &Flags, answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<(), Stop> {
+fn dump(
+    path: &Path,
+    flags: &TxnlogOptions,
+    answers: &mut dyn BufRead,
+    out: &mut dyn Write,
+) -> Result<(), EarlyExit> {
     let mut fixed_path = path.as_os_str().to_owned();
     fixed_path.push(".fixed");
     let fixed_path = PathBuf::from(fixed_path);
-    let mut log = Log::open(path)?;
+    let mut log = RawLogReader::open(path)?;
     let mut copy = match flags.recover {
-        true => Some(Copy::create(&fixed_path).map_err(|_| {
+        true => Some(LogCopy::create(&fixed_path).map_err(|_| {
             (FAILED, format!("Recovery file {} already exists or not writable", fixed_path.display()))
         })?),
         false => None,
     };
-    say(out, &log.greeting())?;
+    print_line(out, &log.describe_header())?;
     if let Some(copy) = &mut copy {
-        copy.0.write_all(&log.header).map_err(|e| system(&e))?;
+        copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
     }
     let (mut count, mut fixed) = (0, 0);
     while let Some(mut entry) = log.next()? {
-        let computed = entry.computed();
+        let computed = entry.computed_checksum();
         if entry.checksum != computed {
             let yes = copy.is_some() && flags.yes;
-            say(
+            print_line(
                 out,
                 &format!("CRC {} - {}", if yes { "FIXED" } else { "ERROR" }, entry.text(flags.destination)?),
             )?;
-            let fix = yes || (copy.is_some() && ask(answers, out)?);
+            let fix = yes || (copy.is_some() && confirm_repair(answers, out)?);
             if fix {
                 entry.checksum = computed;
                 fixed += 1;
             }
         }
         if copy.is_none() || flags.verbose {
-            say(out, &entry.text(flags.destination)?)?;
+            print_line(out, &entry.text(flags.destination)?)?;
         }
-        log.close()?;
+        log.read_end_marker()?;
         if let Some(copy) = &mut copy {
-            copy.add(&entry).map_err(|e| system(&e))?;
+            copy.add(&entry).map_err(|e| io_failure(&e))?;
         }
         count += 1;
     }
-    say(out, &format!("EOF reached after {count} txns."))?;
+    print_line(out, &format!("EOF reached after {count} txns."))?;
     if let Some(copy) = copy {
-        copy.finish().map_err(|e| system(&e))?;
+        copy.finish().map_err(|e| io_failure(&e))?;
         let file = fixed_path.display();
-        say(out, &format!("Recovery file {file} has been written with {fixed} fixed CRC error(s)"))?;
+        print_line(out, &format!("Recovery file {file} has been written with {fixed} fixed CRC error(s)"))?;
     }
     Ok(())
 }
 
 /// Asks the user whether to repair a record. The end of the input aborts the recovery.
-fn ask(answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<bool, Stop> {
+fn confirm_repair(answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<bool, EarlyExit> {
     loop {
-        write!(out, "Would you like to fix it (Yes/No/Abort) ? ").map_err(|e| system(&e))?;
-        out.flush().map_err(|e| system(&e))?;
+        write!(out, "Would you like to fix it (Yes/No/Abort) ? ").map_err(|e| io_failure(&e))?;
+        out.flush().map_err(|e| io_failure(&e))?;
         let mut answer = String::new();
-        let read = answers.read_line(&mut answer).map_err(|e| system(&e))?;
+        let read = answers.read_line(&mut answer).map_err(|e| io_failure(&e))?;
         match answer.trim().chars().next().map(|c| c.to_ascii_uppercase()) {
             Some('Y') => return Ok(true),
             Some('N') => return Ok(false),
@@ -300,57 +306,57 @@ fn ask(answers: &mut dyn BufRead, out: &mut dyn Write) -> Result<bool, Stop> {
     }
 }
 
-fn say(out: &mut dyn Write, text: &str) -> Result<(), Stop> {
-    writeln!(out, "{text}").map_err(|e| system(&e))
+fn print_line(out: &mut dyn Write, text: &str) -> Result<(), EarlyExit> {
+    writeln!(out, "{text}").map_err(|e| io_failure(&e))
 }
 
 /// Copies the log up to and including `zxid` into `<file>.chopped<zxid>`.
 ///
 /// Returns `true` on success. Fails unless the log contains both `zxid` and a later transaction.
-fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<bool, Stop> {
+fn chop(path: &Path, zxid: i64, out: &mut dyn Write) -> Result<bool, EarlyExit> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".chopped{zxid}"));
     let target = PathBuf::from(name);
-    let mut log = Log::open(path)?;
-    let copy = Copy::create(&target).map_err(|e| (FAILED, format!("{}: {e}", target.display())))?;
+    let mut log = RawLogReader::open(path)?;
+    let copy = LogCopy::create(&target).map_err(|e| (FAILED, format!("{}: {e}", target.display())))?;
     copy_up_to(&mut log, copy, path, zxid, out).inspect_err(|_| {
         let _ = std::fs::remove_file(&target); // Do not leave a partial copy.
     })
 }
 
 fn copy_up_to(
-    log: &mut Log,
-    mut copy: Copy,
+    log: &mut RawLogReader,
+    mut copy: LogCopy,
     path: &Path,
     zxid: i64,
     out: &mut dyn Write,
-) -> Result<bool, Stop> {
-    say(out, &log.greeting())?;
-    copy.0.write_all(&log.header).map_err(|e| system(&e))?;
+) -> Result<bool, EarlyExit> {
+    print_line(out, &log.describe_header())?;
+    copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
     let (mut count, mut has_zxid) = (0, false);
     let failed = |text: String| (BAD_INVOCATION, text);
     loop {
         let Some(entry) = log.next()? else {
-            say(out, &format!("EOF reached after {count} txns."))?;
+            print_line(out, &format!("EOF reached after {count} txns."))?;
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             return Err(failed(format!("Failed to chop {name}")));
         };
-        let computed = entry.computed();
+        let computed = entry.computed_checksum();
         if entry.checksum != computed {
             return Err(failed(format!("CRC doesn't match {} vs {computed}", entry.checksum)));
         }
         let at = txn::decode(&entry.bytes).map_err(|e| failed(e.to_string()))?.header.zxid.0;
-        log.close().map_err(|(_, why)| failed(why))?;
+        log.read_end_marker().map_err(|(_, why)| failed(why))?;
         has_zxid |= at == zxid;
         if at > zxid {
             if count == 0 || !has_zxid {
                 return Err(failed(format!("This log does not contain zxid {zxid:x}")));
             }
-            copy.finish().map_err(|e| system(&e))?;
-            say(out, &format!("Chopping at {zxid:x} new log has {count} records"))?;
+            copy.finish().map_err(|e| io_failure(&e))?;
+            print_line(out, &format!("Chopping at {zxid:x} new log has {count} records"))?;
             return Ok(true);
         }
-        copy.add(&entry).map_err(|e| system(&e))?;
+        copy.add(&entry).map_err(|e| io_failure(&e))?;
         count += 1;
     }
 }

@@ -8,7 +8,7 @@
 //! * A znode that is deleted during the walk is skipped.
 //! * A znode whose ACL denies access is counted, and never skipped silently.
 
-use super::fault::Fault;
+use super::fault::CommandError;
 use crate::client::{Blocking, Client, ClientError};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;
@@ -18,13 +18,13 @@ use std::collections::VecDeque;
 
 /// Specifies what to fetch for each znode, in addition to its ACL, stat and children.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Ask {
+pub struct WalkOptions {
     pub data: bool,
 }
 
 /// A znode that was fetched from the ensemble.
 #[derive(Clone, Debug)]
-pub struct Znode {
+pub struct FetchedZnode {
     pub path: String,
     /// The znode's data, if [`WalkOptions::data`] is set.
     pub data: Option<Bytes>,
@@ -35,19 +35,19 @@ pub struct Znode {
 }
 
 /// The children of one znode that the walk has not returned yet.
-struct Level {
+struct WalkLevel {
     parent: String,
     /// Children that have not been fetched yet, in order of name.
     names: VecDeque<String>,
     /// Children that have been fetched. They come before those in `names`.
-    ready: VecDeque<Znode>,
+    ready: VecDeque<FetchedZnode>,
 }
 
 /// An in-progress walk over a subtree.
 pub struct Walk<'s> {
     session: &'s Blocking,
-    ask: Ask,
-    levels: Vec<Level>,
+    ask: WalkOptions,
+    levels: Vec<WalkLevel>,
     /// The root of the subtree, until it has been fetched.
     first: Option<String>,
     /// The number of znodes so far that the session was not allowed to read or list.
@@ -56,18 +56,18 @@ pub struct Walk<'s> {
 
 impl<'s> Walk<'s> {
     /// Starts a walk over `top` and its descendants.
-    pub fn new(session: &'s Blocking, top: &str, ask: Ask) -> Walk<'s> {
+    pub fn new(session: &'s Blocking, top: &str, ask: WalkOptions) -> Walk<'s> {
         Walk { session, ask, levels: Vec::new(), first: Some(top.to_owned()), forbidden: 0 }
     }
 
     /// Returns the next znode, or `None` at the end. Parents come before their children, and siblings are in
     /// order of name.
-    pub fn step(&mut self) -> Result<Option<Znode>, Fault> {
+    pub fn step(&mut self) -> Result<Option<FetchedZnode>, CommandError> {
         if let Some(top) = self.first.take() {
             let mut found = self.fetch(vec![top.clone()])?;
             return match found.pop_front() {
                 Some(znode) => Ok(Some(self.enter(znode))),
-                None => Err(Fault::Refused(format!(
+                None => Err(CommandError::Refused(format!(
                     "{top} does not exist, or its ACL denies access; check the path, or authenticate as \
                      a user who can read it"
                 ))),
@@ -95,7 +95,7 @@ impl<'s> Walk<'s> {
     }
 
     /// Schedules the children of a znode to be visited next, and returns the znode.
-    fn enter(&mut self, mut znode: Znode) -> Znode {
+    fn enter(&mut self, mut znode: FetchedZnode) -> FetchedZnode {
         let Some(mut names) = znode.children.take() else {
             self.forbidden += 1;
             return znode;
@@ -103,14 +103,14 @@ impl<'s> Walk<'s> {
         names.sort_unstable();
         if !names.is_empty() {
             let parent = if znode.path == "/" { String::new() } else { znode.path.clone() };
-            self.levels.push(Level { parent, names: names.into(), ready: VecDeque::new() });
+            self.levels.push(WalkLevel { parent, names: names.into(), ready: VecDeque::new() });
         }
         znode
     }
 
-    fn fetch(&mut self, paths: Vec<String>) -> Result<VecDeque<Znode>, Fault> {
+    fn fetch(&mut self, paths: Vec<String>) -> Result<VecDeque<FetchedZnode>, CommandError> {
         let mut found = VecDeque::with_capacity(paths.len());
-        for answer in self.session.wait(several(self.session.client(), paths, self.ask)) {
+        for answer in self.session.wait(fetch_all(self.session.client(), paths, self.ask)) {
             match answer {
                 Ok(znode) => found.push_back(znode),
                 Err(ClientError::Refused { code: Code::NoNode, .. }) => {}
@@ -123,12 +123,16 @@ impl<'s> Walk<'s> {
 }
 
 /// Fetches the znodes concurrently, and returns the results in the order of `paths`.
-async fn several(client: &Client, paths: Vec<String>, ask: Ask) -> Vec<Result<Znode, ClientError>> {
+async fn fetch_all(
+    client: &Client,
+    paths: Vec<String>,
+    ask: WalkOptions,
+) -> Vec<Result<FetchedZnode, ClientError>> {
     let asked: Vec<_> = paths
         .into_iter()
         .map(|path| {
             let client = client.clone();
-            tokio::spawn(async move { one(&client, path, ask).await })
+            tokio::spawn(async move { fetch_znode(&client, path, ask).await })
         })
         .collect();
     let mut answers = Vec::with_capacity(asked.len());
@@ -138,7 +142,7 @@ async fn several(client: &Client, paths: Vec<String>, ask: Ask) -> Vec<Result<Zn
     answers
 }
 
-async fn one(client: &Client, path: String, ask: Ask) -> Result<Znode, ClientError> {
+async fn fetch_znode(client: &Client, path: String, ask: WalkOptions) -> Result<FetchedZnode, ClientError> {
     let (acl, stat) = client.get_acl(&path).await?;
     let (data, stat) = if ask.data { client.get(&path, false).await? } else { (None, stat) };
     let listed = if stat.num_children > 0 { client.children(&path, false).await } else { Ok(Vec::new()) };
@@ -146,5 +150,5 @@ async fn one(client: &Client, path: String, ask: Ask) -> Result<Znode, ClientErr
         Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
         listed => Some(listed?),
     };
-    Ok(Znode { path, data, acl, stat, children })
+    Ok(FetchedZnode { path, data, acl, stat, children })
 }

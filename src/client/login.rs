@@ -1,6 +1,6 @@
 //! What a user said about the login of a tool, and what it comes to.
 //!
-//! Three ways lead to one [`Outward`]: plain options (`--keytab`, `--ccache`, `--user` and the like), the JAAS
+//! Three ways lead to one [`InitiatorConfig`]: plain options (`--keytab`, `--ccache`, `--user` and the like), the JAAS
 //! file and the `-D` properties that users of `zkCli.sh` know, and a client configuration file.
 //!
 //! # Invariants
@@ -12,7 +12,7 @@ use super::error::ClientError;
 use crate::config::Secret;
 use crate::config::jaas::{parse_jaas, path};
 use crate::kerberos::digest_md5::CLIENTS;
-use crate::kerberos::initiator::{Credentials, Outward, ServiceRule, of_module};
+use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
 use crate::limits::CONFIG_MAX_BYTES;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ impl LoginOptions {
     /// # Errors
     ///
     /// What was said does not make a login: what is missing, and where.
-    pub fn outward(&self, read: ReadFile<'_>) -> Result<Option<Outward>, ClientError> {
+    pub fn outward(&self, read: ReadFile<'_>) -> Result<Option<InitiatorConfig>, ClientError> {
         let credentials = match self.plain(read)? {
             Some(credentials) => credentials,
             None if !self.is("zookeeper.sasl.client", true) => return Ok(None),
@@ -84,7 +84,7 @@ impl LoginOptions {
             },
         };
         let fips = self.property("zookeeper.fips-mode").map(|v| v.eq_ignore_ascii_case("true"));
-        Ok(Some(Outward { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
+        Ok(Some(InitiatorConfig { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
     }
 
     /// Which service Java's client would ask a ticket for.
@@ -100,7 +100,7 @@ impl LoginOptions {
     }
 
     /// Credentials by plain options.
-    fn plain(&self, read: ReadFile<'_>) -> Result<Option<Credentials>, ClientError> {
+    fn plain(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
         let principal = self.principal.clone();
         let tickets = self.ccache.is_some() || self.kerberos;
         match (&self.keytab, tickets, &self.user) {
@@ -108,15 +108,17 @@ impl LoginOptions {
                 (None, None) => Ok(None),
                 (Some(_), _) => {
                     // A principal alone: its tickets, wherever this user keeps them.
-                    Ok(Some(Credentials::TicketCache { name: None, principal }))
+                    Ok(Some(InitiatorCredentials::TicketCache { name: None, principal }))
                 }
                 (None, Some(_)) => Err(wrong("--password-file belongs to --user; name the user")),
             },
             (Some(path), false, None) => match principal {
-                Some(principal) => Ok(Some(Credentials::Keytab { path: path.clone(), principal })),
+                Some(principal) => Ok(Some(InitiatorCredentials::Keytab { path: path.clone(), principal })),
                 None => Err(wrong("--keytab needs --principal; `klist -k` lists a keytab's principals")),
             },
-            (None, true, None) => Ok(Some(Credentials::TicketCache { name: self.ccache.clone(), principal })),
+            (None, true, None) => {
+                Ok(Some(InitiatorCredentials::TicketCache { name: self.ccache.clone(), principal }))
+            }
             (None, false, Some(user)) => {
                 let file =
                     self.password_file.as_ref().ok_or_else(|| wrong("--user needs --password-file"))?;
@@ -124,14 +126,14 @@ impl LoginOptions {
                 let text = String::from_utf8(bytes)
                     .map_err(|_| wrong(&format!("{}: the password is not UTF-8", file.display())))?;
                 let password = Secret::new(text.trim_end_matches(['\r', '\n']));
-                Ok(Some(Credentials::Password { user: user.clone(), password }))
+                Ok(Some(InitiatorCredentials::Password { user: user.clone(), password }))
             }
             _ => Err(wrong("choose one of --keytab, --ccache or --kerberos, and --user")),
         }
     }
 
     /// Credentials by the JAAS file, if one is named.
-    fn jaas(&self, read: ReadFile<'_>) -> Result<Option<Credentials>, ClientError> {
+    fn jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
         const FILE: &str = "java.security.auth.login.config";
         let section = self.property("zookeeper.sasl.clientconfig");
         let Some(file) = self.property(FILE) else {
@@ -150,8 +152,8 @@ impl LoginOptions {
         }
         let text = String::from_utf8_lossy(&bytes);
         let property = |name: &str| self.property(name).map(str::to_owned);
-        let jaas =
-            parse_jaas(&text, &property).map_err(|e| at(format!("line {}: expected {}", e.line, e.what)))?;
+        let jaas = parse_jaas(&text, &property)
+            .map_err(|e| at(format!("line {}: expected {}", e.line, e.expected)))?;
         let section = section.unwrap_or("Client");
         let module = jaas.section(section).and_then(|s| s.login_module()).ok_or_else(|| {
             at(format!(
@@ -208,7 +210,7 @@ mod tests {
         options
     }
 
-    fn credentials(flags: &[&str]) -> Result<Option<Credentials>, ClientError> {
+    fn credentials(flags: &[&str]) -> Result<Option<InitiatorCredentials>, ClientError> {
         options(flags).outward(&read).map(|o| o.map(|o| o.credentials))
     }
 
@@ -224,17 +226,18 @@ mod tests {
     #[test]
     fn plain_options_make_a_login() {
         let cache = |name: Option<&str>, principal: Option<&str>| {
-            Ok(Some(Credentials::TicketCache {
+            Ok(Some(InitiatorCredentials::TicketCache {
                 name: name.map(Into::into),
                 principal: principal.map(Into::into),
             }))
         };
-        let keytab = Credentials::Keytab { path: "/k".into(), principal: "a@R".into() };
+        let keytab = InitiatorCredentials::Keytab { path: "/k".into(), principal: "a@R".into() };
         assert_eq!(credentials(&["--keytab /k", "--principal a@R"]), Ok(Some(keytab)));
         assert_eq!(credentials(&["--ccache FILE:/cc"]), cache(Some("FILE:/cc"), None));
         assert_eq!(credentials(&["--kerberos", "--principal a"]), cache(None, Some("a")));
         assert_eq!(credentials(&["--principal a"]), cache(None, Some("a")));
-        let password = Credentials::Password { user: "bob".into(), password: Secret::new("pass word") };
+        let password =
+            InitiatorCredentials::Password { user: "bob".into(), password: Secret::new("pass word") };
         assert_eq!(credentials(&["--user bob", "--password-file /pw"]), Ok(Some(password)));
         for wrong in [
             &["--keytab /k"][..],
@@ -251,11 +254,11 @@ mod tests {
     #[test]
     fn a_jaas_file_makes_a_login_or_an_error() {
         let of = |section: &str| credentials(&[FILE, &format!("-Dzookeeper.sasl.clientconfig={section}")]);
-        let keytab = Credentials::Keytab { path: "/k".into(), principal: "a@R".into() };
+        let keytab = InitiatorCredentials::Keytab { path: "/k".into(), principal: "a@R".into() };
         assert_eq!(credentials(&[FILE]), Ok(Some(keytab)));
-        let tickets = Credentials::TicketCache { name: Some("FILE:/cc".into()), principal: None };
+        let tickets = InitiatorCredentials::TicketCache { name: Some("FILE:/cc".into()), principal: None };
         assert_eq!(of("Tickets"), Ok(Some(tickets)));
-        let password = Credentials::Password { user: "bob".into(), password: Secret::new("pw") };
+        let password = InitiatorCredentials::Password { user: "bob".into(), password: Secret::new("pw") };
         assert_eq!(of("Digest"), Ok(Some(password)));
         for section in ["Missing", "Nothing", "Acceptor", "Unknown"] {
             let text = of(section).unwrap_err().to_string();

@@ -7,8 +7,8 @@
 
 use super::connect_string::HostPort;
 use super::stream::{Boxed, SaslClient, SaslSession, SaslStep};
-use crate::auth::sasl::Refusal;
-use crate::kerberos::initiator::{Conversation, Initiator, Next, Outward};
+use crate::auth::sasl::AuthRefusal;
+use crate::kerberos::initiator::{Conversation, Initiator, InitiatorConfig, InitiatorStep};
 use std::sync::Arc;
 
 /// Logs in each connection of a session.
@@ -17,7 +17,7 @@ pub struct OutwardSasl(Arc<Initiator>);
 
 impl OutwardSasl {
     /// Nothing is read or asked before the first connection.
-    pub fn new(outward: Outward) -> OutwardSasl {
+    pub fn new(outward: InitiatorConfig) -> OutwardSasl {
         OutwardSasl(Arc::new(Initiator::new(outward)))
     }
 }
@@ -62,7 +62,7 @@ impl SaslSession for Talk {
 }
 
 /// One step, on a thread that may wait.
-fn advance(state: State, challenge: Option<&[u8]>) -> Result<(State, SaslStep), Refusal> {
+fn advance(state: State, challenge: Option<&[u8]>) -> Result<(State, SaslStep), AuthRefusal> {
     use crate::auth::reason::Reason::SaslSequence;
     let mut conversation = match state {
         State::Fresh { initiator, host } => initiator.begin(&host)?,
@@ -71,13 +71,16 @@ fn advance(state: State, challenge: Option<&[u8]>) -> Result<(State, SaslStep), 
             return Ok((State::Over, SaslStep::Done));
         }
         State::Waiting | State::Over => {
-            return Err(Refusal::new(SaslSequence, "the server sent a token behind the end of the login"));
+            return Err(AuthRefusal::new(
+                SaslSequence,
+                "the server sent a token behind the end of the login",
+            ));
         }
     };
     Ok(match conversation.step(challenge)? {
-        Next::Send(token) => (State::Speaking(conversation), SaslStep::Send(token)),
-        Next::Last(token) => (State::Waiting, SaslStep::Send(token)),
-        Next::Done => (State::Over, SaslStep::Done),
+        InitiatorStep::Send(token) => (State::Speaking(conversation), SaslStep::Send(token)),
+        InitiatorStep::Last(token) => (State::Waiting, SaslStep::Send(token)),
+        InitiatorStep::Done => (State::Over, SaslStep::Done),
     })
 }
 
@@ -86,14 +89,20 @@ mod tests {
     use super::*;
     use crate::config::Secret;
     use crate::kerberos::digest_md5::CLIENTS;
-    use crate::kerberos::initiator::{Credentials, ServiceRule};
+    use crate::kerberos::initiator::{InitiatorCredentials, ServiceRule};
 
     #[tokio::test]
     async fn a_conversation_goes_on_over_blocking_threads() {
-        let credentials = Credentials::Password { user: "bob".into(), password: Secret::new("secret") };
+        let credentials =
+            InitiatorCredentials::Password { user: "bob".into(), password: Secret::new("secret") };
         let service = ServiceRule::default();
-        let sasl =
-            OutwardSasl::new(Outward { credentials, service, names: CLIENTS, mutual: true, fips: None });
+        let sasl = OutwardSasl::new(InitiatorConfig {
+            credentials,
+            service,
+            names: CLIENTS,
+            mutual: true,
+            fips: None,
+        });
         let server = HostPort { host: "localhost".into(), port: 1 };
         let mut talk = sasl.begin(&server).unwrap();
         assert_eq!(talk.step(None).await, Ok(SaslStep::Send(Vec::new())));

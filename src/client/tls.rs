@@ -8,9 +8,9 @@
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::stream::{Boxed, ByteStream, Connector, Tcp};
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::TlsSide;
-use crate::tls::{ClientTls, Role};
+use crate::tls::{ClientTls, TlsRole};
 use std::io;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl TlsConnector {
     ///
     /// The file or key at fault with its cure.
     pub fn new(side: &TlsSide) -> Result<(TlsConnector, Vec<String>), ClientError> {
-        let tls = ClientTls::new(side, &Role::Client);
+        let tls = ClientTls::new(side, &TlsRole::Client);
         tls.map(|(tls, notices)| (TlsConnector(tls), notices)).map_err(|e| ClientError::Config(e.to_string()))
     }
 
@@ -43,7 +43,7 @@ impl TlsConnector {
         if !property(SECURE).is_some_and(|v| v.trim().eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
-        let side = TlsSide::of_properties("ssl.", property).map_err(ClientError::Config)?;
+        let side = TlsSide::from_properties("ssl.", property).map_err(ClientError::Config)?;
         Ok(Some(Arc::new(TlsConnector::new(&side)?.0)))
     }
 }
@@ -59,9 +59,9 @@ impl Connector for TlsConnector {
 }
 
 /// A refusal in one sentence with its cure.
-fn told(refusal: &Refusal) -> io::Error {
-    let Refusal { reason, detail, .. } = refusal;
-    io::Error::other(format!("{reason}: {}; {} ({})", reason.cause(), reason.cure(), detail.escape_debug()))
+fn told(refusal: &AuthRefusal) -> io::Error {
+    let AuthRefusal { reason, detail, .. } = refusal;
+    io::Error::other(format!("{reason}: {}; {} ({})", reason.cause(), reason.remedy(), detail.escape_debug()))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! setting is reported as an error instead of being treated as a literal file name.
 
 use super::finding::Findings;
-use super::sources::{Collected, Request};
+use super::sources::{CollectedSettings, LoadRequest};
 
 /// The environment variable in which systemd passes the credentials directory.
 pub const VARIABLE: &str = "CREDENTIALS_DIRECTORY";
@@ -15,7 +15,7 @@ const PREFIX: &str = "${CREDENTIALS_DIRECTORY}/";
 
 /// Expands the credentials prefix in every collected setting, and records the directory for later use by the
 /// JAAS parser.
-pub fn resolve(collected: &mut Collected, request: &Request, findings: &mut Findings) {
+pub fn resolve(collected: &mut CollectedSettings, request: &LoadRequest, findings: &mut Findings) {
     let directory = request.environment.get(VARIABLE).filter(|directory| !directory.is_empty());
     collected.credentials = directory.cloned();
     for raw in &mut collected.raws {
@@ -24,8 +24,9 @@ pub fn resolve(collected: &mut Collected, request: &Request, findings: &mut Find
             Some(directory) => raw.text = format!("{}/{name}", directory.trim_end_matches('/')),
             None => {
                 let what = format!("the path uses {VARIABLE}, but that environment variable is not set");
-                let cure = "start the server from a systemd unit that has LoadCredential=, or use a plain path";
-                findings.error(&raw.place, raw.name.text(), what, cure);
+                let cure =
+                    "start the server from a systemd unit that has LoadCredential=, or use a plain path";
+                findings.error(&raw.location, raw.name.text(), what, cure);
             }
         }
     }
@@ -36,24 +37,24 @@ mod tests {
     use std::collections::BTreeMap;
     use std::path::{Path, PathBuf};
 
-    use crate::config::{Files, Loaded, Request, load};
+    use crate::config::{ConfigFileReader, LoadRequest, LoadedConfig, load};
 
     struct Texts(BTreeMap<PathBuf, String>);
 
-    impl Files for Texts {
+    impl ConfigFileReader for Texts {
         fn read(&self, path: &Path, _limit: usize) -> Result<Option<Vec<u8>>, String> {
             Ok(self.0.get(path).map(|text| text.clone().into_bytes()))
         }
     }
 
-    fn loaded(directory: Option<&str>) -> Loaded {
+    fn loaded(directory: Option<&str>) -> LoadedConfig {
         let zoo = "dataDir=/d\nclientPort=1\nsecureClientPort=2\nssl.clientAuth=none\nssl.keyStore.location=${CREDENTIALS_DIRECTORY}/tls.pem\n\
                    java.security.auth.login.config=/etc/jaas.conf\n";
         let jaas = "Server { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true \
                     keyTab=\"${CREDENTIALS_DIRECTORY}/zk.keytab\" principal=\"zookeeper/a@R\"; };";
         let files = [("/etc/zoo.cfg", zoo), ("/etc/jaas.conf", jaas)];
         let files = files.map(|(path, text)| (PathBuf::from(path), text.to_owned()));
-        let mut request = Request::file("/etc/zoo.cfg");
+        let mut request = LoadRequest::file("/etc/zoo.cfg");
         let variable = |directory: &str| (super::VARIABLE.to_owned(), directory.to_owned());
         request.environment.extend(directory.map(variable));
         load(&request, &Texts(files.into()))

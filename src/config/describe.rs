@@ -4,13 +4,13 @@
 
 use std::fmt::Write as _;
 
-use super::keys::{Area, Key, Kind, Status, all};
+use super::keys::{Area, ConfigValueKind, Key, KeySupport, all};
 
 /// Returns a short description of the values that a key of this kind accepts.
-fn kind_word(kind: Kind) -> String {
+fn describe_kind(kind: ConfigValueKind) -> String {
     match kind {
-        Kind::Bool => "true or false".to_owned(),
-        Kind::Int { min, max, raise } => {
+        ConfigValueKind::Bool => "true or false".to_owned(),
+        ConfigValueKind::Int { min, max, raise } => {
             let least = raise.unwrap_or(min);
             match (least, max) {
                 (l, m) if l == m => format!("{l}"),
@@ -19,31 +19,31 @@ fn kind_word(kind: Kind) -> String {
                 _ => "integer".to_owned(),
             }
         }
-        Kind::Float(min, max) if min < 0.0 => format!("decimal, at most {max}"),
-        Kind::Float(min, max) => format!("decimal from {min} to {max}"),
-        Kind::Word { of, .. } => {
+        ConfigValueKind::Float(min, max) if min < 0.0 => format!("decimal, at most {max}"),
+        ConfigValueKind::Float(min, max) => format!("decimal from {min} to {max}"),
+        ConfigValueKind::Word { of, .. } => {
             let words: Vec<&str> = of.iter().filter(|w| !w.is_empty()).copied().collect();
             words.join(", ")
         }
-        Kind::Class { .. } => "Java class".to_owned(),
-        Kind::Digest => super::digest_algorithm::DigestAlgorithm::standard_names(),
-        Kind::Interval => "number with optional unit".to_owned(),
-        Kind::Text => "text".to_owned(),
-        Kind::Path => "path".to_owned(),
-        Kind::Host => "host or address".to_owned(),
-        Kind::List => "comma-separated list".to_owned(),
-        Kind::Secret => "secret text".to_owned(),
-        Kind::Member => "addresses".to_owned(),
-        Kind::Environment => "environment variable".to_owned(),
+        ConfigValueKind::Class { .. } => "Java class".to_owned(),
+        ConfigValueKind::Digest => super::digest_algorithm::DigestAlgorithm::standard_names(),
+        ConfigValueKind::Interval => "number with optional unit".to_owned(),
+        ConfigValueKind::Text => "text".to_owned(),
+        ConfigValueKind::Path => "path".to_owned(),
+        ConfigValueKind::Host => "host or address".to_owned(),
+        ConfigValueKind::List => "comma-separated list".to_owned(),
+        ConfigValueKind::Secret => "secret text".to_owned(),
+        ConfigValueKind::Member => "addresses".to_owned(),
+        ConfigValueKind::Environment => "environment variable".to_owned(),
     }
 }
 
 /// Returns the default for display. Java class names lose their package, and a key without a default yields
 /// an empty string.
-fn default_words(key: &Key) -> &str {
+fn describe_default(key: &Key) -> &str {
     let words = key.default.strip_prefix("= ").unwrap_or(key.default);
     match key.kind {
-        Kind::Class { .. } => words.rsplit('.').next().unwrap_or(words),
+        ConfigValueKind::Class { .. } => words.rsplit('.').next().unwrap_or(words),
         _ => words,
     }
 }
@@ -66,12 +66,12 @@ fn names(key: &Key) -> (String, Option<String>) {
     (key.name.to_owned(), other)
 }
 
-fn status_words(status: Status) -> String {
+fn describe_status(status: KeySupport) -> String {
     match status {
-        Status::Works => "works".to_owned(),
-        Status::NoMeaning(why) => format!("has no effect: {why}"),
-        Status::Refused(why) => format!("refused: {why}"),
-        Status::NotImplemented(instead) => format!("not implemented: {instead}"),
+        KeySupport::Works => "works".to_owned(),
+        KeySupport::NoMeaning(why) => format!("has no effect: {why}"),
+        KeySupport::Refused(why) => format!("refused: {why}"),
+        KeySupport::NotImplemented(instead) => format!("not implemented: {instead}"),
     }
 }
 
@@ -102,19 +102,19 @@ pub fn text(part: &str) -> String {
         for key in keys {
             let (name, property) = names(key);
             let property = property.map(|p| format!(" ({p})")).unwrap_or_default();
-            let mut facts = vec![kind_word(key.kind)];
+            let mut facts = vec![describe_kind(key.kind)];
             if !key.unit.is_empty() {
                 facts.push(key.unit.to_owned());
             }
             if !key.default.is_empty() {
-                facts.push(format!("default {}", default_words(key)));
+                facts.push(format!("default {}", describe_default(key)));
             }
             let _ = writeln!(out, "  {name}{property}\n      {}", facts.join("; "));
             for line in wrap(key.doc, 92) {
                 let _ = writeln!(out, "      {line}");
             }
-            if key.status != Status::Works {
-                for line in wrap(&format!("[{}]", status_words(key.status)), 92) {
+            if key.status != KeySupport::Works {
+                for line in wrap(&format!("[{}]", describe_status(key.status)), 92) {
                     let _ = writeln!(out, "      {line}");
                 }
             }
@@ -156,7 +156,7 @@ refused `ssl.` key that is not in use. `oxkeeper check zoo.cfg` shows how each l
 const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");
 
 /// Renders the differences as a Markdown table. Keys whose other three fields are identical share a row.
-fn differences() -> String {
+fn differences_table() -> String {
     let mut rows: Vec<(Vec<&str>, &str)> = Vec::new();
     for line in DIFFERENCES.lines().filter(|line| !line.starts_with('#')) {
         let Some((key, rest)) = line.split_once('\t') else { continue };
@@ -186,18 +186,22 @@ fn differences() -> String {
 pub fn markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for (area, keys) in areas() {
-        let _ = write!(out, "\n## {}\n\n| key | value | default | description |\n|---|---|---|---|\n", area.title());
-        for key in keys.into_iter().filter(|key| !matches!(key.status, Status::NoMeaning(_))) {
+        let _ = write!(
+            out,
+            "\n## {}\n\n| key | value | default | description |\n|---|---|---|---|\n",
+            area.title()
+        );
+        for key in keys.into_iter().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))) {
             let unit = if key.unit.is_empty() { String::new() } else { format!(", {}", key.unit) };
             let status = match key.status {
-                Status::Works => String::new(),
-                other => format!(" *{}*", status_words(other)),
+                KeySupport::Works => String::new(),
+                other => format!(" *{}*", describe_status(other)),
             };
             let row = format!(
                 "{} | {}{unit} | {} | {}{status}",
-                written(key),
-                kind_word(key.kind),
-                default_words(key),
+                markdown_name(key),
+                describe_kind(key.kind),
+                describe_default(key),
                 key.doc,
             );
             // Escape the bars inside cells. The column separators are swapped for a control character
@@ -209,25 +213,25 @@ pub fn markdown() -> String {
             );
         }
     }
-    out.push_str(&without_meaning());
-    out.push_str(&differences());
+    out.push_str(&no_effect_table());
+    out.push_str(&differences_table());
     out
 }
 
 /// Formats the name of a key for the first column of a Markdown table.
-fn written(key: &Key) -> String {
+fn markdown_name(key: &Key) -> String {
     let (name, property) = names(key);
     format!("`{name}`{}", property.map(|p| format!(" ({})", p.replace('<', "\\<"))).unwrap_or_default())
 }
 
 /// Renders the table of ZooKeeper keys that have no effect in Oxkeeper, grouped by reason.
-fn without_meaning() -> String {
+fn no_effect_table() -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
     for key in all() {
-        let Status::NoMeaning(why) = key.status else { continue };
+        let KeySupport::NoMeaning(why) = key.status else { continue };
         match rows.iter_mut().find(|(other, _)| *other == why) {
-            Some((_, keys)) => keys.push(written(key)),
-            None => rows.push((why, vec![written(key)])),
+            Some((_, keys)) => keys.push(markdown_name(key)),
+            None => rows.push((why, vec![markdown_name(key)])),
         }
     }
     let mut out = "\n## ZooKeeper's keys without effect in Oxkeeper\n\n\
@@ -289,7 +293,7 @@ mod tests {
         assert!(text.lines().all(|line| line.len() <= 180), "a line is too long");
         let (keys, others) = markdown.split_once("## ZooKeeper's keys without").expect("all tables");
         let (_, differences) = others.split_once("## Values that count").expect("all tables");
-        let with_meaning = all().filter(|key| !matches!(key.status, Status::NoMeaning(_))).count();
+        let with_meaning = all().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))).count();
         assert_eq!(keys.lines().filter(|line| line.starts_with("| `")).count(), with_meaning);
         assert!(differences.contains("| `admin.enableServer` | `False` | False | Off is off"));
     }

@@ -12,21 +12,21 @@ use super::quorum::Ensemble;
 
 /// Returns the path of a committed configuration, for example `zoo.cfg.dynamic.100000000`.
 pub fn dynamic_path(config: &Path, version: u64) -> PathBuf {
-    beside(config, &format!(".dynamic.{version:x}"))
+    with_suffix(config, &format!(".dynamic.{version:x}"))
 }
 
 /// Returns the path that holds a proposed configuration until it is committed: `zoo.cfg.dynamic.next`.
 pub fn next_path(config: &Path) -> PathBuf {
-    beside(config, ".dynamic.next")
+    with_suffix(config, ".dynamic.next")
 }
 
 /// Returns the path of the backup that is made of zoo.cfg before its server lines move to a dynamic
 /// configuration file.
 pub fn backup_path(config: &Path) -> PathBuf {
-    beside(config, ".bak")
+    with_suffix(config, ".bak")
 }
 
-fn beside(config: &Path, suffix: &str) -> PathBuf {
+fn with_suffix(config: &Path, suffix: &str) -> PathBuf {
     let mut name = config.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
@@ -58,7 +58,7 @@ pub fn static_text(zoo_cfg: &[u8], dynamic: &str, own_client_port: bool) -> Resu
     // An entry spans several lines if it uses backslash continuations.
     let dropped: Vec<(usize, usize)> = parse_properties(zoo_cfg)?
         .into_iter()
-        .filter(|entry| moves(&entry.key, own_client_port))
+        .filter(|entry| is_removed(&entry.key, own_client_port))
         .map(|entry| (entry.line, entry.last_line))
         .collect();
     let gone = |number: usize| dropped.iter().any(|&(from, to)| (from..=to).contains(&number));
@@ -76,7 +76,7 @@ pub fn static_text(zoo_cfg: &[u8], dynamic: &str, own_client_port: bool) -> Resu
 }
 
 /// Returns whether `key` is removed when zoo.cfg is rewritten. Like ZooKeeper, this matches by prefix.
-fn moves(key: &str, own_client_port: bool) -> bool {
+fn is_removed(key: &str, own_client_port: bool) -> bool {
     // `server.realm` shares the prefix of the server lines, but it is a Kerberos setting and must stay.
     key != "server.realm"
         && (["server.", "group", "weight", "dynamicConfigFile", "peerType"]
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_javas() {
+    fn file_names_match_zookeeper() {
         let cfg = Path::new("/c/zoo.cfg");
         assert_eq!(dynamic_path(cfg, 0x1_0000_0000), Path::new("/c/zoo.cfg.dynamic.100000000"));
         assert_eq!(next_path(cfg), Path::new("/c/zoo.cfg.dynamic.next"));

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use super::finding::{Findings, clip};
 use super::identity::{ConfiguredId, without_hash};
 use super::parsed_values::ParsedValues;
-use super::rules::at;
+use super::rules::location_of;
 use crate::limits::FAIR_SHARE_LIMITS;
 
 /// The prefix of all limit keys.
@@ -27,25 +27,25 @@ pub struct Limit {
     /// The name that the administrator chose: the `<name>` part of the keys.
     pub name: String,
     /// The clients or the subtree that the limit applies to.
-    pub subject: Subject,
+    pub subject: LimitSubject,
     /// The amounts allowed.
-    pub figures: Figures,
+    pub allowances: LimitAllowances,
 }
 
 /// The clients or the subtree that a limit applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Subject {
+pub enum LimitSubject {
     /// All clients with this identity share one allowance. The identity is written as in an ACL.
-    Who(ConfiguredId),
+    Identity(ConfiguredId),
     /// Each identity of this scheme has its own allowance (`<scheme>:*`).
-    Each(String),
+    EachIdentity(String),
     /// A znode and its descendants, regardless of which client accesses them.
     Path(String),
 }
 
 /// The amounts that a limit allows. `None` means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Figures {
+pub struct LimitAllowances {
     /// Reads per second.
     pub reads: Option<u64>,
     /// Writes per second. Each operation of a multi counts as one.
@@ -62,10 +62,10 @@ pub struct Figures {
     pub stored: Option<u64>,
 }
 
-impl Figures {
+impl LimitAllowances {
     /// Looks up a field by the last part of its key. Returns the field, whether it is valid in a client
     /// limit, and whether it is valid in a path limit.
-    fn named(&mut self, name: &str) -> Option<(&mut Option<u64>, bool, bool)> {
+    fn field_mut(&mut self, name: &str) -> Option<(&mut Option<u64>, bool, bool)> {
         Some(match name {
             "reads" => (&mut self.reads, true, true),
             "writes" => (&mut self.writes, true, true),
@@ -80,10 +80,10 @@ impl Figures {
 }
 
 /// An invalid limit key, with a message and a remedy for the operator.
-struct Fault {
+struct LimitKeyError {
     key: String,
-    what: String,
-    cure: &'static str,
+    message: String,
+    remedy: &'static str,
 }
 
 /// Returns the valid limits. [`check`] reports the invalid ones.
@@ -94,38 +94,42 @@ pub(super) fn read(given: &ParsedValues) -> Vec<Limit> {
 /// Adds an error to `findings` for each invalid limit.
 pub(super) fn check(given: &ParsedValues, findings: &mut Findings) {
     for fault in parse(given).1 {
-        findings.error(&at(given, &fault.key), &fault.key, fault.what, fault.cure);
+        findings.error(&location_of(given, &fault.key), &fault.key, fault.message, fault.remedy);
     }
 }
 
-fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<Fault>) {
+fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<LimitKeyError>) {
     let mut by_name: BTreeMap<&str, Vec<(&str, &str)>> = BTreeMap::new();
     let mut faults = Vec::new();
     for (key, text) in given.family(FAMILY) {
         // Split at the last dot, because the name of a limit may itself contain dots.
         match key.rsplit_once('.') {
             Some((name, what)) if !name.is_empty() => by_name.entry(name).or_default().push((what, text)),
-            _ => faults.push(Fault {
+            _ => faults.push(LimitKeyError {
                 key: format!("{FAMILY}{key}"),
-                what: "the key must have the form limit.<name>.<what>".to_owned(),
-                cure: "for example, set limit.<name>.who=sasl:batch and limit.<name>.writes=100",
+                message: "the key must have the form limit.<name>.<what>".to_owned(),
+                remedy: "for example, set limit.<name>.who=sasl:batch and limit.<name>.writes=100",
             }),
         }
     }
     let mut limits = Vec::new();
     for (name, keys) in by_name {
-        match limit(name, &keys) {
-            Ok(_) if limits.len() == FAIR_SHARE_LIMITS => faults.push(Fault {
+        match parse_limit(name, &keys) {
+            Ok(_) if limits.len() == FAIR_SHARE_LIMITS => faults.push(LimitKeyError {
                 key: format!("{FAMILY}{name}.{}", keys.first().map_or("", |(what, _)| what)),
-                what: format!(
+                message: format!(
                     "at most {FAIR_SHARE_LIMITS} limits are allowed, because every request is checked \
                      against all of them"
                 ),
-                cure: "combine some of the limits, or use sasl:* to give each principal its own allowance",
+                remedy: "combine some of the limits, or use sasl:* to give each principal its own allowance",
             }),
             Ok(limit) => limits.push(limit),
             Err((what, fault, cure)) => {
-                faults.push(Fault { key: format!("{FAMILY}{name}.{what}"), what: fault, cure });
+                faults.push(LimitKeyError {
+                    key: format!("{FAMILY}{name}.{what}"),
+                    message: fault,
+                    remedy: cure,
+                });
             }
         }
     }
@@ -134,24 +138,35 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<Fault>) {
 
 /// Builds one limit from its `(<what>, value)` pairs. On failure, returns the `<what>` of the offending key,
 /// a message and a remedy.
-fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str, String, &'static str)> {
+fn parse_limit<'a>(
+    name: &str,
+    keys: &[(&'a str, &'a str)],
+) -> Result<Limit, (&'a str, String, &'static str)> {
     let first = keys.first().map_or("", |(what, _)| *what);
     let text = |wanted: &str| keys.iter().find(|(what, _)| *what == wanted).map(|(_, text)| *text);
     let subject = match (text("who"), text("path")) {
-        (Some(who), None) => self::who(who).map_err(|(what, cure)| ("who", what, cure))?,
-        (None, Some(path)) => self::path(path).map_err(|(what, cure)| ("path", what, cure))?,
+        (Some(who), None) => self::parse_who(who).map_err(|(what, cure)| ("who", what, cure))?,
+        (None, Some(path)) => self::parse_path(path).map_err(|(what, cure)| ("path", what, cure))?,
         (Some(_), Some(_)) => {
-            return Err(("path", "a limit cannot have both who and path".to_owned(), "split it into two limits"));
+            return Err((
+                "path",
+                "a limit cannot have both who and path".to_owned(),
+                "split it into two limits",
+            ));
         }
         (None, None) => {
             let cure = "add limit.<name>.who=sasl:<principal> or limit.<name>.path=/<znode>";
-            return Err((first, "the limit does not say which clients or which path it applies to".to_owned(), cure));
+            return Err((
+                first,
+                "the limit does not say which clients or which path it applies to".to_owned(),
+                cure,
+            ));
         }
     };
-    let mut figures = Figures::default();
-    let by_path = matches!(subject, Subject::Path(_));
+    let mut figures = LimitAllowances::default();
+    let by_path = matches!(subject, LimitSubject::Path(_));
     for (what, text) in keys.iter().filter(|(what, _)| !matches!(*what, "who" | "path")) {
-        let Some((figure, of_clients, of_paths)) = figures.named(what) else {
+        let Some((figure, of_clients, of_paths)) = figures.field_mut(what) else {
             let cure = "use one of: who, path, reads, writes, bytes, sessions, watches, znodes, stored";
             return Err((what, "this is not a known setting of a limit".to_owned(), cure));
         };
@@ -177,13 +192,17 @@ fn limit<'a>(name: &str, keys: &[(&'a str, &'a str)]) -> Result<Limit, (&'a str,
             || (*what, format!("\"{}\" is not a positive integer", quoted(text)), "use a number such as 100");
         *figure = Some(number.ok_or_else(wrong)?);
     }
-    if figures == Figures::default() {
-        return Err((first, "the limit does not restrict anything".to_owned(), "add a setting such as limit.<name>.writes=100, or remove the limit"));
+    if figures == LimitAllowances::default() {
+        return Err((
+            first,
+            "the limit does not restrict anything".to_owned(),
+            "add a setting such as limit.<name>.writes=100, or remove the limit",
+        ));
     }
-    Ok(Limit { name: name.to_owned(), subject, figures })
+    Ok(Limit { name: name.to_owned(), subject, allowances: figures })
 }
 
-fn who(text: &str) -> Result<Subject, (String, &'static str)> {
+fn parse_who(text: &str) -> Result<LimitSubject, (String, &'static str)> {
     let wrong = |what: &str| {
         (
             format!("\"{}\" {what}", quoted(text)),
@@ -196,9 +215,9 @@ fn who(text: &str) -> Result<Subject, (String, &'static str)> {
             Err(wrong("does not use one of the schemes sasl, x509, digest or ip"))
         }
         Some((_, "")) | None => Err(wrong("is not of the form scheme:id")),
-        Some((scheme, "*")) => Ok(Subject::Each(scheme.to_owned())),
+        Some((scheme, "*")) => Ok(LimitSubject::EachIdentity(scheme.to_owned())),
         Some(("ip", network)) if !is_network(network) => Err(wrong("is not a valid IP address or network")),
-        Some((scheme, id)) => Ok(Subject::Who(ConfiguredId::new(scheme, id))),
+        Some((scheme, id)) => Ok(LimitSubject::Identity(ConfiguredId::new(scheme, id))),
     }
 }
 
@@ -216,29 +235,34 @@ fn is_network(text: &str) -> bool {
     }
 }
 
-fn path(text: &str) -> Result<Subject, (String, &'static str)> {
+fn parse_path(text: &str) -> Result<LimitSubject, (String, &'static str)> {
     let parts = text.strip_prefix('/').map(|rest| rest.split('/').all(|part| !part.is_empty()));
     match parts {
-        Some(whole) if whole || text == "/" => Ok(Subject::Path(text.to_owned())),
-        _ => {
-            Err((format!("\"{}\" is not a valid znode path", quoted(text)), "use an absolute path without a trailing slash, such as /hbase"))
-        }
+        Some(whole) if whole || text == "/" => Ok(LimitSubject::Path(text.to_owned())),
+        _ => Err((
+            format!("\"{}\" is not a valid znode path", quoted(text)),
+            "use an absolute path without a trailing slash, such as /hbase",
+        )),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::finding::Place;
-    use crate::config::values::Value;
+    use crate::config::finding::ConfigLocation;
+    use crate::config::values::ConfigValue;
 
     fn parsed(keys: &[(&str, &str)]) -> (Vec<Limit>, Vec<String>) {
         let mut given = ParsedValues::default();
         for (key, text) in keys {
-            given.insert(format!("{FAMILY}{key}"), Value::Text((*text).to_owned()), Place::whole("zoo.cfg"));
+            given.insert(
+                format!("{FAMILY}{key}"),
+                ConfigValue::Text((*text).to_owned()),
+                ConfigLocation::whole("zoo.cfg"),
+            );
         }
         let (limits, faults) = parse(&given);
-        (limits, faults.into_iter().map(|fault| format!("{}: {}", fault.key, fault.what)).collect())
+        (limits, faults.into_iter().map(|fault| format!("{}: {}", fault.key, fault.message)).collect())
     }
 
     #[test]
@@ -254,15 +278,19 @@ mod tests {
         ]);
         assert_eq!(faults, Vec::<String>::new());
         let subjects: Vec<_> = limits.iter().map(|l| (l.name.as_str(), l.subject.clone())).collect();
-        let batch = Subject::Who(ConfiguredId::new("sasl", "batch@EXAMPLE.COM"));
-        let hbase = Subject::Path("/hbase".into());
-        assert_eq!(subjects, [("batch", batch), ("every.one", Subject::Each("ip".into())), ("hbase", hbase)]);
-        let figures = Figures { writes: Some(100), bytes: Some(1_000_000), ..Figures::default() };
-        assert_eq!(limits[0].figures, figures);
+        let batch = LimitSubject::Identity(ConfiguredId::new("sasl", "batch@EXAMPLE.COM"));
+        let hbase = LimitSubject::Path("/hbase".into());
+        assert_eq!(
+            subjects,
+            [("batch", batch), ("every.one", LimitSubject::EachIdentity("ip".into())), ("hbase", hbase)]
+        );
+        let figures =
+            LimitAllowances { writes: Some(100), bytes: Some(1_000_000), ..LimitAllowances::default() };
+        assert_eq!(limits[0].allowances, figures);
     }
 
     #[test]
-    fn what_contradicts_itself_is_named_with_its_key() {
+    fn invalid_limits_are_reported_with_their_key() {
         for (keys, fault) in [
             (&[("writes", "5")][..], "limit.writes: it does not say what it sets"),
             (&[("a.writes", "5")], "limit.a.writes: nobody is named whom it is for"),
@@ -290,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_so_many_limits_at_most() {
+    fn the_number_of_limits_is_capped() {
         let keys: Vec<(String, &str)> = (0..FAIR_SHARE_LIMITS + 1)
             .flat_map(|n| [(format!("l{n:04}.who"), "sasl:*"), (format!("l{n:04}.reads"), "1")])
             .collect();

@@ -63,26 +63,26 @@ impl fmt::Display for Finding {
 
 /// The location of a piece of configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Place {
+pub struct ConfigLocation {
     /// A file name, `command line` or the name of an environment variable.
     pub source: String,
     /// Line number in the file, starting at 1.
     pub line: Option<usize>,
 }
 
-impl Place {
+impl ConfigLocation {
     /// Refers to one line of a file.
     pub fn line(source: &str, line: usize) -> Self {
-        Place { source: source.to_owned(), line: Some(line) }
+        ConfigLocation { source: source.to_owned(), line: Some(line) }
     }
 
     /// Refers to a whole source, without a line number.
     pub fn whole(source: &str) -> Self {
-        Place { source: source.to_owned(), line: None }
+        ConfigLocation { source: source.to_owned(), line: None }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ConfigLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
             Some(line) => write!(f, "{}:{line}", self.source),
@@ -101,7 +101,7 @@ impl Findings {
     pub fn add(
         &mut self,
         severity: Severity,
-        place: &Place,
+        place: &ConfigLocation,
         key: &str,
         message: impl Into<String>,
         cure: impl Into<String>,
@@ -117,17 +117,23 @@ impl Findings {
     }
 
     /// Adds an error.
-    pub fn error(&mut self, at: &Place, key: &str, what: impl Into<String>, cure: impl Into<String>) {
+    pub fn error(
+        &mut self,
+        at: &ConfigLocation,
+        key: &str,
+        what: impl Into<String>,
+        cure: impl Into<String>,
+    ) {
         self.add(Severity::Error, at, key, what, cure);
     }
 
     /// Adds a warning.
-    pub fn warn(&mut self, at: &Place, key: &str, what: impl Into<String>, cure: impl Into<String>) {
+    pub fn warn(&mut self, at: &ConfigLocation, key: &str, what: impl Into<String>, cure: impl Into<String>) {
         self.add(Severity::Warning, at, key, what, cure);
     }
 
     /// Adds a note.
-    pub fn note(&mut self, at: &Place, key: &str, what: impl Into<String>, cure: impl Into<String>) {
+    pub fn note(&mut self, at: &ConfigLocation, key: &str, what: impl Into<String>, cure: impl Into<String>) {
         self.add(Severity::Note, at, key, what, cure);
     }
 
@@ -162,11 +168,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_reads_as_place_key_message_cure() {
+    fn a_finding_displays_location_key_message_and_remedy() {
         let mut all = Findings::default();
-        all.warn(&Place::whole("JVMFLAGS"), "", "odd", "");
+        all.warn(&ConfigLocation::whole("JVMFLAGS"), "", "odd", "");
         assert!(!all.has_errors());
-        all.error(&Place::line("zoo.cfg", 3), "tickTime", "not a number", "write 2000");
+        all.error(&ConfigLocation::line("zoo.cfg", 3), "tickTime", "not a number", "write 2000");
         assert!(all.has_errors());
         let text: Vec<String> = all.iter().map(ToString::to_string).collect();
         assert_eq!(text, ["JVMFLAGS: odd", "zoo.cfg:3: tickTime: not a number (write 2000)"]);

@@ -5,7 +5,7 @@
 
 /// A single JVM flag.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Flag {
+pub enum JvmFlag {
     /// `-Dname=value`, or `-Dname` for an empty value.
     Property {
         /// Name of the system property.
@@ -16,12 +16,12 @@ pub enum Flag {
     Ignored(String),
 }
 
-impl std::fmt::Debug for Flag {
+impl std::fmt::Debug for JvmFlag {
     // The value may be a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Flag::Property { name, .. } => write!(f, "-D{name}=***"),
-            Flag::Ignored(text) => f.write_str(text),
+            JvmFlag::Property { name, .. } => write!(f, "-D{name}=***"),
+            JvmFlag::Ignored(text) => f.write_str(text),
         }
     }
 }
@@ -29,8 +29,8 @@ impl std::fmt::Debug for Flag {
 /// Parses a string of flags. Flags are separated by whitespace, and single or double quotes group words and
 /// are removed. A backslash is literal, except inside double quotes when it precedes a double quote or
 /// another backslash.
-pub fn parse_flags(text: &str) -> Vec<Flag> {
-    split_words(text).into_iter().map(|word| flag(&word)).collect()
+pub fn parse_flags(text: &str) -> Vec<JvmFlag> {
+    split_words(text).into_iter().map(|word| parse_flag(&word)).collect()
 }
 
 /// Splits one command-line argument, `-Dname=value` or `name=value`, into name and value.
@@ -40,11 +40,11 @@ pub fn parse_property(text: &str) -> (String, String) {
     (name.trim().to_owned(), value.trim().to_owned())
 }
 
-fn flag(word: &str) -> Flag {
+fn parse_flag(word: &str) -> JvmFlag {
     match word.strip_prefix("-D") {
         Some(text) => {
             let (name, value) = parse_property(text);
-            Flag::Property { name, value }
+            JvmFlag::Property { name, value }
         }
         // The options of an agent or of an unknown flag may contain a password, so keep only the part up to
         // the first `=`.
@@ -52,7 +52,7 @@ fn flag(word: &str) -> Flag {
             let end = word.find('=').map_or(word.len(), |at| at + 1);
             let (shown, hidden) = word.split_at(end);
             let dots = if hidden.is_empty() { "" } else { "..." };
-            Flag::Ignored(format!("{}{dots}", super::finding::clip(shown)))
+            JvmFlag::Ignored(format!("{}{dots}", super::finding::clip(shown)))
         }
     }
 }
@@ -90,8 +90,8 @@ mod tests {
 
     use super::*;
 
-    fn property(name: &str, value: &str) -> Flag {
-        Flag::Property { name: name.to_owned(), value: value.to_owned() }
+    fn property(name: &str, value: &str) -> JvmFlag {
+        JvmFlag::Property { name: name.to_owned(), value: value.to_owned() }
     }
 
     #[test]
@@ -100,12 +100,12 @@ mod tests {
         assert_eq!(
             parse_flags(text),
             [
-                Flag::Ignored("-Xmx1g".to_owned()),
+                JvmFlag::Ignored("-Xmx1g".to_owned()),
                 property("zookeeper.snapCount", "10"),
                 property("a", "b c"),
                 property("q", "\"x\""),
                 property("bare", ""),
-                Flag::Ignored("-javaagent:/a.jar=...".to_owned()),
+                JvmFlag::Ignored("-javaagent:/a.jar=...".to_owned()),
                 property("r", "s/@.*//"),
                 property("e", "\\d"),
             ]
@@ -120,12 +120,12 @@ mod tests {
     #[test]
     fn an_empty_text_has_no_flags() {
         assert!(parse_flags(" \t\n").is_empty());
-        assert_eq!(parse_flags("''"), [Flag::Ignored(String::new())]);
+        assert_eq!(parse_flags("''"), [JvmFlag::Ignored(String::new())]);
     }
 
     proptest! {
         #[test]
-        fn quoted_words_come_back(words in proptest::collection::vec("[^']{0,10}", 0..6)) {
+        fn quoted_words_round_trip(words in proptest::collection::vec("[^']{0,10}", 0..6)) {
             let text: String = words.iter().map(|w| format!("'-Dk={w}' ")).collect();
             let read = parse_flags(&text);
             prop_assert_eq!(read.len(), words.len());

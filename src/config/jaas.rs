@@ -28,12 +28,12 @@ use super::secret::Secret;
 /// A parsed JAAS file, with its sections in file order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Jaas {
-    pub sections: Vec<Section>,
+    pub sections: Vec<JaasSection>,
 }
 
 /// One section, such as `Server`, `Client`, `QuorumServer` or `QuorumLearner`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Section {
+pub struct JaasSection {
     pub name: String,
     /// The line on which the section starts.
     pub line: usize,
@@ -47,7 +47,7 @@ pub struct LoginModule {
     /// The Java class name of the module.
     pub class: String,
     /// The control flag, such as `required`.
-    pub flag: Flag,
+    pub flag: JaasControlFlag,
     /// The line on which the module starts.
     pub line: usize,
     /// Options by name.
@@ -56,7 +56,7 @@ pub struct LoginModule {
 
 /// The JAAS control flag, which says how a module's result affects the overall authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flag {
+pub enum JaasControlFlag {
     /// The module must succeed. Later modules run even if it fails.
     Required,
     /// The module must succeed. If it fails, later modules do not run.
@@ -69,7 +69,7 @@ pub enum Flag {
 
 /// The kind of login module that a class name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Module {
+pub enum LoginModuleKind {
     /// Sun's or OpenJDK's Kerberos module.
     Kerberos,
     /// IBM's Kerberos module, which uses different option names.
@@ -83,7 +83,7 @@ pub enum Module {
 
 /// The options of a Kerberos login module, in a vendor-independent form.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Kerberos {
+pub struct KerberosLoginOptions {
     /// `principal`.
     pub principal: Option<String>,
     /// `keyTab` with `useKeyTab=true`, or IBM's `useKeytab="file:..."`.
@@ -108,52 +108,53 @@ pub struct BadJaas {
     /// Line number, starting at 1.
     pub line: usize,
     /// What the parser expected, worded to follow "expected".
-    pub what: String,
+    pub expected: String,
 }
 
 impl Jaas {
     /// Returns the section with the given name.
-    pub fn section(&self, name: &str) -> Option<&Section> {
+    pub fn section(&self, name: &str) -> Option<&JaasSection> {
         self.sections.iter().find(|s| s.name == name)
     }
 }
 
-impl Section {
+impl JaasSection {
     /// Returns the module that this section authenticates with.
     ///
     /// Java runs the modules in order until a `sufficient` one succeeds, and ZooKeeper uses Kerberos if any
     /// module that ran performed a Kerberos login. A Kerberos module is therefore chosen if it is preceded
     /// only by digest modules that are not `sufficient`. Otherwise the first module is chosen.
     pub fn login_module(&self) -> Option<&LoginModule> {
-        let goes_on =
-            |module: &&LoginModule| module.module() == Module::Digest && module.flag != Flag::Sufficient;
+        let goes_on = |module: &&LoginModule| {
+            module.kind() == LoginModuleKind::Digest && module.flag != JaasControlFlag::Sufficient
+        };
         let behind_digests = self.modules.iter().find(|module| !goes_on(module));
         behind_digests.filter(|module| module.kerberos().is_some()).or(self.modules.first())
     }
 
     /// Returns the options of the section's login module, if that is a Kerberos module.
-    pub fn kerberos(&self) -> Option<Kerberos> {
+    pub fn kerberos(&self) -> Option<KerberosLoginOptions> {
         self.login_module()?.kerberos()
     }
 }
 
 impl LoginModule {
     /// Classifies the module by its class name.
-    pub fn module(&self) -> Module {
+    pub fn kind(&self) -> LoginModuleKind {
         match self.class.rsplit('.').next() {
-            Some("Krb5LoginModule") if self.class.starts_with("com.ibm.") => Module::IbmKerberos,
-            Some("Krb5LoginModule") => Module::Kerberos,
-            Some("DigestLoginModule" | "PlainLoginModule" | "ScramLoginModule") => Module::Digest,
-            _ => Module::Other,
+            Some("Krb5LoginModule") if self.class.starts_with("com.ibm.") => LoginModuleKind::IbmKerberos,
+            Some("Krb5LoginModule") => LoginModuleKind::Kerberos,
+            Some("DigestLoginModule" | "PlainLoginModule" | "ScramLoginModule") => LoginModuleKind::Digest,
+            _ => LoginModuleKind::Other,
         }
     }
 
     /// Returns the module's Kerberos options, or `None` if it is not a Kerberos module.
-    pub fn kerberos(&self) -> Option<Kerberos> {
+    pub fn kerberos(&self) -> Option<KerberosLoginOptions> {
         let text = |name: &str| self.option(name).map(str::to_owned).filter(|t| !t.is_empty());
         let is = |name: &str| self.option(name).is_some_and(|v| v.eq_ignore_ascii_case("true"));
-        match self.module() {
-            Module::Kerberos => Some(Kerberos {
+        match self.kind() {
+            LoginModuleKind::Kerberos => Some(KerberosLoginOptions {
                 principal: text("principal"),
                 keytab: text("keyTab").filter(|_| is("useKeyTab")).map(|t| path(&t)),
                 default_keytab: is("useKeyTab") && text("keyTab").is_none(),
@@ -162,9 +163,9 @@ impl LoginModule {
                 accepts: is("storeKey") || is("useKeyTab"),
                 initiates: !self.option("isInitiator").is_some_and(|v| v.eq_ignore_ascii_case("false")),
             }),
-            Module::IbmKerberos => {
+            LoginModuleKind::IbmKerberos => {
                 let creds = self.option("credsType").unwrap_or("initiator").to_ascii_lowercase();
-                Some(Kerberos {
+                Some(KerberosLoginOptions {
                     principal: text("principal"),
                     keytab: text("useKeytab").map(|t| path(&t)),
                     default_keytab: false,
@@ -174,20 +175,20 @@ impl LoginModule {
                     initiates: creds != "acceptor",
                 })
             }
-            Module::Digest | Module::Other => None,
+            LoginModuleKind::Digest | LoginModuleKind::Other => None,
         }
     }
 
     /// Returns the users and passwords of a DIGEST-MD5 server section (`user_<name>="password"`).
     pub fn digest_users(&self) -> impl Iterator<Item = (&str, &Secret)> {
-        let digest = self.module() == Module::Digest;
+        let digest = self.kind() == LoginModuleKind::Digest;
         let users = self.options.iter().filter(move |_| digest);
         users.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)))
     }
 
     /// Returns the user name and password of a DIGEST-MD5 client section.
     pub fn digest_login(&self) -> Option<(&str, &Secret)> {
-        let digest = self.module() == Module::Digest;
+        let digest = self.kind() == LoginModuleKind::Digest;
         let password = self.options.get("password").filter(|_| digest)?;
         Some((self.option("username")?, password))
     }
@@ -216,19 +217,19 @@ pub fn path(text: &str) -> PathBuf {
 pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Jaas, BadJaas> {
     if text.len() > CONFIG_MAX_BYTES {
         let what = format!("a file of at most {CONFIG_MAX_BYTES} bytes");
-        return Err(BadJaas { line: 1, what });
+        return Err(BadJaas { line: 1, expected: what });
     }
-    let mut reader = Reader { rest: text, line: 1, fresh: true, budget: CONFIG_MAX_BYTES, property };
+    let mut reader = JaasParser { rest: text, line: 1, at_start: true, budget: CONFIG_MAX_BYTES, property };
     let mut jaas = Jaas::default();
     let mut names = BTreeSet::new();
     while let Some(token) = reader.next()? {
         let line = reader.line;
         let name = reader.word(token, "the name of a section")?;
         reader.expect('{')?;
-        let mut section = Section { name, line, modules: Vec::new() };
+        let mut section = JaasSection { name, line, modules: Vec::new() };
         loop {
-            let token = reader.some("a login module or '}'")?;
-            if token == Token::Mark('}') {
+            let token = reader.require_token("a login module or '}'")?;
+            if token == JaasToken::Punctuation('}') {
                 break;
             }
             section.modules.push(reader.module(token)?);
@@ -236,7 +237,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         reader.expect(';')?;
         if !names.insert(section.name.clone()) {
             let what = format!("section {} to appear only once", clip(&section.name));
-            return Err(BadJaas { line, what });
+            return Err(BadJaas { line, expected: what });
         }
         jaas.sections.push(section);
     }
@@ -244,70 +245,70 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Token {
+enum JaasToken {
     Word(String),
-    Mark(char),
+    Punctuation(char),
 }
 
-struct Reader<'a> {
+struct JaasParser<'a> {
     rest: &'a str,
     line: usize,
     /// Whether the parser is at the start of the file, where `#` begins a comment even without preceding
     /// whitespace.
-    fresh: bool,
+    at_start: bool,
     /// How many more bytes `${name}` expansions may add.
     budget: usize,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
-impl Reader<'_> {
+impl JaasParser<'_> {
     /// Parses `class flag option=value ... ;`. The caller has already read the class name as `first`.
-    fn module(&mut self, first: Token) -> Result<LoginModule, BadJaas> {
+    fn module(&mut self, first: JaasToken) -> Result<LoginModule, BadJaas> {
         let line = self.line;
         let class = self.word(first, "the class name of a login module")?;
         let what = "required, requisite, sufficient or optional";
-        let token = self.some(what)?;
+        let token = self.require_token(what)?;
         let flag = match self.word(token, what)?.to_ascii_lowercase().as_str() {
-            "required" => Flag::Required,
-            "requisite" => Flag::Requisite,
-            "sufficient" => Flag::Sufficient,
-            "optional" => Flag::Optional,
-            _ => return Err(self.bad(what)),
+            "required" => JaasControlFlag::Required,
+            "requisite" => JaasControlFlag::Requisite,
+            "sufficient" => JaasControlFlag::Sufficient,
+            "optional" => JaasControlFlag::Optional,
+            _ => return Err(self.error(what)),
         };
         let mut options = BTreeMap::new();
         loop {
-            let token = self.some("an option or ';'")?;
-            if token == Token::Mark(';') {
+            let token = self.require_token("an option or ';'")?;
+            if token == JaasToken::Punctuation(';') {
                 return Ok(LoginModule { class, flag, line, options });
             }
             let name = self.word(token, "an option or ';'")?;
             self.expect('=')?;
-            let token = self.some("the value of an option")?;
+            let token = self.require_token("the value of an option")?;
             let value = self.word(token, "the value of an option")?;
             options.insert(name, Secret::new(value));
         }
     }
 
-    fn bad(&self, expected: &str) -> BadJaas {
-        BadJaas { line: self.line, what: expected.to_owned() }
+    fn error(&self, expected: &str) -> BadJaas {
+        BadJaas { line: self.line, expected: expected.to_owned() }
     }
 
-    fn word(&self, token: Token, expected: &str) -> Result<String, BadJaas> {
+    fn word(&self, token: JaasToken, expected: &str) -> Result<String, BadJaas> {
         match token {
-            Token::Word(word) => Ok(word),
-            Token::Mark(_) => Err(self.bad(expected)),
+            JaasToken::Word(word) => Ok(word),
+            JaasToken::Punctuation(_) => Err(self.error(expected)),
         }
     }
 
     /// Returns the next token, or an error if the input has ended.
-    fn some(&mut self, expected: &str) -> Result<Token, BadJaas> {
-        self.next()?.ok_or_else(|| self.bad(expected))
+    fn require_token(&mut self, expected: &str) -> Result<JaasToken, BadJaas> {
+        self.next()?.ok_or_else(|| self.error(expected))
     }
 
     fn expect(&mut self, mark: char) -> Result<(), BadJaas> {
         match self.next()? {
-            Some(Token::Mark(c)) if c == mark => Ok(()),
-            _ => Err(self.bad(&format!("'{mark}'"))),
+            Some(JaasToken::Punctuation(c)) if c == mark => Ok(()),
+            _ => Err(self.error(&format!("'{mark}'"))),
         }
     }
 
@@ -319,7 +320,7 @@ impl Reader<'_> {
 
     /// Skips whitespace and comments.
     fn skip(&mut self) -> Result<(), BadJaas> {
-        let mut after_blank = std::mem::take(&mut self.fresh);
+        let mut after_blank = std::mem::take(&mut self.at_start);
         loop {
             let blanks = self.rest.len() - self.rest.trim_start().len();
             after_blank |= blanks > 0;
@@ -328,7 +329,7 @@ impl Reader<'_> {
                 self.rest.find(['\n', '\r']).unwrap_or(self.rest.len())
             } else if self.rest.starts_with("/*") {
                 let end = self.rest.find("*/");
-                end.map(|at| at + 2).ok_or_else(|| self.bad("the end of a comment"))?
+                end.map(|at| at + 2).ok_or_else(|| self.error("the end of a comment"))?
             } else {
                 return Ok(());
             };
@@ -336,7 +337,7 @@ impl Reader<'_> {
         }
     }
 
-    fn next(&mut self) -> Result<Option<Token>, BadJaas> {
+    fn next(&mut self) -> Result<Option<JaasToken>, BadJaas> {
         self.skip()?;
         let Some(first) = self.rest.chars().next() else {
             return Ok(None);
@@ -344,7 +345,7 @@ impl Reader<'_> {
         match first {
             '{' | '}' | ';' | '=' => {
                 self.advance(1);
-                Ok(Some(Token::Mark(first)))
+                Ok(Some(JaasToken::Punctuation(first)))
             }
             '"' => self.quoted().map(Some),
             _ => {
@@ -353,7 +354,7 @@ impl Reader<'_> {
                 let mut end = 0;
                 while let Some(c) = self.rest.get(end..).and_then(|r| r.chars().next()) {
                     let rest = self.rest.get(end..).unwrap_or_default();
-                    end += match rest.strip_prefix("${").and_then(closing) {
+                    end += match rest.strip_prefix("${").and_then(closing_brace) {
                         Some(close) => close + 3,
                         None if ends(c) => break,
                         None => c.len_utf8(),
@@ -362,12 +363,12 @@ impl Reader<'_> {
                 let word = self.rest.get(..end).unwrap_or_default();
                 let word = self.expand(word)?;
                 self.advance(end);
-                Ok(Some(Token::Word(word)))
+                Ok(Some(JaasToken::Word(word)))
             }
         }
     }
 
-    fn quoted(&mut self) -> Result<Token, BadJaas> {
+    fn quoted(&mut self) -> Result<JaasToken, BadJaas> {
         let mut text = String::new();
         let mut chars = self.rest.char_indices().skip(1);
         while let Some((at, c)) = chars.next() {
@@ -375,7 +376,7 @@ impl Reader<'_> {
                 '"' => {
                     let text = self.expand(&text)?;
                     self.advance(at + 1);
-                    return Ok(Token::Word(text));
+                    return Ok(JaasToken::Word(text));
                 }
                 '\n' => break,
                 '\\' => text.extend(chars.next().map(|(_, c)| match c {
@@ -387,7 +388,7 @@ impl Reader<'_> {
                 c => text.push(c),
             }
         }
-        Err(self.bad("a closing quote on the same line"))
+        Err(self.error("a closing quote on the same line"))
     }
 
     /// Expands `${name}` references to system properties. As in Java, an undefined property is an error.
@@ -404,11 +405,14 @@ impl Reader<'_> {
                 "/" => Some("/".to_owned()),
                 _ => (self.property)(name),
             };
-            let unknown = || self.bad(&format!("the system property in ${{{}}} to be defined", clip(name)));
+            let unknown = || self.error(&format!("the system property in ${{{}}} to be defined", clip(name)));
             let value = value.ok_or_else(unknown)?;
             out.push_str(&value);
             rest = tail;
-            self.budget = self.budget.checked_sub(value.len() + 1).ok_or_else(|| self.bad("less text; the expanded properties exceed the size limit"))?;
+            self.budget = self
+                .budget
+                .checked_sub(value.len() + 1)
+                .ok_or_else(|| self.error("less text; the expanded properties exceed the size limit"))?;
         }
         out.push_str(rest);
         Ok(out)
@@ -417,7 +421,7 @@ impl Reader<'_> {
 
 /// Returns the offset of the brace that closes a `${name}`. The search is limited to 256 bytes, which keeps
 /// parsing linear.
-fn closing(text: &str) -> Option<usize> {
+fn closing_brace(text: &str) -> Option<usize> {
     text.bytes().take(256).position(|b| b == b'}')
 }
 

@@ -13,12 +13,12 @@
 //!   key.
 
 use super::finding::clip;
-use super::keys::{Key, Kind, Status};
-use super::values::{Checked, Value, check};
+use super::keys::{ConfigValueKind, Key, KeySupport};
+use super::values::{ConfigValue, ValueCheck, check};
 
 /// Names and prefixes of the Oxkeeper-only keys. No existing ZooKeeper deployment depends on them, so an
 /// invalid value is an error.
-const OWN: &[&str] = &[
+const OXKEEPER_ONLY_PREFIXES: &[&str] = &[
     "acl.compare.shortName",
     "admin.auth.",
     "audit.file",
@@ -51,10 +51,10 @@ const OWN: &[&str] = &[
     "ssl.quorum.crlPath",
 ];
 /// One more Oxkeeper-only key, which is matched by its full name.
-const OWN_WORD: &str = "systemd.readyWhen";
+const OXKEEPER_ONLY_KEY: &str = "systemd.readyWhen";
 
 /// Boolean keys that enable a security feature.
-const PROTECTIONS: [&str; 14] = [
+const SECURITY_SWITCHES: [&str; 14] = [
     "admin.needClientAuth",
     "enforce.auth.enabled",
     "fips-mode",
@@ -80,7 +80,7 @@ const CHECKED_BY_JAVA: [&str; 4] = [
 ];
 
 /// Boolean keys that ZooKeeper enables only for a lower-case `true`.
-const EXACT: [&str; 5] = [
+const CASE_SENSITIVE: [&str; 5] = [
     "follower.nodelay",
     "kerberos.removeHostFromPrincipal",
     "kerberos.removeRealmFromPrincipal",
@@ -92,7 +92,7 @@ const EXACT: [&str; 5] = [
 const DECIMAL: [&str; 4] = ["admin.rateLimiterIntervalInMS", "cnxTimeout", "commitLogCount", "preAllocSize"];
 
 /// Keys for which a number below the minimum is treated as the minimum.
-const AS_SMALLEST: [&str; 7] = [
+const CLAMPED_TO_MINIMUM: [&str; 7] = [
     "flushDelay",
     "fsync.warningthresholdms",
     "globalOutstandingLimit",
@@ -103,16 +103,16 @@ const AS_SMALLEST: [&str; 7] = [
 ];
 
 /// Words that clearly mean "disabled".
-const NO: [&str; 9] = ["0", "disable", "disabled", "f", "false", "n", "no", "none", "off"];
+const NEGATIVE_WORDS: [&str; 9] = ["0", "disable", "disabled", "f", "false", "n", "no", "none", "off"];
 
 /// Validates `text`, which must already be trimmed, for `key`. Where ZooKeeper tolerates an invalid value,
 /// this substitutes the value that ZooKeeper would use.
-pub fn take(key: &Key, text: &str) -> Checked {
+pub fn interpret(key: &Key, text: &str) -> ValueCheck {
     let id = key.id();
-    if EXACT.contains(&id) && text != "true" && text.eq_ignore_ascii_case("true") {
-        return counts_as(
+    if CASE_SENSITIVE.contains(&id) && text != "true" && text.eq_ignore_ascii_case("true") {
+        return treated_as(
             text,
-            Value::Bool(false),
+            ConfigValue::Bool(false),
             "this key accepts true only in lower case",
             "use true or false",
         );
@@ -120,21 +120,23 @@ pub fn take(key: &Key, text: &str) -> Checked {
     if DECIMAL.contains(&id) {
         let Ok(number) = text.parse::<i64>() else { return unset(key, "not a decimal number", text) };
         // Formatting the number again removes leading zeros, which the general parser would read as octal.
-        return read(key, &number.to_string());
+        return check_leniently(key, &number.to_string());
     }
-    read(key, text)
+    check_leniently(key, text)
 }
 
-fn read(key: &Key, text: &str) -> Checked {
+fn check_leniently(key: &Key, text: &str) -> ValueCheck {
     match check(key, text) {
-        Checked::Wrong(..) if is_read_leniently(key) => {
-            replace(key, text).unwrap_or_else(|| check(key, text))
+        ValueCheck::Invalid(..) if is_read_leniently(key) => {
+            substitute(key, text).unwrap_or_else(|| check(key, text))
         }
-        Checked::Good(Value::Text(host)) if key.kind == Kind::Host && host.is_empty() => {
+        ValueCheck::Valid(ConfigValue::Text(host))
+            if key.kind == ConfigValueKind::Host && host.is_empty() =>
+        {
             let what = "an empty address is treated as 127.0.0.1, as in ZooKeeper, so only local connections \
                  are possible";
             let cure = "set an address, or remove the line to listen on all addresses";
-            Checked::Adjusted(Value::Text("127.0.0.1".to_owned()), what.to_owned(), cure.to_owned())
+            ValueCheck::Adjusted(ConfigValue::Text("127.0.0.1".to_owned()), what.to_owned(), cure.to_owned())
         }
         checked => checked,
     }
@@ -144,68 +146,80 @@ fn read(key: &Key, text: &str) -> Checked {
 fn is_read_leniently(key: &Key) -> bool {
     let id = key.id();
     let by_provider = id.starts_with("metricsProvider.");
-    (by_provider || !key.property.is_empty()) && !is_own(id) && !CHECKED_BY_JAVA.contains(&id)
+    (by_provider || !key.property.is_empty()) && !is_oxkeeper_only(id) && !CHECKED_BY_JAVA.contains(&id)
 }
 
 /// Returns whether the key exists only in Oxkeeper.
-fn is_own(id: &str) -> bool {
-    id == OWN_WORD || OWN.iter().any(|own| id.starts_with(own))
+fn is_oxkeeper_only(id: &str) -> bool {
+    id == OXKEEPER_ONLY_KEY || OXKEEPER_ONLY_PREFIXES.iter().any(|own| id.starts_with(own))
 }
 
 /// Returns the substitute for an invalid value, or `None` if the value must be rejected, as it is in
 /// ZooKeeper.
-fn replace(key: &Key, text: &str) -> Option<Checked> {
+fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
     match key.kind {
-        Kind::Bool => Some(switch(key, text)),
-        Kind::Int { min, .. }
-            if AS_SMALLEST.contains(&key.id()) && text.parse().is_ok_and(|n: i64| n < min) =>
+        ConfigValueKind::Bool => Some(substitute_bool(key, text)),
+        ConfigValueKind::Int { min, .. }
+            if CLAMPED_TO_MINIMUM.contains(&key.id()) && text.parse().is_ok_and(|n: i64| n < min) =>
         {
             let cure = format!("use a number of at least {min}");
-            Some(clamped(text, Value::Int(min), cure))
+            Some(clamped(text, ConfigValue::Int(min), cure))
         }
-        Kind::Int { .. } if key.id() == "admin.serverPort" && text.parse::<i32>().is_ok() => {
-            let what = format!("{text} is not a valid port, so the admin server is not started, as in ZooKeeper");
+        ConfigValueKind::Int { .. } if key.id() == "admin.serverPort" && text.parse::<i32>().is_ok() => {
+            let what =
+                format!("{text} is not a valid port, so the admin server is not started, as in ZooKeeper");
             let cure = "set a valid port, or set admin.enableServer=false";
             // The settings treat a value outside the port range as "admin server disabled".
-            Some(Checked::Adjusted(Value::Int(-1), what, cure.to_owned()))
+            Some(ValueCheck::Adjusted(ConfigValue::Int(-1), what, cure.to_owned()))
         }
-        Kind::Host if key.id() == "admin.serverAddress" => {
-            let what =
-                format!("\"{}\" is not a valid address, so the admin server is not started, as in ZooKeeper", clip(text));
-            Some(Checked::Adjusted(Value::Text(text.to_owned()), what, "use a host name or an IP address".to_owned()))
+        ConfigValueKind::Host if key.id() == "admin.serverAddress" => {
+            let what = format!(
+                "\"{}\" is not a valid address, so the admin server is not started, as in ZooKeeper",
+                clip(text)
+            );
+            Some(ValueCheck::Adjusted(
+                ConfigValue::Text(text.to_owned()),
+                what,
+                "use a host name or an IP address".to_owned(),
+            ))
         }
-        Kind::Int { .. } => Some(unset(key, "not a valid number for this key", text)),
-        Kind::Float(min, max) => match text.parse::<f64>() {
+        ConfigValueKind::Int { .. } => Some(unset(key, "not a valid number for this key", text)),
+        ConfigValueKind::Float(min, max) => match text.parse::<f64>() {
             Ok(n) if key.id() != "snapshotSizeFactor" && !n.is_nan() => {
                 let cure = format!("use a number from {min} to {max}");
-                Some(clamped(text, Value::Float(n.clamp(min, max)), cure))
+                Some(clamped(text, ConfigValue::Float(n.clamp(min, max)), cure))
             }
-            Err(_) if key.status == Status::Works && key.id() != "snapshotSizeFactor" => None,
+            Err(_) if key.status == KeySupport::Works && key.id() != "snapshotSizeFactor" => None,
             _ => Some(unset(key, "not a valid number for this key", text)),
         },
-        Kind::Word { .. } => word(key, text),
-        Kind::Path if text.is_empty() => {
+        ConfigValueKind::Word { .. } => substitute_word(key, text),
+        ConfigValueKind::Path if text.is_empty() => {
             let what = "an empty path is treated as unset, as in ZooKeeper";
-            Some(Checked::Unset(what.to_owned(), "remove the line".to_owned()))
+            Some(ValueCheck::Unset(what.to_owned(), "remove the line".to_owned()))
         }
         _ => None,
     }
 }
 
 /// Interprets a value of a boolean key that is neither `true` nor `false`.
-fn switch(key: &Key, text: &str) -> Checked {
+fn substitute_bool(key: &Key, text: &str) -> ValueCheck {
     let id = key.id();
     // Ignore surrounding quotes and a trailing comment when deciding what the operator meant.
     let word = text.split_whitespace().next().unwrap_or_default().trim_matches(['"', '\'']);
-    let says_no = NO.iter().any(|no| no.eq_ignore_ascii_case(word));
+    let says_no = NEGATIVE_WORDS.iter().any(|no| no.eq_ignore_ascii_case(word));
     // ZooKeeper disables its admin server only for `false`, so any other word leaves it running.
     if id == "admin.enableServer" {
-        return counts_as(text, Value::Bool(true), "the admin server is enabled", "use false to disable it");
+        return treated_as(
+            text,
+            ConfigValue::Bool(true),
+            "the admin server is enabled",
+            "use false to disable it",
+        );
     }
-    let is_protection = PROTECTIONS.contains(&id);
+    let is_protection = SECURITY_SWITCHES.contains(&id);
     if is_protection && text.is_empty() {
         let what = format!("the value is empty, so the default ({}) is used", key.default);
-        return Checked::Unset(what, "remove the line".to_owned());
+        return ValueCheck::Unset(what, "remove the line".to_owned());
     }
     if is_protection && !says_no {
         let text = clip(text);
@@ -214,40 +228,42 @@ fn switch(key: &Key, text: &str) -> Checked {
              security feature disabled"
         );
         let cure = "use true, or false to keep the feature disabled";
-        return Checked::Adjusted(Value::Bool(true), what, cure.to_owned());
+        return ValueCheck::Adjusted(ConfigValue::Bool(true), what, cure.to_owned());
     }
-    counts_as(text, Value::Bool(false), "", "use true or false")
+    treated_as(text, ConfigValue::Bool(false), "", "use true or false")
 }
 
 /// Interprets an unknown word for a key that takes one of a fixed set of words.
-fn word(key: &Key, text: &str) -> Option<Checked> {
+fn substitute_word(key: &Key, text: &str) -> Option<ValueCheck> {
     let (value, means) = match key.id() {
         "skipACL" => ("no", "ACLs are checked"),
         "forceSync" => ("yes", "the transaction log is synced to disk"),
         "leaderServes" => ("yes", "the leader accepts client connections"),
         "snapshot.compression.method" => return Some(unset(key, "not a known compression method", text)),
-        _ if matches!(key.status, Status::NoMeaning(_)) => return Some(unset(key, "not one of the allowed values", text)),
+        _ if matches!(key.status, KeySupport::NoMeaning(_)) => {
+            return Some(unset(key, "not one of the allowed values", text));
+        }
         _ => return None,
     };
-    Some(counts_as(text, Value::Text(value.to_owned()), means, &format!("use {value}")))
+    Some(treated_as(text, ConfigValue::Text(value.to_owned()), means, &format!("use {value}")))
 }
 
 /// Substitutes `value` for `text`, with a warning. `means` describes the consequence and may be empty.
-fn counts_as(text: &str, value: Value, means: &str, cure: &str) -> Checked {
+fn treated_as(text: &str, value: ConfigValue, means: &str, cure: &str) -> ValueCheck {
     let colon = if means.is_empty() { "" } else { ": " };
     let what = format!("\"{}\" is treated as {value}, as in ZooKeeper{colon}{means}", clip(text));
-    Checked::Adjusted(value, what, cure.to_owned())
+    ValueCheck::Adjusted(value, what, cure.to_owned())
 }
 
 /// Substitutes `value`, the nearest number within the key's range, with a warning.
-fn clamped(text: &str, value: Value, cure: String) -> Checked {
+fn clamped(text: &str, value: ConfigValue, cure: String) -> ValueCheck {
     let what = format!("\"{}\" is out of range, so {value} is used", clip(text));
-    Checked::Adjusted(value, what, cure)
+    ValueCheck::Adjusted(value, what, cure)
 }
 
 /// Ignores the setting so that the key's default applies, with a warning. `why` says what is wrong with
 /// `text`.
-fn unset(key: &Key, why: &str, text: &str) -> Checked {
+fn unset(key: &Key, why: &str, text: &str) -> ValueCheck {
     let default = match key.default.strip_prefix("= ").unwrap_or(key.default) {
         "" => "none",
         words => words,
@@ -258,11 +274,11 @@ fn unset(key: &Key, why: &str, text: &str) -> Checked {
     };
     let cure = match (text, key.unit, key.kind) {
         ("", ..) => "remove the line".to_owned(),
-        (_, "" | "port", Kind::Int { .. }) => "use a valid number".to_owned(),
-        (_, unit, Kind::Int { .. }) => format!("give the value in {unit}, without a unit suffix"),
+        (_, "" | "port", ConfigValueKind::Int { .. }) => "use a valid number".to_owned(),
+        (_, unit, ConfigValueKind::Int { .. }) => format!("give the value in {unit}, without a unit suffix"),
         _ => "use a valid value, or remove the line".to_owned(),
     };
-    Checked::Unset(what, cure)
+    ValueCheck::Unset(what, cure)
 }
 
 #[cfg(test)]
@@ -273,16 +289,16 @@ mod tests {
     use super::*;
 
     fn taken(id: &str, text: &str) -> String {
-        match take(by_id(id).unwrap(), text) {
-            Checked::Good(value) => value.to_string(),
-            Checked::Adjusted(value, what, _) => format!("{value} ({what})"),
-            Checked::Unset(what, _) => format!("unset ({what})"),
-            Checked::Wrong(what, _) => format!("refused ({what})"),
+        match interpret(by_id(id).unwrap(), text) {
+            ValueCheck::Valid(value) => value.to_string(),
+            ValueCheck::Adjusted(value, what, _) => format!("{value} ({what})"),
+            ValueCheck::Unset(what, _) => format!("unset ({what})"),
+            ValueCheck::Invalid(what, _) => format!("refused ({what})"),
         }
     }
 
     #[test]
-    fn words_that_people_write_mean_what_they_mean_in_zookeeper() {
+    fn common_invalid_values_are_interpreted_as_in_zookeeper() {
         for (id, text, value) in [
             ("skipACL", "true", "no (\"true\" counts as no, as in ZooKeeper: ACLs are checked)"),
             ("skipACL", "yes", "yes"),
@@ -299,27 +315,27 @@ mod tests {
         ] {
             assert_eq!(taken(id, text), value, "{id}={text}");
         }
-        let size = take(by_id("preAllocSize").unwrap(), "64M");
+        let size = interpret(by_id("preAllocSize").unwrap(), "64M");
         let what = "\"64M\" is not a decimal number: 65536 is used";
         let cure = "write a number of KiB without a unit";
-        assert_eq!(size, Checked::Unset(what.to_owned(), cure.to_owned()));
+        assert_eq!(size, ValueCheck::Unset(what.to_owned(), cure.to_owned()));
         assert!(taken("clientPortAddress", "").starts_with("127.0.0.1 ("));
     }
 
     #[test]
-    fn a_protection_is_off_only_where_the_text_says_so() {
-        for id in PROTECTIONS {
+    fn a_security_feature_is_disabled_only_by_a_clear_no() {
+        for id in SECURITY_SWITCHES {
             let on = |text| taken(id, text).starts_with("true");
             assert!(on("yes") && on("1") && on("TRUE") && on("\"true\""), "{id}");
             assert!(!on("no") && !on("0") && !on("OFF") && !on("\"False\"") && !on("no # yet"), "{id}");
         }
-        for id in PROTECTIONS {
+        for id in SECURITY_SWITCHES {
             assert!(taken(id, "").starts_with("unset"), "{id}: an empty line changes nothing");
         }
     }
 
     #[test]
-    fn what_zookeeper_refuses_and_what_it_does_not_know_is_refused() {
+    fn strict_and_oxkeeper_only_keys_reject_invalid_values() {
         for (id, text) in [
             ("tickTime", "2s"),
             ("clientPort", ""),
@@ -335,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_oxkeeper_alone_are_those_that_zookeeper_does_not_have() {
+    fn the_list_of_oxkeeper_only_keys_is_exact() {
         let reference = include_str!("../../tests/data/config-keys.txt");
         let javas: BTreeSet<&str> = reference
             .lines()
@@ -343,7 +359,7 @@ mod tests {
             .map(|(name, property)| if name.is_empty() { property } else { name })
             .collect();
         for key in all().filter(|key| !key.is_environment()) {
-            assert_eq!(is_own(key.id()), !javas.contains(key.id()), "{}", key.id());
+            assert_eq!(is_oxkeeper_only(key.id()), !javas.contains(key.id()), "{}", key.id());
         }
     }
 }

@@ -16,27 +16,30 @@ use std::sync::Arc;
 
 use crate::limits::CONFIG_MAX_BYTES;
 
-use super::finding::{Findings, Place, clip};
+use super::finding::{ConfigLocation, Findings, clip};
 use super::jaas::{Jaas, parse_jaas};
 use super::java_values;
-use super::keys::{self, Key, Kind, PREFIX};
+use super::keys::{self, ConfigValueKind, Key, PREFIX};
 use super::parsed_values::ParsedValues;
-use super::properties::{Entry, decode_text};
+use super::properties::{PropertyEntry, decode_text};
 use super::quorum::{self, Ensemble, version_of_file_name};
-use super::report::{KeyReport, Verdict};
+use super::report::{KeyReport, KeyVerdict};
 use super::rules;
 use super::secret::Secret;
 use super::secret_files;
 use super::settings::Settings;
-use super::sources::{Collected, Files, IgnoredFlag, Invocation, Name, Raw, Request, read_properties};
+use super::sources::{
+    CollectedSettings, ConfigFileReader, IgnoredFlag, Invocation, LoadRequest, RawSetting, SettingName,
+    read_properties,
+};
 use super::suggest;
 use super::tls_rules;
 use super::value_lints;
-use super::values::{Checked, Value, default_of};
+use super::values::{ConfigValue, ValueCheck, default_of};
 
 /// The result of loading a configuration.
 #[derive(Debug, Default)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The settings, or `None` if any finding is an error.
     pub settings: Option<Settings>,
     /// All errors, warnings and notes.
@@ -56,18 +59,18 @@ pub struct Loaded {
 
 /// The number of unknown keys for which a spelling suggestion is computed. This bounds the work if the file
 /// is not a zoo.cfg at all.
-const SUGGESTIONS: usize = 100;
+const MAX_SUGGESTIONS: usize = 100;
 
 /// Loads and validates a configuration. This never fails; problems are reported as findings in the result.
-pub fn load(request: &Request, files: &dyn Files) -> Loaded {
-    let mut loader = Loader {
+pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig {
+    let mut loader = ConfigLoader {
         files,
-        out: Loaded::default(),
+        out: LoadedConfig::default(),
         given: ParsedValues::default(),
         unknown: BTreeMap::new(),
-        written: BTreeMap::new(),
+        configured_properties: BTreeMap::new(),
     };
-    let mut collected = Collected::gather(request, files, &mut loader.out.findings);
+    let mut collected = CollectedSettings::gather(request, files, &mut loader.out.findings);
     if matches!(request.invocation, Invocation::File(_)) && collected.raws.is_empty() {
         // No settings could be read. Further findings, such as a missing `dataDir`, would only distract from
         // the real error.
@@ -77,56 +80,56 @@ pub fn load(request: &Request, files: &dyn Files) -> Loaded {
     }
     loader.out.ignored_flags = std::mem::take(&mut collected.ignored);
     loader.out.log_level = collected.log_level.take();
-    loader.take_all(&collected.raws);
+    loader.apply_all(&collected.raws);
     let mut settings = Settings::read(&loader.given);
-    settings.properties = std::mem::take(&mut loader.unknown);
-    settings.written = std::mem::take(&mut loader.written);
+    settings.unknown_properties = std::mem::take(&mut loader.unknown);
+    settings.configured_properties = std::mem::take(&mut loader.configured_properties);
     let storage = &settings.storage;
     loader.out.directories =
         loader.given.has("dataDir").then(|| (storage.data_dir.clone(), storage.data_log_dir.clone()));
     // The rules below need the member list and this server's id.
-    loader.members(request, &collected.raws, &mut settings);
-    loader.my_id(&mut settings);
+    loader.load_members(request, &collected.raws, &mut settings);
+    loader.load_my_id(&mut settings);
     rules::check_all(&loader.given, &mut settings, &mut loader.out.findings);
     // This must follow the rules, because it downgrades some of their errors to warnings.
-    tls_rules::relax(&settings, &mut loader.out.findings, &mut loader.out.keys);
-    loader.jaas(&collected, &mut settings);
-    settings.secret_files = secret_files::named(&loader.out, &settings);
-    loader.mark_wrong();
+    tls_rules::downgrade_unused_errors(&settings, &mut loader.out.findings, &mut loader.out.keys);
+    loader.load_jaas(&collected, &mut settings);
+    settings.secret_files = secret_files::collect(&loader.out, &settings);
+    loader.mark_invalid();
     if !loader.out.findings.has_errors() {
         loader.out.settings = Some(settings);
     }
     loader.out
 }
 
-struct Loader<'a> {
-    files: &'a dyn Files,
-    out: Loaded,
+struct ConfigLoader<'a> {
+    files: &'a dyn ConfigFileReader,
+    out: LoadedConfig,
     /// The validated values of the settings that take effect.
     given: ParsedValues,
     /// Unknown keys and their values, by system property name.
     unknown: BTreeMap<String, Secret>,
     /// Known keys and their values with secrets masked, by system property name.
-    written: BTreeMap<String, String>,
+    configured_properties: BTreeMap<String, String>,
 }
 
 /// A setting together with its entry in the key table.
-struct Known<'a> {
-    raw: &'a Raw,
+struct KnownSetting<'a> {
+    raw: &'a RawSetting,
     key: &'static Key,
     /// Whether the setting uses an unprefixed property that applies only if the `zookeeper.` form is not set.
     fallback: bool,
 }
 
-impl Loader<'_> {
+impl ConfigLoader<'_> {
     /// Groups the settings by key, and validates the one that takes precedence in each group. `raws` must be
     /// ordered from lowest to highest precedence.
-    fn take_all(&mut self, raws: &[Raw]) {
-        let mut by_id: BTreeMap<String, Vec<Known>> = BTreeMap::new();
+    fn apply_all(&mut self, raws: &[RawSetting]) {
+        let mut by_id: BTreeMap<String, Vec<KnownSetting>> = BTreeMap::new();
         for raw in raws {
             match raw.name.resolve() {
                 Some((key, id, fallback)) => {
-                    by_id.entry(id).or_default().push(Known { raw, key, fallback });
+                    by_id.entry(id).or_default().push(KnownSetting { raw, key, fallback });
                 }
                 None => self.unknown_key(raw),
             }
@@ -137,100 +140,105 @@ impl Loader<'_> {
             all.sort_by_key(|k| !k.fallback);
             let Some(winner) = all.pop() else { continue };
             for loser in &all {
-                self.overridden(loser, &winner);
+                self.report_overridden(loser, &winner);
             }
-            self.take(id, &winner);
+            self.apply(id, &winner);
         }
         // The settings were processed by key, but the operator expects them in file order.
         self.out.keys.sort_by(|a, b| (&a.source, a.line).cmp(&(&b.source, b.line)));
         self.out.findings.0.sort_by(|a, b| (&a.source, a.line).cmp(&(&b.source, b.line)));
     }
 
-    fn overridden(&mut self, loser: &Known, winner: &Known) {
-        let (raw, by) = (loser.raw, &winner.raw.place);
+    fn report_overridden(&mut self, loser: &KnownSetting, winner: &KnownSetting) {
+        let (raw, by) = (loser.raw, &winner.raw.location);
         let name = raw.name.text();
         // With positional arguments, `maxClientCnxns=0` is added implicitly. The operator did not write that
         // setting, so it is not reported as overridden.
-        if raw.place == *by && raw.place.line.is_none() && matches!(raw.name, Name::Key(_)) {
+        if raw.location == *by && raw.location.line.is_none() && matches!(raw.name, SettingName::Key(_)) {
             return;
         }
         if raw.text != winner.raw.text {
             let what = format!("this setting is overridden by {by}");
             // A conflict within one source is probably a mistake. Overriding from another source is usually
             // intended.
-            if raw.place.source == by.source {
-                self.out.findings.warn(&raw.place, name, what, "remove one of the two");
+            if raw.location.source == by.source {
+                self.out.findings.warn(&raw.location, name, what, "remove one of the two");
             } else {
-                self.out.findings.note(&raw.place, name, what, "");
+                self.out.findings.note(&raw.location, name, what, "");
             }
         }
-        let verdict = Verdict::Overridden { by: by.to_string() };
-        self.out.keys.push(KeyReport::new(name, &raw.text, &raw.place, Some(loser.key), verdict));
+        let verdict = KeyVerdict::Overridden { by: by.to_string() };
+        self.out.keys.push(KeyReport::new(name, &raw.text, &raw.location, Some(loser.key), verdict));
     }
 
     /// Validates the setting that takes precedence for a key, and stores it unless it is invalid.
-    fn take(&mut self, id: String, known: &Known) {
-        let Known { raw, key, .. } = known;
-        let (name, place) = (raw.name.text(), &raw.place);
+    fn apply(&mut self, id: String, known: &KnownSetting) {
+        let KnownSetting { raw, key, .. } = known;
+        let (name, place) = (raw.name.text(), &raw.location);
         let findings = &mut self.out.findings;
-        if key.kind == Kind::Path && raw.lost_backslash {
+        if key.kind == ConfigValueKind::Path && raw.lost_backslash {
             let cure = "separate directories with /, or write \\\\ for a literal backslash";
-            findings.warn(place, name, "a backslash in the path was read as an escape character and removed", cure);
+            findings.warn(
+                place,
+                name,
+                "a backslash in the path was read as an escape character and removed",
+                cure,
+            );
         }
         // Quotes or a trailing comment are the likely cause of an invalid value, so their remedy replaces the
         // generic one.
-        let habit = value_lints::of(key.kind, &raw.text);
+        let habit = value_lints::lint(key.kind, &raw.text);
         let with_habit = |cure: String| habit.map_or(cure, |(why, cure)| format!("{why}: {cure}"));
-        let value = match java_values::take(key, &raw.text) {
-            Checked::Good(value) => {
+        let value = match java_values::interpret(key, &raw.text) {
+            ValueCheck::Valid(value) => {
                 if let Some((what, cure)) = habit {
                     findings.warn(place, name, what, cure);
                 }
                 Some(value)
             }
-            Checked::Adjusted(value, what, cure) => {
+            ValueCheck::Adjusted(value, what, cure) => {
                 findings.warn(place, name, what, with_habit(cure));
                 Some(value)
             }
-            Checked::Unset(what, cure) => {
+            ValueCheck::Unset(what, cure) => {
                 findings.warn(place, name, what, with_habit(cure));
                 None
             }
-            Checked::Wrong(what, cure) => {
+            ValueCheck::Invalid(what, cure) => {
                 findings.error(place, name, what.as_str(), with_habit(cure));
-                self.out.keys.push(self.line(known, Verdict::Wrong { why: what }));
+                self.out.keys.push(self.key_report(known, KeyVerdict::Wrong { why: what }));
                 return;
             }
         };
-        self.keep(id, known, value);
+        self.record(id, known, value);
     }
 
     /// Records a setting and reports how it is treated. `value` is `None` if the setting is ignored and the
     /// default applies.
-    fn keep(&mut self, id: String, known: &Known, value: Option<Value>) {
-        let Known { raw, key, .. } = known;
-        let (name, place) = (raw.name.text(), &raw.place);
+    fn record(&mut self, id: String, known: &KnownSetting, value: Option<ConfigValue>) {
+        let KnownSetting { raw, key, .. } = known;
+        let (name, place) = (raw.name.text(), &raw.location);
         if !key.is_environment() {
             let property = if key.property.is_empty() || key.property.contains('<') {
                 format!("{PREFIX}{id}")
             } else {
                 key.property.to_owned()
             };
-            self.written.insert(property, key.shown(&raw.text).into_owned());
+            self.configured_properties.insert(property, key.masked(&raw.text).into_owned());
         }
-        let default = default_of(key).unwrap_or(Value::Text(String::new()));
-        let verdict = Verdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
-        if let Verdict::Refused { why } = &verdict {
+        let default = default_of(key).unwrap_or(ConfigValue::Text(String::new()));
+        let verdict = KeyVerdict::of(key.status, value.as_ref().is_none_or(|value| *value == default));
+        if let KeyVerdict::Refused { why } = &verdict {
             let what = format!("refused: {why}");
             self.out.findings.error(place, name, what, "remove this setting");
         }
-        let mut line = self.line(known, verdict);
+        let mut line = self.key_report(known, verdict);
         let used = match &value {
             Some(value) => value.to_string(),
             None => key.default.strip_prefix("= ").unwrap_or(key.default).to_owned(),
         };
-        if key.kind != Kind::Secret && !used.eq_ignore_ascii_case(&raw.text) {
-            line.used = Some(clip(&key.shown(&used)));
+        if key.kind != ConfigValueKind::Secret && !used.eq_ignore_ascii_case(&raw.text) {
+            line.used = Some(clip(&key.masked(&used)));
         }
         self.out.keys.push(line);
         if let Some(value) = value {
@@ -238,40 +246,40 @@ impl Loader<'_> {
         }
     }
 
-    fn line(&self, known: &Known, verdict: Verdict) -> KeyReport {
+    fn key_report(&self, known: &KnownSetting, verdict: KeyVerdict) -> KeyReport {
         let raw = known.raw;
-        KeyReport::new(raw.name.text(), &raw.text, &raw.place, Some(known.key), verdict)
+        KeyReport::new(raw.name.text(), &raw.text, &raw.location, Some(known.key), verdict)
     }
 
     /// Marks a setting as invalid in its report if a later check, such as a rule that involves several keys,
     /// raised an error for it.
-    fn mark_wrong(&mut self) {
+    fn mark_invalid(&mut self) {
         for error in self.out.findings.errors() {
             let named = |k: &&mut KeyReport| {
                 k.source == error.source && k.line == error.line && Some(&k.key) == error.key.as_ref()
             };
             let settled =
-                |k: &KeyReport| matches!(k.verdict, Verdict::Wrong { .. } | Verdict::Refused { .. });
+                |k: &KeyReport| matches!(k.verdict, KeyVerdict::Wrong { .. } | KeyVerdict::Refused { .. });
             if let Some(report) = self.out.keys.iter_mut().find(named).filter(|k| !settled(k)) {
-                report.verdict = Verdict::Wrong { why: error.message.clone() };
+                report.verdict = KeyVerdict::Wrong { why: error.message.clone() };
             }
         }
     }
 
     /// Handles a setting that is not in the key table. It is kept as a property, and causes one warning
     /// unless it appears to be meant for the JVM.
-    fn unknown_key(&mut self, raw: &Raw) {
+    fn unknown_key(&mut self, raw: &RawSetting) {
         let name = raw.name.text();
-        let near = if self.unknown.len() < SUGGESTIONS { suggest::neighbour(&raw.name) } else { None };
+        let near = if self.unknown.len() < MAX_SUGGESTIONS { suggest::suggestion(&raw.name) } else { None };
         let ours = match &raw.name {
-            Name::Key(key) => Some(format!("{PREFIX}{key}")),
-            Name::Property(p) => p.starts_with(PREFIX).then(|| p.clone()),
+            SettingName::Key(key) => Some(format!("{PREFIX}{key}")),
+            SettingName::Property(p) => p.starts_with(PREFIX).then(|| p.clone()),
         };
         // A property without the `zookeeper.` prefix probably belongs to the JVM or a library, unless it
         // looks like a misspelled key.
         let Some(property) = ours.or_else(|| near.as_ref().map(|_| name.to_owned())) else {
             let why = "this property is meant for the JVM or a Java library".to_owned();
-            let report = KeyReport::new(name, &raw.text, &raw.place, None, Verdict::NoMeaning { why });
+            let report = KeyReport::new(name, &raw.text, &raw.location, None, KeyVerdict::NoMeaning { why });
             self.out.keys.push(report);
             return;
         };
@@ -280,52 +288,59 @@ impl Loader<'_> {
             (Some(near), None) => format!("did you mean {near}?"),
             (None, None) => "remove it".to_owned(),
         };
-        self.out.findings.warn(&raw.place, name, "this key is unknown and has no effect", cure);
-        let verdict = Verdict::Unknown { nearest: near };
-        self.out.keys.push(KeyReport::new(name, &raw.text, &raw.place, None, verdict));
+        self.out.findings.warn(&raw.location, name, "this key is unknown and has no effect", cure);
+        let verdict = KeyVerdict::Unknown { nearest: near };
+        self.out.keys.push(KeyReport::new(name, &raw.text, &raw.location, None, verdict));
         self.unknown.insert(property, Secret::new(raw.text.as_str()));
     }
 
     /// Reads the ensemble's members from the dynamic configuration file if one is configured, and from
     /// zoo.cfg otherwise.
-    fn members(&mut self, request: &Request, raws: &[Raw], settings: &mut Settings) {
+    fn load_members(&mut self, request: &LoadRequest, raws: &[RawSetting], settings: &mut Settings) {
         let multi = settings.quorum.multi_address_enabled;
-        let own =
-            raws.iter().filter(|raw| matches!(&raw.name, Name::Key(key) if quorum::kind_of(key).is_some()));
+        let own = raws
+            .iter()
+            .filter(|raw| matches!(&raw.name, SettingName::Key(key) if quorum::kind_of(key).is_some()));
         if let Invocation::File(config) = &request.invocation {
             settings.quorum.config_file = Some(config.clone());
         }
         let Some(path) = settings.quorum.dynamic_config_file.clone() else {
-            let entries = own.map(|raw| (raw.name.text(), raw.text.as_str(), &raw.place));
+            let entries = own.map(|raw| (raw.name.text(), raw.text.as_str(), &raw.location));
             settings.quorum.ensemble = Ensemble::read(entries, multi, &mut self.out.findings);
             return;
         };
         for raw in own.filter(|raw| raw.name.text() != "version") {
             let cure = format!("move it to {}", path.display());
-            let what = "this line belongs in the dynamic configuration file, because dynamicConfigFile is set";
-            self.out.findings.error(&raw.place, raw.name.text(), what, cure);
+            let what =
+                "this line belongs in the dynamic configuration file, because dynamicConfigFile is set";
+            self.out.findings.error(&raw.location, raw.name.text(), what, cure);
         }
         let Some(entries) = read_properties(&path, self.files, &mut self.out.findings) else { return };
-        settings.quorum.ensemble = self.dynamic(&path, &entries, multi);
+        settings.quorum.ensemble = self.parse_dynamic_file(&path, &entries, multi);
         settings.quorum.ensemble.version = version_of_file_name(&path.display().to_string()).unwrap_or(0);
-        self.next_configuration(request, settings, multi);
+        self.load_next_configuration(request, settings, multi);
     }
 
     /// Parses a dynamic configuration file. It may contain only server, group and weight lines, because its
     /// version is part of the file name.
-    fn dynamic(&mut self, path: &Path, entries: &[Entry], multi: bool) -> Ensemble {
+    fn parse_dynamic_file(&mut self, path: &Path, entries: &[PropertyEntry], multi: bool) -> Ensemble {
         let source = path.display().to_string();
         let mut placed = Vec::new();
         for entry in entries {
-            let place = Place::line(&source, entry.line);
+            let place = ConfigLocation::line(&source, entry.line);
             match quorum::kind_of(&entry.key) {
-                Some(quorum::Entry::Version) => {
+                Some(quorum::QuorumKeyKind::Version) => {
                     let cure = "remove the line; the version is taken from the file name";
-                    self.out.findings.error(&place, "version", "a dynamic configuration file must not contain a version line", cure);
+                    self.out.findings.error(
+                        &place,
+                        "version",
+                        "a dynamic configuration file must not contain a version line",
+                        cure,
+                    );
                 }
                 Some(_) => {
                     if let Some(row) = keys::by_name(&entry.key) {
-                        let verdict = Verdict::of(row.status, false);
+                        let verdict = KeyVerdict::of(row.status, false);
                         let line = KeyReport::new(&entry.key, &entry.value, &place, Some(row), verdict);
                         self.out.keys.push(line);
                     }
@@ -333,7 +348,12 @@ impl Loader<'_> {
                 }
                 None => {
                     let cure = "keep only server, group and weight lines in this file";
-                    self.out.findings.error(&place, &entry.key, "this key is not allowed in a dynamic configuration file", cure);
+                    self.out.findings.error(
+                        &place,
+                        &entry.key,
+                        "this key is not allowed in a dynamic configuration file",
+                        cure,
+                    );
                 }
             }
         }
@@ -343,15 +363,16 @@ impl Loader<'_> {
             // If the file had been truncated, the member would start as a standalone server and diverge from
             // its ensemble.
             let what = "the dynamic configuration file has no server lines";
-            let cure = "add the ensemble's server lines, or remove dynamicConfigFile to run a standalone server";
-            self.out.findings.error(&Place::whole(&source), "", what, cure);
+            let cure =
+                "add the ensemble's server lines, or remove dynamicConfigFile to run a standalone server";
+            self.out.findings.error(&ConfigLocation::whole(&source), "", what, cure);
         }
         ensemble
     }
 
     /// Reads `<zoo.cfg>.dynamic.next` if it exists. That file holds a configuration that was proposed but not
     /// yet committed when the server stopped.
-    fn next_configuration(&mut self, request: &Request, settings: &mut Settings, multi: bool) {
+    fn load_next_configuration(&mut self, request: &LoadRequest, settings: &mut Settings, multi: bool) {
         let Invocation::File(config) = &request.invocation else { return };
         let mut name = config.clone().into_os_string();
         name.push(".dynamic.next");
@@ -361,18 +382,18 @@ impl Loader<'_> {
         }
         let Some(entries) = read_properties(&path, self.files, &mut self.out.findings) else { return };
         let source = path.display().to_string();
-        let placed: Vec<_> = entries.iter().map(|e| (e, Place::line(&source, e.line))).collect();
+        let placed: Vec<_> = entries.iter().map(|e| (e, ConfigLocation::line(&source, e.line))).collect();
         let entries = placed.iter().map(|(e, place)| (e.key.as_str(), e.value.as_str(), place));
         settings.quorum.last_seen = Some(Ensemble::read(entries, multi, &mut self.out.findings));
     }
 
     /// Reads the server id from the first line of the `myid` file.
-    fn my_id(&mut self, settings: &mut Settings) {
+    fn load_my_id(&mut self, settings: &mut Settings) {
         if settings.storage.data_dir.as_os_str().is_empty() {
             return;
         }
         let path = settings.storage.data_dir.join("myid");
-        let place = Place::whole(&path.display().to_string());
+        let place = ConfigLocation::whole(&path.display().to_string());
         match self.files.read(&path, CONFIG_MAX_BYTES) {
             Ok(None) => {}
             Ok(Some(bytes)) => {
@@ -380,7 +401,10 @@ impl Loader<'_> {
                     let first = text.lines().next().unwrap_or_default().trim();
                     // ZooKeeper stores server ids in a signed 64-bit integer.
                     let id = first.parse().ok().filter(|&id: &u64| i64::try_from(id).is_ok());
-                    id.ok_or(("the file does not contain a valid server id".to_owned(), "put a number such as 1 on its first line"))
+                    id.ok_or((
+                        "the file does not contain a valid server id".to_owned(),
+                        "put a number such as 1 on its first line",
+                    ))
                 });
                 match number {
                     Ok(id) => settings.quorum.my_id = Some(id),
@@ -402,10 +426,10 @@ impl Loader<'_> {
     }
 
     /// Reads and checks the JAAS file, if one is configured.
-    fn jaas(&mut self, collected: &Collected, settings: &mut Settings) {
+    fn load_jaas(&mut self, collected: &CollectedSettings, settings: &mut Settings) {
         const KEY: &str = "java.security.auth.login.config";
         let Some(path) = &settings.auth.login_config else { return };
-        let named = self.given.place(KEY).cloned().unwrap_or_default();
+        let named = self.given.location(KEY).cloned().unwrap_or_default();
         let findings = &mut self.out.findings;
         let bytes = match self.files.read(path, CONFIG_MAX_BYTES) {
             Ok(Some(bytes)) => bytes,
@@ -426,19 +450,24 @@ impl Loader<'_> {
             Ok(text) => text,
             Err(bad) => {
                 let (what, cure) = bad.explain();
-                findings.error(&Place::whole(&source), "", what, cure);
+                findings.error(&ConfigLocation::whole(&source), "", what, cure);
                 return;
             }
         };
         match parse_jaas(&text, &property) {
             Ok(jaas) => {
-                rules::check_jaas(&jaas, settings, &Place::whole(&source), findings);
+                rules::check_jaas(&jaas, settings, &ConfigLocation::whole(&source), findings);
                 settings.jaas = Some(Arc::new(jaas));
                 self.out.jaas.clone_from(&settings.jaas);
             }
             Err(bad) => {
-                let what = format!("the JAAS file is invalid: expected {}", bad.what);
-                findings.error(&Place::line(&source, bad.line), "", what, "correct the JAAS file at this line");
+                let what = format!("the JAAS file is invalid: expected {}", bad.expected);
+                findings.error(
+                    &ConfigLocation::line(&source, bad.line),
+                    "",
+                    what,
+                    "correct the JAAS file at this line",
+                );
             }
         }
     }

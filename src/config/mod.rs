@@ -40,9 +40,9 @@ mod tls_rules;
 mod value_lints;
 pub mod values;
 
-pub use finding::{EXIT_BAD_CONFIG, Finding, Findings, Place, Severity};
+pub use finding::{ConfigLocation, EXIT_BAD_CONFIG, Finding, Findings, Severity};
 pub use identity::ConfiguredId;
-pub use load::{Loaded, load};
+pub use load::{LoadedConfig, load};
 pub use secret::Secret;
 pub use settings::Settings;
-pub use sources::{Files, Invocation, Request};
+pub use sources::{ConfigFileReader, Invocation, LoadRequest};

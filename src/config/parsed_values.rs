@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::finding::Place;
+use super::finding::ConfigLocation;
 use super::keys;
 use super::secret::Secret;
-use super::values::{Value, default_of};
+use super::values::{ConfigValue, default_of};
 
 /// The explicitly configured values, indexed by key id. A member of a key family, such as `server.1`, is
 /// indexed by its full name.
 #[derive(Debug, Clone, Default)]
 pub struct ParsedValues {
-    values: BTreeMap<String, (Value, Place)>,
+    values: BTreeMap<String, (ConfigValue, ConfigLocation)>,
 }
 
 impl ParsedValues {
     /// Stores a validated value.
-    pub fn insert(&mut self, id: String, value: Value, place: Place) {
+    pub fn insert(&mut self, id: String, value: ConfigValue, place: ConfigLocation) {
         self.values.insert(id, (value, place));
     }
 
@@ -31,7 +31,7 @@ impl ParsedValues {
     }
 
     /// Returns where the key was set.
-    pub fn place(&self, id: &str) -> Option<&Place> {
+    pub fn location(&self, id: &str) -> Option<&ConfigLocation> {
         self.values.get(id).map(|(_, place)| place)
     }
 
@@ -39,7 +39,7 @@ impl ParsedValues {
     /// value.
     pub fn family(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
         let in_family = self.values.iter().filter_map(move |(id, (value, _))| {
-            let Value::Text(text) = value else {
+            let ConfigValue::Text(text) = value else {
                 return None;
             };
             Some((id.strip_prefix(prefix)?, text.as_str()))
@@ -47,7 +47,7 @@ impl ParsedValues {
         in_family.filter(|(suffix, _)| !suffix.is_empty())
     }
 
-    fn value(&self, id: &str) -> Option<Value> {
+    fn value(&self, id: &str) -> Option<ConfigValue> {
         match self.values.get(id) {
             Some((value, _)) => Some(value.clone()),
             None => {
@@ -61,9 +61,9 @@ impl ParsedValues {
     /// Returns a boolean value.
     pub fn flag(&self, id: &str) -> bool {
         match self.value(id) {
-            Some(Value::Bool(v)) => v,
+            Some(ConfigValue::Bool(v)) => v,
             // Some keys, such as `forceSync`, take `yes` or `no` instead.
-            Some(Value::Text(word)) => word == "yes",
+            Some(ConfigValue::Text(word)) => word == "yes",
             _ => false,
         }
     }
@@ -71,7 +71,7 @@ impl ParsedValues {
     /// Returns an integer value, or 0 if there is none.
     pub fn int(&self, id: &str) -> i64 {
         match self.value(id) {
-            Some(Value::Int(v)) => v,
+            Some(ConfigValue::Int(v)) => v,
             _ => 0,
         }
     }
@@ -104,7 +104,7 @@ impl ParsedValues {
     /// Returns a port, or `None` if the key has no value or the value is outside the port range.
     pub fn port(&self, id: &str) -> Option<u16> {
         match self.value(id) {
-            Some(Value::Int(v)) => u16::try_from(v).ok(),
+            Some(ConfigValue::Int(v)) => u16::try_from(v).ok(),
             _ => None,
         }
     }
@@ -112,7 +112,7 @@ impl ParsedValues {
     /// Returns a floating-point value.
     pub fn float(&self, id: &str) -> f64 {
         match self.value(id) {
-            Some(Value::Float(v)) => v,
+            Some(ConfigValue::Float(v)) => v,
             _ => 0.0,
         }
     }
@@ -120,7 +120,7 @@ impl ParsedValues {
     /// Returns a string value, or `None` if it is unset or empty.
     pub fn text(&self, id: &str) -> Option<String> {
         match self.value(id) {
-            Some(Value::Text(text)) if !text.is_empty() => Some(text),
+            Some(ConfigValue::Text(text)) if !text.is_empty() => Some(text),
             _ => None,
         }
     }

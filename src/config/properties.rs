@@ -17,7 +17,7 @@ use crate::limits::CONFIG_MAX_BYTES;
 
 /// One `key=value` entry.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct PropertyEntry {
     /// The line on which the entry starts, counting from 1.
     pub line: usize,
     /// The line on which the entry ends. This differs from `line` if backslashes continue the entry.
@@ -31,7 +31,7 @@ pub struct Entry {
     pub lost_backslash: bool,
 }
 
-impl std::fmt::Debug for Entry {
+impl std::fmt::Debug for PropertyEntry {
     // The value may be a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}=***", self.line, self.key)
@@ -63,8 +63,10 @@ impl BadProperties {
     pub fn explain(&self) -> (String, &'static str) {
         match self {
             BadProperties::TooLarge(size) => (
-                format!("the file has at least {size} bytes, but a configuration file may have at most \
-                     {CONFIG_MAX_BYTES}"),
+                format!(
+                    "the file has at least {size} bytes, but a configuration file may have at most \
+                     {CONFIG_MAX_BYTES}"
+                ),
                 "check that this is the path of a configuration file",
             ),
             BadProperties::BadEscape(_) => (
@@ -82,7 +84,7 @@ impl BadProperties {
 ///
 /// Returns [`BadProperties`] if the file is too large, is encoded as UTF-16, or has an invalid `\u` escape.
 /// Java also throws in the last case.
-pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadProperties> {
+pub fn parse_properties(bytes: &[u8]) -> Result<Vec<PropertyEntry>, BadProperties> {
     let text = decode_text(bytes)?;
     let mut entries = Vec::new();
     let mut lines = NaturalLines { rest: &text, number: 0 };
@@ -108,7 +110,7 @@ pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadProperties> {
             goes_on = ends_in_backslash(next);
         }
         if !logical.is_empty() || lines.rest.is_empty() {
-            entries.push(Entry { last_line: last, ..entry(number, &logical)? });
+            entries.push(PropertyEntry { last_line: last, ..parse_entry(number, &logical)? });
         }
     }
     Ok(entries)
@@ -185,7 +187,7 @@ fn ends_in_backslash(line: &str) -> bool {
 }
 
 /// Splits a logical line, whose continuations have been joined, into key and value.
-fn entry(line: usize, logical: &str) -> Result<Entry, BadProperties> {
+fn parse_entry(line: usize, logical: &str) -> Result<PropertyEntry, BadProperties> {
     let mut escaped = false;
     let end = logical
         .char_indices()
@@ -202,7 +204,7 @@ fn entry(line: usize, logical: &str) -> Result<Entry, BadProperties> {
     let (key, _) = unescape(key).ok_or_else(bad)?;
     let (value, lost_backslash) = unescape(rest.trim_start_matches(is_blank)).ok_or_else(bad)?;
     let (key, value) = (java_trim(&key).to_owned(), java_trim(&value).to_owned());
-    Ok(Entry { line, last_line: line, key, value, lost_backslash })
+    Ok(PropertyEntry { line, last_line: line, key, value, lost_backslash })
 }
 
 /// Trims like Java's `String.trim`, which removes only characters up to U+0020 and keeps other Unicode
@@ -285,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn separators_comments_and_blanks_are_javas() {
+    fn separators_comments_and_whitespace_follow_java() {
         let text = "# c\n ! c\n\na=1\r\nb : 2\rc 3\n\td = x = y \ne\nf=\n";
         assert_eq!(
             pairs(text),
@@ -327,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_named_instead_of_being_misread() {
+    fn utf_16_is_rejected_instead_of_being_misread() {
         let little: Vec<u8> = "\u{feff}a=1\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = "\u{feff}a=1\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
         for bytes in [&little[..], &big, &little[2..], &big[2..]] {
@@ -406,7 +408,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_escaped_comes_back(list in proptest::collection::vec(("\\PC{1,12}", "\\PC{0,12}"), 0..8)) {
+        fn escaped_entries_round_trip(list in proptest::collection::vec(("\\PC{1,12}", "\\PC{0,12}"), 0..8)) {
             let text: String = list
                 .iter()
                 .map(|(k, v)| format!("  {} = {}\n", escape(k), escape(v)))

@@ -12,7 +12,7 @@ use std::fmt;
 
 use crate::limits::CONFIG_MAX_MEMBERS;
 
-use super::finding::{Findings, Place, clip};
+use super::finding::{ConfigLocation, Findings, clip};
 
 mod text;
 
@@ -48,7 +48,7 @@ pub struct ClientAddress {
 
 /// One `server.N` line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct ConfiguredMember {
     /// The member's quorum and election addresses. There is at least one.
     pub addresses: Vec<MemberAddress>,
     /// Participant or observer.
@@ -61,7 +61,7 @@ pub struct Member {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Ensemble {
     /// Members by server id.
-    pub members: BTreeMap<u64, Member>,
+    pub members: BTreeMap<u64, ConfiguredMember>,
     /// The server ids in each group, by group id. Empty unless hierarchical quorums are used.
     pub groups: BTreeMap<u64, Vec<u64>>,
     /// The explicitly configured weights, by server id. Other servers have weight 1.
@@ -78,77 +78,92 @@ impl Ensemble {
     /// This matches ZooKeeper's `QuorumMaj` and `QuorumHierarchical`. If `multi_address` is set, a member may
     /// have several addresses.
     pub fn read<'a>(
-        entries: impl Iterator<Item = (&'a str, &'a str, &'a Place)>,
+        entries: impl Iterator<Item = (&'a str, &'a str, &'a ConfigLocation)>,
         multi_address: bool,
         findings: &mut Findings,
     ) -> Ensemble {
         let mut ensemble = Ensemble::default();
         for (key, value, place) in entries {
             if let Err(fault) = ensemble.add(key, value, multi_address) {
-                findings.error(place, key, fault.what, fault.cure);
+                findings.error(place, key, fault.message, fault.remedy);
             }
         }
         ensemble
     }
 
     /// Adds one entry. Keys that are not part of a quorum configuration are ignored.
-    fn add(&mut self, key: &str, value: &str, multi_address: bool) -> Result<(), Fault> {
+    fn add(&mut self, key: &str, value: &str, multi_address: bool) -> Result<(), QuorumConfigError> {
         match kind_of(key) {
-            Some(Entry::Server) => self.add_server(key, value, multi_address),
-            Some(Entry::Group) => self.add_group(key, value),
-            Some(Entry::Weight) => self.add_weight(key, value),
-            Some(Entry::Version) => u64::from_str_radix(value, 16)
-                .map(|version| self.version = version)
-                .map_err(|_| Fault::number("the version is not a hexadecimal zxid", "use a value such as 100000000")),
+            Some(QuorumKeyKind::Server) => self.add_server(key, value, multi_address),
+            Some(QuorumKeyKind::Group) => self.add_group(key, value),
+            Some(QuorumKeyKind::Weight) => self.add_weight(key, value),
+            Some(QuorumKeyKind::Version) => {
+                u64::from_str_radix(value, 16).map(|version| self.version = version).map_err(|_| {
+                    QuorumConfigError::malformed_number(
+                        "the version is not a hexadecimal zxid",
+                        "use a value such as 100000000",
+                    )
+                })
+            }
             None => Ok(()),
         }
     }
 
-    fn add_server(&mut self, key: &str, value: &str, multi: bool) -> Result<(), Fault> {
-        let id = number(key)?;
+    fn add_server(&mut self, key: &str, value: &str, multi: bool) -> Result<(), QuorumConfigError> {
+        let id = parse_id(key)?;
         let member = parse_member(value)?;
         if member.addresses.len() > 1 && !multi {
-            return Err(Fault::new(
+            return Err(QuorumConfigError::new(
                 "the server has several addresses, but multiAddress.enabled is not true",
                 "set multiAddress.enabled=true, or keep only one address",
             ));
         }
         if self.members.len() >= CONFIG_MAX_MEMBERS {
             let what = format!("the ensemble has more than {CONFIG_MAX_MEMBERS} members");
-            return Err(Fault::new(what, "remove duplicate or unneeded server lines"));
+            return Err(QuorumConfigError::new(what, "remove duplicate or unneeded server lines"));
         }
         self.members.insert(id, member);
         Ok(())
     }
 
-    fn add_group(&mut self, key: &str, value: &str) -> Result<(), Fault> {
-        let id = number(key)?;
-        let bad = || Fault::number("the value is not a list of server ids separated by colons", "use a value such as 1:2:3");
+    fn add_group(&mut self, key: &str, value: &str) -> Result<(), QuorumConfigError> {
+        let id = parse_id(key)?;
+        let bad = || {
+            QuorumConfigError::malformed_number(
+                "the value is not a list of server ids separated by colons",
+                "use a value such as 1:2:3",
+            )
+        };
         let ids: Result<Vec<u64>, _> = value.split(':').map(|s| s.trim().parse()).collect();
         let ids = ids.map_err(|_| bad())?;
         let taken = |sid: &u64| self.groups.values().flatten().any(|other| other == sid);
         if self.groups.values().map(Vec::len).sum::<usize>() + ids.len() > CONFIG_MAX_MEMBERS {
             let what = format!("the groups contain more than {CONFIG_MAX_MEMBERS} servers");
-            return Err(Fault::new(what, "list each server only once"));
+            return Err(QuorumConfigError::new(what, "list each server only once"));
         }
         if let Some(sid) = ids.iter().find(|sid| taken(sid)) {
             let what = format!("server {sid} is in more than one group");
-            return Err(Fault::new(what, "keep it in only one group"));
+            return Err(QuorumConfigError::new(what, "keep it in only one group"));
         }
         self.groups.insert(id, ids);
         Ok(())
     }
 
-    fn add_weight(&mut self, key: &str, value: &str) -> Result<(), Fault> {
+    fn add_weight(&mut self, key: &str, value: &str) -> Result<(), QuorumConfigError> {
         let weight = value.trim().parse();
-        let weight = weight.map_err(|_| Fault::number("the value is not a valid weight", "use a whole number of at least 0"))?;
-        self.weights.insert(number(key)?, weight);
+        let weight = weight.map_err(|_| {
+            QuorumConfigError::malformed_number(
+                "the value is not a valid weight",
+                "use a whole number of at least 0",
+            )
+        })?;
+        self.weights.insert(parse_id(key)?, weight);
         Ok(())
     }
 
     /// Checks that every voter is in a group and that every server in a group is a member, as
     /// `QuorumHierarchical` does.
-    pub fn check_groups(&self, place: &Place, findings: &mut Findings) {
+    pub fn check_groups(&self, place: &ConfigLocation, findings: &mut Findings) {
         if self.groups.is_empty() && self.weights.is_empty() {
             return;
         }
@@ -181,7 +196,7 @@ impl Ensemble {
 
 /// The kinds of keys in a quorum configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Entry {
+pub enum QuorumKeyKind {
     /// `server.N`.
     Server,
     /// `group.N`.
@@ -194,47 +209,50 @@ pub enum Entry {
 
 /// Classifies a key, or returns `None` if it is not part of a quorum configuration. As in ZooKeeper, any key
 /// that starts with `group` or `weight` matches, even without a dot.
-pub fn kind_of(key: &str) -> Option<Entry> {
+pub fn kind_of(key: &str) -> Option<QuorumKeyKind> {
     match key {
-        "version" => Some(Entry::Version),
+        "version" => Some(QuorumKeyKind::Version),
         // This is a Kerberos setting and not a server line. ZooKeeper accepts it only as a system property.
         "server.realm" => None,
-        _ if key.starts_with("server.") => Some(Entry::Server),
-        _ if key.starts_with("group") => Some(Entry::Group),
-        _ if key.starts_with("weight") => Some(Entry::Weight),
+        _ if key.starts_with("server.") => Some(QuorumKeyKind::Server),
+        _ if key.starts_with("group") => Some(QuorumKeyKind::Group),
+        _ if key.starts_with("weight") => Some(QuorumKeyKind::Weight),
         _ => None,
     }
 }
 
 /// An error in a quorum configuration, with a remedy for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct QuorumConfigError {
     /// What is wrong.
-    pub what: String,
+    pub message: String,
     /// How to fix it.
-    pub cure: String,
+    pub remedy: String,
     /// Whether the error counts as a malformed number. ZooKeeper answers a reconfig request with
     /// `MARSHALLINGERROR` for such errors, and with `BADARGUMENTS` for all others.
-    pub number: bool,
+    pub is_malformed_number: bool,
 }
 
-impl Fault {
+impl QuorumConfigError {
     fn new(what: impl Into<String>, cure: impl Into<String>) -> Self {
-        Fault { what: what.into(), cure: cure.into(), number: false }
+        QuorumConfigError { message: what.into(), remedy: cure.into(), is_malformed_number: false }
     }
 
-    fn number(what: &str, cure: &str) -> Self {
-        Fault { number: true, ..Fault::new(what, cure) }
+    fn malformed_number(what: &str, cure: &str) -> Self {
+        QuorumConfigError { is_malformed_number: true, ..QuorumConfigError::new(what, cure) }
     }
 }
 
 /// Parses the server or group id that follows the first dot of a key. The id must fit in a Java `long`.
-fn number(key: &str) -> Result<u64, Fault> {
+fn parse_id(key: &str) -> Result<u64, QuorumConfigError> {
     let digits = key.split_once('.').map_or("", |(_, digits)| digits);
     let id = digits.parse().ok().filter(|&id| i64::try_from(id).is_ok());
     id.ok_or_else(|| {
         let name = key.split_once('.').map_or(key, |(name, _)| name);
-        Fault::number("the key does not end in a valid server or group id", &format!("use a key such as {name}.1"))
+        QuorumConfigError::malformed_number(
+            "the key does not end in a valid server or group id",
+            &format!("use a key such as {name}.1"),
+        )
     })
 }
 
@@ -246,7 +264,7 @@ const FORM: &str = "use the form host:2888:3888[:participant|:observer][;[host:]
 ///
 /// Fails where ZooKeeper's `QuorumServer` would throw: for a wrong number of parts, an invalid port, equal
 /// quorum and election ports, an unknown role, or addresses with different roles.
-pub fn parse_member(value: &str) -> Result<Member, Fault> {
+pub fn parse_member(value: &str) -> Result<ConfiguredMember, QuorumConfigError> {
     // Ignore trailing semicolons, as Java's `String.split` does.
     let mut parts: Vec<&str> = value.split(';').map(str::trim).collect();
     while parts.last().is_some_and(|p| p.is_empty()) {
@@ -256,52 +274,61 @@ pub fn parse_member(value: &str) -> Result<Member, Fault> {
         [servers] => (servers, None),
         [servers, client] => (servers, Some(parse_client(client)?)),
         _ => {
-            return Err(Fault::new(format!("{} is not a valid server address", clip(value)), FORM));
+            return Err(QuorumConfigError::new(
+                format!("{} is not a valid server address", clip(value)),
+                FORM,
+            ));
         }
     };
     let mut addresses = Vec::new();
     let mut role: Option<MemberKind> = None;
     for part in servers.split('|') {
         if addresses.len() >= CONFIG_MAX_MEMBERS {
-            return Err(Fault::new("the server has too many addresses", FORM));
+            return Err(QuorumConfigError::new("the server has too many addresses", FORM));
         }
         let (address, own) = parse_address(part.trim())?;
         if own.is_some() && role.is_some() && own != role {
             let cure = "give all addresses of a server the same role";
-            return Err(Fault::new("the server's addresses have different roles", cure));
+            return Err(QuorumConfigError::new("the server's addresses have different roles", cure));
         }
         role = role.or(own);
         addresses.push(address);
     }
-    Ok(Member { addresses, role: role.unwrap_or_default(), client })
+    Ok(ConfiguredMember { addresses, role: role.unwrap_or_default(), client })
 }
 
 /// Parses `host:quorum:election[:role]`.
-fn parse_address(text: &str) -> Result<(MemberAddress, Option<MemberKind>), Fault> {
+fn parse_address(text: &str) -> Result<(MemberAddress, Option<MemberKind>), QuorumConfigError> {
     let parts = host_and_ports(text)?;
     let (host, quorum, election, role) = match parts[..] {
         [host, quorum, election] => (host, quorum, election, None),
         [host, quorum, election, role] => (host, quorum, election, Some(parse_role(role)?)),
         _ => {
-            return Err(Fault::new(format!("{} is not a valid server address", clip(text)), FORM));
+            return Err(QuorumConfigError::new(
+                format!("{} is not a valid server address", clip(text)),
+                FORM,
+            ));
         }
     };
     let address =
         MemberAddress { host: host.to_owned(), quorum_port: port(quorum)?, election_port: port(election)? };
     if address.quorum_port == address.election_port {
         let what = format!("the quorum port and the election port are both {quorum}");
-        return Err(Fault::new(what, "use two different ports"));
+        return Err(QuorumConfigError::new(what, "use two different ports"));
     }
     Ok((address, role))
 }
 
-fn parse_client(text: &str) -> Result<ClientAddress, Fault> {
+fn parse_client(text: &str) -> Result<ClientAddress, QuorumConfigError> {
     let parts = host_and_ports(text)?;
     let (host, number) = match parts[..] {
         [number] => ("0.0.0.0", number),
         [host, number] => (host, number),
         _ => {
-            return Err(Fault::new(format!("{} is not a valid client address", clip(text)), FORM));
+            return Err(QuorumConfigError::new(
+                format!("{} is not a valid client address", clip(text)),
+                FORM,
+            ));
         }
     };
     Ok(ClientAddress { host: host.to_owned(), port: port(number)? })
@@ -312,39 +339,45 @@ fn parse_client(text: &str) -> Result<ClientAddress, Fault> {
 /// # Errors
 ///
 /// Fails for any other word.
-pub fn parse_role(text: &str) -> Result<MemberKind, Fault> {
+pub fn parse_role(text: &str) -> Result<MemberKind, QuorumConfigError> {
     match text.trim().to_ascii_lowercase().as_str() {
         "participant" => Ok(MemberKind::Participant),
         "observer" => Ok(MemberKind::Observer),
         _ => {
             let what = format!("{} is not a valid role", clip(text));
-            Err(Fault::new(what, "use participant or observer"))
+            Err(QuorumConfigError::new(what, "use participant or observer"))
         }
     }
 }
 
 /// Splits an address at colons, except inside the brackets around an IPv6 host.
-fn host_and_ports(text: &str) -> Result<Vec<&str>, Fault> {
+fn host_and_ports(text: &str) -> Result<Vec<&str>, QuorumConfigError> {
     let parts = match text.strip_prefix('[') {
         None => text.split(':').collect(),
         Some(rest) => {
             let cure = "close the IPv6 address with ] and add the ports";
-            let bad = || Fault::new(format!("{} has no closing bracket followed by a colon", clip(text)), cure);
+            let bad = || {
+                QuorumConfigError::new(
+                    format!("{} has no closing bracket followed by a colon", clip(text)),
+                    cure,
+                )
+            };
             let (host, rest) = rest.split_once(']').ok_or_else(bad)?;
             let ports = rest.strip_prefix(':').ok_or_else(bad)?;
             std::iter::once(host).chain(ports.split(':')).collect::<Vec<_>>()
         }
     };
     if parts.first().is_none_or(|host| host.trim().is_empty()) {
-        return Err(Fault::new(format!("{} has no host", clip(text)), FORM));
+        return Err(QuorumConfigError::new(format!("{} has no host", clip(text)), FORM));
     }
     Ok(parts)
 }
 
-fn port(text: &str) -> Result<u16, Fault> {
+fn port(text: &str) -> Result<u16, QuorumConfigError> {
     let text = text.trim();
-    text.parse()
-        .map_err(|_| Fault::new(format!("{} is not a valid port", clip(text)), "use a number from 0 to 65535"))
+    text.parse().map_err(|_| {
+        QuorumConfigError::new(format!("{} is not a valid port", clip(text)), "use a number from 0 to 65535")
+    })
 }
 
 /// Extracts the version from the name of a dynamic configuration file. `zoo.cfg.dynamic.100000000` has
@@ -355,9 +388,9 @@ pub fn version_of_file_name(name: &str) -> Option<u64> {
 }
 
 /// Formats a host for a server line, in brackets if necessary.
-struct Host<'a>(&'a str);
+struct BracketedHost<'a>(&'a str);
 
-impl fmt::Display for Host<'_> {
+impl fmt::Display for BracketedHost<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Add brackets if the parser would otherwise split, trim or misread the host. A host that contains
         // `]` cannot be bracketed.
@@ -368,17 +401,17 @@ impl fmt::Display for Host<'_> {
 
 /// Formats the value of a server line as ZooKeeper writes it to the configuration znode: the addresses sorted
 /// by host, then the role (always included), then any client address after a `;`.
-impl fmt::Display for Member {
+impl fmt::Display for ConfiguredMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut addresses: Vec<&MemberAddress> = self.addresses.iter().collect();
         addresses.sort_by(|a, b| a.host.cmp(&b.host));
         for (i, a) in addresses.into_iter().enumerate() {
             let bar = if i == 0 { "" } else { "|" };
-            write!(f, "{bar}{}:{}:{}", Host(&a.host), a.quorum_port, a.election_port)?;
+            write!(f, "{bar}{}:{}:{}", BracketedHost(&a.host), a.quorum_port, a.election_port)?;
         }
         write!(f, ":{}", self.role)?;
         match &self.client {
-            Some(client) => write!(f, ";{}:{}", Host(&client.host), client.port),
+            Some(client) => write!(f, ";{}:{}", BracketedHost(&client.host), client.port),
             None => Ok(()),
         }
     }

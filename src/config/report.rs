@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::finding::{Place, clip};
-use super::keys::{Key, Kind, Status};
+use super::finding::{ConfigLocation, clip};
+use super::keys::{ConfigValueKind, Key, KeySupport};
 use super::secret::Secret;
 
 /// How a setting was treated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", rename_all = "kebab-case")]
-pub enum Verdict {
+pub enum KeyVerdict {
     /// The setting is valid and takes effect.
     Works,
     /// The setting has no effect in Oxkeeper.
@@ -67,20 +67,26 @@ pub struct KeyReport {
     pub is_secret: bool,
     /// How the setting was treated.
     #[serde(flatten)]
-    pub verdict: Verdict,
+    pub verdict: KeyVerdict,
 }
 
 impl KeyReport {
     /// Creates a report for the setting `name=text`. `key` is its entry in the key table, if it has one.
-    pub fn new(name: &str, text: &str, place: &Place, key: Option<&Key>, verdict: Verdict) -> Self {
-        let shown = key.is_some_and(|k| k.kind != Kind::Secret);
+    pub fn new(
+        name: &str,
+        text: &str,
+        place: &ConfigLocation,
+        key: Option<&Key>,
+        verdict: KeyVerdict,
+    ) -> Self {
+        let shown = key.is_some_and(|k| k.kind != ConfigValueKind::Secret);
         // The `metricsProvider.<other>` family is masked because, like an unknown key, it could hold
         // anything. Whether such a setting really is a secret is guessed from its name.
-        let known = key.is_some_and(|k| k.kind == Kind::Secret && k.family().is_none());
+        let known = key.is_some_and(|k| k.kind == ConfigValueKind::Secret && k.family().is_none());
         let is_secret = !text.is_empty() && (known || (!shown && sounds_secret(name)));
         KeyReport {
             key: clip(name),
-            value: key.map_or_else(|| "***".to_owned(), |key| clip(&key.shown(text))),
+            value: key.map_or_else(|| "***".to_owned(), |key| clip(&key.masked(text))),
             written: Secret::new(text),
             used: None,
             source: place.source.clone(),
@@ -101,9 +107,9 @@ fn sounds_secret(name: &str) -> bool {
 
 /// Returns the keys that were added, removed or changed between `before` and `now`, each once. Overridden
 /// settings are ignored.
-pub fn differences(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
+pub fn changed_keys(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
     let settled = |reports: &[KeyReport]| -> BTreeMap<String, Secret> {
-        let counts = |r: &&KeyReport| !matches!(r.verdict, Verdict::Overridden { .. });
+        let counts = |r: &&KeyReport| !matches!(r.verdict, KeyVerdict::Overridden { .. });
         reports.iter().filter(counts).map(|r| (r.key.clone(), r.written.clone())).collect()
     };
     let (before, now) = (settled(before), settled(now));
@@ -111,16 +117,16 @@ pub fn differences(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
     keys.into_iter().filter(|key| before.get(*key) != now.get(*key)).cloned().collect()
 }
 
-impl Verdict {
+impl KeyVerdict {
     /// Returns the verdict for a valid setting of a key with the given status. A refused key is tolerated as
     /// long as it has its default value.
-    pub fn of(status: Status, is_default: bool) -> Self {
+    pub fn of(status: KeySupport, is_default: bool) -> Self {
         match status {
-            Status::Works => Verdict::Works,
-            Status::NoMeaning(why) => Verdict::NoMeaning { why: why.to_owned() },
-            Status::Refused(why) if !is_default => Verdict::Refused { why: why.to_owned() },
-            Status::Refused(why) => Verdict::NoMeaning { why: why.to_owned() },
-            Status::NotImplemented(instead) => Verdict::Later { why: instead.to_owned() },
+            KeySupport::Works => KeyVerdict::Works,
+            KeySupport::NoMeaning(why) => KeyVerdict::NoMeaning { why: why.to_owned() },
+            KeySupport::Refused(why) if !is_default => KeyVerdict::Refused { why: why.to_owned() },
+            KeySupport::Refused(why) => KeyVerdict::NoMeaning { why: why.to_owned() },
+            KeySupport::NotImplemented(instead) => KeyVerdict::Later { why: instead.to_owned() },
         }
     }
 }

@@ -7,12 +7,12 @@
 
 use std::path::Path;
 
-use super::finding::{Findings, Place, clip};
-use super::jaas::{Jaas, Module};
-use super::keys::Kind;
+use super::finding::{ConfigLocation, Findings, clip};
+use super::jaas::{Jaas, LoginModuleKind};
+use super::keys::ConfigValueKind;
 use super::parsed_values::ParsedValues;
 use super::quorum::MemberKind;
-use super::settings::{Auth, FOUR_LETTER_WORDS, Settings};
+use super::settings::{AuthSettings, FOUR_LETTER_WORDS, Settings};
 use super::value_lints;
 
 /// Runs all rules. Some of them also update `settings`: for example, this server's own server line determines
@@ -22,38 +22,46 @@ pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut F
     check_ports(given, settings, findings);
     check_access(given, settings, findings);
     check_audit(given, settings, findings);
-    check_words(given, findings);
+    check_four_letter_words(given, findings);
     check_members(given, settings, findings);
     super::fair_share::check(given, findings);
     super::second_site::check(given, &settings.quorum, findings);
     // This may take the client port from the server line, so it must precede the check for a missing client
     // port.
-    check_own_line(given, settings, findings);
+    apply_own_server_line(given, settings, findings);
     super::tls_rules::check(given, settings, findings);
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
         let what = "neither clientPort nor secureClientPort is set, so no client can connect";
-        findings.warn(&at(given, "clientPort"), "clientPort", what, "add clientPort=2181");
+        findings.warn(&location_of(given, "clientPort"), "clientPort", what, "add clientPort=2181");
     }
 }
 
 /// Returns where a key was set, or the generic location `configuration` if it was not set.
-pub(super) fn at(given: &ParsedValues, id: &str) -> Place {
-    given.place(id).cloned().unwrap_or_else(|| Place::whole("configuration"))
+pub(super) fn location_of(given: &ParsedValues, id: &str) -> ConfigLocation {
+    given.location(id).cloned().unwrap_or_else(|| ConfigLocation::whole("configuration"))
 }
 
 fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     if !given.has("dataDir") {
         let cure = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
-        findings.error(&at(given, "dataDir"), "dataDir", "this required key is not set", cure);
+        findings.error(&location_of(given, "dataDir"), "dataDir", "this required key is not set", cure);
     }
     for id in ["dataDir", "dataLogDir"] {
         let Some(path) = given.path(id) else { continue };
         // A quoted path also looks relative, but the quotes are the real problem and have already been
         // reported.
-        let quoted = value_lints::of(Kind::Path, &path.to_string_lossy()).is_some();
+        let quoted = value_lints::lint(ConfigValueKind::Path, &path.to_string_lossy()).is_some();
         if !path.is_absolute() && !path.starts_with(".") && !quoted {
-            let what = format!("{} is a relative path, so it depends on the server's working directory", path.display());
-            findings.warn(&at(given, id), id, what, "use an absolute path, or prefix it with ./ if this is intended");
+            let what = format!(
+                "{} is a relative path, so it depends on the server's working directory",
+                path.display()
+            );
+            findings.warn(
+                &location_of(given, id),
+                id,
+                what,
+                "use an absolute path, or prefix it with ./ if this is intended",
+            );
         }
     }
     let s = &settings.session;
@@ -63,15 +71,21 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
             "minSessionTimeout {} is larger than maxSessionTimeout {}",
             s.min_session_timeout, s.max_session_timeout
         );
-        findings.error(&at(given, id), id, what, "lower the minimum or raise the maximum");
+        findings.error(&location_of(given, id), id, what, "lower the minimum or raise the maximum");
     }
     if settings.auth.skip_acl {
         let what = "ACL checks are disabled, so every client can read and modify every znode";
-        findings.warn(&at(given, "skipACL"), "skipACL", what, "remove this setting once the ACLs are repaired");
+        findings.warn(
+            &location_of(given, "skipACL"),
+            "skipACL",
+            what,
+            "remove this setting once the ACLs are repaired",
+        );
     }
     if !settings.storage.force_sync {
-        let what = "the transaction log is not synced to disk, so a power failure can lose acknowledged writes";
-        findings.warn(&at(given, "forceSync"), "forceSync", what, "remove this setting");
+        let what =
+            "the transaction log is not synced to disk, so a power failure can lose acknowledged writes";
+        findings.warn(&location_of(given, "forceSync"), "forceSync", what, "remove this setting");
     }
 }
 
@@ -81,7 +95,12 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
     {
         if given.has(address) && !given.has(port) {
             let what = format!("this key is set, but {port} is not");
-            findings.error(&at(given, address), address, what, format!("set {port} as well, or remove this key"));
+            findings.error(
+                &location_of(given, address),
+                address,
+                what,
+                format!("set {port} as well, or remove this key"),
+            );
         }
     }
     let client = &mut settings.client;
@@ -91,23 +110,33 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
         let id = "client.portUnification";
         let what = "no key store is configured, so the client port accepts only plaintext connections, as in \
              ZooKeeper";
-        findings.warn(&at(given, id), id, what, "set ssl.keyStore.location, or remove this setting");
+        findings.warn(&location_of(given, id), id, what, "set ssl.keyStore.location, or remove this setting");
     }
     // Port 0 selects any free port, so it may be used for both listeners.
     let same_port = client.client_port.is_some_and(|p| p != 0 && Some(p) == client.secure_client_port);
     if same_port && client.client_port_address == client.secure_client_port_address {
         let what = "the secure client port is the same as clientPort";
-        findings.error(&at(given, "secureClientPort"), "secureClientPort", what, "use two different ports");
+        findings.error(
+            &location_of(given, "secureClientPort"),
+            "secureClientPort",
+            what,
+            "use two different ports",
+        );
     }
 }
 
 /// Warns about unknown commands in `4lw.commands.whitelist`, which would otherwise be ignored silently.
-fn check_words(given: &ParsedValues, findings: &mut Findings) {
+fn check_four_letter_words(given: &ParsedValues, findings: &mut Findings) {
     let id = "4lw.commands.whitelist";
     let known = |word: &&String| *word == "*" || FOUR_LETTER_WORDS.contains(&word.as_str());
     for word in given.list(id).iter().filter(|word| !known(word)) {
         let what = format!("{} is not a known four-letter command", clip(word));
-        findings.warn(&at(given, id), id, what, "list commands separated by commas, such as srvr,mntr");
+        findings.warn(
+            &location_of(given, id),
+            id,
+            what,
+            "list commands separated by commas, such as srvr,mntr",
+        );
     }
 }
 
@@ -122,7 +151,12 @@ fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Finding
     };
     if audit.required {
         let what = format!("this key is true, but {missing} is not set");
-        findings.error(&at(given, id), id, what, "set audit.enable=true and audit.file=<path>, or remove this key");
+        findings.error(
+            &location_of(given, id),
+            id,
+            what,
+            "set audit.enable=true and audit.file=<path>, or remove this key",
+        );
     }
 }
 
@@ -138,7 +172,7 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         } else {
             let what = format!("no authentication provider is registered for {}", auth.ssl_auth_provider);
             let cure = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
-            findings.error(&at(given, "ssl.authProvider"), "ssl.authProvider", what, cure);
+            findings.error(&location_of(given, "ssl.authProvider"), "ssl.authProvider", what, cure);
         }
     }
     check_enforced(given, auth, findings);
@@ -146,7 +180,7 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     if auth.super_digest.as_ref().is_some_and(|d| !d.reveal().contains(':')) {
         let id = "DigestAuthenticationProvider.superDigest";
         findings.warn(
-            &at(given, id),
+            &location_of(given, id),
             id,
             "the value is not of the form user:base64, so no client can match it",
             "use the form user:base64",
@@ -165,14 +199,14 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
     ] {
         if on && !there {
             let what = format!("this key is true, but {needs} is not");
-            findings.error(&at(given, id), id, what, format!("set {needs}=true as well"));
+            findings.error(&location_of(given, id), id, what, format!("set {needs}=true as well"));
         }
     }
 }
 
 /// If SASL authentication is required, checks that the server has credentials for it and that no other
 /// setting weakens the requirement.
-fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
+fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mut Findings) {
     let required = if auth.session_require_client_sasl_auth {
         "sessionRequireClientSASLAuth"
     } else if auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|s| s == "sasl") {
@@ -184,7 +218,7 @@ fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findin
         let cure = "set java.security.auth.login.config to a JAAS file with a Server section, or set \
              kerberos.keytab";
         findings.error(
-            &at(given, required),
+            &location_of(given, required),
             required,
             "clients must authenticate with SASL, but the server has no SASL credentials",
             cure,
@@ -195,21 +229,29 @@ fn check_required_login(given: &ParsedValues, auth: &Auth, findings: &mut Findin
         ("letAnySaslUserDoX", auth.let_any_sasl_user_do_x.is_some()),
     ] {
         if on {
-            let what = format!("this setting conflicts with {required}, which requires every client to authenticate");
-            findings.error(&at(given, id), id, what, "remove one of the two");
+            let what = format!(
+                "this setting conflicts with {required}, which requires every client to authenticate"
+            );
+            findings.error(&location_of(given, id), id, what, "remove one of the two");
         }
     }
 }
 
 /// Checks that every scheme in `enforce.auth.schemes` has a provider, as ZooKeeper's `AuthenticationHelper`
 /// does.
-fn check_enforced(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
+fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Findings) {
     if !auth.enforce_auth_enabled || auth.session_require_client_sasl_auth {
         return;
     }
     if auth.enforce_auth_schemes.is_empty() {
-        let (id, cure) = ("enforce.auth.enabled", "add enforce.auth.schemes with at least one scheme, such as digest");
-        findings.error(&at(given, id), id, "this key is true, but enforce.auth.schemes is not set", cure);
+        let (id, cure) =
+            ("enforce.auth.enabled", "add enforce.auth.schemes with at least one scheme, such as digest");
+        findings.error(
+            &location_of(given, id),
+            id,
+            "this key is true, but enforce.auth.schemes is not set",
+            cure,
+        );
     }
     let has = |class: &str| auth.auth_providers.values().any(|c| c.ends_with(class));
     for scheme in &auth.enforce_auth_schemes {
@@ -225,7 +267,12 @@ fn check_enforced(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
         if !there {
             let id = "enforce.auth.schemes";
             let what = format!("no authentication provider is registered for the scheme {}", clip(scheme));
-            findings.error(&at(given, id), id, what, "register one with authProvider.<n>, or remove the scheme");
+            findings.error(
+                &location_of(given, id),
+                id,
+                what,
+                "register one with authProvider.<n>, or remove the scheme",
+            );
         }
     }
 }
@@ -234,8 +281,8 @@ fn check_enforced(given: &ParsedValues, auth: &Auth, findings: &mut Findings) {
 fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let quorum = &settings.quorum;
     let place = match &quorum.dynamic_config_file {
-        Some(path) => Place::whole(&path.display().to_string()),
-        None => members_place(given),
+        Some(path) => ConfigLocation::whole(&path.display().to_string()),
+        None => members_location(given),
     };
     let voters = quorum.ensemble.voters();
     let observers = quorum.ensemble.members.len() - voters;
@@ -243,10 +290,20 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     match voters {
         0 if !quorum.standalone_enabled => {
             let what = "this key is false, but no voting server is configured";
-            findings.error(&at(given, "standaloneEnabled"), "standaloneEnabled", what, "add a server line");
+            findings.error(
+                &location_of(given, "standaloneEnabled"),
+                "standaloneEnabled",
+                what,
+                "add a server line",
+            );
         }
         0 | 1 if observers > 0 && (voters == 0 || quorum.standalone_enabled) => {
-            findings.error(&place, "server", "observers are configured without an ensemble of voting servers", "add voting servers");
+            findings.error(
+                &place,
+                "server",
+                "observers are configured without an ensemble of voting servers",
+                "add voting servers",
+            );
         }
         0 => {}
         1 if quorum.standalone_enabled => {
@@ -254,8 +311,10 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
             findings.note(&place, "server", what, "");
         }
         1 | 2 => {
-            let what = format!("the ensemble cannot tolerate a failure, because the number of voting servers is only \
-                 {voters}");
+            let what = format!(
+                "the ensemble cannot tolerate a failure, because the number of voting servers is only \
+                 {voters}"
+            );
             findings.warn(&place, "server", what, "use at least three voting servers");
         }
         n if n % 2 == 0 => {
@@ -269,8 +328,13 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     }
     for (id, limit, usual) in [("initLimit", quorum.init_limit, 10), ("syncLimit", quorum.sync_limit, 5)] {
         if limit == 0 {
-            let place = if given.has(id) { at(given, id) } else { place.clone() };
-            findings.error(&place, id, "this key is required in an ensemble, but it is not set to a positive number", format!("set {id}={usual}, or another number of ticks"));
+            let place = if given.has(id) { location_of(given, id) } else { place.clone() };
+            findings.error(
+                &place,
+                id,
+                "this key is required in an ensemble, but it is not set to a positive number",
+                format!("set {id}={usual}, or another number of ticks"),
+            );
         }
     }
     // A `myid` file that exists but is invalid has already been reported. Do not also report it as missing.
@@ -286,46 +350,59 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         Some(id) if settings.tree.extended_types_enabled && id > 254 => {
             let key = "extendedTypesEnabled";
             let what = format!("server id {id} is too large for TTL nodes");
-            findings.error(&at(given, key), key, what, "use an id of at most 254");
+            findings.error(&location_of(given, key), key, what, "use an id of at most 254");
         }
         Some(_) => {}
     }
 }
 
 /// Returns the location of a server line in zoo.cfg, for findings about the member list as a whole.
-fn members_place(given: &ParsedValues) -> Place {
+fn members_location(given: &ParsedValues) -> ConfigLocation {
     let first = given.family("server.").next().map(|(id, _)| format!("server.{id}"));
-    first.map_or_else(|| Place::whole("configuration"), |id| at(given, &id))
+    first.map_or_else(|| ConfigLocation::whole("configuration"), |id| location_of(given, &id))
 }
 
 /// Takes the role and the client address from this server's own server line, and reports settings that
 /// conflict with it. This corresponds to ZooKeeper's `setupClientPort` and `setupPeerType`.
-fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
+fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
     let Some(id) = settings.quorum.my_id else { return };
     let own = settings.quorum.ensemble.members.get(&id).cloned();
     let role = own.as_ref().map_or(MemberKind::Participant, |m| m.role);
     if given.has("peerType") && settings.quorum.peer_type != role {
         let what = format!("this server's role in the server list is {role}, which overrides this key");
-        findings.warn(&at(given, "peerType"), "peerType", what, "remove this key, or change the role in the server line");
+        findings.warn(
+            &location_of(given, "peerType"),
+            "peerType",
+            what,
+            "remove this key, or change the role in the server line",
+        );
     }
     settings.quorum.peer_type = role;
     let Some(listed) = own.and_then(|m| m.client) else { return };
     if let Some(port) = settings.client.client_port {
-        let what = format!("the value differs from the client address {}:{} in server.{id}", listed.host, listed.port);
+        let what = format!(
+            "the value differs from the client address {}:{} in server.{id}",
+            listed.host, listed.port
+        );
         let cure = "set the client address either with this key or after the semicolon in the server line";
         let host = settings.client.client_port_address.as_deref();
         let key = "clientPortAddress";
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
-            _ if port != listed.port => findings.error(&at(given, "clientPort"), "clientPort", what, cure),
-            Some(host) if may_mean(host, &listed.host) => {
+            _ if port != listed.port => {
+                findings.error(&location_of(given, "clientPort"), "clientPort", what, cure)
+            }
+            Some(host) if may_be_same_host(host, &listed.host) => {
                 findings.warn(
-                    &at(given, key),
+                    &location_of(given, key),
                     key,
-                    format!("the client address {} from server.{id} is used instead of this value", listed.host),
+                    format!(
+                        "the client address {} from server.{id} is used instead of this value",
+                        listed.host
+                    ),
                     cure,
                 );
             }
-            Some(_) => findings.error(&at(given, key), key, what, cure),
+            Some(_) => findings.error(&location_of(given, key), key, what, cure),
             None => {}
         }
     }
@@ -336,7 +413,7 @@ fn check_own_line(given: &ParsedValues, settings: &mut Settings, findings: &mut 
 /// Returns whether `host` might refer to the same address as `listed`, the host in the server line. ZooKeeper
 /// compares the resolved addresses. This module does not resolve names, so a host name gets the benefit of
 /// the doubt.
-fn may_mean(host: &str, listed: &str) -> bool {
+fn may_be_same_host(host: &str, listed: &str) -> bool {
     match (host.parse::<std::net::IpAddr>(), listed.parse::<std::net::IpAddr>()) {
         (Ok(host), Ok(listed)) => host == listed || host.is_unspecified(),
         (Err(_), Ok(listed)) => !listed.is_unspecified(),
@@ -345,29 +422,49 @@ fn may_mean(host: &str, listed: &str) -> bool {
 }
 
 /// Warns about problems in the JAAS section that is used to authenticate clients.
-pub fn check_jaas(jaas: &Jaas, settings: &Settings, place: &Place, findings: &mut Findings) {
+pub fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocation, findings: &mut Findings) {
     let name = &settings.auth.sasl_serverconfig;
     let Some(section) = jaas.section(name) else {
         let what = format!("the JAAS file has no {name} section, so clients cannot authenticate with SASL");
-        findings.warn(place, "", what, format!("add a {name} section, or set sasl.serverconfig to the name of an existing one"));
+        findings.warn(
+            place,
+            "",
+            what,
+            format!("add a {name} section, or set sasl.serverconfig to the name of an existing one"),
+        );
         return;
     };
     let mut place = place.clone();
     for module in &section.modules {
         place.line = Some(module.line);
-        match module.module() {
-            Module::Other => {
+        match module.kind() {
+            LoginModuleKind::Other => {
                 let what = "this login module is not supported";
-                findings.warn(&place, name, what, "use a Kerberos login module or ZooKeeper's DigestLoginModule");
+                findings.warn(
+                    &place,
+                    name,
+                    what,
+                    "use a Kerberos login module or ZooKeeper's DigestLoginModule",
+                );
             }
-            Module::Digest if module.digest_users().next().is_none() => {
-                findings.warn(&place, name, "the digest login module has no user_<name> option, so no client can authenticate", "add an option user_<name>=\"<password>\"");
+            LoginModuleKind::Digest if module.digest_users().next().is_none() => {
+                findings.warn(
+                    &place,
+                    name,
+                    "the digest login module has no user_<name> option, so no client can authenticate",
+                    "add an option user_<name>=\"<password>\"",
+                );
             }
-            Module::Digest => {}
-            Module::Kerberos | Module::IbmKerberos => {
+            LoginModuleKind::Digest => {}
+            LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
                 let kerberos = module.kerberos().unwrap_or_default();
                 if kerberos.principal.is_none() {
-                    findings.warn(&place, name, "the Kerberos login module has no principal", "add principal=\"zookeeper/host@REALM\"");
+                    findings.warn(
+                        &place,
+                        name,
+                        "the Kerberos login module has no principal",
+                        "add principal=\"zookeeper/host@REALM\"",
+                    );
                 }
                 if kerberos.keytab.as_deref().is_some_and(|k| !Path::new(k).is_absolute()) {
                     findings.warn(&place, name, "the keytab path is relative", "use an absolute path");

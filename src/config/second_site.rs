@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use super::finding::{Findings, clip};
 use super::parsed_values::ParsedValues;
 use super::quorum::{Ensemble, MemberKind};
-use super::rules::at;
-use super::settings::Quorum;
+use super::rules::location_of;
+use super::settings::QuorumSettings;
 
 const SERVERS: &str = "secondSite.servers";
 const BANDWIDTH: &str = "secondSite.bandwidth";
@@ -28,21 +28,32 @@ impl Ensemble {
     }
 }
 
-pub(super) fn check(given: &ParsedValues, quorum: &Quorum, findings: &mut Findings) {
-    let (place, words) = (at(given, SERVERS), given.list(SERVERS));
+pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mut Findings) {
+    let (place, words) = (location_of(given, SERVERS), given.list(SERVERS));
     if words.is_empty() {
         if given.has(BANDWIDTH) {
             let cure = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
-            findings.warn(&at(given, BANDWIDTH), BANDWIDTH, "this key has no effect, because no second site is configured", cure);
+            findings.warn(
+                &location_of(given, BANDWIDTH),
+                BANDWIDTH,
+                "this key has no effect, because no second site is configured",
+                cure,
+            );
         }
         return;
     }
     for word in &words {
         let (what, cure) = match word.parse().map(|id: u64| quorum.ensemble.members.get(&id)) {
             Ok(Some(member)) if member.role == MemberKind::Observer => continue,
-            Ok(Some(_)) => (format!("server {word} is a voter, but the second site must consist of observers"), "add :observer to its server line"),
+            Ok(Some(_)) => (
+                format!("server {word} is a voter, but the second site must consist of observers"),
+                "add :observer to its server line",
+            ),
             Ok(None) => (format!("there is no server.{word} line"), "add that line, with the role :observer"),
-            Err(_) => (format!("{} is not a server id", clip(word)), "list server ids separated by commas, such as 4,5,6"),
+            Err(_) => (
+                format!("{} is not a server id", clip(word)),
+                "list server ids separated by commas, such as 4,5,6",
+            ),
         };
         findings.error(&place, SERVERS, what, cure);
     }

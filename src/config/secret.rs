@@ -39,7 +39,7 @@ impl Secret {
 
     /// Returns whether `proof`, as sent by a client, equals the secret. The time taken reveals only whether
     /// the lengths differ.
-    pub fn is(&self, proof: &[u8]) -> bool {
+    pub fn matches(&self, proof: &[u8]) -> bool {
         let text = self.0.as_bytes();
         text.len() == proof.len() && openssl::memcmp::eq(text, proof)
     }
@@ -47,7 +47,7 @@ impl Secret {
 
 impl PartialEq for Secret {
     fn eq(&self, other: &Secret) -> bool {
-        self.is(other.0.as_bytes())
+        self.matches(other.0.as_bytes())
     }
 }
 
@@ -72,13 +72,13 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_the_whole_text_or_nothing() {
+    fn only_the_exact_text_matches() {
         let secret = Secret::new("hunter2");
-        assert!(secret.is(b"hunter2"));
+        assert!(secret.matches(b"hunter2"));
         for wrong in [&b"hunter"[..], b"hunter3", b"Hunter2", b"hunter22", b""] {
-            assert!(!secret.is(wrong), "{wrong:?}");
+            assert!(!secret.matches(wrong), "{wrong:?}");
         }
-        assert!(Secret::default().is(b""));
+        assert!(Secret::default().matches(b""));
         assert_ne!(secret, Secret::default());
     }
 

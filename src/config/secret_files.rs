@@ -6,21 +6,21 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::load::Loaded;
+use super::load::LoadedConfig;
 use super::report::KeyReport;
-use super::settings::{Settings, Store, TlsSide};
+use super::settings::{Settings, TlsSide, TlsStoreSettings};
 
 /// A file that contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SecretFile {
     pub path: PathBuf,
     /// A description of the file for use in messages, such as "a keytab".
-    pub what: &'static str,
+    pub description: &'static str,
 }
 
 /// Returns the files with secrets that the configuration consists of or refers to, sorted by path and without
 /// duplicates.
-pub fn named(loaded: &Loaded, settings: &Settings) -> Vec<SecretFile> {
+pub fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretFile> {
     let mut files: BTreeMap<PathBuf, &'static str> = BTreeMap::new();
     let in_a_file = |key: &&KeyReport| key.is_secret && key.line.is_some();
     for key in loaded.keys.iter().filter(in_a_file) {
@@ -41,14 +41,14 @@ pub fn named(loaded: &Loaded, settings: &Settings) -> Vec<SecretFile> {
     for side in [&settings.tls.client, &settings.tls.quorum, &settings.metrics.tls] {
         files.extend(stores(side));
     }
-    files.into_iter().map(|(path, what)| SecretFile { path, what }).collect()
+    files.into_iter().map(|(path, what)| SecretFile { path, description: what }).collect()
 }
 
 /// Returns the key store and the password files of one TLS configuration. The trust store itself is not
 /// secret, but its password is.
 fn stores(side: &TlsSide) -> Vec<(PathBuf, &'static str)> {
     let mut files = Vec::new();
-    let phrase = |store: &Store| store.password_path.clone().map(|path| (path, "a password file"));
+    let phrase = |store: &TlsStoreSettings| store.password_path.clone().map(|path| (path, "a password file"));
     files.extend(side.key_store.location.clone().map(|path| (path, "a key store")));
     files.extend(phrase(&side.key_store));
     files.extend(phrase(&side.trust_store));
@@ -57,12 +57,12 @@ fn stores(side: &TlsSide) -> Vec<(PathBuf, &'static str)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Request, load, sources::Files};
+    use super::super::{LoadRequest, load, sources::ConfigFileReader};
     use std::path::Path;
 
     struct OneFile(String);
 
-    impl Files for OneFile {
+    impl ConfigFileReader for OneFile {
         fn read(&self, path: &Path, _limit: usize) -> Result<Option<Vec<u8>>, String> {
             Ok((path == Path::new("/c/zoo.cfg")).then(|| self.0.clone().into_bytes()))
         }
@@ -72,7 +72,7 @@ mod tests {
     fn a_configuration_holds_secrets_where_a_key_for_one_has_a_value() {
         let holds = |line: &str| {
             let text = format!("dataDir=/d\nclientPort=2181\n{line}\n");
-            let loaded = load(&Request::file("/c/zoo.cfg"), &OneFile(text));
+            let loaded = load(&LoadRequest::file("/c/zoo.cfg"), &OneFile(text));
             !loaded.settings.expect("it starts").secret_files.is_empty()
         };
         for line in [

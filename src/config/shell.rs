@@ -47,7 +47,7 @@ pub fn parse_assignments(
     if text.len() > CONFIG_MAX_BYTES {
         return Err(TooLarge);
     }
-    let mut reader = Reader {
+    let mut reader = ShellParser {
         chars: text.chars().peekable(),
         line: 1,
         depth: 0,
@@ -75,10 +75,10 @@ pub fn unquote(value: &str) -> &str {
 struct Word {
     text: String,
     /// The reason why the word cannot be evaluated without a shell, if any.
-    trouble: Option<&'static str>,
+    unsupported: Option<&'static str>,
 }
 
-struct Reader<'a> {
+struct ShellParser<'a> {
     chars: std::iter::Peekable<std::str::Chars<'a>>,
     line: usize,
     /// The number of enclosing `if`, `case`, loop and brace blocks.
@@ -94,7 +94,7 @@ const CONDITION: &str = "the assignment was skipped, because evaluating its cond
 const COMMAND: &str = "the command was skipped, because only variable assignments are read";
 const EXPANSION: &str = "the assignment was skipped, because this form of ${...} needs a shell";
 
-impl Reader<'_> {
+impl ShellParser<'_> {
     fn bump(&mut self) -> Option<char> {
         let c = self.chars.next()?;
         self.line += usize::from(c == '\n');
@@ -130,12 +130,12 @@ impl Reader<'_> {
                 Some(_) => words.push(self.word()?),
             }
         }
-        self.take(line, &words, joined)
+        self.apply_command(line, &words, joined)
     }
 
     /// Applies the assignments of one command, or records why they were skipped. `joined` is set if the
     /// command contains an operator.
-    fn take(&mut self, line: usize, words: &[Word], joined: bool) -> Result<(), TooLarge> {
+    fn apply_command(&mut self, line: usize, words: &[Word], joined: bool) -> Result<(), TooLarge> {
         let keyword = words.first().map_or("", |w| w.text.as_str());
         let opens_body = words.last().is_some_and(|w| w.text == "{");
         if opens_body || matches!(keyword, "if" | "case" | "for" | "while" | "until") {
@@ -159,7 +159,7 @@ impl Reader<'_> {
         }
         for (word, (name, append, value)) in pairs.into_iter().filter_map(|(w, p)| Some((w, p?))) {
             let condition = (joined || self.depth > 0).then_some(CONDITION);
-            if let Some(why) = word.trouble.or(condition) {
+            if let Some(why) = word.unsupported.or(condition) {
                 self.out.skipped.push((line, why));
                 continue;
             }
@@ -191,7 +191,7 @@ impl Reader<'_> {
                 '$' => self.dollar(&mut word)?,
                 '`' => {
                     self.bump();
-                    word.trouble = Some(SUBSTITUTION);
+                    word.unsupported = Some(SUBSTITUTION);
                     while self.bump().is_some_and(|c| c != '`') {}
                 }
                 ' ' | '\t' | '\r' | '\n' | ';' | '&' | '|' | '(' | ')' | '<' | '>' if !quoted => {
@@ -233,7 +233,7 @@ impl Reader<'_> {
                     Some(text) if !text.contains(['$', '`', '"', '\'']) => text,
                     None if rest.is_empty() => "",
                     _ => {
-                        word.trouble = Some(EXPANSION);
+                        word.unsupported = Some(EXPANSION);
                         return Ok(());
                     }
                 };
@@ -241,7 +241,7 @@ impl Reader<'_> {
                 self.push_str(word, value.as_deref().unwrap_or(default))
             }
             Some('(') => {
-                word.trouble = Some(SUBSTITUTION);
+                word.unsupported = Some(SUBSTITUTION);
                 let mut open = 0usize;
                 while let Some(c) = self.bump() {
                     open = match c {
@@ -343,7 +343,7 @@ SERVER_JVMFLAGS+=" -Dc=${MISSING:-d}"
     }
 
     #[test]
-    fn what_needs_a_shell_is_skipped_and_named() {
+    fn lines_that_need_a_shell_are_skipped_and_reported() {
         let text = "A=$(hostname)\nB=`id`\n[ -z \"$C\" ] && C=1\nif true; then\n  D=1\nfi\nulimit -n 10\nE=ok; F=${G%x}\n. other\nf() {\nH=1\n}\nI=1 cmd\nexport E";
         let env = read(text);
         let names: Vec<&String> = env.vars.keys().collect();
@@ -362,7 +362,7 @@ SERVER_JVMFLAGS+=" -Dc=${MISSING:-d}"
     }
 
     #[test]
-    fn quotes_and_escapes_are_the_shells() {
+    fn quotes_and_escapes_follow_shell_rules() {
         assert_eq!(value(r#"A=a\ b"#, "A").unwrap(), "a b");
         assert_eq!(value(r#"A="a\d\$x""#, "A").unwrap(), r"a\d$x");
         assert_eq!(value("A='a\"b'c\"d\"", "A").unwrap(), "a\"bcd");
@@ -377,7 +377,7 @@ SERVER_JVMFLAGS+=" -Dc=${MISSING:-d}"
         }
 
         #[test]
-        fn single_quoted_text_comes_back(text in "[^']{0,40}") {
+        fn single_quoted_text_round_trips(text in "[^']{0,40}") {
             let out = value(&format!("export A='{text}'"), "A");
             prop_assert_eq!(out, Some(text));
         }

@@ -18,14 +18,14 @@ use serde::Serialize;
 use crate::limits::CONFIG_MAX_BYTES;
 
 use super::credentials;
-use super::finding::{Findings, Place};
-use super::flags::{Flag, parse_flags, parse_property};
+use super::finding::{ConfigLocation, Findings};
+use super::flags::{JvmFlag, parse_flags, parse_property};
 use super::keys::{self, Key, PREFIX};
-use super::properties::{BadProperties, Entry, decode_text, parse_properties};
+use super::properties::{BadProperties, PropertyEntry, decode_text, parse_properties};
 use super::shell::parse_assignments;
 
 /// The loader's access to the file system.
-pub trait Files {
+pub trait ConfigFileReader {
     /// Returns the contents of a file, or `None` if it does not exist. If the file is longer than `limit`
     /// bytes, only `limit + 1` bytes are returned, which lets the caller detect that it is too large.
     ///
@@ -56,7 +56,7 @@ pub enum Invocation {
 
 /// The input of the loader.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub struct LoadRequest {
     /// The zoo.cfg path or the positional arguments.
     pub invocation: Invocation,
     /// System properties from the command line, as `name=value` with or without `-D`.
@@ -66,10 +66,10 @@ pub struct Request {
     pub environment: BTreeMap<String, String>,
 }
 
-impl Request {
+impl LoadRequest {
     /// Creates a request for a zoo.cfg file, without properties or environment variables.
     pub fn file(path: impl Into<PathBuf>) -> Self {
-        Request {
+        LoadRequest {
             invocation: Invocation::File(path.into()),
             properties: Vec::new(),
             environment: BTreeMap::new(),
@@ -79,18 +79,18 @@ impl Request {
 
 /// The name of a setting, and whether it was written as a key or as a system property.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Name {
+pub enum SettingName {
     /// A key of zoo.cfg.
     Key(String),
     /// A system property.
     Property(String),
 }
 
-impl Name {
+impl SettingName {
     /// Returns the name as it was written.
     pub fn text(&self) -> &str {
         match self {
-            Name::Key(text) | Name::Property(text) => text,
+            SettingName::Key(text) | SettingName::Property(text) => text,
         }
     }
 
@@ -99,7 +99,7 @@ impl Name {
     /// `fsync.warningthresholdms`, that applies only if the form with `zookeeper.` is not set.
     pub fn resolve(&self) -> Option<(&'static Key, String, bool)> {
         match self {
-            Name::Key(name) => {
+            SettingName::Key(name) => {
                 // ZooKeeper turns any other zoo.cfg key into the property `zookeeper.<key>`. Oxkeeper
                 // additionally accepts properties such as `jute.maxbuffer` in zoo.cfg.
                 let prefixed = || keys::by_property(&format!("{PREFIX}{name}"));
@@ -108,7 +108,7 @@ impl Name {
                 let id = if key.family().is_some() { name } else { key.id() };
                 Some((key, id.to_owned(), false))
             }
-            Name::Property(name) => {
+            SettingName::Property(name) => {
                 let key = keys::by_property(name)?;
                 let id = match key.family() {
                     Some(_) => name.strip_prefix(PREFIX).unwrap_or(name),
@@ -123,13 +123,13 @@ impl Name {
 
 /// One setting as it was written, before validation.
 #[derive(Clone)]
-pub struct Raw {
+pub struct RawSetting {
     /// The key or property name.
-    pub name: Name,
+    pub name: SettingName,
     /// The trimmed value, which may be a secret.
     pub text: String,
     /// Where the setting appears.
-    pub place: Place,
+    pub location: ConfigLocation,
     /// Whether unescaping removed a backslash from the value, which usually indicates a Windows path.
     pub lost_backslash: bool,
 }
@@ -145,9 +145,9 @@ pub struct IgnoredFlag {
 
 /// The settings from all sources, before validation.
 #[derive(Default)]
-pub struct Collected {
+pub struct CollectedSettings {
     /// The settings, from lowest to highest precedence.
-    pub raws: Vec<Raw>,
+    pub raws: Vec<RawSetting>,
     /// JVM flags that have no effect.
     pub ignored: Vec<IgnoredFlag>,
     /// The directory in which systemd has placed credentials for this process.
@@ -179,15 +179,15 @@ const USE_PROMETHEUS: &str = "for metrics, set metricsProvider.className=\
 
 /// A variable's value, and where it was assigned.
 #[derive(Clone)]
-struct Assigned(String, Place);
+struct Assigned(String, ConfigLocation);
 
 /// The variables that one or more shell files assign.
 type Variables = BTreeMap<String, Assigned>;
 
-impl Collected {
+impl CollectedSettings {
     /// Collects the settings from all sources. Sources that cannot be read are reported to `findings`.
-    pub fn gather(request: &Request, files: &dyn Files, findings: &mut Findings) -> Self {
-        let mut all = Collected::default();
+    pub fn gather(request: &LoadRequest, files: &dyn ConfigFileReader, findings: &mut Findings) -> Self {
+        let mut all = CollectedSettings::default();
         match &request.invocation {
             Invocation::File(path) => {
                 for entry in read_properties(path, files, findings).unwrap_or_default() {
@@ -210,7 +210,7 @@ impl Collected {
             Invocation::Arguments(_) => {}
         }
         let variable =
-            |name: &str| Some(Assigned(request.environment.get(name)?.clone(), Place::whole(name)));
+            |name: &str| Some(Assigned(request.environment.get(name)?.clone(), ConfigLocation::whole(name)));
         all.add_variables(&variable, &FLAG_VARIABLES, findings);
         for Assigned(text, place) in JVM_VARIABLES.into_iter().filter_map(variable) {
             for flag in parse_flags(&text) {
@@ -222,7 +222,7 @@ impl Collected {
         }
         for text in &request.properties {
             let (name, text) = parse_property(text);
-            all.add(Name::Property(name), text, Place::whole(COMMAND_LINE));
+            all.add(SettingName::Property(name), text, ConfigLocation::whole(COMMAND_LINE));
         }
         credentials::resolve(&mut all, request, findings);
         all
@@ -234,26 +234,26 @@ impl Collected {
         if name == credentials::VARIABLE {
             return self.credentials.as_deref();
         }
-        let named = |raw: &&Raw| matches!(&raw.name, Name::Property(p) if p == name);
+        let named = |raw: &&RawSetting| matches!(&raw.name, SettingName::Property(p) if p == name);
         self.raws.iter().rev().find(named).map(|raw| raw.text.as_str())
     }
 
-    fn add(&mut self, name: Name, text: String, place: Place) {
-        self.raws.push(Raw { name, text, place, lost_backslash: false });
+    fn add(&mut self, name: SettingName, text: String, place: ConfigLocation) {
+        self.raws.push(RawSetting { name, text, location: place, lost_backslash: false });
     }
 
-    fn add_entry(&mut self, entry: Entry, source: &str) {
-        self.raws.push(Raw {
-            name: Name::Key(entry.key),
+    fn add_entry(&mut self, entry: PropertyEntry, source: &str) {
+        self.raws.push(RawSetting {
+            name: SettingName::Key(entry.key),
             text: entry.value,
-            place: Place::line(source, entry.line),
+            location: ConfigLocation::line(source, entry.line),
             lost_backslash: entry.lost_backslash,
         });
     }
 
     /// Adds the positional arguments `port dataDir [tickTime [maxClientCnxns]]`.
     fn add_arguments(&mut self, arguments: &[String], findings: &mut Findings) {
-        let place = Place::whole(COMMAND_LINE);
+        let place = ConfigLocation::whole(COMMAND_LINE);
         if !(2..=4).contains(&arguments.len()) {
             let what = format!("expected 1 to 4 arguments, but got {}", arguments.len());
             let cure = "pass a configuration file, or the arguments port dataDir [tickTime [maxClientCnxns]]";
@@ -262,9 +262,9 @@ impl Collected {
         }
         // Without a configuration file, `maxClientCnxns` defaults to unlimited. A fourth argument overrides
         // this below.
-        self.add(Name::Key("maxClientCnxns".to_owned()), "0".to_owned(), place.clone());
+        self.add(SettingName::Key("maxClientCnxns".to_owned()), "0".to_owned(), place.clone());
         for (key, text) in ["clientPort", "dataDir", "tickTime", "maxClientCnxns"].iter().zip(arguments) {
-            self.add(Name::Key((*key).to_owned()), text.trim().to_owned(), place.clone());
+            self.add(SettingName::Key((*key).to_owned()), text.trim().to_owned(), place.clone());
         }
     }
 
@@ -278,7 +278,7 @@ impl Collected {
     ) {
         let variable = |name: &str| variable(name).filter(|assigned| !assigned.0.is_empty());
         if let Some(Assigned(_, place)) = variable(AUTOCREATE_DISABLE) {
-            let name = Name::Property("zookeeper.datadir.autocreate".to_owned());
+            let name = SettingName::Property("zookeeper.datadir.autocreate".to_owned());
             self.add(name, "false".to_owned(), place);
         }
         if let Some(Assigned(text, _)) = variable("ZOO_LOG4J_PROP") {
@@ -292,10 +292,10 @@ impl Collected {
             for flag in parse_flags(&text) {
                 self.check_monitoring(&flag, &place, findings);
                 match flag {
-                    Flag::Property { name, value } => {
-                        self.add(Name::Property(name), value, place.clone());
+                    JvmFlag::Property { name, value } => {
+                        self.add(SettingName::Property(name), value, place.clone());
                     }
-                    Flag::Ignored(flag) => {
+                    JvmFlag::Ignored(flag) => {
                         self.ignored.push(IgnoredFlag { source: place.to_string(), flag });
                     }
                 }
@@ -305,19 +305,19 @@ impl Collected {
 
     /// Warns about a Java agent or a JMX port. Other JVM flags can be ignored silently, but these usually
     /// feed the site's monitoring.
-    fn check_monitoring(&mut self, flag: &Flag, place: &Place, findings: &mut Findings) {
+    fn check_monitoring(&mut self, flag: &JvmFlag, place: &ConfigLocation, findings: &mut Findings) {
         match flag {
-            Flag::Ignored(text) if text.starts_with("-javaagent") => {
+            JvmFlag::Ignored(text) if text.starts_with("-javaagent") => {
                 self.warn_of_lost_monitoring(text, place, findings);
             }
-            Flag::Property { name, .. } if name == JMX_PORT_PROPERTY => {
+            JvmFlag::Property { name, .. } if name == JMX_PORT_PROPERTY => {
                 self.warn_of_lost_monitoring(&format!("-D{name}"), place, findings);
             }
             _ => {}
         }
     }
 
-    fn warn_of_lost_monitoring(&mut self, option: &str, place: &Place, findings: &mut Findings) {
+    fn warn_of_lost_monitoring(&mut self, option: &str, place: &ConfigLocation, findings: &mut Findings) {
         if self.reported.insert(option.to_owned()) {
             let what =
                 format!("{option} is ignored because there is no JVM; monitoring that uses it gets no data");
@@ -330,8 +330,8 @@ impl Collected {
 /// directory, those from `/etc/default/zookeeper` override them.
 fn read_debian_files(
     folder: &Path,
-    request: &Request,
-    files: &dyn Files,
+    request: &LoadRequest,
+    files: &dyn ConfigFileReader,
     findings: &mut Findings,
 ) -> Variables {
     let path = folder.join("environment");
@@ -355,7 +355,7 @@ fn read_debian_files(
 fn read_shell_file(
     path: &Path,
     environment: &dyn Fn(&str) -> Option<String>,
-    files: &dyn Files,
+    files: &dyn ConfigFileReader,
     findings: &mut Findings,
 ) -> Variables {
     let source = path.display().to_string();
@@ -364,7 +364,7 @@ fn read_shell_file(
         Ok(None) => return Variables::new(),
         Err(why) => {
             let cure = "make the file readable by the server's user, or move it elsewhere";
-            findings.error(&Place::whole(&source), "", why, cure);
+            findings.error(&ConfigLocation::whole(&source), "", why, cure);
             return Variables::new();
         }
     };
@@ -377,29 +377,37 @@ fn read_shell_file(
         parse_assignments(&text, environment).map_err(too_large)
     });
     if returns {
-        let what =
-            "the lines end with carriage returns, which Oxkeeper ignores but a shell would include in \
+        let what = "the lines end with carriage returns, which Oxkeeper ignores but a shell would include in \
              the values";
-        findings.warn(&Place::whole(&source), "", what, "save the file with Unix line endings");
+        findings.warn(&ConfigLocation::whole(&source), "", what, "save the file with Unix line endings");
     }
     let assignments = match assignments {
         Ok(assignments) => assignments,
         Err(bad) => {
             let (what, cure) = bad.explain();
-            findings.error(&Place::whole(&source), "", what, cure);
+            findings.error(&ConfigLocation::whole(&source), "", what, cure);
             return Variables::new();
         }
     };
     for (line, why) in &assignments.skipped {
-        findings.warn(&Place::line(&source, *line), "", *why, "if this line configures the server, rewrite it as a plain assignment");
+        findings.warn(
+            &ConfigLocation::line(&source, *line),
+            "",
+            *why,
+            "if this line configures the server, rewrite it as a plain assignment",
+        );
     }
-    let located = |(name, (text, line))| (name, Assigned(text, Place::line(&source, line)));
+    let located = |(name, (text, line))| (name, Assigned(text, ConfigLocation::line(&source, line)));
     assignments.vars.into_iter().map(located).collect()
 }
 
 /// Reads a required properties file. Problems are reported to `findings`.
-pub fn read_properties(path: &Path, files: &dyn Files, findings: &mut Findings) -> Option<Vec<Entry>> {
-    let place = Place::whole(&path.display().to_string());
+pub fn read_properties(
+    path: &Path,
+    files: &dyn ConfigFileReader,
+    findings: &mut Findings,
+) -> Option<Vec<PropertyEntry>> {
+    let place = ConfigLocation::whole(&path.display().to_string());
     let bytes = match files.read(path, CONFIG_MAX_BYTES) {
         Ok(Some(bytes)) => bytes,
         Ok(None) => {
@@ -415,7 +423,7 @@ pub fn read_properties(path: &Path, files: &dyn Files, findings: &mut Findings) 
         Ok(entries) => Some(entries),
         Err(bad) => {
             let (what, cure) = bad.explain();
-            findings.error(&Place { line: bad.line(), ..place }, "", what, cure);
+            findings.error(&ConfigLocation { line: bad.line(), ..place }, "", what, cure);
             None
         }
     }

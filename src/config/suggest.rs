@@ -1,14 +1,14 @@
 //! Suggests the key that was probably meant when a configuration contains an unknown one.
 
 use super::keys::{self, DOCUMENTED_ALIASES, PREFIX};
-use super::sources::Name;
+use super::sources::SettingName;
 
 /// The maximum length, in characters, of a name for which a suggestion is computed. This bounds the work. The
 /// longest real key has about 60 characters.
-pub const LONGEST: usize = 96;
+pub const MAX_NAME_LENGTH: usize = 96;
 
 /// Returns the key or system property that the operator probably meant by the unknown `name`.
-pub fn neighbour(name: &Name) -> Option<String> {
+pub fn suggestion(name: &SettingName) -> Option<String> {
     let written = name.text();
     let bare = written.strip_prefix(PREFIX).unwrap_or(written);
     if let Some((_, key)) = DOCUMENTED_ALIASES.iter().find(|(alias, _)| *alias == bare) {
@@ -19,14 +19,14 @@ pub fn neighbour(name: &Name) -> Option<String> {
     let properties = || keys::all().filter(|k| !k.is_environment()).map(|k| k.property).filter(plain);
     let near = match (name, keys::by_name(bare)) {
         // The `zookeeper.` prefix belongs only on the system property, not on the zoo.cfg key.
-        (Name::Key(_), Some(_)) if bare != written => Some(bare),
-        (Name::Key(_), _) => nearest(bare, names()).or_else(|| nearest(written, properties())),
-        (Name::Property(_), Some(key)) if !key.property.is_empty() => {
+        (SettingName::Key(_), Some(_)) if bare != written => Some(bare),
+        (SettingName::Key(_), _) => nearest(bare, names()).or_else(|| nearest(written, properties())),
+        (SettingName::Property(_), Some(key)) if !key.property.is_empty() => {
             return Some(format!("-D{PREFIX}{bare}"));
         }
         // This key has no system property, so it must be set in zoo.cfg.
-        (Name::Property(_), Some(_)) => Some(bare),
-        (Name::Property(_), None) => nearest(written, properties()),
+        (SettingName::Property(_), Some(_)) => Some(bare),
+        (SettingName::Property(_), None) => nearest(written, properties()),
     };
     near.map(str::to_owned)
 }
@@ -34,8 +34,8 @@ pub fn neighbour(name: &Name) -> Option<String> {
 /// Returns the candidate with the smallest edit distance to `wrong`, if it is close enough to be a plausible
 /// typo. A difference in case counts less than a different letter. In a tie, the first candidate is returned.
 pub fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let wrong: Vec<char> = wrong.chars().take(LONGEST + 1).collect();
-    if wrong.is_empty() || wrong.len() > LONGEST {
+    let wrong: Vec<char> = wrong.chars().take(MAX_NAME_LENGTH + 1).collect();
+    if wrong.is_empty() || wrong.len() > MAX_NAME_LENGTH {
         return None;
     }
     // Allow one edit plus one per five characters, up to three. `distance` counts each edit as 2.
@@ -116,14 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_became_a_property_wants_its_prefix() {
-        let near = |name: &str| neighbour(&Name::Property(name.to_owned()));
+    fn a_key_used_as_a_property_is_suggested_with_its_prefix() {
+        let near = |name: &str| suggestion(&SettingName::Property(name.to_owned()));
         assert_eq!(near("snapshot.trust.empty").as_deref(), Some("-Dzookeeper.snapshot.trust.empty"));
         assert_eq!(near("clientPort").as_deref(), Some("clientPort"), "zoo.cfg has it, and no property does");
     }
 
     #[test]
-    fn strangers_have_no_neighbour() {
+    fn unrelated_names_get_no_suggestion() {
         assert_eq!(near("http.proxy"), None);
         assert_eq!(near(""), None);
         assert_eq!(near(&"tickTime".repeat(20)), None);

@@ -8,8 +8,8 @@
 use super::finding::{Findings, Severity, clip};
 use super::keys::PREFIX;
 use super::parsed_values::ParsedValues;
-use super::report::{KeyReport, Verdict};
-use super::rules::at;
+use super::report::{KeyReport, KeyVerdict};
+use super::rules::location_of;
 use super::settings::{ClientAuth, Settings, StoreKind, TlsSide};
 use super::tls_names::{PROTOCOLS, SUITES, unknown, versions};
 
@@ -30,22 +30,29 @@ pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings)
     check_side(given, METRICS, &metrics.tls, scraped, findings);
     let admin = &settings.admin;
     if admin.enable_server && admin.need_client_auth && !admin.force_https {
-        let (key, what) =
-            ("admin.needClientAuth", "the admin server also accepts plain HTTP, which needs no client certificate");
-        findings.warn(&at(given, key), key, what, "set admin.forceHttps=true");
+        let (key, what) = (
+            "admin.needClientAuth",
+            "the admin server also accepts plain HTTP, which needs no client certificate",
+        );
+        findings.warn(&location_of(given, key), key, what, "set admin.forceHttps=true");
     }
     if clients && settings.auth.ssl_auth_provider != "x509" {
         let what = format!(
             "{} is not supported, because client certificates always use the x509 scheme",
             clip(&settings.auth.ssl_auth_provider)
         );
-        findings.error(&at(given, "ssl.authProvider"), "ssl.authProvider", what, "remove this setting");
+        findings.error(
+            &location_of(given, "ssl.authProvider"),
+            "ssl.authProvider",
+            what,
+            "remove this setting",
+        );
     }
 }
 
 /// Downgrades errors to warnings for TLS and metrics keys whose feature is disabled. Those keys are never
 /// read, and ZooKeeper also starts with such a configuration.
-pub fn relax(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
+pub fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
     let client = &settings.client;
     let (quorum, admin, metrics) = (&settings.quorum, &settings.admin, &settings.metrics);
     let between = quorum.is_distributed() && (quorum.ssl_quorum || quorum.port_unification);
@@ -69,8 +76,9 @@ pub fn relax(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport
         }
     }
     for key in keys.iter_mut().filter(|key| is_idle(&key.key)) {
-        if matches!(key.verdict, Verdict::Wrong { .. } | Verdict::Refused { .. }) {
-            key.verdict = Verdict::NoMeaning { why: "the feature that uses this key is disabled".to_owned() };
+        if matches!(key.verdict, KeyVerdict::Wrong { .. } | KeyVerdict::Refused { .. }) {
+            key.verdict =
+                KeyVerdict::NoMeaning { why: "the feature that uses this key is disabled".to_owned() };
         }
     }
 }
@@ -88,13 +96,18 @@ fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, fi
         if store.kind == Some(StoreKind::Bcfks) || (store.kind.is_none() && by_name) {
             let id = key(&format!("{name}.location"));
             let cure = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
-            findings.error(&at(given, &id), &id, "stores in the BCFKS format are not supported", cure);
+            findings.error(
+                &location_of(given, &id),
+                &id,
+                "stores in the BCFKS format are not supported",
+                cure,
+            );
         }
     }
     let id = key("crl");
     if side.crl && side.crl_path.is_empty() {
         let what = "this key is true, but no file with a certificate revocation list is configured";
-        findings.error(&at(given, &id), &id, what, format!("add {prefix}crlPath=/path/to/list.pem"));
+        findings.error(&location_of(given, &id), &id, what, format!("add {prefix}crlPath=/path/to/list.pem"));
     }
     if !used {
         return;
@@ -102,14 +115,22 @@ fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, fi
     let id = key("keyStore.location");
     if side.key_store.location.is_none() {
         let cure = "set it to the file that holds the server's key and certificate";
-        findings.error(&at(given, &id), &id, "TLS is enabled, but no key store is configured", cure);
+        findings.error(&location_of(given, &id), &id, "TLS is enabled, but no key store is configured", cure);
     }
     let id = key("trustStore.location");
     if side.trust_store.location.is_none() && side.client_auth != ClientAuth::None {
-        let off =
-            if prefix == METRICS { "need.client.auth=false and metricsProvider.ssl.want.client.auth=false" } else { "clientAuth=none" };
+        let off = if prefix == METRICS {
+            "need.client.auth=false and metricsProvider.ssl.want.client.auth=false"
+        } else {
+            "clientAuth=none"
+        };
         let cure = format!("set it to the file that holds the trusted CA certificates, or set {prefix}{off}");
-        findings.error(&at(given, &id), &id, "client certificates are requested, but no trust store is configured", cure);
+        findings.error(
+            &location_of(given, &id),
+            &id,
+            "client certificates are requested, but no trust store is configured",
+            cure,
+        );
     }
 }
 
@@ -117,15 +138,20 @@ fn check_protocols(given: &ParsedValues, prefix: &str, side: &TlsSide, findings:
     let enabled = format!("{prefix}enabledProtocols");
     for name in unknown(&side.enabled_protocols, &PROTOCOLS) {
         let what = format!("the protocol {} is not supported", clip(name));
-        findings.warn(&at(given, &enabled), &enabled, what, "use TLSv1.3, TLSv1.2 or both");
+        findings.warn(&location_of(given, &enabled), &enabled, what, "use TLSv1.3, TLSv1.2 or both");
     }
     let versions = versions(side.protocol.as_deref(), &side.enabled_protocols);
     let id = if side.enabled_protocols.is_empty() { format!("{prefix}protocol") } else { enabled };
     if versions.is_empty() {
-        findings.error(&at(given, &id), &id, "this setting does not allow any supported TLS version", "use TLSv1.3, TLSv1.2 or both");
+        findings.error(
+            &location_of(given, &id),
+            &id,
+            "this setting does not allow any supported TLS version",
+            "use TLSv1.3, TLSv1.2 or both",
+        );
     } else if versions == ["TLSv1.3"] && prefix == "ssl." {
         let what = "only TLS 1.3 is enabled, but clients older than ZooKeeper 3.9 use TLS 1.2 by default";
-        findings.note(&at(given, &id), &id, what, "remove this key to allow both versions");
+        findings.note(&location_of(given, &id), &id, what, "remove this key to allow both versions");
     }
 }
 
@@ -136,11 +162,12 @@ fn check_suites(given: &ParsedValues, id: &str, side: &TlsSide, findings: &mut F
     }
     if missing.len() == side.ciphersuites.len() {
         let cure = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
-        findings.error(&at(given, id), id, "none of these cipher suites is supported", cure);
+        findings.error(&location_of(given, id), id, "none of these cipher suites is supported", cure);
     } else {
-        let what = format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));
+        let what =
+            format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));
         findings.warn(
-            &at(given, id),
+            &location_of(given, id),
             id,
             what,
             "remove them; suites that use CBC or lack forward secrecy are not available",
@@ -150,18 +177,20 @@ fn check_suites(given: &ParsedValues, id: &str, side: &TlsSide, findings: &mut F
 
 #[cfg(test)]
 mod tests {
-    use super::super::values::Value;
-    use super::super::{Findings, Place, Severity};
+    use super::super::values::ConfigValue;
+    use super::super::{ConfigLocation, Findings, Severity};
     use super::*;
 
     fn found(entries: &[(&str, &str)]) -> Vec<(Severity, String)> {
         let mut given = ParsedValues::default();
         for (id, text) in entries {
             let value = match text.parse::<bool>() {
-                Ok(flag) => Value::Bool(flag),
-                Err(_) => text.parse().map_or_else(|_| Value::Text((*text).to_owned()), Value::Int),
+                Ok(flag) => ConfigValue::Bool(flag),
+                Err(_) => {
+                    text.parse().map_or_else(|_| ConfigValue::Text((*text).to_owned()), ConfigValue::Int)
+                }
             };
-            given.insert((*id).to_owned(), value, Place::line("zoo.cfg", 1));
+            given.insert((*id).to_owned(), value, ConfigLocation::line("zoo.cfg", 1));
         }
         let mut findings = Findings::default();
         check(&given, &Settings::read(&given), &mut findings);
@@ -169,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_stop_the_start_is_an_error() {
+    fn settings_that_would_fail_at_startup_are_errors() {
         let error = |key: &str| (Severity::Error, key.to_owned());
         let port = ("secureClientPort", "2281");
         assert_eq!(found(&[port]), [error("ssl.keyStore.location"), error("ssl.trustStore.location")]);
@@ -189,14 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn certificates_that_plain_http_goes_around_are_a_warning() {
+    fn requiring_certificates_while_allowing_plain_http_is_a_warning() {
         let key = "admin.needClientAuth";
         assert_eq!(found(&[(key, "true")]), [(Severity::Warning, key.into())]);
         assert_eq!(found(&[(key, "true"), ("admin.forceHttps", "true")]), []);
     }
 
     #[test]
-    fn what_is_only_left_out_is_a_warning() {
+    fn a_partly_usable_setting_is_not_an_error() {
         let suites = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
         assert_eq!(found(&[("ssl.ciphersuites", suites)]), [(Severity::Warning, "ssl.ciphersuites".into())]);
         assert_eq!(found(&[("ssl.protocol", "TLSv1.3")]), [(Severity::Note, "ssl.protocol".into())]);

@@ -4,7 +4,7 @@
 //! Java's properties format treats all of these as part of the value. To stay compatible with ZooKeeper,
 //! Oxkeeper reports them but never corrects them.
 
-use super::keys::Kind;
+use super::keys::ConfigValueKind;
 
 /// The opening and the closing quotation marks, including the typographic ones that word processors insert.
 const QUOTES: [&[char]; 2] = [&['"', '\'', '\u{201c}', '\u{201e}'], &['"', '\'', '\u{201c}', '\u{201d}']];
@@ -26,8 +26,8 @@ pub fn odd_character(text: &str) -> Option<&'static str> {
 
 /// Returns a message and a remedy if the value looks like a mistake. Free-form text and secrets may contain
 /// anything, so they are not checked.
-pub fn of(kind: Kind, text: &str) -> Option<(&'static str, &'static str)> {
-    if matches!(kind, Kind::Text | Kind::Secret | Kind::Environment) {
+pub fn lint(kind: ConfigValueKind, text: &str) -> Option<(&'static str, &'static str)> {
+    if matches!(kind, ConfigValueKind::Text | ConfigValueKind::Secret | ConfigValueKind::Environment) {
         return None;
     }
     let commented = text.split_once('#').is_some_and(|(before, _)| before.ends_with([' ', '\t']));
@@ -47,19 +47,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_and_comments_are_noticed_where_no_value_has_them() {
-        let odd = |kind, text| of(kind, text).map(|(what, _)| what.contains('#'));
-        assert_eq!(odd(Kind::Path, "/data   # fast disk"), Some(true));
-        assert_eq!(odd(Kind::Bool, "true\t#yes"), Some(true));
+    fn quotes_comments_and_odd_characters_are_detected() {
+        let odd = |kind, text| lint(kind, text).map(|(what, _)| what.contains('#'));
+        assert_eq!(odd(ConfigValueKind::Path, "/data   # fast disk"), Some(true));
+        assert_eq!(odd(ConfigValueKind::Bool, "true\t#yes"), Some(true));
         for text in ["\"/data\"", "'/data'", "\u{201c}/data\u{201d}", "\u{201e}/data\u{201c}"] {
-            assert_eq!(odd(Kind::Path, text), Some(false), "{text}");
+            assert_eq!(odd(ConfigValueKind::Path, text), Some(false), "{text}");
         }
         for text in ["/data#1", "/da\"ta", "\"", "", "#"] {
-            assert_eq!(odd(Kind::Path, text), None, "{text}");
+            assert_eq!(odd(ConfigValueKind::Path, text), None, "{text}");
         }
-        assert_eq!(odd(Kind::Secret, "\"a #b\""), None);
+        assert_eq!(odd(ConfigValueKind::Secret, "\"a #b\""), None);
         for text in ["\u{ff12}\u{ff10}", "2181\u{a0}", "/data\u{200b}", "/da\u{3000}ta"] {
-            assert_eq!(odd(Kind::Path, text), Some(false), "{text:?}");
+            assert_eq!(odd(ConfigValueKind::Path, text), Some(false), "{text:?}");
         }
     }
 }

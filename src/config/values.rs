@@ -8,11 +8,11 @@
 use super::digest_algorithm::DigestAlgorithm;
 use super::finding::clip;
 use super::interval;
-use super::keys::{Key, Kind};
+use super::keys::{ConfigValueKind, Key};
 
 /// A validated value.
 #[derive(Clone, PartialEq)]
-pub enum Value {
+pub enum ConfigValue {
     /// The value of a boolean key.
     Bool(bool),
     /// The value of an integer key.
@@ -23,103 +23,105 @@ pub enum Value {
     Text(String),
 }
 
-impl std::fmt::Display for Value {
+impl std::fmt::Display for ConfigValue {
     /// Formats the value as it would appear in zoo.cfg. Do not use this for values that may be secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Value::Bool(v) => write!(f, "{v}"),
-            Value::Int(v) => write!(f, "{v}"),
-            Value::Float(v) => write!(f, "{v}"),
-            Value::Text(v) => f.write_str(v),
+            ConfigValue::Bool(v) => write!(f, "{v}"),
+            ConfigValue::Int(v) => write!(f, "{v}"),
+            ConfigValue::Float(v) => write!(f, "{v}"),
+            ConfigValue::Text(v) => f.write_str(v),
         }
     }
 }
 
-impl std::fmt::Debug for Value {
+impl std::fmt::Debug for ConfigValue {
     // A text value may be a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Value::Bool(v) => write!(f, "{v}"),
-            Value::Int(v) => write!(f, "{v}"),
-            Value::Float(v) => write!(f, "{v}"),
-            Value::Text(_) => f.write_str("***"),
+            ConfigValue::Bool(v) => write!(f, "{v}"),
+            ConfigValue::Int(v) => write!(f, "{v}"),
+            ConfigValue::Float(v) => write!(f, "{v}"),
+            ConfigValue::Text(_) => f.write_str("***"),
         }
     }
 }
 
 /// The result of validating a value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Checked {
+pub enum ValueCheck {
     /// The value is valid.
-    Good(Value),
+    Valid(ConfigValue),
     /// The value is usable after an adjustment. Holds the adjusted value, a warning and a remedy, which may
     /// be empty.
-    Adjusted(Value, String, String),
+    Adjusted(ConfigValue, String, String),
     /// The setting is ignored and the default applies. Holds a warning and a remedy.
     Unset(String, String),
     /// The value is invalid. Holds an error message and a remedy.
-    Wrong(String, String),
+    Invalid(String, String),
 }
 
 /// Validates `text`, which must already be trimmed, as a value of `key`.
-pub fn check(key: &Key, text: &str) -> Checked {
+pub fn check(key: &Key, text: &str) -> ValueCheck {
     match key.kind {
-        Kind::Bool => match () {
-            () if text.eq_ignore_ascii_case("true") => Checked::Good(Value::Bool(true)),
-            () if text.eq_ignore_ascii_case("false") => Checked::Good(Value::Bool(false)),
-            () => wrong(text, "neither true nor false", "use true or false"),
+        ConfigValueKind::Bool => match () {
+            () if text.eq_ignore_ascii_case("true") => ValueCheck::Valid(ConfigValue::Bool(true)),
+            () if text.eq_ignore_ascii_case("false") => ValueCheck::Valid(ConfigValue::Bool(false)),
+            () => invalid(text, "neither true nor false", "use true or false"),
         },
-        Kind::Int { min, max, raise } => check_int(key, text, min, max, raise),
-        Kind::Float(min, max) => match text.parse::<f64>() {
-            Ok(v) if (min..=max).contains(&v) => Checked::Good(Value::Float(v)),
-            Ok(_) => wrong(text, "out of range", &format!("use a number from {min} to {max}")),
-            Err(_) => wrong(text, "not a number", "use a number such as 0.5"),
+        ConfigValueKind::Int { min, max, raise } => check_int(key, text, min, max, raise),
+        ConfigValueKind::Float(min, max) => match text.parse::<f64>() {
+            Ok(v) if (min..=max).contains(&v) => ValueCheck::Valid(ConfigValue::Float(v)),
+            Ok(_) => invalid(text, "out of range", &format!("use a number from {min} to {max}")),
+            Err(_) => invalid(text, "not a number", "use a number such as 0.5"),
         },
-        Kind::Word { of, exact } => {
+        ConfigValueKind::Word { of, exact } => {
             let same = |w: &&&str| {
                 if exact { **w == text } else { w.eq_ignore_ascii_case(text) }
             };
             match of.iter().find(same) {
-                Some(word) => Checked::Good(Value::Text((*word).to_owned())),
+                Some(word) => ValueCheck::Valid(ConfigValue::Text((*word).to_owned())),
                 None => {
                     let words: Vec<&str> = of.iter().filter(|w| !w.is_empty()).copied().collect();
                     let cure = format!("use one of: {}", words.join(", "));
-                    wrong(text, "not one of the allowed values", &cure)
+                    invalid(text, "not one of the allowed values", &cure)
                 }
             }
         }
-        Kind::Class { known, strict } => check_class(text, known, strict),
+        ConfigValueKind::Class { known, strict } => check_class(text, known, strict),
         // Control characters usually come from a Windows path such as `C:\temp`, in which `\t` was read as an
         // escape.
-        Kind::Path if text.contains(|c: char| c.is_control()) => {
+        ConfigValueKind::Path if text.contains(|c: char| c.is_control()) => {
             let what = "the path contains control characters";
             let cure = "separate directories with /, or write \\\\ for a literal backslash";
-            Checked::Wrong(what.to_owned(), cure.to_owned())
+            ValueCheck::Invalid(what.to_owned(), cure.to_owned())
         }
-        Kind::Path if text.is_empty() => {
-            Checked::Wrong("the path is empty".to_owned(), "set a path, or remove the line".to_owned())
+        ConfigValueKind::Path if text.is_empty() => {
+            ValueCheck::Invalid("the path is empty".to_owned(), "set a path, or remove the line".to_owned())
         }
-        Kind::Host if !is_host(text) => {
-            wrong(text, "neither a host name nor an IP address", "correct the value, or remove the line to listen on all addresses")
-        }
-        Kind::Digest if DigestAlgorithm::from_name(text).is_none() => wrong(
+        ConfigValueKind::Host if !is_host(text) => invalid(
+            text,
+            "neither a host name nor an IP address",
+            "correct the value, or remove the line to listen on all addresses",
+        ),
+        ConfigValueKind::Digest if DigestAlgorithm::from_name(text).is_none() => invalid(
             text,
             "not a known hash function",
             &format!("use one of: {}", DigestAlgorithm::standard_names()),
         ),
-        Kind::Interval if interval::parse(text).is_none() => {
+        ConfigValueKind::Interval if interval::parse(text).is_none() => {
             let cure = "use a whole number of hours, or a number with the unit ms, s, m, h or d, such as 30m";
-            wrong(text, "not a time interval", cure)
+            invalid(text, "not a time interval", cure)
         }
-        Kind::Digest
-        | Kind::Interval
-        | Kind::Path
-        | Kind::Text
-        | Kind::Host
-        | Kind::List
-        | Kind::Secret
-        | Kind::Member
-        | Kind::Environment => Checked::Good(Value::Text(text.to_owned())),
+        ConfigValueKind::Digest
+        | ConfigValueKind::Interval
+        | ConfigValueKind::Path
+        | ConfigValueKind::Text
+        | ConfigValueKind::Host
+        | ConfigValueKind::List
+        | ConfigValueKind::Secret
+        | ConfigValueKind::Member
+        | ConfigValueKind::Environment => ValueCheck::Valid(ConfigValue::Text(text.to_owned())),
     }
 }
 
@@ -131,35 +133,35 @@ pub fn is_host(text: &str) -> bool {
 
 /// Returns the default value of `key`, or `None` if it has no default or the table only describes the default
 /// in words.
-pub fn default_of(key: &Key) -> Option<Value> {
+pub fn default_of(key: &Key) -> Option<ConfigValue> {
     if key.default.starts_with("= ") {
         return None;
     }
     match check(key, key.default) {
-        Checked::Good(value) => Some(value).filter(|v| *v != Value::Text(String::new())),
-        Checked::Adjusted(..) | Checked::Unset(..) | Checked::Wrong(..) => None,
+        ValueCheck::Valid(value) => Some(value).filter(|v| *v != ConfigValue::Text(String::new())),
+        ValueCheck::Adjusted(..) | ValueCheck::Unset(..) | ValueCheck::Invalid(..) => None,
     }
 }
 
-fn wrong(text: &str, what: &str, cure: &str) -> Checked {
-    Checked::Wrong(format!("\"{}\" is {what}", clip(text)), cure.to_owned())
+fn invalid(text: &str, what: &str, cure: &str) -> ValueCheck {
+    ValueCheck::Invalid(format!("\"{}\" is {what}", clip(text)), cure.to_owned())
 }
 
-fn check_int(key: &Key, text: &str, min: i64, max: i64, raise: Option<i64>) -> Checked {
+fn check_int(key: &Key, text: &str, min: i64, max: i64, raise: Option<i64>) -> ValueCheck {
     // ZooKeeper reads system properties with `Integer.decode`, which accepts `0x10` and `010`. It reads its
     // zoo.cfg-only keys as decimal.
     let number = if key.property.is_empty() { text.parse().ok() } else { decode(text) };
     match number {
-        None => wrong(text, "not a whole number", &example(key)),
+        None => invalid(text, "not a whole number", &example(key)),
         Some(n) if n < min || n > max => {
-            wrong(text, "out of range", &format!("use a number from {min} to {max}"))
+            invalid(text, "out of range", &format!("use a number from {min} to {max}"))
         }
         Some(n) => match raise {
             Some(least) if n < least => {
                 let what = format!("{n} is too small, so {least} is used");
-                Checked::Adjusted(Value::Int(least), what, String::new())
+                ValueCheck::Adjusted(ConfigValue::Int(least), what, String::new())
             }
-            _ => Checked::Good(Value::Int(n)),
+            _ => ValueCheck::Valid(ConfigValue::Int(n)),
         },
     }
 }
@@ -171,9 +173,9 @@ fn example(key: &Key) -> String {
     }
 }
 
-fn check_class(text: &str, known: &[&str], strict: bool) -> Checked {
+fn check_class(text: &str, known: &[&str], strict: bool) -> ValueCheck {
     if known.contains(&text) {
-        return Checked::Good(Value::Text(text.to_owned()));
+        return ValueCheck::Valid(ConfigValue::Text(text.to_owned()));
     }
     let what = format!("the Java class {} cannot be loaded", clip(text));
     if strict {
@@ -183,9 +185,13 @@ fn check_class(text: &str, known: &[&str], strict: bool) -> Checked {
             Some(class) => format!("use the fully qualified name {class}"),
             None => format!("use one of the built-in classes: {}", known.join(", ")),
         };
-        return Checked::Wrong(what, cure);
+        return ValueCheck::Invalid(what, cure);
     }
-    Checked::Adjusted(Value::Text(text.to_owned()), format!("{what}, so it is ignored"), String::new())
+    ValueCheck::Adjusted(
+        ConfigValue::Text(text.to_owned()),
+        format!("{what}, so it is ignored"),
+        String::new(),
+    )
 }
 
 /// Parses an integer like Java's `Integer.decode`: an optional sign followed by a decimal number, a
@@ -215,14 +221,16 @@ mod tests {
     use super::super::keys::{all, by_name};
     use super::*;
 
-    fn checked(name: &str, text: &str) -> Checked {
+    fn checked(name: &str, text: &str) -> ValueCheck {
         check(by_name(name).unwrap(), text)
     }
 
     fn what(name: &str, text: &str) -> String {
         match checked(name, text) {
-            Checked::Good(value) => format!("{value:?}"),
-            Checked::Adjusted(_, what, _) | Checked::Unset(what, _) | Checked::Wrong(what, _) => what,
+            ValueCheck::Valid(value) => format!("{value:?}"),
+            ValueCheck::Adjusted(_, what, _) | ValueCheck::Unset(what, _) | ValueCheck::Invalid(what, _) => {
+                what
+            }
         }
     }
 
@@ -249,11 +257,14 @@ mod tests {
 
     #[test]
     fn words_and_classes_are_known_ones() {
-        assert_eq!(checked("peerType", "OBSERVER"), Checked::Good(Value::Text("observer".into())));
+        assert_eq!(checked("peerType", "OBSERVER"), ValueCheck::Valid(ConfigValue::Text("observer".into())));
         assert_eq!(what("forceSync", "No"), "\"No\" is not a known word");
-        assert_eq!(checked("snapshot.compression.method", ""), Checked::Good(Value::Text(String::new())));
+        assert_eq!(
+            checked("snapshot.compression.method", ""),
+            ValueCheck::Valid(ConfigValue::Text(String::new()))
+        );
         assert!(what("serverCnxnFactory", "my.Factory").contains("cannot be loaded"));
-        assert!(matches!(checked("authProvider.1", "my.Provider"), Checked::Adjusted(..)));
+        assert!(matches!(checked("authProvider.1", "my.Provider"), ValueCheck::Adjusted(..)));
         assert_eq!(what("reconfigEnabled", "yes"), "\"yes\" is neither true nor false");
         assert_eq!(what("reconfigEnabled", "TRUE"), "true");
         assert_eq!(what("connection_throttle_drop_increase", "NaN"), "\"NaN\" is out of range");
@@ -261,9 +272,9 @@ mod tests {
     }
 
     #[test]
-    fn every_default_passes_its_own_row() {
+    fn every_default_is_a_valid_value() {
         for key in all().filter(|k| !k.default.is_empty() && !k.default.starts_with("= ")) {
-            assert!(matches!(check(key, key.default), Checked::Good(_)), "{}", key.id());
+            assert!(matches!(check(key, key.default), ValueCheck::Valid(_)), "{}", key.id());
             assert!(default_of(key).is_some(), "{}", key.id());
         }
     }
@@ -277,7 +288,7 @@ mod tests {
         }
 
         #[test]
-        fn integers_come_back(n: i32) {
+        fn integers_round_trip(n: i32) {
             prop_assert_eq!(decode(&n.to_string()), Some(i64::from(n)));
             prop_assert_eq!(decode(&format!("0x{:x}", n.unsigned_abs())), Some(i64::from(n.unsigned_abs())));
         }

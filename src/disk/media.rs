@@ -24,7 +24,7 @@ pub type Ino = u64;
 
 /// An operation that changes or syncs the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Op {
+pub enum FsOp {
     /// Creates an empty file.
     Create(PathBuf, Ino),
     /// Writes bytes at an offset.
@@ -47,19 +47,19 @@ pub enum Op {
     SyncDir(PathBuf),
 }
 
-impl Op {
+impl FsOp {
     /// Returns the file whose sync makes this operation durable.
     fn file(&self) -> Option<Ino> {
         match self {
-            Op::Write(i, ..) | Op::SetLen(i, _) | Op::Extend(i, _) => Some(*i),
+            FsOp::Write(i, ..) | FsOp::SetLen(i, _) | FsOp::Extend(i, _) => Some(*i),
             _ => None,
         }
     }
 
     /// Returns the directory whose sync makes this operation durable.
-    fn folder(&self) -> Option<&Path> {
+    fn directory(&self) -> Option<&Path> {
         match self {
-            Op::Create(p, _) | Op::Rename(_, p, _) | Op::Remove(p) | Op::Mkdir(p) => p.parent(),
+            FsOp::Create(p, _) | FsOp::Rename(_, p, _) | FsOp::Remove(p) | FsOp::Mkdir(p) => p.parent(),
             _ => None,
         }
     }
@@ -67,7 +67,7 @@ impl Op {
 
 /// The contents of a file system at one point in time.
 #[derive(Clone, Default, Debug)]
-pub struct State {
+pub struct FsState {
     /// File contents by inode.
     pub files: BTreeMap<Ino, Arc<Vec<u8>>>,
     /// The inode that each file path refers to.
@@ -76,7 +76,7 @@ pub struct State {
     pub dirs: BTreeSet<PathBuf>,
 }
 
-impl State {
+impl FsState {
     /// Returns the contents of the file at `path`.
     pub fn read(&self, path: &Path) -> Option<&[u8]> {
         self.names.get(path).and_then(|i| self.files.get(i)).map(|v| v.as_slice())
@@ -93,21 +93,21 @@ impl State {
     }
 
     /// Applies one operation in full.
-    pub fn apply(&mut self, op: &Op) {
+    pub fn apply(&mut self, op: &FsOp) {
         match op {
-            Op::Create(path, ino) => {
+            FsOp::Create(path, ino) => {
                 self.files.entry(*ino).or_default();
                 self.names.insert(path.clone(), *ino);
             }
-            Op::Write(ino, at, bytes) => write_at(self.contents(*ino), *at, bytes),
-            Op::SetLen(ino, len) => self.contents(*ino).resize(index(*len), 0),
-            Op::Extend(ino, len) => {
+            FsOp::Write(ino, at, bytes) => write_at(self.contents(*ino), *at, bytes),
+            FsOp::SetLen(ino, len) => self.contents(*ino).resize(index(*len), 0),
+            FsOp::Extend(ino, len) => {
                 let file = self.contents(*ino);
                 if file.len() < index(*len) {
                     file.resize(index(*len), 0);
                 }
             }
-            Op::Rename(from, to, ino) => {
+            FsOp::Rename(from, to, ino) => {
                 // In a crash image, an earlier operation on the old name may have been lost, so that name may
                 // be missing or refer to another file.
                 if self.names.get(from) == Some(ino) {
@@ -115,14 +115,14 @@ impl State {
                 }
                 self.names.insert(to.clone(), *ino);
             }
-            Op::Remove(path) => {
+            FsOp::Remove(path) => {
                 self.names.remove(path);
                 self.dirs.remove(path);
             }
-            Op::Mkdir(path) => {
+            FsOp::Mkdir(path) => {
                 self.dirs.insert(path.clone());
             }
-            Op::SyncFile(_) | Op::SyncFailed(_) | Op::SyncDir(_) => {}
+            FsOp::SyncFile(_) | FsOp::SyncFailed(_) | FsOp::SyncDir(_) => {}
         }
     }
 }
@@ -167,7 +167,7 @@ pub enum Tear {
 
 /// Switches that make the model violate the assumptions that the storage layer relies on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Lies {
+pub struct DiskLies {
     /// Syncing a file succeeds but has no effect.
     pub sync_file: bool,
     /// Syncing a directory succeeds but has no effect.
@@ -182,44 +182,46 @@ pub struct Lies {
 /// The durable state of a disk, and the pending operations that a crash may still lose.
 #[derive(Clone, Default, Debug)]
 pub struct Media {
-    base: State,
-    pending: Vec<Pending>,
+    base: FsState,
+    pending: Vec<PendingFsOp>,
     /// The assumptions that this model violates.
-    pub lies: Lies,
+    pub lies: DiskLies,
 }
 
 #[derive(Clone, Debug)]
-struct Pending {
-    op: Op,
+struct PendingFsOp {
+    op: FsOp,
     /// Whether a sync of this operation has failed. No later sync makes it durable, just as Linux does not
     /// retry pages after a failed writeback.
-    doomed: bool,
+    sync_failed: bool,
 }
 
 impl Media {
     /// Creates a model in which `base` is durable and nothing is pending.
-    pub fn new(base: State, lies: Lies) -> Media {
+    pub fn new(base: FsState, lies: DiskLies) -> Media {
         Media { base, pending: Vec::new(), lies }
     }
 
     /// Records an operation. A sync makes the pending operations that it covers durable, and other operations
     /// become pending.
-    pub fn note(&mut self, op: &Op) {
+    pub fn record(&mut self, op: &FsOp) {
         match op {
-            Op::SyncFile(ino) if !self.lies.sync_file => self.settle(|p| p.file() == Some(*ino)),
-            Op::SyncDir(dir) if !self.lies.sync_dir => {
-                self.settle(|p| p.folder() == Some(dir.as_path()));
+            FsOp::SyncFile(ino) if !self.lies.sync_file => self.make_durable(|p| p.file() == Some(*ino)),
+            FsOp::SyncDir(dir) if !self.lies.sync_dir => {
+                self.make_durable(|p| p.directory() == Some(dir.as_path()));
             }
-            Op::SyncFailed(ino) => {
+            FsOp::SyncFailed(ino) => {
                 for p in self.pending.iter_mut().filter(|p| p.op.file() == Some(*ino)) {
-                    p.doomed = true;
+                    p.sync_failed = true;
                 }
             }
-            Op::SyncFile(_) | Op::SyncDir(_) => {}
+            FsOp::SyncFile(_) | FsOp::SyncDir(_) => {}
             // The root has no parent directory that could be synced, so it is durable immediately.
-            Op::Mkdir(root) if root.parent().is_none() => self.base.apply(op),
-            Op::Rename(from, to, ino) if self.lies.rename_in_two_steps => {
-                for op in [Op::Remove(to.clone()), Op::Remove(from.clone()), Op::Create(to.clone(), *ino)] {
+            FsOp::Mkdir(root) if root.parent().is_none() => self.base.apply(op),
+            FsOp::Rename(from, to, ino) if self.lies.rename_in_two_steps => {
+                for op in
+                    [FsOp::Remove(to.clone()), FsOp::Remove(from.clone()), FsOp::Create(to.clone(), *ino)]
+                {
                     self.push(op);
                 }
             }
@@ -227,15 +229,15 @@ impl Media {
         }
     }
 
-    fn push(&mut self, op: Op) {
-        self.pending.push(Pending { op, doomed: false });
+    fn push(&mut self, op: FsOp) {
+        self.pending.push(PendingFsOp { op, sync_failed: false });
     }
 
     /// Applies the pending operations that `covered` selects to the durable state.
-    fn settle(&mut self, covered: impl Fn(&Op) -> bool) {
+    fn make_durable(&mut self, covered: impl Fn(&FsOp) -> bool) {
         let base = &mut self.base;
         self.pending.retain(|p| {
-            let done = !p.doomed && covered(&p.op);
+            let done = !p.sync_failed && covered(&p.op);
             if done {
                 base.apply(&p.op);
             }
@@ -244,18 +246,18 @@ impl Media {
     }
 
     /// Returns the operations that a crash may lose, oldest first.
-    pub fn pending(&self) -> impl ExactSizeIterator<Item = &Op> {
+    pub fn pending(&self) -> impl ExactSizeIterator<Item = &FsOp> {
         self.pending.iter().map(|p| &p.op)
     }
 
     /// Returns the state after a crash in which each pending operation has the corresponding entry of `fates`
     /// as its outcome. Operations beyond the end of `fates` are lost.
-    pub fn image(&self, fates: &[Fate]) -> State {
+    pub fn image(&self, fates: &[Fate]) -> FsState {
         let mut state = self.base.clone();
         for (p, fate) in self.pending.iter().zip(fates) {
             match (fate, &p.op) {
                 (Fate::Lost, _) => {}
-                (Fate::Torn(tear), Op::Write(ino, at, bytes)) => {
+                (Fate::Torn(tear), FsOp::Write(ino, at, bytes)) => {
                     tear_write(&mut state, *ino, *at, bytes, *tear);
                     if self.lies.tear_neighbours {
                         lose_neighbours(state.contents(*ino), *at, bytes.len());
@@ -276,7 +278,7 @@ impl Media {
     }
 }
 
-fn tear_write(state: &mut State, ino: Ino, at: u64, bytes: &[u8], tear: Tear) {
+fn tear_write(state: &mut FsState, ino: Ino, at: u64, bytes: &[u8], tear: Tear) {
     let file = state.contents(ino);
     let n = bytes.len();
     match tear {
@@ -319,8 +321,8 @@ pub const SECTOR: usize = 512;
 mod tests {
     use super::*;
 
-    fn write(ino: Ino, at: u64, bytes: &[u8]) -> Op {
-        Op::Write(ino, at, Arc::from(bytes))
+    fn write(ino: Ino, at: u64, bytes: &[u8]) -> FsOp {
+        FsOp::Write(ino, at, Arc::from(bytes))
     }
 
     fn dir() -> PathBuf {
@@ -328,18 +330,18 @@ mod tests {
     }
 
     fn two_ops() -> Media {
-        let mut base = State::default();
+        let mut base = FsState::default();
         base.dirs.insert(dir());
-        let mut m = Media::new(base, Lies::default());
-        m.note(&Op::Create(dir().join("a"), 1));
-        m.note(&write(1, 0, b"hello"));
+        let mut m = Media::new(base, DiskLies::default());
+        m.record(&FsOp::Create(dir().join("a"), 1));
+        m.record(&write(1, 0, b"hello"));
         m
     }
 
     #[test]
     fn an_unsynced_name_may_be_lost_although_its_contents_are_durable() {
         let mut m = two_ops();
-        m.note(&Op::SyncFile(1));
+        m.record(&FsOp::SyncFile(1));
         assert_eq!(m.pending().len(), 1);
         assert_eq!(m.image(&[Fate::Lost]).read(&dir().join("a")), None);
         assert_eq!(m.image(&[Fate::Kept]).read(&dir().join("a")), Some(&b"hello"[..]));
@@ -348,28 +350,28 @@ mod tests {
     #[test]
     fn a_synced_name_without_synced_contents_is_an_empty_file() {
         let mut m = two_ops();
-        m.note(&Op::SyncDir(dir()));
+        m.record(&FsOp::SyncDir(dir()));
         assert_eq!(m.image(&[Fate::Lost]).read(&dir().join("a")), Some(&b""[..]));
         let torn = m.image(&[Fate::Torn(Tear::Hole(1, 3))]);
         assert_eq!(torn.read(&dir().join("a")), Some(&b"h\0\0lo"[..]));
     }
 
     #[test]
-    fn what_a_failed_sync_covered_stays_lost_for_ever() {
+    fn a_later_sync_does_not_cover_writes_whose_sync_failed() {
         let mut m = two_ops();
-        m.note(&Op::SyncDir(dir()));
-        m.note(&Op::SyncFailed(1));
-        m.note(&Op::SyncFile(1));
+        m.record(&FsOp::SyncDir(dir()));
+        m.record(&FsOp::SyncFailed(1));
+        m.record(&FsOp::SyncFile(1));
         assert_eq!(m.image(&[Fate::Lost]).read(&dir().join("a")), Some(&b""[..]));
     }
 
     #[test]
     fn a_rename_keeps_one_of_the_two_names() {
         let mut m = two_ops();
-        m.note(&Op::SyncFile(1));
-        m.note(&Op::SyncDir(dir()));
-        m.note(&Op::Rename(dir().join("a"), dir().join("b"), 1));
-        let names = |s: State| s.names.into_keys().collect::<Vec<_>>();
+        m.record(&FsOp::SyncFile(1));
+        m.record(&FsOp::SyncDir(dir()));
+        m.record(&FsOp::Rename(dir().join("a"), dir().join("b"), 1));
+        let names = |s: FsState| s.names.into_keys().collect::<Vec<_>>();
         assert_eq!(names(m.image(&[Fate::Lost])), vec![dir().join("a")]);
         assert_eq!(names(m.image(&[Fate::Kept])), vec![dir().join("b")]);
     }

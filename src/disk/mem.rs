@@ -6,58 +6,60 @@
 //! Changes and syncs are counted, so a test can make the n-th operation fail, either once or from then on. A
 //! write that fails with an injected ENOSPC may still store a part of its data.
 
-use super::media::{Fate, Ino, Lies, Media, Op, State};
-use super::{DirEntry, Disk, DiskFile, Space, Synced};
+use super::media::{DiskLies, Fate, FsOp, FsState, Ino, Media};
+use super::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The error that an injected failure returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fault {
+pub enum InjectedIoError {
     /// EIO.
     Io,
     /// ENOSPC.
     NoSpace,
 }
 
-impl Fault {
+impl InjectedIoError {
     fn error(self) -> io::Error {
         match self {
-            Fault::Io => io::Error::other("injected input/output error"),
-            Fault::NoSpace => io::Error::new(io::ErrorKind::StorageFull, "injected: no space left on device"),
+            InjectedIoError::Io => io::Error::other("injected input/output error"),
+            InjectedIoError::NoSpace => {
+                io::Error::new(io::ErrorKind::StorageFull, "injected: no space left on device")
+            }
         }
     }
 }
 
 /// A scheduled failure of operation number `at`, and of all later operations if `sticky` is set.
 #[derive(Clone, Copy, Debug)]
-struct Plan {
+struct ScheduledDiskFault {
     at: u64,
-    fault: Fault,
+    fault: InjectedIoError,
     sticky: bool,
 }
 
 #[derive(Default)]
-struct World {
+struct MemDiskState {
     /// The file system as the running process sees it, including unsynced changes.
-    now: State,
+    now: FsState,
     media: Media,
-    history: Vec<Op>,
+    history: Vec<FsOp>,
     recording: bool,
     next_ino: Ino,
     ops: u64,
     bytes_read: u64,
-    plan: Option<Plan>,
+    plan: Option<ScheduledDiskFault>,
     capacity: Option<u64>,
     /// Directories whose file system reports no size.
     without_size: Vec<PathBuf>,
     unreadable: Vec<PathBuf>,
 }
 
-impl World {
+impl MemDiskState {
     /// Counts an operation, and fails it if a fault is scheduled for it.
-    fn turn(&mut self) -> io::Result<()> {
+    fn count_op(&mut self) -> io::Result<()> {
         self.ops += 1;
         match self.plan {
             Some(p) if self.ops == p.at || (p.sticky && self.ops > p.at) => Err(p.fault.error()),
@@ -65,9 +67,9 @@ impl World {
         }
     }
 
-    fn perform(&mut self, op: Op) {
+    fn perform(&mut self, op: FsOp) {
         self.now.apply(&op);
-        self.media.note(&op);
+        self.media.record(&op);
         if self.recording {
             self.history.push(op);
         }
@@ -78,17 +80,17 @@ impl World {
     }
 
     /// Fails with ENOSPC if growing the file to `len` bytes would exceed the capacity.
-    fn room(&self, ino: Ino, len: u64) -> io::Result<()> {
+    fn check_capacity(&self, ino: Ino, len: u64) -> io::Result<()> {
         let Some(capacity) = self.capacity else { return Ok(()) };
         let have = self.now.files.get(&ino).map_or(0, |f| f.len() as u64);
         let grow = len.saturating_sub(have);
-        if grow > 0 && self.used() + grow > capacity { Err(Fault::NoSpace.error()) } else { Ok(()) }
+        if grow > 0 && self.used() + grow > capacity { Err(InjectedIoError::NoSpace.error()) } else { Ok(()) }
     }
 }
 
 /// A handle to an in-memory disk. Clones refer to the same disk.
 #[derive(Clone, Default)]
-pub struct MemDisk(Arc<Mutex<World>>);
+pub struct MemDisk(Arc<Mutex<MemDiskState>>);
 
 impl MemDisk {
     /// Creates an empty disk.
@@ -97,28 +99,28 @@ impl MemDisk {
     }
 
     /// Creates a disk that contains `state`, all of which is durable.
-    pub fn with(state: State) -> MemDisk {
+    pub fn with(state: FsState) -> MemDisk {
         let next_ino = state.files.keys().next_back().map_or(1, |i| i + 1);
-        let world = World {
+        let world = MemDiskState {
             now: state.clone(),
-            media: Media::new(state, Lies::default()),
+            media: Media::new(state, DiskLies::default()),
             next_ino,
-            ..World::default()
+            ..MemDiskState::default()
         };
         MemDisk(Arc::new(Mutex::new(world)))
     }
 
-    fn world(&self) -> MutexGuard<'_, World> {
+    fn world(&self) -> MutexGuard<'_, MemDiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes the disk violate the given durability assumptions from now on.
-    pub fn lie(&self, lies: Lies) {
+    pub fn lie(&self, lies: DiskLies) {
         self.world().media.lies = lies;
     }
 
     /// Starts recording operations for [`MemDisk::history`], and returns the current state.
-    pub fn record(&self) -> State {
+    pub fn record(&self) -> FsState {
         let mut w = self.world();
         w.recording = true;
         w.history.clear();
@@ -131,7 +133,7 @@ impl MemDisk {
     }
 
     /// Returns the operations since the last call to [`MemDisk::record`].
-    pub fn history(&self) -> Vec<Op> {
+    pub fn history(&self) -> Vec<FsOp> {
         self.world().history.clone()
     }
 
@@ -147,8 +149,8 @@ impl MemDisk {
 
     /// Makes operation number `at` fail, counted from the creation of the disk. If `sticky` is set, all later
     /// operations fail too.
-    pub fn fail_at(&self, at: u64, fault: Fault, sticky: bool) {
-        self.world().plan = Some(Plan { at, fault, sticky });
+    pub fn fail_at(&self, at: u64, fault: InjectedIoError, sticky: bool) {
+        self.world().plan = Some(ScheduledDiskFault { at, fault, sticky });
     }
 
     /// Cancels the scheduled failure and makes all files readable again.
@@ -184,7 +186,7 @@ impl MemDisk {
     }
 
     /// Returns the file system as the running process sees it.
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> FsState {
         self.world().now.clone()
     }
 
@@ -210,11 +212,11 @@ impl MemDisk {
     }
 }
 
-fn draw(op: &Op, choose: &mut dyn FnMut(usize) -> usize) -> Fate {
+fn draw(op: &FsOp, choose: &mut dyn FnMut(usize) -> usize) -> Fate {
     use super::media::Tear;
     match (choose(4), op) {
         (0 | 1, _) => Fate::Kept,
-        (3, Op::Write(_, _, bytes)) => {
+        (3, FsOp::Write(_, _, bytes)) => {
             let cut = choose(bytes.len() + 1);
             Fate::Torn(match choose(4) {
                 0 => Tear::Prefix(cut),
@@ -245,7 +247,7 @@ impl Disk for MemDisk {
 
     fn create_new(&self, path: &Path) -> io::Result<MemFile> {
         let mut w = self.world();
-        w.turn()?;
+        w.count_op()?;
         if w.now.names.contains_key(path) {
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{}: exists", path.display())));
         }
@@ -254,7 +256,7 @@ impl Disk for MemDisk {
         }
         let ino = w.next_ino;
         w.next_ino += 1;
-        w.perform(Op::Create(path.to_owned(), ino));
+        w.perform(FsOp::Create(path.to_owned(), ino));
         drop(w);
         Ok(MemFile { disk: self.clone(), ino, path: path.to_owned(), log_end: None })
     }
@@ -265,19 +267,19 @@ impl Disk for MemDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut w = self.world();
-        w.turn()?;
+        w.count_op()?;
         let ino = *w.now.names.get(from).ok_or_else(|| missing(from))?;
-        w.perform(Op::Rename(from.to_owned(), to.to_owned(), ino));
+        w.perform(FsOp::Rename(from.to_owned(), to.to_owned(), ino));
         Ok(())
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut w = self.world();
-        w.turn()?;
+        w.count_op()?;
         if !w.now.names.contains_key(path) {
             return Err(missing(path));
         }
-        w.perform(Op::Remove(path.to_owned()));
+        w.perform(FsOp::Remove(path.to_owned()));
         Ok(())
     }
 
@@ -286,8 +288,8 @@ impl Disk for MemDisk {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
         let mut w = self.world();
-        w.turn()?;
-        w.perform(Op::Remove(path.to_owned()));
+        w.count_op()?;
+        w.perform(FsOp::Remove(path.to_owned()));
         Ok(())
     }
 
@@ -296,8 +298,8 @@ impl Disk for MemDisk {
         let mut todo: Vec<PathBuf> =
             path.ancestors().filter(|p| !w.now.dirs.contains(*p)).map(Path::to_owned).collect();
         while let Some(dir) = todo.pop() {
-            w.turn()?;
-            w.perform(Op::Mkdir(dir));
+            w.count_op()?;
+            w.perform(FsOp::Mkdir(dir));
         }
         Ok(())
     }
@@ -328,8 +330,8 @@ impl Disk for MemDisk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<Synced> {
         let mut w = self.world();
-        w.turn()?;
-        w.perform(Op::SyncDir(path.to_owned()));
+        w.count_op()?;
+        w.perform(FsOp::SyncDir(path.to_owned()));
         Ok(Synced::by_disk())
     }
 
@@ -338,13 +340,13 @@ impl Disk for MemDisk {
         Ok(())
     }
 
-    fn space(&self, path: &Path) -> io::Result<Option<Space>> {
+    fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>> {
         let w = self.world();
         if w.without_size.iter().any(|dir| path.starts_with(dir)) {
             return Ok(None);
         }
         let total = w.capacity.unwrap_or(1 << 40);
-        Ok(Some(Space { free: total.saturating_sub(w.used()), total }))
+        Ok(Some(DiskSpace { free: total.saturating_sub(w.used()), total }))
     }
 }
 
@@ -366,7 +368,7 @@ impl DiskFile for MemFile {
     fn read_at(&self, buf: &mut [u8], at: u64) -> io::Result<usize> {
         let mut w = self.disk.world();
         if w.unreadable.contains(&self.path) {
-            return Err(Fault::Io.error());
+            return Err(InjectedIoError::Io.error());
         }
         let file = w.now.files.get(&self.ino).map_or(&[][..], |f| f.as_slice());
         let rest = usize::try_from(at).ok().and_then(|at| file.get(at..)).unwrap_or(&[]);
@@ -384,33 +386,33 @@ impl DiskFile for MemFile {
             *end += bytes.len() as u64;
         }
         let mut w = self.disk.world();
-        let fits = w.turn().and_then(|()| w.room(self.ino, at + bytes.len() as u64));
+        let fits = w.count_op().and_then(|()| w.check_capacity(self.ino, at + bytes.len() as u64));
         if let Err(e) = fits {
             // An injected ENOSPC stores half of the data, as a real partial write might. With a capacity
             // limit, nothing is stored.
             if super::is_full(&e) && bytes.len() > 1 && w.capacity.is_none() {
                 let part = bytes.get(..bytes.len() / 2).unwrap_or(&[]);
-                w.perform(Op::Write(self.ino, at, Arc::from(part)));
+                w.perform(FsOp::Write(self.ino, at, Arc::from(part)));
             }
             return Err(e);
         }
-        w.perform(Op::Write(self.ino, at, Arc::from(bytes)));
+        w.perform(FsOp::Write(self.ino, at, Arc::from(bytes)));
         Ok(())
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         self.log_end = self.log_end.map(|end| end.min(len));
         let mut w = self.disk.world();
-        w.turn()?;
-        w.perform(Op::SetLen(self.ino, len));
+        w.count_op()?;
+        w.perform(FsOp::SetLen(self.ino, len));
         Ok(())
     }
 
     fn preallocate(&mut self, len: u64) -> io::Result<()> {
         let mut w = self.disk.world();
-        w.turn()?;
-        w.room(self.ino, len)?;
-        w.perform(Op::Extend(self.ino, len));
+        w.count_op()?;
+        w.check_capacity(self.ino, len)?;
+        w.perform(FsOp::Extend(self.ino, len));
         Ok(())
     }
 
@@ -420,11 +422,11 @@ impl DiskFile for MemFile {
 
     fn sync(&mut self) -> io::Result<Synced> {
         let mut w = self.disk.world();
-        if let Err(e) = w.turn() {
-            w.perform(Op::SyncFailed(self.ino));
+        if let Err(e) = w.count_op() {
+            w.perform(FsOp::SyncFailed(self.ino));
             return Err(e);
         }
-        w.perform(Op::SyncFile(self.ino));
+        w.perform(FsOp::SyncFile(self.ino));
         Ok(Synced::by_disk())
     }
 }
@@ -453,7 +455,7 @@ mod tests {
     fn the_chosen_operation_fails_and_only_that_one() {
         let d = disk();
         let mut f = d.create_new(Path::new("/d/f")).unwrap();
-        d.fail_at(d.ops() + 2, Fault::Io, false);
+        d.fail_at(d.ops() + 2, InjectedIoError::Io, false);
         f.write_all_at(b"x", 0).unwrap();
         assert!(f.sync().is_err());
         assert!(f.sync().is_ok());
@@ -461,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bounded_disk_runs_full_and_takes_again_after_a_removal() {
+    fn a_full_disk_accepts_writes_again_after_a_removal() {
         let d = disk();
         d.set_capacity(Some(10));
         let mut f = d.create_new(Path::new("/d/f")).unwrap();

@@ -68,7 +68,7 @@ pub struct DirEntry {
 
 /// The free and total space of a file system, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Space {
+pub struct DiskSpace {
     /// Space available to an unprivileged user.
     pub free: u64,
     /// Size of the file system.
@@ -117,7 +117,7 @@ pub trait Disk: Clone + Send + 'static {
     fn lock(&self, folder: &Path) -> io::Result<()>;
     /// Returns the free and total space of the file system that contains `path`, or `None` if it does not
     /// report a size. That is the case for ramfs and for many FUSE and network file systems.
-    fn space(&self, path: &Path) -> io::Result<Option<Space>>;
+    fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>>;
 
     /// Reads a whole file. Fails if it is larger than `limit` bytes.
     fn read_small(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
@@ -176,7 +176,7 @@ pub trait DiskFile: Send + 'static {
     /// change, and that part still reads as zeros.
     fn release(&mut self, from: u64);
     /// Hints that a range will not be read again soon and can be dropped from the page cache.
-    fn forget(&self, _at: u64, _len: u64) {}
+    fn evict_from_cache(&self, _at: u64, _len: u64) {}
     /// Makes the contents and the length of the file durable.
     fn sync(&mut self) -> io::Result<Synced>;
     /// Returns a [`Synced`] without syncing, for `forceSync=no`. With that setting the operator accepts that

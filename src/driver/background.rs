@@ -1,7 +1,7 @@
 //! Work whose duration depends on the size of the log or the tree. It runs on another thread so that it does
 //! not delay log writes.
 
-use super::receive::Staged;
+use super::receive::StagedSnapshot;
 use super::search::LogSearch;
 use crate::disk::Disk;
 use crate::replica::DiskDone;
@@ -12,7 +12,7 @@ pub enum BackgroundWork<D: Disk> {
     /// Look up a learner's last zxid in the log.
     Search(LogSearch<D>),
     /// Free a received snapshot that is no longer needed.
-    Free(Box<Staged<D>>),
+    Free(Box<StagedSnapshot<D>>),
 }
 
 impl<D: Disk> BackgroundWork<D> {

@@ -15,51 +15,51 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
-struct State {
+struct HistoryLockState {
     /// Incremented whenever the history in the files is replaced.
-    number: u64,
+    version: u64,
     /// Whether the files have been replaced while the node still has the old tree.
-    ahead: bool,
+    is_tree_stale: bool,
 }
 
 /// A lock and a version number for the history on disk. It is shared between the disk thread, which replaces
 /// the history, and the code that writes snapshots.
 #[derive(Clone, Debug, Default)]
-pub struct Branch(Arc<Mutex<State>>);
+pub struct HistoryLock(Arc<Mutex<HistoryLockState>>);
 
 /// While this guard exists, no other thread can complete a snapshot or replace the history.
 #[derive(Debug)]
-pub struct Held<'a>(MutexGuard<'a, State>);
+pub struct HistoryGuard<'a>(MutexGuard<'a, HistoryLockState>);
 
-impl Held<'_> {
+impl HistoryGuard<'_> {
     /// Records that the files now contain a different history than the node's tree.
-    pub(super) fn replace(&mut self) {
-        self.0.number += 1;
-        self.0.ahead = true;
+    pub(super) fn mark_files_replaced(&mut self) {
+        self.0.version += 1;
+        self.0.is_tree_stale = true;
     }
 }
 
-impl Branch {
+impl HistoryLock {
     /// Records that the node has switched to the tree that matches the files.
-    pub fn adopt(&self) {
-        self.0.lock().ahead = false;
+    pub fn mark_tree_replaced(&self) {
+        self.0.lock().is_tree_stale = false;
     }
 
     /// Returns the version of the history, or `None` while the node's tree does not match the files.
-    pub(super) fn number(&self) -> Option<u64> {
+    pub(super) fn version(&self) -> Option<u64> {
         let state = self.0.lock();
-        (!state.ahead).then_some(state.number)
+        (!state.is_tree_stale).then_some(state.version)
     }
 
     /// Acquires the lock, blocking until it is available.
-    pub(super) fn hold(&self) -> Held<'_> {
-        Held(self.0.lock())
+    pub(super) fn lock(&self) -> HistoryGuard<'_> {
+        HistoryGuard(self.0.lock())
     }
 
     /// Like [`HistoryLock::lock`], but returns `None` if the history no longer has the version `number`.
-    pub(super) fn hold_if(&self, number: u64) -> Option<Held<'_>> {
+    pub(super) fn lock_if_version(&self, number: u64) -> Option<HistoryGuard<'_>> {
         let state = self.0.lock();
-        (state.number == number).then_some(Held(state))
+        (state.version == number).then_some(HistoryGuard(state))
     }
 }
 
@@ -68,14 +68,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_begun_before_the_history_was_replaced_is_not_named() {
-        let branch = Branch::default();
-        let begun = branch.number().unwrap();
-        assert!(branch.hold_if(begun).is_some());
-        branch.hold().replace();
-        assert!(branch.hold_if(begun).is_none());
-        assert_eq!(branch.number(), None, "the tree is still the old one");
-        branch.adopt();
-        assert!(branch.number().is_some_and(|n| n != begun));
+    fn a_version_from_before_a_replacement_cannot_be_locked() {
+        let branch = HistoryLock::default();
+        let begun = branch.version().unwrap();
+        assert!(branch.lock_if_version(begun).is_some());
+        branch.lock().mark_files_replaced();
+        assert!(branch.lock_if_version(begun).is_none());
+        assert_eq!(branch.version(), None, "the tree is still the old one");
+        branch.mark_tree_replaced();
+        assert!(branch.version().is_some_and(|n| n != begun));
     }
 }

@@ -16,9 +16,9 @@ use crate::txn;
 use crate::types::Zxid;
 use crate::zab::Proposal;
 
-const NAME: &str = "exact-from";
+const FILE_NAME: &str = "exact-from";
 /// The maximum size of the file in bytes. It contains a single line.
-const BYTES: usize = 256;
+const MAX_FILE_BYTES: usize = 256;
 
 /// The zxid of a snapshot, and the zxid and digest of the transaction from which its tree is exact.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,15 +37,15 @@ impl ExactFrom {
     }
 
     /// Writes the file. Errors are ignored, because a missing file only causes warnings at the next start.
-    pub fn keep<D: Disk>(&self, storage: &Storage<D>) {
+    pub fn store<D: Disk>(&self, storage: &Storage<D>) {
         let ZxidDigest { zxid, version, digest } = self.digest;
         let text = format!("{:x} {:x} {version} {digest}\n", self.snapshot.0, zxid.0);
-        let _ = storage.keep(NAME, &text);
+        let _ = storage.write_text_file(FILE_NAME, &text);
     }
 
     /// Reads the file. Returns `None` if it is missing or invalid.
     pub fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Option<ExactFrom> {
-        let bytes = disk.read_small(&dirs.own().join(NAME), BYTES).ok()?;
+        let bytes = disk.read_small(&dirs.oxkeeper().join(FILE_NAME), MAX_FILE_BYTES).ok()?;
         let text = String::from_utf8(bytes).ok()?;
         let mut words = text.split_whitespace();
         let mut zxid = || i64::from_str_radix(words.next()?, 16).ok().map(Zxid);

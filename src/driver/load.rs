@@ -7,24 +7,24 @@ use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
 use crate::limits::PROGRESS_EVERY;
 use crate::replica::member::Integrity;
-use crate::replica::{DigestDifference, Rebuild, Recovered};
+use crate::replica::{DigestDifference, Rebuild, RecoveredDatabase};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
-    Database, Dirs, Epochs, Fresh, Loader, Notice, Result, Rules, SnapshotInfo, SnapshotVisitor, Storage,
-    StorageError, recover,
+    Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
+    Storage, StorageError, StorageRules, recover,
 };
 use crate::tree::TreeConfig;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record};
 use crate::types::Zxid;
-use crate::zab::{Promises, Proposal};
+use crate::zab::{DurableState, Proposal};
 use std::collections::VecDeque;
 
 /// The database that was recovered at startup.
-pub struct Start<D: Disk> {
+pub struct LoadedDatabase<D: Disk> {
     /// The tree and the sessions.
-    pub recovered: Recovered,
+    pub recovered: RecoveredDatabase,
     /// The storage, ready to append after the last recovered transaction.
     pub storage: Storage<D>,
     /// The last zxid, or zero if the database is empty or [missing](Storage::database).
@@ -47,11 +47,11 @@ pub struct Start<D: Disk> {
 /// The state of an ensemble member that was recovered at startup.
 pub struct MemberFiles<D: Disk> {
     /// The database and its storage.
-    pub start: Start<D>,
+    pub start: LoadedDatabase<D>,
     /// The epoch files, ready to be updated.
     pub epochs: Epochs<D>,
     /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub promises: Promises,
+    pub promises: DurableState,
     /// The last transactions that were replayed after the snapshot, oldest first.
     pub window: Vec<Proposal>,
     /// The reason why the files are unusable, if they are. The member then starts without a history, and the
@@ -73,7 +73,7 @@ impl<D: Disk> MemberFiles<D> {
 
 /// The progress of loading the database.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Progress {
+pub enum LoadProgress {
     /// The number of znodes read from the snapshot so far.
     Znodes(u64),
     /// The snapshot is loaded, and replaying the log starts.
@@ -83,53 +83,60 @@ pub enum Progress {
 }
 
 /// Rebuilds the tree and the sessions from a snapshot and the log, and retains the last few transactions.
-pub(super) struct Load<'a> {
+pub(super) struct DiskLoader<'a> {
     rebuild: Rebuild,
     window: VecDeque<Record>,
     /// The maximum number of transactions in `window`.
-    keep: usize,
+    window_limit: usize,
     /// The zxid from which a snapshot received from a leader is exact, if that was recorded.
     pub(super) exact: Option<ExactFrom>,
     /// The number of znodes read while the snapshot is loading, and then the number of transactions replayed.
     count: u64,
     /// Called periodically with the progress.
-    told: Option<&'a mut dyn FnMut(Progress)>,
+    on_progress: Option<&'a mut dyn FnMut(LoadProgress)>,
 }
 
-impl<'a> Load<'a> {
-    pub(super) fn new(tree: TreeConfig, keep: usize) -> Load<'a> {
-        Load { rebuild: Rebuild::new(tree), window: VecDeque::new(), keep, exact: None, count: 0, told: None }
+impl<'a> DiskLoader<'a> {
+    pub(super) fn new(tree: TreeConfig, keep: usize) -> DiskLoader<'a> {
+        DiskLoader {
+            rebuild: Rebuild::new(tree),
+            window: VecDeque::new(),
+            window_limit: keep,
+            exact: None,
+            count: 0,
+            on_progress: None,
+        }
     }
 
     /// Counts one znode or transaction, and reports the progress at regular intervals.
-    fn counts(&mut self, progress: fn(u64) -> Progress) {
+    fn count_record(&mut self, progress: fn(u64) -> LoadProgress) {
         self.count += 1;
         if self.count.is_multiple_of(PROGRESS_EVERY)
-            && let Some(told) = &mut self.told
+            && let Some(told) = &mut self.on_progress
         {
             told(progress(self.count));
         }
     }
 
-    pub(super) fn finish(self) -> (Recovered, Vec<Proposal>) {
+    pub(super) fn finish(self) -> (RecoveredDatabase, Vec<Proposal>) {
         let proposal = |r: &Record| Proposal { zxid: r.header.zxid, bytes: r.to_bytes().into() };
         (self.rebuild.finish(), self.window.iter().map(proposal).collect())
     }
 }
 
-impl SnapshotVisitor for Load<'_> {
+impl SnapshotVisitor for DiskLoader<'_> {
     fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), String> {
         self.rebuild.head(head);
         Ok(())
     }
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), String> {
-        self.counts(Progress::Znodes);
+        self.count_record(LoadProgress::Znodes);
         self.rebuild.node(node)
     }
 }
 
-impl Loader for Load<'_> {
+impl DatabaseLoader for DiskLoader<'_> {
     fn begin(&mut self, _: &SnapshotFile) {
         // Recovery may try several snapshots, so anything left from an earlier attempt is discarded.
         self.rebuild.begin_snapshot();
@@ -144,25 +151,25 @@ impl Loader for Load<'_> {
         let trailer = exact.or(info.digest).map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)?;
         self.count = 0;
-        if let Some(told) = &mut self.told {
-            told(Progress::Loaded);
+        if let Some(told) = &mut self.on_progress {
+            told(LoadProgress::Loaded);
         }
         Ok(())
     }
 
-    fn fresh(&mut self) -> Fresh {
+    fn fresh(&mut self) -> EmptySnapshot {
         let (head, nodes, digest) = self.rebuild.fresh();
         // Before the first transaction, the digest trailer contains a zero zxid and a zero digest, as in
         // ZooKeeper.
         let digest = digest.map(|_| ZxidDigest { zxid: Zxid::ZERO, version: DIGEST_VERSION, digest: 0 });
-        Fresh { head, nodes, digest }
+        EmptySnapshot { head, nodes, digest }
     }
 
     fn txn(&mut self, record: Record) -> std::result::Result<(), String> {
-        self.counts(Progress::Transactions);
+        self.count_record(LoadProgress::Transactions);
         self.rebuild.apply(&record)?;
-        if self.keep > 0 {
-            if self.window.len() == self.keep {
+        if self.window_limit > 0 {
+            if self.window.len() == self.window_limit {
                 self.window.pop_front();
             }
             self.window.push_back(record);
@@ -172,20 +179,25 @@ impl Loader for Load<'_> {
 }
 
 /// Recovers the database from `dirs`.
-pub fn start<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, tree: TreeConfig) -> Result<Start<D>> {
-    start_told(disk, dirs, rules, tree, &mut |_| ())
+pub fn start<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    tree: TreeConfig,
+) -> Result<LoadedDatabase<D>> {
+    start_with_progress(disk, dirs, rules, tree, &mut |_| ())
 }
 
 /// Like [`start`], and calls `told` periodically with the progress.
-pub fn start_told<D: Disk>(
+pub fn start_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     tree: TreeConfig,
-    told: &mut dyn FnMut(Progress),
-) -> Result<Start<D>> {
-    let load = Load { told: Some(told), ..Load::new(tree, 0) };
-    begin(disk, dirs, rules, load).map(|begun| begun.start)
+    told: &mut dyn FnMut(LoadProgress),
+) -> Result<LoadedDatabase<D>> {
+    let load = DiskLoader { on_progress: Some(told), ..DiskLoader::new(tree, 0) };
+    load_database(disk, dirs, rules, load).map(|begun| begun.start)
 }
 
 /// Recovers the state of an ensemble member from `dirs`: the database, the epochs, and up to `window` of the
@@ -193,27 +205,27 @@ pub fn start_told<D: Disk>(
 pub fn start_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     tree: TreeConfig,
     window: usize,
 ) -> Result<MemberFiles<D>> {
-    start_member_told(disk, dirs, rules, tree, window, &mut |_| ())
+    start_member_with_progress(disk, dirs, rules, tree, window, &mut |_| ())
 }
 
 /// Like [`start_member`], and calls `told` periodically with the progress.
-pub fn start_member_told<D: Disk>(
+pub fn start_member_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     tree: TreeConfig,
     window: usize,
-    told: &mut dyn FnMut(Progress),
+    told: &mut dyn FnMut(LoadProgress),
 ) -> Result<MemberFiles<D>> {
     match open_member(disk, dirs, rules, tree, window, told) {
         // With `selfRepair`, damaged files do not prevent the start, because the member can get the data from
         // a leader.
         Err(damage) if rules.self_repair && damage.is_damage() => {
-            start_beside_damage(disk, dirs, rules, tree, damage)
+            start_damaged_member(disk, dirs, rules, tree, damage)
         }
         opened => opened,
     }
@@ -221,24 +233,24 @@ pub fn start_member_told<D: Disk>(
 
 /// Starts a member with an empty database, leaving its damaged files in place. The member neither votes nor
 /// counts towards a quorum until a leader has sent it a history.
-fn start_beside_damage<D: Disk>(
+fn start_damaged_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     tree: TreeConfig,
     damage: StorageError,
 ) -> Result<MemberFiles<D>> {
-    let (storage, evidence) = Storage::beside_damage(disk, dirs, rules, damage.clone())?;
-    let mut load = Load::new(tree, 0);
+    let (storage, evidence) = Storage::with_damaged_files(disk, dirs, rules, damage.clone())?;
+    let mut load = DiskLoader::new(tree, 0);
     // This builds an empty tree in memory. Its snapshot is not written, because nothing may be written until
     // the damaged files have been moved aside.
     let _unwritten = load.fresh();
     let (recovered, window) = load.finish();
     let epochs = Epochs::unknown(disk, dirs, &evidence);
-    let (current, accepted) = epochs.promised();
+    let (current, accepted) = epochs.durable();
     let last = storage.last();
     let durable = Durable::new(last, &evidence);
-    let start = Start {
+    let start = LoadedDatabase {
         recovered,
         storage,
         last,
@@ -249,37 +261,43 @@ fn start_beside_damage<D: Disk>(
         notices: Vec::new(),
         differences: Vec::new(),
     };
-    let promises = Promises { last: durable, current, accepted };
+    let promises = DurableState { last_zxid: durable, current_epoch: current, accepted_epoch: accepted };
     Ok(MemberFiles { start, epochs, promises, window, damage: Some(damage) })
 }
 
 fn open_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     tree: TreeConfig,
     window: usize,
-    told: &mut dyn FnMut(Progress),
+    told: &mut dyn FnMut(LoadProgress),
 ) -> Result<MemberFiles<D>> {
-    let load = Load { told: Some(told), ..Load::new(tree, window) };
-    let Begun { start, window } = begin(disk, dirs, rules, load)?;
+    let load = DiskLoader { on_progress: Some(told), ..DiskLoader::new(tree, window) };
+    let DatabaseWithWindow { start, window } = load_database(disk, dirs, rules, load)?;
     let epochs = Epochs::load(disk, dirs, start.last)?;
-    let (current, accepted) = epochs.promised();
-    let promises = Promises { last: start.durable, current, accepted };
+    let (current, accepted) = epochs.durable();
+    let promises =
+        DurableState { last_zxid: start.durable, current_epoch: current, accepted_epoch: accepted };
     Ok(MemberFiles { start, epochs, promises, window, damage: None })
 }
 
-struct Begun<D: Disk> {
-    start: Start<D>,
+struct DatabaseWithWindow<D: Disk> {
+    start: LoadedDatabase<D>,
     window: Vec<Proposal>,
 }
 
-fn begin<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, mut load: Load<'_>) -> Result<Begun<D>> {
+fn load_database<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    mut load: DiskLoader<'_>,
+) -> Result<DatabaseWithWindow<D>> {
     load.exact = ExactFrom::load(disk, dirs);
     let found = recover(disk, dirs, rules, &mut load)?;
     let differences = load.rebuild.differences().to_vec();
     let (recovered, window) = load.finish();
-    let start = Start {
+    let start = LoadedDatabase {
         recovered,
         storage: found.storage,
         last: found.last,
@@ -290,5 +308,5 @@ fn begin<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, mut load: Load<'_>) -> R
         notices: found.notices,
         differences,
     };
-    Ok(Begun { start, window })
+    Ok(DatabaseWithWindow { start, window })
 }

@@ -22,16 +22,16 @@
 //!   before anything is written.
 
 use super::background::BackgroundWork;
-use super::branch::Branch;
+use super::branch::HistoryLock;
 use super::exact::ExactFrom;
-use super::load::Load;
+use super::load::DiskLoader;
 use super::policy::SnapshotPolicy;
-use super::receive::Staged;
+use super::receive::StagedSnapshot;
 use super::search::LogSearch;
-use super::worker::{Completion, Worker};
+use super::worker::{AppendOutcome, LogWorker};
 use crate::disk::{Disk, Durable};
 use crate::replica::{DiskDone, DiskOp, StorageState};
-use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, Trouble};
+use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
@@ -39,7 +39,7 @@ use std::collections::VecDeque;
 
 /// The settings that a [`MemberWorker`] needs.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct MemberRules {
+pub struct MemberWorkerConfig {
     /// The settings for rebuilding the tree, such as whether digests and extended types are enabled.
     pub tree: TreeConfig,
     /// `commitLogCount`: how many of the last transactions are returned with a reloaded database.
@@ -51,17 +51,17 @@ pub struct MemberRules {
 
 /// Owns a member's storage and epoch files, and executes its disk operations.
 pub struct MemberWorker<D: Disk> {
-    worker: Worker<D>,
+    worker: LogWorker<D>,
     /// `None` on a standalone server.
     epochs: Option<Epochs<D>>,
-    rules: MemberRules,
+    rules: MemberWorkerConfig,
     /// Sends long-running work to another thread. If this is `None`, the work runs on the calling thread.
     background: Option<Box<dyn Fn(BackgroundWork<D>) + Send>>,
-    branch: Branch,
+    history_lock: HistoryLock,
     /// The operations that have not been executed yet, oldest first.
     waiting: VecDeque<DiskOp>,
     /// A complete snapshot that is waiting to be installed, and the link on which it arrived.
-    staged: Option<(LinkId, Staged<D>)>,
+    staged: Option<(LinkId, StagedSnapshot<D>)>,
     /// The zxid of a snapshot installed from a leader, and the last transaction appended after it. This is
     /// kept until `currentEpoch` is written.
     installed: Option<(Zxid, Option<Proposal>)>,
@@ -72,13 +72,13 @@ pub struct MemberWorker<D: Disk> {
     /// The committed zxid that was last recorded.
     recorded: Zxid,
     /// Whether the permanent failure has been reported to the member.
-    told: bool,
+    is_failure_reported: bool,
     /// The storage state that was last reported to the member. This can be `Full` because an epoch could not
     /// be written, even if the log itself was never full. The member must be notified of free space in either
     /// case.
-    said: StorageState,
+    reported_state: StorageState,
     /// Whether that report said that operations were waiting for disk space.
-    starved: bool,
+    reported_waiting: bool,
 }
 
 impl<D: Disk> MemberWorker<D> {
@@ -88,7 +88,7 @@ impl<D: Disk> MemberWorker<D> {
         epochs: Epochs<D>,
         last: Durable<Zxid>,
         policy: SnapshotPolicy,
-        rules: MemberRules,
+        rules: MemberWorkerConfig,
     ) -> MemberWorker<D> {
         MemberWorker { epochs: Some(epochs), ..MemberWorker::standalone(storage, last, policy, rules) }
     }
@@ -98,29 +98,29 @@ impl<D: Disk> MemberWorker<D> {
         storage: Storage<D>,
         last: Durable<Zxid>,
         policy: SnapshotPolicy,
-        rules: MemberRules,
+        rules: MemberWorkerConfig,
     ) -> MemberWorker<D> {
-        let branch = Branch::default();
+        let branch = HistoryLock::default();
         if storage.database() == Database::Missing {
             // Block snapshots until a leader has supplied a database. A snapshot of the empty placeholder
             // tree would be taken for a valid database at the next start.
-            branch.hold().replace();
+            branch.lock().mark_files_replaced();
         }
         MemberWorker {
-            worker: Worker::new(storage, policy),
+            worker: LogWorker::new(storage, policy),
             epochs: None,
             rules,
             background: None,
-            branch,
+            history_lock: branch,
             waiting: VecDeque::new(),
             staged: None,
             installed: None,
             last,
             committed: None,
             recorded: Zxid::ZERO,
-            told: false,
-            said: StorageState::Good,
-            starved: false,
+            is_failure_reported: false,
+            reported_state: StorageState::Good,
+            reported_waiting: false,
         }
     }
 
@@ -131,15 +131,15 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     /// Returns the lock that snapshot writers use to detect that the history was replaced.
-    pub fn branch(&self) -> Branch {
-        self.branch.clone()
+    pub fn history_lock(&self) -> HistoryLock {
+        self.history_lock.clone()
     }
 
     /// Keeps a complete snapshot received on `link` until its [`DiskOp::Install`].
     ///
     /// Only the snapshot from the most recent link is kept. The member has abandoned any earlier link, even
     /// if the snapshot from that link is completed later.
-    pub fn stage(&mut self, link: LinkId, staged: Staged<D>) {
+    pub fn stage(&mut self, link: LinkId, staged: StagedSnapshot<D>) {
         // The ids of outgoing links increase, so a lower id means an earlier link.
         let late = self.staged.as_ref().is_some_and(|(of, _)| *of > link);
         let given_up = if late { Some((link, staged)) } else { self.staged.replace((link, staged)) };
@@ -147,7 +147,7 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     /// Frees an abandoned snapshot in the background, because dropping a large tree can take seconds.
-    fn free(&self, given_up: Option<(LinkId, Staged<D>)>) {
+    fn free(&self, given_up: Option<(LinkId, StagedSnapshot<D>)>) {
         if let Some((_, staged)) = given_up {
             self.in_background(BackgroundWork::Free(Box::new(staged)));
         }
@@ -168,7 +168,7 @@ impl<D: Disk> MemberWorker<D> {
     /// If the disk was full, the member simply requests the snapshot again later. Any other error is a
     /// permanent failure, as it is for the log. Otherwise the member would request a snapshot from every
     /// leader and never finish synchronizing, without its broken disk being reported.
-    pub fn not_received(&mut self, e: StorageError) {
+    pub fn snapshot_write_failed(&mut self, e: StorageError) {
         if !e.is_full() && !mutant::on("broken-disk-receives") {
             self.worker.fail(e);
         }
@@ -191,47 +191,48 @@ impl<D: Disk> MemberWorker<D> {
             }
         }
         let mut done = Vec::new();
-        self.work(&mut done);
+        self.process_queue(&mut done);
         done
     }
 
     /// Checks the free disk space, and retries the operations that are waiting for it. This is called about
     /// once a second. It returns completions only if there is something to report.
-    pub fn check(&mut self) -> Vec<DiskDone> {
-        let completion = self.worker.check();
+    pub fn check_space(&mut self) -> Vec<DiskDone> {
+        let completion = self.worker.check_space();
         let mut done = Vec::new();
-        let worse = completion.state != self.said && completion.state != StorageState::Good;
+        let worse = completion.state != self.reported_state && completion.state != StorageState::Good;
         if completion.durable.is_some() || worse {
-            done.push(self.logged(completion));
+            done.push(self.report_logged(completion));
         }
-        self.work(&mut done);
-        let waits = !self.waiting.is_empty() || self.worker.is_stalled();
+        self.process_queue(&mut done);
+        let waits = !self.waiting.is_empty() || self.worker.is_waiting_for_space();
         let state = self.worker.state();
         // A disk that is small or fills slowly may stay in the `Full` state, in which the database must not
         // grow but the log can still be written. A member that withdrew because its log was blocked must be
         // notified in that case too.
-        let goes_on = state == StorageState::Full && self.starved && self.worker.storage().has_room();
+        let goes_on =
+            state == StorageState::Full && self.reported_waiting && self.worker.storage().has_room();
         // Report available space only after the queue has drained, because the member rejoins the ensemble in
         // response.
-        if !waits && (goes_on || (state == StorageState::Good && self.said == StorageState::Full)) {
-            done.push(self.room(state));
+        if !waits && (goes_on || (state == StorageState::Good && self.reported_state == StorageState::Full)) {
+            done.push(self.report_state(state));
         }
         done
     }
 
     /// Executes queued operations until the queue is empty, the disk is full or the storage has failed.
-    fn work(&mut self, done: &mut Vec<DiskDone>) {
+    fn process_queue(&mut self, done: &mut Vec<DiskDone>) {
         let mut group: Vec<Proposal> = Vec::new();
         while self.worker.failure().is_none() {
             // No operation may overtake an append that is waiting for disk space. In particular,
             // `currentEpoch` must not be written before the history that it stands for.
-            if self.worker.is_stalled() && !self.give_up() {
+            if self.worker.is_waiting_for_space() && !self.drop_ops_before_settle() {
                 break;
             }
             let op = self.waiting.pop_front();
             // A learner that is going to install a snapshot does so before any of these operations, so a
             // snapshot that is still staged has been abandoned.
-            if matches!(op, Some(DiskOp::Append(_) | DiskOp::Current(_) | DiskOp::Settle)) {
+            if matches!(op, Some(DiskOp::Append(_) | DiskOp::SetCurrentEpoch(_) | DiskOp::Settle)) {
                 let given_up = self.staged.take();
                 self.free(given_up);
             }
@@ -251,17 +252,17 @@ impl<D: Disk> MemberWorker<D> {
                         *last = group.last().cloned();
                     }
                     let completion = self.worker.append(&mut group);
-                    done.push(self.logged(completion));
+                    done.push(self.report_logged(completion));
                 }
                 Some(DiskOp::Find { link, zxid }) => done.extend(self.find(link, zxid)),
-                Some(op) => match self.one(&op) {
+                Some(op) => match self.execute(&op) {
                     Ok(answer) => done.push(answer),
                     // There was no space for the epoch file. The operation goes back to the front of the
                     // queue and is retried in the next call, unless the role that requested it has ended.
-                    Err(e) if e.is_full() && is_epoch(&op) => {
+                    Err(e) if e.is_full() && is_epoch_write(&op) => {
                         self.waiting.push_front(op);
-                        if !self.give_up() {
-                            done.push(self.room(StorageState::Full));
+                        if !self.drop_ops_before_settle() {
+                            done.push(self.report_state(StorageState::Full));
                             break;
                         }
                     }
@@ -271,8 +272,8 @@ impl<D: Disk> MemberWorker<D> {
         }
         // The failure is reported once. The queued operations are dropped, because none of them can be made
         // durable any more.
-        if let Some(e) = self.worker.failure().filter(|_| !self.told) {
-            self.told = true;
+        if let Some(e) = self.worker.failure().filter(|_| !self.is_failure_reported) {
+            self.is_failure_reported = true;
             done.push(DiskDone::Failed(e.to_string()));
             self.waiting.clear();
         }
@@ -283,68 +284,68 @@ impl<D: Disk> MemberWorker<D> {
     ///
     /// `Settle` means that the role which submitted those operations has ended. Dropping them is safe because
     /// they were never reported as durable, so this member has not acknowledged them.
-    fn give_up(&mut self) -> bool {
+    fn drop_ops_before_settle(&mut self) -> bool {
         let Some(at) = self.waiting.iter().position(|op| *op == DiskOp::Settle) else { return false };
         self.waiting.drain(..at);
         self.worker.drop_waiting();
         true
     }
 
-    fn logged(&mut self, c: Completion) -> DiskDone {
+    fn report_logged(&mut self, c: AppendOutcome) -> DiskDone {
         self.last = c.durable.unwrap_or(self.last);
-        let Completion { durable, state, snapshot_due, waiting, written } = c;
-        (self.said, self.starved) = (state, waiting > 0);
+        let AppendOutcome { durable, state, snapshot_due, waiting, written } = c;
+        (self.reported_state, self.reported_waiting) = (state, waiting > 0);
         DiskDone::Logged { durable, state, snapshot_due, waiting, written }
     }
 
     /// Builds a completion that only reports the storage state and the number of waiting operations.
-    fn room(&mut self, state: StorageState) -> DiskDone {
+    fn report_state(&mut self, state: StorageState) -> DiskDone {
         let waiting = self.waiting.len();
-        (self.said, self.starved) = (state, waiting > 0);
+        (self.reported_state, self.reported_waiting) = (state, waiting > 0);
         DiskDone::Logged { durable: None, state, snapshot_due: false, written: (0, 0), waiting }
     }
 
     /// Executes one operation other than an append, a search or a record of the committed zxid.
-    fn one(&mut self, op: &DiskOp) -> Result<DiskDone> {
+    fn execute(&mut self, op: &DiskOp) -> Result<DiskDone> {
         match *op {
-            DiskOp::Append(_) | DiskOp::Find { .. } | DiskOp::Committed(_) => {
-                Err(StorageError::bug("this disk operation must be handled by the queue, not executed on its own"))
-            }
-            DiskOp::Accepted(epoch) => {
+            DiskOp::Append(_) | DiskOp::Find { .. } | DiskOp::Committed(_) => Err(StorageError::bug(
+                "this disk operation must be handled by the queue, not executed on its own",
+            )),
+            DiskOp::SetAcceptedEpoch(epoch) => {
                 // `acceptedEpoch` is the first write after a leader has been found, so this is when damaged
                 // files are moved aside.
                 self.set_damage_aside()?;
-                self.epochs()?.set_accepted(epoch).map(DiskDone::Accepted)
+                self.epochs()?.set_accepted(epoch).map(DiskDone::AcceptedEpochSet)
             }
-            DiskOp::Current(epoch) => {
-                self.keep_exact();
+            DiskOp::SetCurrentEpoch(epoch) => {
+                self.store_exact_from();
                 // All earlier appends are durable at this point. The order of the two steps matters: the log
                 // stops being marked as possibly incomplete only after the epoch is durable, so a crash in
                 // between leaves the member abstaining.
                 let adopted = self.epochs()?.set_current(epoch)?;
-                self.worker.storage_mut().adopted()?;
-                Ok(DiskDone::Current(adopted))
+                self.worker.storage_mut().clear_doubtful()?;
+                Ok(DiskDone::CurrentEpochSet(adopted))
             }
             // If one of these two copies fails, the storage fails. That keeps the following operations from
             // destroying what may be the only copy of committed data.
             DiskOp::Preserve(generation) => {
-                self.worker.storage().preserve(generation).map(DiskDone::Preserved)
+                self.worker.storage().preserve_before_promotion(generation).map(DiskDone::Preserved)
             }
-            DiskOp::Copy(last) => self.worker.storage().copy(last).map(DiskDone::Preserved),
+            DiskOp::Copy(last) => self.worker.storage().preserve_before_resync(last).map(DiskDone::Preserved),
             // The next two copies are only a precaution, so an error is reported but does not fail the
             // storage.
-            DiskOp::CopyIfPossible(last) => {
-                Ok(DiskDone::TailKept(self.worker.storage().copy(last).map_err(|e| e.to_string())))
-            }
-            DiskOp::KeepTail(ref tail) => {
-                Ok(DiskDone::TailKept(self.worker.storage().keep_tail(tail).map_err(|e| e.to_string())))
+            DiskOp::CopyIfPossible(last) => Ok(DiskDone::TailSaved(
+                self.worker.storage().preserve_before_resync(last).map_err(|e| e.to_string()),
+            )),
+            DiskOp::SaveTail(ref tail) => {
+                Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(|e| e.to_string())))
             }
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),
-            DiskOp::Keep(ref evidence) => Ok(DiskDone::Kept(
+            DiskOp::SaveDivergence(ref evidence) => Ok(DiskDone::DivergenceSaved(
                 self.worker
                     .storage()
-                    .keep(&evidence.file_name(), &evidence.report())
+                    .write_text_file(&evidence.file_name(), &evidence.report())
                     .map_err(|e| e.to_string()),
             )),
             // The queue is processed in order, so every earlier operation has been completed or dropped, and
@@ -357,38 +358,41 @@ impl<D: Disk> MemberWorker<D> {
     /// supply the data again.
     fn set_damage_aside(&mut self) -> Result<()> {
         match &mut self.epochs {
-            Some(epochs) => self.worker.storage_mut().set_aside(|| epochs.renew()),
+            Some(epochs) => self.worker.storage_mut().set_aside(|| epochs.recreate()),
             None => Ok(()),
         }
     }
 
     fn epochs(&mut self) -> Result<&mut Epochs<D>> {
-        self.epochs.as_mut().ok_or_else(|| StorageError::bug("a standalone server has no epoch files to write"))
+        self.epochs
+            .as_mut()
+            .ok_or_else(|| StorageError::bug("a standalone server has no epoch files to write"))
     }
 
     /// Removes all transactions after `to`, and rebuilds the database from the remaining files.
     fn truncate(&mut self, to: Zxid) -> Result<DiskDone> {
-        let branch = self.branch.clone();
+        let branch = self.history_lock.clone();
         // The lock prevents a snapshot that contains the removed transactions from being completed during or
         // after the truncation.
-        let mut held = branch.hold();
+        let mut held = branch.lock();
         let storage = self.worker.storage_mut();
         let last: Durable<Zxid> = match storage.truncate(to) {
             Ok(last) => last,
             // The remaining files would not be enough to rebuild the tree at `to`. Nothing was changed, so
             // the member can still recover by requesting a snapshot.
-            Err(e) if e.trouble == Trouble::Unavailable => {
+            Err(e) if e.kind == StorageErrorKind::Unavailable => {
                 return Ok(DiskDone::NotTruncated(e.to_string()));
             }
             // The files may be partly truncated, so the error is permanent even if the cause is a full disk.
-            Err(e) => return Err(e.final_even_if_full()),
+            Err(e) => return Err(e.into_fatal()),
         };
-        held.replace();
+        held.mark_files_replaced();
         // Applied transactions cannot be undone, so the tree is rebuilt from the snapshot and the log.
-        let mut load = Load::new(self.rules.tree, self.rules.window);
+        let mut load = DiskLoader::new(self.rules.tree, self.rules.window);
         let found = storage.reload(&mut load)?;
         if found.last != *last.get() {
-            let text = format!("the log was truncated to {}, but reloading it ended at {}", last.get(), found.last);
+            let text =
+                format!("the log was truncated to {}, but reloading it ended at {}", last.get(), found.last);
             return Err(StorageError::bug(text));
         }
         let (recovered, window) = load.finish();
@@ -402,9 +406,9 @@ impl<D: Disk> MemberWorker<D> {
         let Some((_, staged)) = staged else {
             return Err(StorageError::bug(format!("there is no snapshot from {link} to install")));
         };
-        let branch = self.branch.clone();
-        let mut held = branch.hold();
-        let Staged { writer, tail, recovered } = staged;
+        let branch = self.history_lock.clone();
+        let mut held = branch.lock();
+        let StagedSnapshot { writer, tail, recovered } = staged;
         // An error is permanent even if the cause is a full disk, because the storage has already recorded
         // that an installation is in progress.
         let zxid = writer.zxid();
@@ -412,8 +416,8 @@ impl<D: Disk> MemberWorker<D> {
             true => Ok(self.last.map(|_| zxid)),
             false => self.worker.storage_mut().install(writer, tail),
         };
-        let last = last.map_err(StorageError::final_even_if_full)?;
-        held.replace();
+        let last = last.map_err(StorageError::into_fatal)?;
+        held.mark_files_replaced();
         self.last = last;
         self.installed = self.epochs.is_some().then_some((zxid, None));
         // The tree was built while the snapshot was being received, so the file does not have to be read
@@ -423,11 +427,11 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Records the zxid from which an installed snapshot is exact. This is called when NEWLEADER has arrived,
     /// because a fuzzy snapshot is exact once the last transaction before NEWLEADER has been applied.
-    fn keep_exact(&mut self) {
+    fn store_exact_from(&mut self) {
         if let Some((snapshot, Some(last))) = self.installed.take()
             && let Some(exact) = ExactFrom::new(snapshot, &last)
         {
-            exact.keep(self.worker.storage());
+            exact.store(self.worker.storage());
         }
     }
 
@@ -475,6 +479,6 @@ impl<D: Disk> MemberWorker<D> {
     }
 }
 
-fn is_epoch(op: &DiskOp) -> bool {
-    matches!(op, DiskOp::Accepted(_) | DiskOp::Current(_))
+fn is_epoch_write(op: &DiskOp) -> bool {
+    matches!(op, DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_))
 }

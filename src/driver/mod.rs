@@ -31,12 +31,15 @@ mod worker;
 mod tests;
 
 pub use background::BackgroundWork;
-pub use branch::Branch;
-pub use load::{MemberFiles, Progress, Start, start, start_member, start_member_told, start_told};
-pub use member::{MemberRules, MemberWorker};
-pub use policy::{SnapshotPolicy, Spread};
-pub use receive::{NotReceived, SnapshotReceiver, Staged};
+pub use branch::HistoryLock;
+pub use load::{
+    LoadProgress, LoadedDatabase, MemberFiles, start, start_member, start_member_with_progress,
+    start_with_progress,
+};
+pub use member::{MemberWorker, MemberWorkerConfig};
+pub use policy::{SnapshotPolicy, SplitMix64};
+pub use receive::{SnapshotReceiveError, SnapshotReceiver, StagedSnapshot};
 pub use search::LogSearch;
-pub use send::{LogSender, NotSent, SnapshotSender};
+pub use send::{LogSender, SnapshotSendError, SnapshotSender};
 pub use snapshot::SnapshotJob;
-pub use worker::{Completion, Worker};
+pub use worker::{AppendOutcome, LogWorker};

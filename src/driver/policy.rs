@@ -9,11 +9,11 @@ use crate::config::settings;
 /// A small pseudo-random number generator (SplitMix64). The caller supplies the seed, so a simulation can be
 /// replayed exactly.
 #[derive(Clone, Debug)]
-pub struct Spread(u64);
+pub struct SplitMix64(u64);
 
-impl Spread {
-    pub fn new(seed: u64) -> Spread {
-        Spread(seed)
+impl SplitMix64 {
+    pub fn new(seed: u64) -> SplitMix64 {
+        SplitMix64(seed)
     }
 
     /// Returns a number below `bound`, or 0 if `bound` is 0.
@@ -31,7 +31,7 @@ impl Spread {
 pub struct SnapshotPolicy {
     count_limit: u64,
     size_limit: Option<u64>,
-    spread: Spread,
+    random: SplitMix64,
     count: u64,
     bytes: u64,
     /// The randomized number of transactions at which the next snapshot is due.
@@ -43,11 +43,11 @@ pub struct SnapshotPolicy {
 impl SnapshotPolicy {
     /// Creates a policy from the `snapCount` and `snapSizeLimitInKb` settings, and a seed for randomizing
     /// them.
-    pub fn new(s: &settings::Storage, seed: u64) -> SnapshotPolicy {
+    pub fn new(s: &settings::StorageSettings, seed: u64) -> SnapshotPolicy {
         let mut policy = SnapshotPolicy {
             count_limit: u64::from(s.snap_count).max(2),
             size_limit: s.snap_size_limit,
-            spread: Spread::new(seed),
+            random: SplitMix64::new(seed),
             count: 0,
             bytes: 0,
             count_due: 0,
@@ -59,7 +59,7 @@ impl SnapshotPolicy {
 
     /// Counts newly logged transactions and bytes. Returns true if a snapshot is due, in which case counting
     /// starts again from zero.
-    pub fn logged(&mut self, transactions: u64, bytes: u64) -> bool {
+    pub fn record_logged(&mut self, transactions: u64, bytes: u64) -> bool {
         self.count += transactions;
         self.bytes += bytes;
         let due = self.count >= self.count_due || (self.size_limit.is_some() && self.bytes >= self.size_due);
@@ -72,9 +72,9 @@ impl SnapshotPolicy {
     fn restart(&mut self) {
         (self.count, self.bytes) = (0, 0);
         let half = self.count_limit / 2;
-        self.count_due = half + self.spread.below(half.max(1)) + 1;
+        self.count_due = half + self.random.below(half.max(1)) + 1;
         let half = self.size_limit.unwrap_or(0) / 2;
-        self.size_due = half + self.spread.below(half.max(1)) + 1;
+        self.size_due = half + self.random.below(half.max(1)) + 1;
     }
 }
 
@@ -84,13 +84,17 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_due_between_half_and_all_of_the_limit() {
-        let s = settings::Storage { snap_count: 1000, snap_size_limit: Some(1 << 20), ..Default::default() };
+        let s = settings::StorageSettings {
+            snap_count: 1000,
+            snap_size_limit: Some(1 << 20),
+            ..Default::default()
+        };
         for seed in 0..200 {
             let mut p = SnapshotPolicy::new(&s, seed);
-            let first = (1u64..).find(|_| p.logged(1, 1)).unwrap();
+            let first = (1u64..).find(|_| p.record_logged(1, 1)).unwrap();
             assert!((500..=1001).contains(&first), "seed {seed}: {first}");
             let mut p = SnapshotPolicy::new(&s, seed);
-            let first = (1u64..).find(|_| p.logged(0, 4096)).unwrap() * 4096;
+            let first = (1u64..).find(|_| p.record_logged(0, 4096)).unwrap() * 4096;
             assert!(((1 << 19)..=(1 << 20) + 8192).contains(&first), "seed {seed}: {first}");
         }
     }

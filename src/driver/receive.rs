@@ -16,8 +16,8 @@
 
 use crate::disk::Disk;
 use crate::limits::SNAPSHOT_RECORD_BYTES;
-use crate::replica::{Rebuild, Recovered};
-use crate::storage::{Rules, SnapshotWriter, StorageError, Tail, ZxidDigest};
+use crate::replica::{Rebuild, RecoveredDatabase};
+use crate::storage::{SnapshotTrailers, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::tree::TreeConfig;
 use crate::txn::DIGEST_VERSION;
 use crate::txn::measure::{self, Measure};
@@ -29,42 +29,48 @@ use std::path::Path;
 
 /// The reason why a snapshot could not be received.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum NotReceived {
+pub enum SnapshotReceiveError {
     /// The peer sent data that is not a valid snapshot.
     Peer(String),
     /// The snapshot could not be written to disk.
     Disk(StorageError),
 }
 
-impl fmt::Display for NotReceived {
+impl fmt::Display for SnapshotReceiveError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NotReceived::Peer(what) => write!(f, "peer: the leader sent an invalid snapshot: {what}"),
-            NotReceived::Disk(e) => e.fmt(f),
+            SnapshotReceiveError::Peer(what) => {
+                write!(f, "peer: the leader sent an invalid snapshot: {what}")
+            }
+            SnapshotReceiveError::Disk(e) => e.fmt(f),
         }
     }
 }
 
-impl std::error::Error for NotReceived {}
+impl std::error::Error for SnapshotReceiveError {}
 
 /// A snapshot that has been received completely and is ready to be installed.
-pub struct Staged<D: Disk> {
+pub struct StagedSnapshot<D: Disk> {
     pub(super) writer: SnapshotWriter<D>,
-    pub(super) tail: Tail,
-    pub(super) recovered: Recovered,
+    pub(super) tail: SnapshotTrailers,
+    pub(super) recovered: RecoveredDatabase,
 }
 
-impl<D: Disk> Staged<D> {
+impl<D: Disk> StagedSnapshot<D> {
     /// Creates a staged snapshot from its temporary file, its trailers and the database that it contains.
-    pub fn new(writer: SnapshotWriter<D>, tail: Tail, recovered: Recovered) -> Staged<D> {
-        Staged { writer, tail, recovered }
+    pub fn new(
+        writer: SnapshotWriter<D>,
+        tail: SnapshotTrailers,
+        recovered: RecoveredDatabase,
+    ) -> StagedSnapshot<D> {
+        StagedSnapshot { writer, tail, recovered }
     }
 }
 
 /// The kind of record that the receiver expects next. `Session` and `Acl` hold the number of remaining
 /// records of that kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Next {
+enum NextRecord {
     SessionCount,
     Session(usize),
     AclCount,
@@ -72,7 +78,7 @@ enum Next {
     Node,
     Signature,
     /// The signature has been read, so the snapshot is complete.
-    Nothing,
+    Done,
 }
 
 /// Receives a snapshot incrementally, in chunks of any size.
@@ -81,7 +87,7 @@ pub struct SnapshotReceiver<D: Disk> {
     rebuild: Rebuild,
     tree: TreeConfig,
     last_zxid: Option<Zxid>,
-    next: Next,
+    next: NextRecord,
     sessions: Vec<(i64, i32)>,
     acls: Vec<(i64, Vec<Acl>)>,
     nodes: u64,
@@ -98,14 +104,15 @@ impl<D: Disk> SnapshotReceiver<D> {
     pub fn begin(
         disk: &D,
         dir: &Path,
-        rules: &Rules,
+        rules: &StorageRules,
         tree: TreeConfig,
         link: LinkId,
         zxid: Zxid,
     ) -> Result<SnapshotReceiver<D>, StorageError> {
         // The file name includes the link, because a transfer on an abandoned link may still be writing its
         // own file.
-        let writer = SnapshotWriter::beside(disk, dir, zxid, &format!("{}.", link.0), rules.compression)?;
+        let writer =
+            SnapshotWriter::begin_tagged(disk, dir, zxid, &format!("{}.", link.0), rules.compression)?;
         let mut rebuild = Rebuild::new(tree);
         rebuild.begin_snapshot();
         Ok(SnapshotReceiver {
@@ -113,7 +120,7 @@ impl<D: Disk> SnapshotReceiver<D> {
             rebuild,
             tree,
             last_zxid: rules.serialize_last_zxid.then_some(zxid),
-            next: Next::SessionCount,
+            next: NextRecord::SessionCount,
             sessions: Vec::new(),
             acls: Vec::new(),
             nodes: 0,
@@ -139,82 +146,84 @@ impl<D: Disk> SnapshotReceiver<D> {
     ///
     /// Fails if the data is not a valid snapshot or cannot be written to disk. The receiver must not be used
     /// after an error.
-    pub fn feed(&mut self, from: &mut BytesMut) -> Result<bool, NotReceived> {
+    pub fn feed(&mut self, from: &mut BytesMut) -> Result<bool, SnapshotReceiveError> {
         loop {
-            let (taken, kept) = self.records(from)?;
+            let (taken, kept) = self.parse_records(from)?;
             let body = from.get(..kept).unwrap_or(&[]);
-            self.writer.chunk(body).map_err(NotReceived::Disk)?;
+            self.writer.chunk(body).map_err(SnapshotReceiveError::Disk)?;
             from.advance(taken);
             self.bytes += taken as u64;
-            if taken == 0 || self.next == Next::Nothing {
-                return Ok(self.next == Next::Nothing);
+            if taken == 0 || self.next == NextRecord::Done {
+                return Ok(self.next == NextRecord::Done);
             }
         }
     }
 
     /// Parses the complete records at the front of `from`. Returns the number of bytes consumed, and how many
     /// of those belong in the snapshot file.
-    fn records(&mut self, from: &[u8]) -> Result<(usize, usize), NotReceived> {
+    fn parse_records(&mut self, from: &[u8]) -> Result<(usize, usize), SnapshotReceiveError> {
         let mut at = 0;
         loop {
             let rest = from.get(at..).unwrap_or(&[]);
             let measured = match self.next {
-                Next::Nothing => return Ok((at, at)),
-                Next::SessionCount | Next::AclCount => measure::count(rest),
-                Next::Session(_) => measure::session(rest),
-                Next::Acl(_) => measure::acl(rest),
-                Next::Node => measure::node(rest),
-                Next::Signature => measure::signature(rest),
+                NextRecord::Done => return Ok((at, at)),
+                NextRecord::SessionCount | NextRecord::AclCount => measure::count(rest),
+                NextRecord::Session(_) => measure::session(rest),
+                NextRecord::Acl(_) => measure::acl(rest),
+                NextRecord::Node => measure::node(rest),
+                NextRecord::Signature => measure::signature(rest),
             };
             let len = match measured {
-                Measure::Whole(len) => len,
-                Measure::More(need) if need > SNAPSHOT_RECORD_BYTES => {
-                    return Err(NotReceived::Peer(format!("a record of {need} bytes exceeds the size limit")));
+                Measure::Complete(len) => len,
+                Measure::NeedMore(need) if need > SNAPSHOT_RECORD_BYTES => {
+                    return Err(SnapshotReceiveError::Peer(format!(
+                        "a record of {need} bytes exceeds the size limit"
+                    )));
                 }
                 // The record is incomplete. It stays in the caller's buffer until more data arrives.
-                Measure::More(_) => return Ok((at, at)),
-                Measure::Bad(what) => return Err(NotReceived::Peer(what)),
+                Measure::NeedMore(_) => return Ok((at, at)),
+                Measure::Invalid(what) => return Err(SnapshotReceiveError::Peer(what)),
             };
             let record = rest.get(..len).unwrap_or(&[]);
             // The signature exists only on the wire, so it is consumed but not written to the file.
-            if self.next == Next::Signature {
-                self.next = Next::Nothing;
+            if self.next == NextRecord::Signature {
+                self.next = NextRecord::Done;
                 return Ok((at + len, at));
             }
-            self.take(record).map_err(NotReceived::Peer)?;
+            self.apply_record(record).map_err(SnapshotReceiveError::Peer)?;
             at += len;
         }
     }
 
     /// Decodes one complete record, and adds its contents to the new database.
-    fn take(&mut self, record: &[u8]) -> Result<(), String> {
+    fn apply_record(&mut self, record: &[u8]) -> Result<(), String> {
         let mut r = crate::jute::Reader::new(record);
         let bad = |e: crate::jute::JuteError| e.to_string();
         self.next = match self.next {
-            Next::SessionCount => sessions(r.i32().map_err(bad)?),
-            Next::Session(left) => {
+            NextRecord::SessionCount => sessions(r.i32().map_err(bad)?),
+            NextRecord::Session(left) => {
                 self.sessions.push(snapshot::decode_session(&mut r).map_err(bad)?);
                 sessions(left as i32 - 1)
             }
-            Next::AclCount => acls(r.i32().map_err(bad)?),
-            Next::Acl(left) => {
+            NextRecord::AclCount => acls(r.i32().map_err(bad)?),
+            NextRecord::Acl(left) => {
                 self.acls.push(snapshot::decode_acl(&mut r).map_err(bad)?);
                 acls(left as i32 - 1)
             }
-            Next::Node => match snapshot::decode_node(&mut r).map_err(bad)? {
+            NextRecord::Node => match snapshot::decode_node(&mut r).map_err(bad)? {
                 Some(node) => {
                     self.nodes += 1;
                     self.rebuild.node(&node)?;
-                    Next::Node
+                    NextRecord::Node
                 }
                 // The end marker after the last znode.
-                None => Next::Signature,
+                None => NextRecord::Signature,
             },
             other => other,
         };
         // The sessions and ACLs are complete. They must be added before the first znode, because znodes refer
         // to the ACLs by id.
-        if self.next == Next::Node && self.nodes == 0 {
+        if self.next == NextRecord::Node && self.nodes == 0 {
             let (sessions, acls) = (std::mem::take(&mut self.sessions), std::mem::take(&mut self.acls));
             self.rebuild.head(SnapshotHead { sessions, acls });
         }
@@ -226,13 +235,13 @@ impl<D: Disk> SnapshotReceiver<D> {
     /// # Errors
     ///
     /// Fails if the signature has not been reached, or if the records do not form a valid tree.
-    pub fn finish(self) -> Result<Staged<D>, NotReceived> {
+    pub fn finish(self) -> Result<StagedSnapshot<D>, SnapshotReceiveError> {
         let SnapshotReceiver { writer, mut rebuild, tree, last_zxid, next, .. } = self;
-        if next != Next::Nothing {
-            return Err(NotReceived::Peer("the data ends before the signature".to_owned()));
+        if next != NextRecord::Done {
+            return Err(SnapshotReceiveError::Peer("the data ends before the signature".to_owned()));
         }
         let zxid = writer.zxid();
-        rebuild.end_snapshot(zxid, None).map_err(NotReceived::Peer)?;
+        rebuild.end_snapshot(zxid, None).map_err(SnapshotReceiveError::Peer)?;
         let recovered = rebuild.finish();
         // The stream has no trailers, so the digest for the file is computed from the new tree.
         let digest = tree.digest.then(|| {
@@ -240,14 +249,14 @@ impl<D: Disk> SnapshotReceiver<D> {
             let digest = if zxid == Zxid::ZERO { 0 } else { recovered.tree.digest() };
             ZxidDigest { zxid, version: DIGEST_VERSION, digest }
         });
-        Ok(Staged { writer, tail: Tail { digest, last_zxid }, recovered })
+        Ok(StagedSnapshot { writer, tail: SnapshotTrailers { digest, last_zxid }, recovered })
     }
 }
 
-fn sessions(left: i32) -> Next {
-    usize::try_from(left).ok().filter(|n| *n > 0).map_or(Next::AclCount, Next::Session)
+fn sessions(left: i32) -> NextRecord {
+    usize::try_from(left).ok().filter(|n| *n > 0).map_or(NextRecord::AclCount, NextRecord::Session)
 }
 
-fn acls(left: i32) -> Next {
-    usize::try_from(left).ok().filter(|n| *n > 0).map_or(Next::Node, Next::Acl)
+fn acls(left: i32) -> NextRecord {
+    usize::try_from(left).ok().filter(|n| *n > 0).map_or(NextRecord::Node, NextRecord::Acl)
 }

@@ -38,14 +38,14 @@ impl<D: Disk> LogSearch<D> {
 
     /// Runs the search. Returns the completion to pass to the member, and the error if the search failed.
     pub fn run(&self) -> (DiskDone, Option<StorageError>) {
-        let (view, failure) = match self.look() {
+        let (view, failure) = match self.search() {
             Ok(view) => (view, None),
             Err(e) => (LogView { floor: None, next: None, affordable: false }, Some(e)),
         };
         (DiskDone::Found { link: self.link, view }, failure)
     }
 
-    fn look(&self) -> Result<LogView> {
+    fn search(&self) -> Result<LogView> {
         let found = self.log.position(&self.marks, self.zxid, self.until)?;
         // Sending the log is worthwhile only if the missing part is small compared to a snapshot.
         let affordable = match self.snapshot_size_factor {

@@ -23,20 +23,22 @@ use std::sync::Arc;
 
 /// The reason why a snapshot could not be sent completely.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum NotSent {
+pub enum SnapshotSendError {
     /// The tree was replaced while its snapshot was being sent.
     Replaced,
 }
 
-impl fmt::Display for NotSent {
+impl fmt::Display for SnapshotSendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NotSent::Replaced => f.write_str("the local database was replaced while a snapshot of it was being sent"),
+            SnapshotSendError::Replaced => {
+                f.write_str("the local database was replaced while a snapshot of it was being sent")
+            }
         }
     }
 }
 
-impl std::error::Error for NotSent {}
+impl std::error::Error for SnapshotSendError {}
 
 /// Encodes a snapshot for a learner, one chunk at a time.
 #[derive(Debug)]
@@ -55,7 +57,7 @@ impl SnapshotSender {
 
     /// Creates a sender for a snapshot that a member has opened. Returns `None` if its view has already been
     /// closed.
-    pub fn of(open: OpenSnapshot) -> Option<SnapshotSender> {
+    pub fn from_open(open: OpenSnapshot) -> Option<SnapshotSender> {
         open.into_parts().map(|(shared, task)| SnapshotSender::new(shared, task))
     }
 
@@ -69,7 +71,7 @@ impl SnapshotSender {
     /// # Errors
     ///
     /// Fails if the tree was replaced during the transfer. The data sent so far is then useless.
-    pub fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, NotSent> {
+    pub fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, SnapshotSendError> {
         let Some(task) = &mut self.task else { return Ok(false) };
         if !self.begun {
             self.begun = true;
@@ -81,16 +83,16 @@ impl SnapshotSender {
         // There are no more znodes, either because all were sent or because the tree was replaced. Only in
         // the first case may the signature follow, because it makes the learner install the snapshot.
         let complete = task.is_complete();
-        self.let_go();
+        self.close_view();
         if !complete {
-            return Err(NotSent::Replaced);
+            return Err(SnapshotSendError::Replaced);
         }
         encode_signature(out);
         Ok(false)
     }
 
     /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
-    fn let_go(&mut self) {
+    fn close_view(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);
         }
@@ -99,7 +101,7 @@ impl SnapshotSender {
 
 impl Drop for SnapshotSender {
     fn drop(&mut self) {
-        self.let_go();
+        self.close_view();
     }
 }
 

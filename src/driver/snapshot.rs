@@ -7,10 +7,10 @@
 //!   the view.
 //! * If a leader replaces the history while the job is running, no snapshot file is produced.
 
-use super::branch::Branch;
+use super::branch::HistoryLock;
 use crate::disk::{Disk, Durable};
 use crate::replica::{Shared, SnapshotTask};
-use crate::storage::{Result, Rules, SnapshotFile, SnapshotWriter, StorageError, ZxidDigest};
+use crate::storage::{Result, SnapshotFile, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::txn::DIGEST_VERSION;
 use crate::types::Zxid;
 use std::path::Path;
@@ -19,9 +19,9 @@ use std::sync::Arc;
 /// A snapshot that is being written.
 pub struct SnapshotJob<D: Disk> {
     shared: Arc<Shared>,
-    branch: Branch,
+    history_lock: HistoryLock,
     /// The version of the history when the job started.
-    number: u64,
+    history_version: u64,
     task: Option<SnapshotTask>,
     writer: Option<SnapshotWriter<D>>,
     zxid: Zxid,
@@ -37,12 +37,12 @@ impl<D: Disk> SnapshotJob<D> {
         shared: &Arc<Shared>,
         disk: &D,
         dir: &Path,
-        rules: &Rules,
-        branch: &Branch,
+        rules: &StorageRules,
+        branch: &HistoryLock,
     ) -> Result<Option<SnapshotJob<D>>> {
         // The version is read before the view is opened. If the history is replaced in between, `finish` sees
         // a different version and discards the snapshot.
-        let Some(number) = branch.number() else { return Err(replaced()) };
+        let Some(number) = branch.version() else { return Err(history_replaced_error()) };
         let Some(task) = shared.begin_snapshot() else { return Ok(None) };
         let mut head = Vec::new();
         task.encode_head(&mut head);
@@ -58,8 +58,8 @@ impl<D: Disk> SnapshotJob<D> {
                 let (task, writer) = (Some(task), Some(writer));
                 Ok(Some(SnapshotJob {
                     shared,
-                    branch,
-                    number,
+                    history_lock: branch,
+                    history_version: number,
                     task,
                     writer,
                     zxid,
@@ -98,11 +98,13 @@ impl<D: Disk> SnapshotJob<D> {
     /// Writes the trailers, makes the file durable and renames it to its final name.
     pub fn finish(mut self) -> Result<Durable<SnapshotFile>> {
         let complete = self.task.as_ref().is_some_and(SnapshotTask::is_complete);
-        self.let_go();
-        let branch = self.branch.clone();
+        self.close_view();
+        let branch = self.history_lock.clone();
         // The lock is held until the file has been renamed, so that the history cannot be replaced between
         // the check and the rename.
-        let Some(_same) = branch.hold_if(self.number) else { return Err(replaced()) };
+        let Some(_same) = branch.lock_if_version(self.history_version) else {
+            return Err(history_replaced_error());
+        };
         match self.writer.take().filter(|_| complete) {
             Some(writer) => writer.finish(self.digest, self.last_zxid),
             None => Err(StorageError::bug("a snapshot was finished before all of its znodes were written")),
@@ -110,19 +112,21 @@ impl<D: Disk> SnapshotJob<D> {
     }
 
     /// Closes the view, so that the tree can free the old versions of znodes that it kept for it.
-    fn let_go(&mut self) {
+    fn close_view(&mut self) {
         if let Some(task) = self.task.take() {
             self.shared.end_snapshot(task);
         }
     }
 }
 
-fn replaced() -> StorageError {
-    StorageError::unavailable("the snapshot was cancelled because the local history is being replaced by the leader's")
+fn history_replaced_error() -> StorageError {
+    StorageError::unavailable(
+        "the snapshot was cancelled because the local history is being replaced by the leader's",
+    )
 }
 
 impl<D: Disk> Drop for SnapshotJob<D> {
     fn drop(&mut self) {
-        self.let_go();
+        self.close_view();
     }
 }

@@ -1,10 +1,10 @@
 //! Tests of a member's disk worker, which submit operations and check the completions and the files.
 
 use super::*;
-use crate::disk::mem::{Fault, MemDisk};
+use crate::disk::mem::{InjectedIoError, MemDisk};
 use crate::disk::{Disk, Durable};
 use crate::replica::{DiskDone, DiskOp, StorageState};
-use crate::storage::{Dirs, Room, Rules};
+use crate::storage::{Dirs, SpaceThresholds, StorageRules};
 use crate::tree::TreeConfig;
 use crate::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
 use crate::types::{Acl, LinkId, Zxid};
@@ -20,47 +20,50 @@ fn dirs() -> Dirs {
     Dirs::new(Path::new("/data"), Path::new("/log"))
 }
 
-fn rules() -> Rules {
-    let mut rules = Rules { room: Room { full_below: 0, good_from: 0, reserve: 0 }, ..Rules::default() };
+fn rules() -> StorageRules {
+    let mut rules = StorageRules {
+        room: SpaceThresholds { full_below: 0, good_from: 0, reserve: 0 },
+        ..StorageRules::default()
+    };
     rules.log.pre_alloc_size = 4096;
     rules
 }
 
-fn member_rules() -> MemberRules {
-    MemberRules { tree: TreeConfig::default(), window: 4, snapshot_size_factor: Some(0.33) }
+fn member_rules() -> MemberWorkerConfig {
+    MemberWorkerConfig { tree: TreeConfig::default(), window: 4, snapshot_size_factor: Some(0.33) }
 }
 
-struct Rig {
+struct WorkerFixture {
     disk: MemDisk,
     worker: MemberWorker<MemDisk>,
-    start: MemberStart,
+    start: RecoveredSummary,
 }
 
 /// The parts of the recovered state that the tests check and that the worker does not own.
-struct MemberStart {
+struct RecoveredSummary {
     znodes: usize,
     window: Vec<i64>,
-    promises: crate::zab::Promises,
+    promises: crate::zab::DurableState,
 }
 
-fn open(disk: &MemDisk) -> Rig {
+fn open(disk: &MemDisk) -> WorkerFixture {
     open_with(disk, &rules())
 }
 
-fn open_with(disk: &MemDisk, rules: &Rules) -> Rig {
+fn open_with(disk: &MemDisk, rules: &StorageRules) -> WorkerFixture {
     for dir in ["/data", "/log"] {
         disk.create_dir_all(Path::new(dir)).unwrap();
     }
     let found = start_member(disk, &dirs(), rules, TreeConfig::default(), 4).unwrap();
     let policy = SnapshotPolicy::new(&Default::default(), 1);
-    let start = MemberStart {
+    let start = RecoveredSummary {
         znodes: found.start.recovered.tree.node_count(),
         window: found.window.iter().map(|p| p.zxid.0).collect(),
         promises: found.promises,
     };
-    let last = found.promises.last;
+    let last = found.promises.last_zxid;
     let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules());
-    Rig { disk: disk.clone(), worker, start }
+    WorkerFixture { disk: disk.clone(), worker, start }
 }
 
 fn create(zxid: Zxid) -> Proposal {
@@ -84,8 +87,8 @@ fn epoch(e: u32, counters: std::ops::RangeInclusive<u32>) -> impl Iterator<Item 
     counters.map(move |c| Zxid::new(e, c))
 }
 
-impl Rig {
-    fn ask(&mut self, ops: impl IntoIterator<Item = DiskOp>) -> Vec<DiskDone> {
+impl WorkerFixture {
+    fn submit(&mut self, ops: impl IntoIterator<Item = DiskOp>) -> Vec<DiskDone> {
         self.worker.handle(&mut ops.into_iter().collect())
     }
 
@@ -98,17 +101,17 @@ impl Rig {
 fn operations_are_answered_in_order_and_appends_together() {
     let mut rig = open(&MemDisk::new());
     assert_eq!(rig.start.znodes, EMPTY);
-    let mut ops = vec![DiskOp::Accepted(1)];
+    let mut ops = vec![DiskOp::SetAcceptedEpoch(1)];
     ops.extend(appends(epoch(1, 1..=3)));
-    ops.push(DiskOp::Current(1));
+    ops.push(DiskOp::SetCurrentEpoch(1));
     ops.extend(appends(epoch(1, 4..=5)));
     ops.push(DiskOp::Settle);
     let before = rig.disk.ops();
-    match &rig.ask(ops)[..] {
+    match &rig.submit(ops)[..] {
         [
-            DiskDone::Accepted(accepted),
+            DiskDone::AcceptedEpochSet(accepted),
             DiskDone::Logged { durable: Some(first), written: (3, _), state: StorageState::Good, .. },
-            DiskDone::Current(current),
+            DiskDone::CurrentEpochSet(current),
             DiskDone::Logged { durable: Some(second), written: (2, _), waiting: 0, .. },
             DiskDone::Settled { last },
         ] => {
@@ -120,31 +123,36 @@ fn operations_are_answered_in_order_and_appends_together() {
     }
     assert!(rig.disk.ops() > before);
     let again = open(&rig.disk.crash_losing_all());
-    assert_eq!(*again.start.promises.last.get(), Zxid::new(1, 5));
-    assert_eq!((*again.start.promises.current.get(), *again.start.promises.accepted.get()), (1, 1));
+    assert_eq!(*again.start.promises.last_zxid.get(), Zxid::new(1, 5));
+    assert_eq!(
+        (*again.start.promises.current_epoch.get(), *again.start.promises.accepted_epoch.get()),
+        (1, 1)
+    );
     assert_eq!(again.start.window, epoch(1, 2..=5).map(|z| z.0).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_standalone_server_records_its_whole_log_as_committed() {
     let disk = MemDisk::new();
-    open(&disk).ask([vec![DiskOp::Accepted(3), DiskOp::Current(3)], appends(epoch(3, 1..=2))].concat());
+    open(&disk).submit(
+        [vec![DiskOp::SetAcceptedEpoch(3), DiskOp::SetCurrentEpoch(3)], appends(epoch(3, 1..=2))].concat(),
+    );
     let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).unwrap();
     assert_eq!(found.start.storage.committed(), Zxid::ZERO);
     let policy = SnapshotPolicy::new(&Default::default(), 1);
     let mut worker =
-        MemberWorker::standalone(found.start.storage, found.promises.last, policy, member_rules());
+        MemberWorker::standalone(found.start.storage, found.promises.last_zxid, policy, member_rules());
     worker.handle(&mut appends(epoch(3, 3..=4)));
     worker.refresh();
     assert_eq!(worker.storage().committed(), Zxid::new(3, 4));
 }
 
 #[test]
-fn a_truncation_hands_back_the_database_of_that_point() {
+fn a_truncation_returns_the_database_at_that_zxid() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=9)));
-    let branch = rig.worker.branch();
-    let mut done = rig.ask([DiskOp::Truncate(Zxid::new(1, 6))]);
+    rig.submit(appends(epoch(1, 1..=9)));
+    let branch = rig.worker.history_lock();
+    let mut done = rig.submit([DiskOp::Truncate(Zxid::new(1, 6))]);
     match done.pop() {
         Some(DiskDone::Reloaded { last, recovered, window }) => {
             assert_eq!(*last.get(), Zxid::new(1, 6));
@@ -157,20 +165,20 @@ fn a_truncation_hands_back_the_database_of_that_point() {
         }
         other => panic!("{other:?}"),
     }
-    assert_eq!(branch.number(), None, "the node has not switched to the new tree yet");
-    assert!(matches!(rig.ask(appends(epoch(2, 1..=1)))[..], [DiskDone::Logged { durable: Some(_), .. }]));
+    assert_eq!(branch.version(), None, "the node has not switched to the new tree yet");
+    assert!(matches!(rig.submit(appends(epoch(2, 1..=1)))[..], [DiskDone::Logged { durable: Some(_), .. }]));
     // If the log does not contain the requested zxid, it is truncated to the last transaction before it.
-    match rig.ask([DiskOp::Truncate(Zxid::new(2, 0))]).pop() {
+    match rig.submit([DiskOp::Truncate(Zxid::new(2, 0))]).pop() {
         Some(DiskDone::Reloaded { last, .. }) => assert_eq!(*last.get(), Zxid::new(1, 6)),
         other => panic!("{other:?}"),
     }
 }
 
 /// Returns a snapshot of the transactions `zxids` as a leader would send it, and its zxid.
-fn sent(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
+fn encoded_snapshot(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
     let mut rig = open(&MemDisk::new());
-    rig.ask([DiskOp::Accepted(9)]);
-    rig.ask(appends(zxids));
+    rig.submit([DiskOp::SetAcceptedEpoch(9)]);
+    rig.submit(appends(zxids));
     let found = start_member(&rig.disk, &dirs(), &rules(), TreeConfig::default(), 0).unwrap();
     let now = Default::default();
     let config = crate::replica::ReplicaConfig::standalone(&Default::default(), 0);
@@ -178,7 +186,7 @@ fn sent(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
         config,
         found.start.recovered,
         now,
-        std::sync::Arc::new(crate::replica::Silent),
+        std::sync::Arc::new(crate::replica::NoopObserver),
     );
     let shared = node.shared();
     let mut sender = SnapshotSender::new(shared.clone(), shared.begin_snapshot().unwrap());
@@ -188,21 +196,21 @@ fn sent(zxids: impl IntoIterator<Item = Zxid>) -> (Vec<u8>, Zxid) {
     (bytes, zxid)
 }
 
-fn receiver(rig: &Rig, zxid: Zxid) -> SnapshotReceiver<MemDisk> {
+fn receiver(rig: &WorkerFixture, zxid: Zxid) -> SnapshotReceiver<MemDisk> {
     receiver_of(rig, LINK, zxid)
 }
 
-fn receiver_of(rig: &Rig, link: LinkId, zxid: Zxid) -> SnapshotReceiver<MemDisk> {
+fn receiver_of(rig: &WorkerFixture, link: LinkId, zxid: Zxid) -> SnapshotReceiver<MemDisk> {
     let dir = dirs().snap();
     SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), link, zxid).unwrap()
 }
 
 #[test]
 fn a_snapshot_replaces_everything_once_it_is_installed() {
-    let (bytes, zxid) = sent(epoch(4, 1..=20));
+    let (bytes, zxid) = encoded_snapshot(epoch(4, 1..=20));
     let mut rig = open(&MemDisk::new());
-    rig.ask([DiskOp::Accepted(1)]);
-    rig.ask(appends(epoch(1, 1..=9)));
+    rig.submit([DiskOp::SetAcceptedEpoch(1)]);
+    rig.submit(appends(epoch(1, 1..=9)));
     for (step, link) in [1, 7, 64, 100_000].into_iter().zip(1..) {
         let mut receiver = receiver_of(&rig, LinkId(link), zxid);
         let mut buffer = BytesMut::new();
@@ -216,10 +224,10 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
         assert_eq!(receiver.bytes(), bytes.len() as u64);
         // The snapshot is not installed yet, so a crash at this point recovers the old history.
         let seen = open(&rig.disk.crash_losing_all());
-        assert_eq!(*seen.start.promises.last.get(), Zxid::new(1, 9));
+        assert_eq!(*seen.start.promises.last_zxid.get(), Zxid::new(1, 9));
         rig.worker.stage(LinkId(link), receiver.finish().unwrap());
     }
-    match rig.ask([DiskOp::Install { link: LinkId(4) }]).pop() {
+    match rig.submit([DiskOp::Install { link: LinkId(4) }]).pop() {
         Some(DiskDone::Reloaded { last, recovered, window }) => {
             assert_eq!(*last.get(), zxid);
             assert_eq!((recovered.tree.last_zxid(), recovered.tree.node_count()), (zxid, EMPTY + 20));
@@ -227,77 +235,80 @@ fn a_snapshot_replaces_everything_once_it_is_installed() {
         }
         other => panic!("{other:?}"),
     }
-    rig.ask([DiskOp::Accepted(4)]);
-    rig.ask(appends(epoch(4, 21..=22)));
+    rig.submit([DiskOp::SetAcceptedEpoch(4)]);
+    rig.submit(appends(epoch(4, 21..=22)));
     let again = open(&rig.disk.crash_losing_all());
-    assert_eq!((*again.start.promises.last.get(), again.start.znodes), (Zxid::new(4, 22), EMPTY + 22));
-    assert_eq!((*again.start.promises.current.get(), *again.start.promises.accepted.get()), (0, 4));
+    assert_eq!((*again.start.promises.last_zxid.get(), again.start.znodes), (Zxid::new(4, 22), EMPTY + 22));
+    assert_eq!(
+        (*again.start.promises.current_epoch.get(), *again.start.promises.accepted_epoch.get()),
+        (0, 4)
+    );
 }
 
 /// If an I/O error only closed the connection, the member would request the snapshot from one leader after
 /// another and never be able to store it.
 #[test]
-fn a_disk_that_does_not_take_a_snapshot_that_comes_promises_nothing_more() {
-    for (fault, failed) in [(Fault::Io, true), (Fault::NoSpace, false)] {
+fn an_io_error_while_receiving_a_snapshot_fails_the_storage() {
+    for (fault, failed) in [(InjectedIoError::Io, true), (InjectedIoError::NoSpace, false)] {
         let mut rig = open(&MemDisk::new());
         rig.disk.fail_at(rig.disk.ops() + 1, fault, false);
         let (dir, zxid) = (dirs().snap(), Zxid::new(4, 20));
         let begun = SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), LINK, zxid);
         let Err(e) = begun else { panic!("creating the snapshot file should have failed") };
-        rig.worker.not_received(e);
-        let told = rig.worker.check();
+        rig.worker.snapshot_write_failed(e);
+        let told = rig.worker.check_space();
         assert_eq!(told.iter().any(|d| matches!(d, DiskDone::Failed(_))), failed, "{told:?}");
-        assert_eq!(rig.worker.handle(&mut vec![DiskOp::Accepted(4)]).is_empty(), failed);
+        assert_eq!(rig.worker.handle(&mut vec![DiskOp::SetAcceptedEpoch(4)]).is_empty(), failed);
     }
 }
 
 #[test]
-fn a_snapshot_that_comes_late_by_a_link_that_was_given_up_replaces_none() {
-    let (bytes, zxid) = sent(epoch(4, 1..=5));
+fn a_late_snapshot_from_an_abandoned_link_does_not_replace_the_staged_one() {
+    let (bytes, zxid) = encoded_snapshot(epoch(4, 1..=5));
     let mut rig = open(&MemDisk::new());
     for link in [5, 3].map(LinkId) {
         let mut receiver = receiver_of(&rig, link, zxid);
         assert_eq!(receiver.feed(&mut BytesMut::from(&bytes[..])), Ok(true));
         rig.worker.stage(link, receiver.finish().unwrap());
     }
-    let done = rig.ask([DiskOp::Install { link: LinkId(5) }]);
+    let done = rig.submit([DiskOp::Install { link: LinkId(5) }]);
     assert!(matches!(done[..], [DiskDone::Reloaded { .. }]), "{done:?}");
 }
 
 /// Installing a snapshot removes the earlier history, so no state before it can be rebuilt.
 #[test]
 fn a_truncation_below_an_installed_snapshot_changes_nothing() {
-    let (bytes, zxid) = sent(epoch(4, 1..=20));
+    let (bytes, zxid) = encoded_snapshot(epoch(4, 1..=20));
     let mut rig = open(&MemDisk::new());
     let mut receiver = receiver(&rig, zxid);
     assert_eq!(receiver.feed(&mut BytesMut::from(&bytes[..])), Ok(true));
     rig.worker.stage(LINK, receiver.finish().unwrap());
-    rig.ask([DiskOp::Accepted(4), DiskOp::Install { link: LINK }]);
-    rig.ask(appends(epoch(4, 21..=25)));
+    rig.submit([DiskOp::SetAcceptedEpoch(4), DiskOp::Install { link: LINK }]);
+    rig.submit(appends(epoch(4, 21..=25)));
     let before = rig.disk.state();
-    match &rig.ask([DiskOp::Truncate(Zxid::new(4, 10))])[..] {
+    match &rig.submit([DiskOp::Truncate(Zxid::new(4, 10))])[..] {
         [DiskDone::NotTruncated(why)] => assert!(why.contains("0x40000000a"), "{why}"),
         other => panic!("{other:?}"),
     }
     assert_eq!(rig.disk.state().names, before.names);
     // A zxid after the snapshot can be rebuilt from the log.
-    match rig.ask([DiskOp::Truncate(Zxid::new(4, 22))]).pop() {
+    match rig.submit([DiskOp::Truncate(Zxid::new(4, 22))]).pop() {
         Some(DiskDone::Reloaded { last, .. }) => assert_eq!(*last.get(), Zxid::new(4, 22)),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_snapshot_of_a_history_that_was_cut_meanwhile_gets_no_name() {
+fn a_snapshot_is_discarded_if_the_log_is_truncated_while_it_is_written() {
     let mut rig = open(&MemDisk::new());
-    rig.ask([DiskOp::Accepted(1)]);
-    rig.ask(appends(epoch(1, 1..=9)));
+    rig.submit([DiskOp::SetAcceptedEpoch(1)]);
+    rig.submit(appends(epoch(1, 1..=9)));
     let found =
         start_member(&rig.disk.crash_losing_all(), &dirs(), &rules(), TreeConfig::default(), 0).unwrap();
     let config = crate::replica::ReplicaConfig::standalone(&Default::default(), 0);
-    let silent = std::sync::Arc::new(crate::replica::Silent);
+    let silent = std::sync::Arc::new(crate::replica::NoopObserver);
     let node = crate::replica::Node::new(config, found.start.recovered, Default::default(), silent);
-    let (branch, dir) = (rig.worker.branch(), dirs().snap());
+    let (branch, dir) = (rig.worker.history_lock(), dirs().snap());
     let names = || crate::storage::names::snapshots(&rig.disk, &dir).unwrap().len();
     let before = names();
     let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
@@ -309,17 +320,17 @@ fn a_snapshot_of_a_history_that_was_cut_meanwhile_gets_no_name() {
         SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).is_err(),
         "the node has not switched to the new tree yet"
     );
-    branch.adopt();
+    branch.mark_tree_replaced();
     let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
     while job.step(100).unwrap() {}
     assert!(job.finish().is_ok());
 }
 
 #[test]
-fn what_is_no_snapshot_is_refused_and_leaves_nothing_behind() {
-    let (bytes, zxid) = sent(epoch(1, 1..=5));
+fn an_invalid_snapshot_is_rejected_and_leaves_no_file() {
+    let (bytes, zxid) = encoded_snapshot(epoch(1, 1..=5));
     let rig = open(&MemDisk::new());
-    let names = || crate::storage::names::names(&rig.disk, &dirs().snap()).unwrap();
+    let names = || crate::storage::names::file_names(&rig.disk, &dirs().snap()).unwrap();
     let before = names();
     for at in 0..bytes.len() {
         let mut bad = bytes.clone();
@@ -331,17 +342,17 @@ fn what_is_no_snapshot_is_refused_and_leaves_nothing_behind() {
     }
     let mut short = receiver(&rig, zxid);
     assert_eq!(short.feed(&mut BytesMut::from(&bytes[..bytes.len() - 1])), Ok(false));
-    assert!(matches!(short.finish(), Err(NotReceived::Peer(_))));
+    assert!(matches!(short.finish(), Err(SnapshotReceiveError::Peer(_))));
     let mut huge = receiver(&rig, zxid);
     let claim = [0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff];
-    assert!(matches!(huge.feed(&mut BytesMut::from(&claim[..])), Err(NotReceived::Peer(_))));
+    assert!(matches!(huge.feed(&mut BytesMut::from(&claim[..])), Err(SnapshotReceiveError::Peer(_))));
     drop(huge);
     assert_eq!(names(), before);
 }
 
 #[test]
-fn what_stands_behind_the_signature_is_left_to_the_caller() {
-    let (mut bytes, zxid) = sent(epoch(1, 1..=5));
+fn bytes_after_the_signature_are_left_to_the_caller() {
+    let (mut bytes, zxid) = encoded_snapshot(epoch(1, 1..=5));
     bytes.extend_from_slice(b"next packet");
     let rig = open(&MemDisk::new());
     let mut buffer = BytesMut::from(&bytes[..]);
@@ -351,11 +362,11 @@ fn what_stands_behind_the_signature_is_left_to_the_caller() {
 }
 
 #[test]
-fn the_place_of_a_learner_is_found_in_the_log() {
+fn the_last_zxid_of_a_learner_is_found_in_the_log() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=9)));
-    rig.ask(appends(epoch(3, 1..=2)));
-    let mut view = |zxid: Zxid| match rig.ask([DiskOp::Find { link: LINK, zxid }]).pop() {
+    rig.submit(appends(epoch(1, 1..=9)));
+    rig.submit(appends(epoch(3, 1..=2)));
+    let mut view = |zxid: Zxid| match rig.submit([DiskOp::Find { link: LINK, zxid }]).pop() {
         Some(DiskDone::Found { link: LINK, view }) => (view.floor, view.next),
         other => panic!("{other:?}"),
     };
@@ -368,28 +379,31 @@ fn the_place_of_a_learner_is_found_in_the_log() {
 }
 
 #[test]
-fn a_log_that_cannot_be_opened_means_a_snapshot_for_the_learner_and_nothing_for_the_member() {
+fn a_failed_log_search_finds_nothing_and_does_not_fail_the_storage() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=9)));
+    rig.submit(appends(epoch(1, 1..=9)));
     rig.disk.make_unreadable(&dirs().log().join("log.100000001"));
     let zxid = Zxid::new(1, 4);
-    match &rig.ask([DiskOp::Find { link: LINK, zxid }])[..] {
+    match &rig.submit([DiskOp::Find { link: LINK, zxid }])[..] {
         [DiskDone::Found { link: LINK, view }] => assert_eq!((view.floor, view.affordable), (None, false)),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(rig.ask(appends(epoch(1, 10..=10)))[..], [DiskDone::Logged { durable: Some(_), .. }]));
+    assert!(matches!(
+        rig.submit(appends(epoch(1, 10..=10)))[..],
+        [DiskDone::Logged { durable: Some(_), .. }]
+    ));
 }
 
 #[test]
-fn a_search_of_the_log_is_handed_over_and_what_stands_behind_it_goes_on() {
+fn a_log_search_runs_in_the_background_and_does_not_delay_later_operations() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=9)));
+    rig.submit(appends(epoch(1, 1..=9)));
     let (ask, asked) = std::sync::mpsc::channel();
     rig.worker.set_background(move |work| ask.send(work).unwrap());
     let zxid = Zxid::new(1, 4);
     let mut ops = vec![DiskOp::Find { link: LINK, zxid }];
     ops.extend(appends(epoch(1, 10..=10)));
-    assert!(matches!(rig.ask(ops)[..], [DiskDone::Logged { durable: Some(_), .. }]));
+    assert!(matches!(rig.submit(ops)[..], [DiskDone::Logged { durable: Some(_), .. }]));
     match asked.try_recv().unwrap().run() {
         (Some(DiskDone::Found { view, .. }), None) => assert_eq!(view.floor, Some(zxid)),
         other => panic!("{other:?}"),
@@ -398,8 +412,8 @@ fn a_search_of_the_log_is_handed_over_and_what_stands_behind_it_goes_on() {
 
 /// An abandoned snapshot of 20 million znodes occupies gigabytes of memory, and takes seconds to free.
 #[test]
-fn a_snapshot_that_was_given_up_is_freed_before_the_next_one_comes_and_not_by_the_log() {
-    let (bytes, zxid) = sent(epoch(4, 1..=5));
+fn an_abandoned_snapshot_is_freed_promptly_in_the_background() {
+    let (bytes, zxid) = encoded_snapshot(epoch(4, 1..=5));
     for next in [DiskOp::Settle, DiskOp::Append(create(Zxid::new(1, 1)))] {
         let mut rig = open(&MemDisk::new());
         let (hand, handed) = std::sync::mpsc::channel();
@@ -407,14 +421,14 @@ fn a_snapshot_that_was_given_up_is_freed_before_the_next_one_comes_and_not_by_th
         let mut receiver = receiver(&rig, zxid);
         assert_eq!(receiver.feed(&mut BytesMut::from(&bytes[..])), Ok(true));
         rig.worker.stage(LINK, receiver.finish().unwrap());
-        rig.ask([next]);
+        rig.submit([next]);
         assert!(matches!(handed.try_recv(), Ok(BackgroundWork::Free(_))));
     }
 }
 
 /// ZooKeeper sends fuzzy snapshots. Here, the snapshot for zxid 5 already contains transactions 6 and 7.
 #[test]
-fn a_tree_that_a_busy_leader_sent_is_compared_from_newleader_on() {
+fn the_digests_of_a_fuzzy_snapshot_are_checked_only_from_newleader_on() {
     let mut rebuild = crate::replica::Rebuild::new(TreeConfig::default());
     rebuild.fresh();
     let mut digested = Vec::new();
@@ -430,114 +444,117 @@ fn a_tree_that_a_busy_leader_sent_is_compared_from_newleader_on() {
         record.digest = Some(crate::txn::TxnDigest { version: crate::txn::DIGEST_VERSION, digest });
         digested.push(DiskOp::Append(Proposal { zxid, bytes: record.to_bytes().into() }));
     }
-    let (bytes, _) = sent(epoch(4, 1..=7));
+    let (bytes, _) = encoded_snapshot(epoch(4, 1..=7));
     let mut rig = open(&MemDisk::new());
-    rig.ask([DiskOp::Accepted(4)]);
+    rig.submit([DiskOp::SetAcceptedEpoch(4)]);
     let mut receiver = receiver(&rig, Zxid::new(4, 5));
     assert_eq!(receiver.feed(&mut BytesMut::from(&bytes[..])), Ok(true));
     rig.worker.stage(LINK, receiver.finish().unwrap());
-    rig.ask([DiskOp::Install { link: LINK }]);
+    rig.submit([DiskOp::Install { link: LINK }]);
     let last = digested.pop().unwrap();
-    rig.ask(digested.drain(5..));
-    rig.ask([DiskOp::Current(4), last]);
+    rig.submit(digested.drain(5..));
+    rig.submit([DiskOp::SetCurrentEpoch(4), last]);
     let disk = rig.disk.crash_losing_all();
     let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 0).unwrap();
     assert_eq!((found.start.differences, found.start.last), (Vec::new(), Zxid::new(4, 8)));
-    disk.remove(&dirs().own().join("exact-from")).unwrap();
+    disk.remove(&dirs().oxkeeper().join("exact-from")).unwrap();
     let found = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 0).unwrap();
     assert_eq!(found.start.differences.len(), 1, "only the digest of transaction 6 differs");
 }
 
 #[test]
-fn while_there_is_no_room_everything_waits_and_settling_gives_it_up() {
+fn operations_wait_while_the_disk_is_full_and_settle_drops_them() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=2)));
+    rig.submit(appends(epoch(1, 1..=2)));
     rig.disk.set_capacity(Some(rig.disk.used() + 200));
     let mut ops = appends(epoch(1, 3..=60));
-    ops.push(DiskOp::Accepted(7));
-    match &rig.ask(ops)[..] {
+    ops.push(DiskOp::SetAcceptedEpoch(7));
+    match &rig.submit(ops)[..] {
         [.., DiskDone::Logged { state: StorageState::Full, waiting, .. }] => assert!(*waiting > 0),
         other => panic!("{other:?}"),
     }
     let reached = rig.last();
-    match &rig.ask([DiskOp::Settle])[..] {
+    match &rig.submit([DiskOp::Settle])[..] {
         [DiskDone::Settled { last }] => assert_eq!(*last.get(), reached),
         other => panic!("{other:?}"),
     }
     rig.disk.set_capacity(None);
-    let done = rig.worker.check();
-    assert!(done.iter().all(|d| !matches!(d, DiskDone::Accepted(_))), "the epoch write was dropped");
-    assert!(is_room_told(&done), "{done:?}");
+    let done = rig.worker.check_space();
+    assert!(done.iter().all(|d| !matches!(d, DiskDone::AcceptedEpochSet(_))), "the epoch write was dropped");
+    assert!(reports_free_space(&done), "{done:?}");
     let next = reached.next().unwrap();
-    let done = rig.ask(appends([next]));
+    let done = rig.submit(appends([next]));
     assert!(matches!(&done[..], [DiskDone::Logged { durable: Some(d), .. }] if *d.get() == next), "{done:?}");
 }
 
 /// Returns whether the last completion reports that disk space is available.
-fn is_room_told(done: &[DiskDone]) -> bool {
+fn reports_free_space(done: &[DiskDone]) -> bool {
     matches!(done, [.., DiskDone::Logged { state: StorageState::Good, waiting: 0, .. }])
 }
 
 #[test]
-fn an_epoch_that_found_no_room_and_was_given_up_is_followed_by_the_word_that_there_is_room() {
+fn free_space_is_reported_after_an_epoch_write_hit_a_full_disk() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=2)));
+    rig.submit(appends(epoch(1, 1..=2)));
     let full =
         |done: &[DiskDone]| matches!(done, [DiskDone::Logged { state: StorageState::Full, waiting: 1, .. }]);
     rig.disk.set_capacity(Some(rig.disk.used()));
-    let done = rig.ask([DiskOp::Accepted(7)]);
+    let done = rig.submit([DiskOp::SetAcceptedEpoch(7)]);
     assert!(full(&done), "{done:?}");
-    let done = rig.worker.check();
+    let done = rig.worker.check_space();
     assert!(full(&done), "{done:?}");
-    rig.ask([DiskOp::Settle]);
+    rig.submit([DiskOp::Settle]);
     rig.disk.set_capacity(None);
-    let done = rig.worker.check();
-    assert!(is_room_told(&done), "free space must be reported although the log itself was never full: {done:?}");
-    let done = rig.worker.check();
+    let done = rig.worker.check_space();
+    assert!(
+        reports_free_space(&done),
+        "free space must be reported although the log itself was never full: {done:?}"
+    );
+    let done = rig.worker.check_space();
     assert!(done.is_empty(), "free space is reported only once: {done:?}");
     // An epoch write that is not dropped completes when there is space again, and the free space is reported
     // too.
     rig.disk.set_capacity(Some(rig.disk.used()));
-    rig.ask([DiskOp::Accepted(8)]);
+    rig.submit([DiskOp::SetAcceptedEpoch(8)]);
     rig.disk.set_capacity(None);
-    let done = rig.worker.check();
-    assert!(matches!(done[0], DiskDone::Accepted(_)) && is_room_told(&done), "{done:?}");
+    let done = rig.worker.check_space();
+    assert!(matches!(done[0], DiskDone::AcceptedEpochSet(_)) && reports_free_space(&done), "{done:?}");
 }
 
 #[test]
-fn a_log_that_can_go_on_is_told_though_the_disk_stays_too_small_to_grow() {
-    let room = Room { full_below: 1000, good_from: 1 << 30, reserve: 0 };
-    let mut rig = open_with(&MemDisk::new(), &Rules { room, ..rules() });
-    rig.ask(appends(epoch(1, 1..=2)));
+fn a_writable_log_is_reported_although_free_space_stays_low() {
+    let room = SpaceThresholds { full_below: 1000, good_from: 1 << 30, reserve: 0 };
+    let mut rig = open_with(&MemDisk::new(), &StorageRules { room, ..rules() });
+    rig.submit(appends(epoch(1, 1..=2)));
     rig.disk.set_capacity(Some(rig.disk.used() + 200));
-    assert!(matches!(&rig.ask(appends(epoch(1, 3..=60)))[..], [DiskDone::Logged { waiting: 1.., .. }]));
-    rig.ask([DiskOp::Settle]);
-    assert!(rig.worker.check().is_empty(), "there is still no free space");
+    assert!(matches!(&rig.submit(appends(epoch(1, 3..=60)))[..], [DiskDone::Logged { waiting: 1.., .. }]));
+    rig.submit([DiskOp::Settle]);
+    assert!(rig.worker.check_space().is_empty(), "there is still no free space");
     rig.disk.set_capacity(Some(rig.disk.used() + 9000));
-    let done = rig.worker.check();
+    let done = rig.worker.check_space();
     assert!(matches!(done[..], [DiskDone::Logged { state: StorageState::Full, waiting: 0, .. }]), "{done:?}");
-    assert!(rig.worker.check().is_empty(), "the writable log is reported only once");
+    assert!(rig.worker.check_space().is_empty(), "the writable log is reported only once");
     let next = rig.last().next().unwrap();
-    let done = rig.ask(appends([next]));
+    let done = rig.submit(appends([next]));
     assert!(matches!(&done[..], [DiskDone::Logged { durable: Some(d), .. }] if *d.get() == next), "{done:?}");
 }
 
 #[test]
-fn after_a_failure_nothing_is_promised() {
+fn after_a_failure_nothing_is_reported_as_durable() {
     let mut rig = open(&MemDisk::new());
-    rig.ask(appends(epoch(1, 1..=2)));
-    rig.disk.fail_at(rig.disk.ops() + 1, crate::disk::mem::Fault::Io, false);
+    rig.submit(appends(epoch(1, 1..=2)));
+    rig.disk.fail_at(rig.disk.ops() + 1, crate::disk::mem::InjectedIoError::Io, false);
     let promised = |done: &[DiskDone]| -> Vec<Durable<u32>> {
         let of = |d: &DiskDone| match d {
-            DiskDone::Accepted(d) | DiskDone::Current(d) => Some(*d),
+            DiskDone::AcceptedEpochSet(d) | DiskDone::CurrentEpochSet(d) => Some(*d),
             _ => None,
         };
         done.iter().filter_map(of).collect()
     };
-    let done = rig.ask([DiskOp::Accepted(3), DiskOp::Current(3)]);
+    let done = rig.submit([DiskOp::SetAcceptedEpoch(3), DiskOp::SetCurrentEpoch(3)]);
     assert!(matches!(done[..], [DiskDone::Failed(_)]), "{done:?}");
     let mut later = appends(epoch(1, 3..=3));
-    later.push(DiskOp::Accepted(4));
-    assert!(promised(&rig.ask(later)).is_empty());
+    later.push(DiskOp::SetAcceptedEpoch(4));
+    assert!(promised(&rig.submit(later)).is_empty());
     assert_eq!(rig.last(), Zxid::new(1, 2));
 }

@@ -11,7 +11,7 @@ use super::policy::SnapshotPolicy;
 use crate::disk::{Disk, Durable};
 use crate::replica::StorageState;
 use crate::storage::log::write::LogEntry;
-use crate::storage::{Health, Notice, Storage, StorageError};
+use crate::storage::{DiskHealth, Notice, Storage, StorageError};
 use crate::types::Zxid;
 use crate::zab::Proposal;
 use std::collections::VecDeque;
@@ -28,7 +28,7 @@ impl LogEntry for Proposal {
 
 /// The result of an append.
 #[derive(Debug)]
-pub struct Completion {
+pub struct AppendOutcome {
     /// The new last durable zxid, or `None` if no further transaction became durable.
     pub durable: Option<Durable<Zxid>>,
     /// The state of the storage after the append.
@@ -42,7 +42,7 @@ pub struct Completion {
 }
 
 /// Owns the storage of a running server, and writes its log.
-pub struct Worker<D: Disk> {
+pub struct LogWorker<D: Disk> {
     storage: Storage<D>,
     policy: SnapshotPolicy,
     /// The transactions that could not be written yet for lack of disk space, oldest first.
@@ -50,15 +50,15 @@ pub struct Worker<D: Disk> {
     failure: Option<StorageError>,
 }
 
-impl<D: Disk> Worker<D> {
+impl<D: Disk> LogWorker<D> {
     /// Creates a worker that appends to a recovered storage.
-    pub fn new(storage: Storage<D>, policy: SnapshotPolicy) -> Worker<D> {
-        Worker { storage, policy, waiting: VecDeque::new(), failure: None }
+    pub fn new(storage: Storage<D>, policy: SnapshotPolicy) -> LogWorker<D> {
+        LogWorker { storage, policy, waiting: VecDeque::new(), failure: None }
     }
 
     /// Appends any transactions that are still waiting for disk space, followed by `batch`. `batch` is left
     /// empty.
-    pub fn append(&mut self, batch: &mut Vec<Proposal>) -> Completion {
+    pub fn append(&mut self, batch: &mut Vec<Proposal>) -> AppendOutcome {
         self.waiting.extend(batch.drain(..));
         let (mut durable, mut written, mut snapshot_due) = (None, (0, 0), false);
         // The storage may write only a prefix of the transactions in one call, so repeat until all are
@@ -70,7 +70,7 @@ impl<D: Disk> Worker<D> {
                     durable = Some(done.upto);
                     written.0 += done.count as u64;
                     written.1 += done.bytes;
-                    snapshot_due |= self.policy.logged(done.count as u64, done.bytes);
+                    snapshot_due |= self.policy.record_logged(done.count as u64, done.bytes);
                 }
                 // A full disk is temporary, so the remaining transactions stay queued. Any other error is
                 // permanent.
@@ -83,12 +83,12 @@ impl<D: Disk> Worker<D> {
         if snapshot_due {
             self.storage.roll();
         }
-        Completion { durable, state: self.state(), snapshot_due, waiting: self.waiting.len(), written }
+        AppendOutcome { durable, state: self.state(), snapshot_due, waiting: self.waiting.len(), written }
     }
 
     /// Checks the free disk space, and retries the transactions that are waiting for it. This is called about
     /// once a second.
-    pub fn check(&mut self) -> Completion {
+    pub fn check_space(&mut self) -> AppendOutcome {
         self.storage.check_space();
         self.append(&mut Vec::new())
     }
@@ -96,7 +96,7 @@ impl<D: Disk> Worker<D> {
     /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
     pub fn settle(&mut self) {
         if self.failure.is_none()
-            && let Err(e) = self.storage.settle()
+            && let Err(e) = self.storage.sync_marks()
         {
             self.failure = Some(e);
         }
@@ -121,7 +121,7 @@ impl<D: Disk> Worker<D> {
     }
 
     /// Returns whether any transactions are waiting for disk space.
-    pub(super) fn is_stalled(&self) -> bool {
+    pub(super) fn is_waiting_for_space(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -130,7 +130,7 @@ impl<D: Disk> Worker<D> {
         self.waiting.clear();
         // The storage must also remove any part of them that was already written, so that it cannot reappear
         // after a restart. If there is no space even for that, the next append does it.
-        if let Err(e) = self.storage.give_up()
+        if let Err(e) = self.storage.discard_partial_write()
             && !e.is_full()
         {
             self.fail(e);
@@ -145,11 +145,11 @@ impl<D: Disk> Worker<D> {
     pub(super) fn state(&self) -> StorageState {
         match self.storage.health() {
             _ if self.failure.is_some() => StorageState::Failed,
-            Health::Failed => StorageState::Failed,
-            Health::Full => StorageState::Full,
+            DiskHealth::Failed => StorageState::Failed,
+            DiskHealth::Full => StorageState::Full,
             // The log is still blocked until the waiting transactions have been written.
-            Health::Good if !self.waiting.is_empty() => StorageState::Full,
-            Health::Good => StorageState::Good,
+            DiskHealth::Good if !self.waiting.is_empty() => StorageState::Full,
+            DiskHealth::Good => StorageState::Good,
         }
     }
 }

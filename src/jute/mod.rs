@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_vector_that_breaks_off_is_refused_before_room_is_made() {
+    fn a_long_truncated_vector_is_rejected_before_it_is_allocated() {
         let n = 1000i32;
         let mut out = n.to_be_bytes().to_vec();
         out.resize(out.len() + 3999, 0);

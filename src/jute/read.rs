@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
         let Some(bytes) = self.buffer()? else { return Ok(None) };
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok(Some(Cow::Borrowed(text))),
-            Err(_) if bytes.len() <= LOSSY_STRING => Ok(Some(Cow::Owned(replaced(bytes)))),
+            Err(_) if bytes.len() <= LOSSY_STRING => Ok(Some(Cow::Owned(decode_lossy(bytes)))),
             Err(_) => Err(JuteError::Text(bytes.len())),
         }
     }
@@ -144,7 +144,7 @@ impl<'a> Reader<'a> {
 /// becomes one U+FFFD rather than three. Java clients send characters outside the Basic Multilingual Plane as
 /// pairs of such surrogates.
 #[cold]
-fn replaced(mut bytes: &[u8]) -> String {
+fn decode_lossy(mut bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     while let Some(chunk) = bytes.utf8_chunks().next() {
         text.push_str(chunk.valid());

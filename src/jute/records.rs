@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(read_acls(&mut Reader::new(&out)), Ok(vec![Acl::open()]));
     }
     #[test]
-    fn an_entry_without_an_id_names_nobody() {
+    fn an_entry_with_a_null_id_loses_its_scheme() {
         let entry = |scheme: &str, id: Option<&str>| {
             let mut out = Vec::new();
             let mut w = Writer::new(&mut out);

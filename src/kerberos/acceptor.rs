@@ -26,24 +26,24 @@ use std::sync::Arc;
 use libgssapi::context::{CtxFlags, CtxInfo, SecurityContext, ServerCtx};
 use tracing::info;
 
-use super::acceptor_credentials::Credentials;
+use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
-use super::errors::{Case, KerberosError, wrong_service};
+use super::errors::{KerberosError, RejectedApReq, wrong_service};
 use super::keytab::Keytab;
 use super::names;
-use super::server::{Meters, Names};
-use super::skew::{self, Opened};
+use super::server::{KerberosMetrics, NameMapper};
+use super::skew::{self, DecryptedTicket};
 use super::store::KeytabFile;
 use super::token::{self, ApReq};
 use super::unwrap::unwrap;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Login, Mechanism, Refusal};
+use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
 use crate::limits::QUOTED_INPUT;
 use crate::os::clock;
 
 /// The server's offer of security layers (RFC 4752, section 3.1): one byte that allows only "no security
 /// layer", and three bytes for a maximum message size of zero.
-const OFFER: [u8; 4] = [1, 0, 0, 0];
+const LAYER_OFFER: [u8; 4] = [1, 0, 0, 0];
 /// The bit that means "no security layer".
 const NO_LAYER: u8 = 1;
 
@@ -69,12 +69,12 @@ impl fmt::Debug for GssapiConfig {
 
 /// Accepts Kerberos tickets for one service. It is shared by all connections.
 pub(super) struct Acceptor {
-    creds: Credentials,
+    creds: AcceptorCredentials,
     keytab: KeytabFile,
     /// The service name, such as `zookeeper`, spelled as in the keytab.
     service: String,
-    names: Names,
-    meters: Arc<dyn Meters>,
+    names: NameMapper,
+    meters: Arc<dyn KerberosMetrics>,
 }
 
 impl Acceptor {
@@ -82,20 +82,21 @@ impl Acceptor {
     /// credentials.
     pub fn open(
         config: &GssapiConfig,
-        names: Names,
-        meters: Arc<dyn Meters>,
+        names: NameMapper,
+        meters: Arc<dyn KerberosMetrics>,
     ) -> Result<Acceptor, KerberosError> {
         let keytab = KeytabFile::open(&config.keytab)?;
-        let held = keytab.now().map_err(|why| KerberosError::config(why, "replace it with a valid keytab"))?;
-        let service = service(&held, config)?;
-        let creds = Credentials::acquire(config, &service, &held)?;
+        let held =
+            keytab.current().map_err(|why| KerberosError::config(why, "replace it with a valid keytab"))?;
+        let service = resolve_service_name(&held, config)?;
+        let creds = AcceptorCredentials::acquire(config, &service, &held)?;
         Ok(Acceptor { creds, keytab, service, names, meters })
     }
 
     /// Lists the principals and key version numbers that the keytab currently holds for the service, as text
     /// for the log. Fails if the keytab is unreadable or has no key for the service.
-    pub fn look(&self) -> Result<String, String> {
-        let keytab = self.keytab.now()?;
+    pub fn describe_keys(&self) -> Result<String, String> {
+        let keytab = self.keytab.current()?;
         let mut keys: Vec<String> =
             keytab.of_service(&self.service).map(|e| format!("{} kvno {}", e.principal(), e.kvno)).collect();
         keys.dedup();
@@ -111,7 +112,7 @@ impl Acceptor {
 
 /// Returns the service name of the configured principal, spelled as in the keytab. Fails if the keytab has no
 /// key for that principal.
-fn service(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosError> {
+fn resolve_service_name(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosError> {
     let (path, principal) = (config.keytab.display(), &config.principal);
     let of_service = || {
         let alone = !principal.contains(['/', '@']);
@@ -120,134 +121,151 @@ fn service(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosErr
     // The setting is either a service name or a principal. An exact match is preferred to one that differs in
     // case.
     let exact = keytab.of_service(principal).next();
-    if let Some(entry) = exact.or_else(|| keytab.named(principal)).or_else(of_service) {
+    if let Some(entry) = exact.or_else(|| keytab.find_principal(principal)).or_else(of_service) {
         return Ok(entry.primary().to_owned());
     }
     let held = keytab.principals().join(", ");
     let held = if held.is_empty() { "no keys" } else { &held };
     let what = format!("the keytab {path} has no key for {principal}; it contains {held}");
-    Err(KerberosError::config(what, "export that principal to the keytab, or correct the configured principal"))
+    Err(KerberosError::config(
+        what,
+        "export that principal to the keytab, or correct the configured principal",
+    ))
 }
 
 /// The progress of a GSSAPI exchange.
-enum State {
+enum AcceptState {
     /// Waiting for the client's AP-REQ.
     Start,
     /// The server has sent the AP-REP and expects an empty token in response.
-    Offer(Login),
+    AwaitingEmptyToken(SaslLogin),
     /// The server has offered its security layers and expects the client's choice.
-    Choice(Login),
-    Over,
+    AwaitingLayerChoice(SaslLogin),
+    Finished,
 }
 
 /// The result of processing one token from the client.
 #[derive(Debug)]
-pub(super) enum Next {
+pub(super) enum AcceptStep {
     /// Send this token to the client and wait for its next one.
     Reply(Vec<u8>),
     /// The client is authenticated. There is no further token to send.
-    Done(Login),
+    Done(SaslLogin),
 }
 
 /// One GSSAPI authentication of one client.
-pub(super) struct Exchange {
+pub(super) struct GssapiExchange {
     acceptor: Arc<Acceptor>,
     /// Created when the AP-REQ arrives, because the service name in the ticket determines which credential
     /// the context needs.
     context: Option<ServerCtx>,
-    state: State,
+    state: AcceptState,
 }
 
-impl Exchange {
+impl GssapiExchange {
     /// Creates an exchange that expects the client's first token.
-    pub fn new(acceptor: Arc<Acceptor>) -> Exchange {
-        Exchange { acceptor, context: None, state: State::Start }
+    pub fn new(acceptor: Arc<Acceptor>) -> GssapiExchange {
+        GssapiExchange { acceptor, context: None, state: AcceptState::Start }
     }
 
     /// Processes the client's next token. After an error, every further token is rejected.
-    pub fn step(&mut self, token: &[u8]) -> Result<Next, AuthError> {
+    pub fn step(&mut self, token: &[u8]) -> Result<AcceptStep, AuthError> {
         // The state stays `Finished` unless a handler succeeds and sets the next one.
-        match std::mem::replace(&mut self.state, State::Over) {
-            State::Start => self.ticket(token),
-            State::Offer(login) if token.is_empty() => self.offer(login),
-            State::Offer(login) => Err(sequence("an answer to the AP-REP that is not empty", login)),
-            State::Choice(login) => self.choice(token, login),
-            State::Over => Err(Refusal::new(Reason::SaslSequence, "a token behind the last one").into()),
+        match std::mem::replace(&mut self.state, AcceptState::Finished) {
+            AcceptState::Start => self.handle_ap_req(token),
+            AcceptState::AwaitingEmptyToken(login) if token.is_empty() => self.offer_layers(login),
+            AcceptState::AwaitingEmptyToken(login) => {
+                Err(sequence_error("the client's response to the AP-REP is not empty", login))
+            }
+            AcceptState::AwaitingLayerChoice(login) => self.handle_layer_choice(token, login),
+            AcceptState::Finished => {
+                Err(AuthRefusal::new(Reason::SaslSequence, "received a token after the exchange had ended")
+                    .into())
+            }
         }
     }
 
     /// Processes the first token, the AP-REQ. The client's identity is established and checked in this step.
-    fn ticket(&mut self, token: &[u8]) -> Result<Next, AuthError> {
-        let request = token::ap_req(token).map_err(|what| Refusal::new(Reason::KrbBadToken, what))?;
-        let (login, reply) = self.open(&request, token)?;
+    fn handle_ap_req(&mut self, token: &[u8]) -> Result<AcceptStep, AuthError> {
+        let request = token::ap_req(token).map_err(|what| AuthRefusal::new(Reason::KrbBadToken, what))?;
+        let (login, reply) = self.accept_ticket(&request, token)?;
         match reply {
             Some(reply) => {
-                self.state = State::Offer(login);
-                Ok(Next::Reply(reply))
+                self.state = AcceptState::AwaitingEmptyToken(login);
+                Ok(AcceptStep::Reply(reply))
             }
             // The client did not request mutual authentication, so there is no AP-REP and the offer follows
             // at once.
-            None => self.offer(login),
+            None => self.offer_layers(login),
         }
     }
 
     /// Has the library verify `token`, of which `request` is the parsed form. Returns the client's identity
     /// and, if the client requested mutual authentication, the AP-REP.
-    pub(super) fn open(
+    pub(super) fn accept_ticket(
         &mut self,
         request: &ApReq<'_>,
         token: &[u8],
-    ) -> Result<(Login, Option<Vec<u8>>), AuthError> {
+    ) -> Result<(SaslLogin, Option<Vec<u8>>), AuthError> {
         let Acceptor { creds, service, .. } = &*self.acceptor;
-        let keytab = self.acceptor.keytab.now();
+        let keytab = self.acceptor.keytab.current();
         let held = keytab.as_deref().ok();
-        let context = self.context.insert(ServerCtx::new(Some(creds.of(service, &request.service, held))));
+        let context =
+            self.context.insert(ServerCtx::new(Some(creds.for_ticket(service, &request.service, held))));
         let accepted = context.step(token, None);
         // The library does not expose the details of a ticket, so decrypt it here as well. The result is used
         // for error messages, metrics and the expiry time, but not to decide whether the ticket is valid.
-        let opened = held.and_then(|keytab| skew::open(request, keytab, service));
+        let opened = held.and_then(|keytab| skew::decrypt_ap_req(request, keytab, service));
         let reply = accepted.map_err(|error| {
             let keytab = keytab.as_deref().map_err(String::as_str);
             let now_ms = clock::wall_ms();
-            Case { error, request, keytab, opened: opened.as_ref(), service, now_ms }.explain()
+            RejectedApReq { error, request, keytab, decrypted: opened.as_ref(), service, now_ms }.explain()
         })?;
         // The server never acts on behalf of a client, so it discards any credential that the client has
         // delegated.
         drop(context.take_delegated_cred());
         if !context.is_complete() {
-            return Err(Refusal::new(Reason::KrbBadToken, "a third message is asked for (DCE style)").into());
+            return Err(AuthRefusal::new(
+                Reason::KrbBadToken,
+                "the client requested DCE-style authentication, which is not supported",
+            )
+            .into());
         }
-        let info = context.info().map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()))?;
+        let info = context.info().map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
         let client = opened.as_ref().map(|opened| opened.client.as_str());
         creds.refuse_replay(request.authenticator.cipher, client)?;
-        let login = self.judge(&info, request, opened.as_ref())?;
+        let login = self.identify_client(&info, request, opened.as_ref())?;
         Ok((login, reply.filter(|reply| !reply.is_empty()).map(|reply| reply.to_vec())))
     }
 
     /// Checks the client and service names of an accepted ticket, maps the client to its ACL id, and records
     /// metrics.
-    fn judge(
+    fn identify_client(
         &self,
         info: &CtxInfo,
         request: &ApReq<'_>,
-        opened: Option<&Opened>,
-    ) -> Result<Login, AuthError> {
+        opened: Option<&DecryptedTicket>,
+    ) -> Result<SaslLogin, AuthError> {
         let shown = |name: &libgssapi::name::Name| name.display_name().map(|text| text.to_vec());
-        let client = shown(&info.source_name).map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()))?;
-        let service = shown(&info.target_name).map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()))?;
+        let client =
+            shown(&info.source_name).map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
+        let service =
+            shown(&info.target_name).map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
         let service = names::text(&service);
-        let client = names::identity(&client)?;
+        let client = names::validate_identity(&client)?;
         if info.flags.contains(CtxFlags::GSS_C_ANON_FLAG) {
-            return Err(Refusal::new(Reason::NameShape, "an anonymous login").of(client).into());
+            return Err(AuthRefusal::new(Reason::NameShape, "anonymous authentication is not allowed")
+                .with_peer_name(client)
+                .into());
         }
         // The credential may cover every key in the keytab, so the library can accept a ticket for another
         // service.
         if names::primary(&service) != self.acceptor.service {
-            return Err(wrong_service(&service, &self.acceptor.service).of(client).into());
+            return Err(wrong_service(&service, &self.acceptor.service).with_peer_name(client).into());
         }
         let id = (self.acceptor.names)(Mechanism::Gssapi, client)?;
         let now_ms = clock::wall_ms();
-        if let Some(stamped) = opened.and_then(|o| o.stamped_ms) {
+        if let Some(stamped) = opened.and_then(|o| o.client_time_ms) {
             self.acceptor.meters.skew_ms(stamped - now_ms);
         }
         if let Some(kvno) = opened.map(|o| o.kvno) {
@@ -255,44 +273,67 @@ impl Exchange {
         }
         let left = i64::try_from(info.lifetime.as_secs()).unwrap_or(i64::MAX);
         let ends = opened.map_or_else(|| (now_ms / 1000).saturating_add(left), |o| o.ends);
-        Ok(Login {
+        Ok(SaslLogin {
             mechanism: Mechanism::Gssapi,
             principal: client.to_owned(),
             id,
             service: Some(service),
-            ends: Some(ends),
+            expires_at: Some(ends),
         })
     }
 
     /// Returns the offer of security layers. As RFC 4752 requires, it is integrity-protected but not
     /// encrypted.
-    fn offer(&mut self, login: Login) -> Result<Next, AuthError> {
+    fn offer_layers(&mut self, login: SaslLogin) -> Result<AcceptStep, AuthError> {
         let Some(context) = &mut self.context else {
-            return Err(sequence("an offer without a ticket", login));
+            return Err(sequence_error(
+                "cannot offer security layers before a ticket has been accepted",
+                login,
+            ));
         };
-        let offer = context.wrap(false, &OFFER);
-        let offer = offer.map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()).of(&login.principal))?;
-        self.state = State::Choice(login);
-        Ok(Next::Reply(offer.to_vec()))
+        let offer = context.wrap(false, &LAYER_OFFER);
+        let offer = offer.map_err(|e| {
+            AuthRefusal::new(Reason::KrbOther, e.to_string()).with_peer_name(&login.principal)
+        })?;
+        self.state = AcceptState::AwaitingLayerChoice(login);
+        Ok(AcceptStep::Reply(offer.to_vec()))
     }
 
     /// Processes the client's last token. It contains the chosen layer (one byte), a maximum message size
     /// (three bytes) and an optional authorization id.
-    fn choice(&mut self, token: &[u8], login: Login) -> Result<Next, AuthError> {
-        let refuse = |reason, detail: String| Err(Refusal::new(reason, detail).of(&login.principal).into());
+    fn handle_layer_choice(&mut self, token: &[u8], login: SaslLogin) -> Result<AcceptStep, AuthError> {
+        let refuse = |reason, detail: String| {
+            Err(AuthRefusal::new(reason, detail).with_peer_name(&login.principal).into())
+        };
         let plain = match self.context.as_mut().map(|context| unwrap(context, token)) {
             Some(Ok(plain)) => plain,
-            Some(Err(error)) => return refuse(Reason::KrbBadToken, format!("the last token: {error}")),
-            None => return refuse(Reason::SaslSequence, "a choice without a ticket".to_owned()),
+            Some(Err(error)) => {
+                return refuse(
+                    Reason::KrbBadToken,
+                    format!("the client's choice of a security layer cannot be unwrapped: {error}"),
+                );
+            }
+            None => {
+                return refuse(
+                    Reason::SaslSequence,
+                    "the client chose a security layer before sending a ticket".to_owned(),
+                );
+            }
         };
         let Some(([layer, _, _, _], authzid)) = plain.split_first_chunk::<4>() else {
-            return refuse(Reason::KrbBadToken, format!("the last token holds {} bytes", plain.len()));
+            return refuse(
+                Reason::KrbBadToken,
+                format!("the client's choice of a security layer has only {} bytes", plain.len()),
+            );
         };
         if *layer != NO_LAYER {
-            return refuse(Reason::SaslLayer, format!("layer {layer} of which only {NO_LAYER} is offered"));
+            return refuse(
+                Reason::SaslLayer,
+                format!("the client chose security layer {layer}, but only {NO_LAYER} (none) is offered"),
+            );
         }
-        note_asked(&String::from_utf8_lossy(authzid), &login);
-        Ok(Next::Done(login))
+        log_ignored_authzid(&String::from_utf8_lossy(authzid), &login);
+        Ok(AcceptStep::Done(login))
     }
 }
 
@@ -300,16 +341,21 @@ impl Exchange {
 ///
 /// A client may send its short name, a name in different case, or the name it used before the KDC
 /// canonicalized it. This is not an error. As in ZooKeeper, only the ticket determines the identity.
-fn note_asked(asked: &str, login: &Login) {
+fn log_ignored_authzid(asked: &str, login: &SaslLogin) {
     if asked.is_empty() || asked == login.principal || asked == login.id {
         return;
     }
     let asked: String = asked.chars().take(QUOTED_INPUT).collect();
     let (principal, id) = (&login.principal, &login.id);
-    info!(principal, id, ?asked, "a client requested an authorization id that differs from its ticket; using the identity in the \
-         ticket");
+    info!(
+        principal,
+        id,
+        ?asked,
+        "a client requested an authorization id that differs from its ticket; using the identity in the \
+         ticket"
+    );
 }
 
-fn sequence(what: &str, login: Login) -> AuthError {
-    Refusal::new(Reason::SaslSequence, what).of(login.principal).into()
+fn sequence_error(what: &str, login: SaslLogin) -> AuthError {
+    AuthRefusal::new(Reason::SaslSequence, what).with_peer_name(login.principal).into()
 }

@@ -15,16 +15,16 @@ use tracing::debug;
 use super::acceptor::GssapiConfig;
 use super::auth_error::AuthError;
 use super::errors::KerberosError;
-use super::ffi::{self, Role};
+use super::ffi::{self, CredentialUsage};
 use super::keytab::Keytab;
 use super::krb5_conf::{DEFAULT_CLOCK_SKEW, Krb5Conf};
 use super::replay::{Freshness, ReplayCache};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::os::clock;
 
 /// The names of the keytab and the replay cache, as key-value pairs for `gss_acquire_cred_from`.
-type Store = Vec<(&'static CStr, String)>;
+type CredentialStore = Vec<(&'static CStr, String)>;
 
 /// The component that detects replayed authenticators. There is deliberately no variant that disables
 /// detection.
@@ -36,8 +36,8 @@ enum ReplayProtection {
     Oxkeeper(Mutex<ReplayCache>),
 }
 
-pub(super) struct Credentials {
-    store: Store,
+pub(super) struct AcceptorCredentials {
+    store: CredentialStore,
     /// A credential for the keys of `service/<host>`, for any host. It is unset until the keytab has such a
     /// principal.
     hosts: OnceLock<Cred>,
@@ -46,16 +46,16 @@ pub(super) struct Credentials {
     replays: ReplayProtection,
 }
 
-impl Credentials {
+impl AcceptorCredentials {
     pub fn acquire(
         config: &GssapiConfig,
         service: &str,
         keytab: &Keytab,
-    ) -> Result<Credentials, KerberosError> {
+    ) -> Result<AcceptorCredentials, KerberosError> {
         let store = vec![(c"keytab", format!("FILE:{}", config.keytab.display()))];
         let acquired = match &config.replay_cache {
-            None => Credentials::from_store(store, ReplayProtection::Library),
-            Some(cache) => Credentials::with_replay_cache(store, cache)?,
+            None => AcceptorCredentials::from_store(store, ReplayProtection::Library),
+            Some(cache) => AcceptorCredentials::with_replay_cache(store, cache)?,
         };
         let credentials = acquired.map_err(|error| {
             let what =
@@ -63,17 +63,20 @@ impl Credentials {
             KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
         })?;
         // The library may look up this host's name in DNS here. Do it now, so that the first client does not wait.
-        credentials.of_hosts(service, Some(keytab));
+        credentials.host_based(service, Some(keytab));
         Ok(credentials)
     }
 
     /// Acquires the credentials with a replay cache at `cache`. The outer error means that the replay cache
     /// is unusable, and the inner one that the library cannot use the keytab.
-    fn with_replay_cache(store: Store, cache: &Path) -> Result<Result<Credentials, GssError>, KerberosError> {
+    fn with_replay_cache(
+        store: CredentialStore,
+        cache: &Path,
+    ) -> Result<Result<AcceptorCredentials, GssError>, KerberosError> {
         let with_cache = |name: String| [store.as_slice(), &[(c"rcache", name)]].concat();
         check_writable(cache)?;
         let file2 = with_cache(format!("file2:{}", cache.display()));
-        let error = match Credentials::from_store(file2, ReplayProtection::Library) {
+        let error = match AcceptorCredentials::from_store(file2, ReplayProtection::Library) {
             Ok(credentials) => return Ok(Ok(credentials)),
             Err(error) => error,
         };
@@ -81,17 +84,21 @@ impl Credentials {
         // know the cache type `file2`. If the real problem is the keytab, the second attempt fails as well.
         debug!(%error, "the Kerberos library rejected the replay cache type file2; using Oxkeeper's own replay cache");
         let clock_skew = Krb5Conf::of_process().clock_skew().max(DEFAULT_CLOCK_SKEW);
-        let own = ReplayCache::load(cache, clock_skew).map_err(|error| unusable(cache, &error))?;
+        let own =
+            ReplayCache::load(cache, clock_skew).map_err(|error| unwritable_cache_error(cache, &error))?;
         check_writable(own.path())?;
-        Ok(Credentials::from_store(
+        Ok(AcceptorCredentials::from_store(
             with_cache("none:".to_owned()),
             ReplayProtection::Oxkeeper(Mutex::new(own)),
         ))
     }
 
-    fn from_store(store: Store, replays: ReplayProtection) -> Result<Credentials, GssError> {
-        let all = ffi::credential(Role::Accept, &store)?;
-        Ok(Credentials { store, hosts: OnceLock::new(), all, replays })
+    fn from_store(
+        store: CredentialStore,
+        replays: ReplayProtection,
+    ) -> Result<AcceptorCredentials, GssError> {
+        let all = ffi::acquire_credential(CredentialUsage::Accept, &store)?;
+        Ok(AcceptorCredentials { store, hosts: OnceLock::new(), all, replays })
     }
 
     /// Returns the credential for accepting a ticket that was issued for the principal `ticket` (without
@@ -101,22 +108,22 @@ impl Credentials {
     /// the ticket as the ticket's target. If keys are shared, that may be Active Directory's `HOST$` instead
     /// of the service. The credential for `service/<host>` is therefore preferred. The one for all keys is
     /// needed for a principal without a host, which GSSAPI cannot select in any other way.
-    pub fn of(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
+    pub fn for_ticket(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
         let without_host = keytab.is_some_and(|keytab| keytab.entries.iter().any(|e| e.name == service));
         if ticket == service && without_host {
             return self.all.clone();
         }
-        self.of_hosts(service, keytab).unwrap_or(&self.all).clone()
+        self.host_based(service, keytab).unwrap_or(&self.all).clone()
     }
 
     /// Returns the credential for `service/<host>`. It is acquired on the first call at which the keytab has
     /// such a principal.
-    fn of_hosts(&self, service: &str, keytab: Option<&Keytab>) -> Option<&Cred> {
+    fn host_based(&self, service: &str, keytab: Option<&Keytab>) -> Option<&Cred> {
         if let Some(hosts) = self.hosts.get() {
             return Some(hosts);
         }
         keytab?.of_service(service).find(|entry| entry.name != service)?;
-        let hosts = ffi::credential(Role::AcceptAs(service), &self.store).ok()?;
+        let hosts = ffi::acquire_credential(CredentialUsage::AcceptAs(service), &self.store).ok()?;
         Some(self.hosts.get_or_init(|| hosts))
     }
 
@@ -126,19 +133,19 @@ impl Credentials {
     /// This must be called with the encrypted authenticator of every token that the library has accepted.
     pub fn refuse_replay(&self, authenticator: &[u8], client: Option<&str>) -> Result<(), AuthError> {
         let ReplayProtection::Oxkeeper(cache) = &self.replays else { return Ok(()) };
-        let of_client = |refusal: Refusal| match client {
-            Some(client) => refusal.of(client),
+        let of_client = |refusal: AuthRefusal| match client {
+            Some(client) => refusal.with_peer_name(client),
             None => refusal,
         };
         let mut cache = cache.lock();
         match cache.record(authenticator, clock::wall_ms() / 1000) {
             Ok(Freshness::Fresh) => Ok(()),
             Ok(Freshness::Replayed) => {
-                Err(AuthError::Refused(of_client(Refusal::new(Reason::KrbReplay, "Request is a replay"))))
+                Err(AuthError::Refused(of_client(AuthRefusal::new(Reason::KrbReplay, "Request is a replay"))))
             }
             Err(error) => {
                 let detail = format!("the replay cache cannot be used: {}: {error}", cache.path().display());
-                Err(AuthError::Broken(of_client(Refusal::new(Reason::KrbOther, detail))))
+                Err(AuthError::Broken(of_client(AuthRefusal::new(Reason::KrbOther, detail))))
             }
         }
     }
@@ -154,10 +161,10 @@ fn check_writable(cache: &Path) -> Result<(), KerberosError> {
         return Ok(());
     }
     let file = OpenOptions::new().create(true).append(true).mode(0o600).open(cache);
-    file.map(drop).map_err(|error| unusable(cache, &error))
+    file.map(drop).map_err(|error| unwritable_cache_error(cache, &error))
 }
 
-fn unusable(cache: &Path, error: &io::Error) -> KerberosError {
+fn unwritable_cache_error(cache: &Path, error: &io::Error) -> KerberosError {
     let what = format!("the replay cache {} cannot be written: {error}", cache.display());
     KerberosError::config(what, "make its directory writable for the server's user")
 }

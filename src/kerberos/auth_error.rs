@@ -1,11 +1,11 @@
 //! Passes authentication failures through rsasl.
 //!
-//! A mechanism reports a failure by wrapping a [`Refusal`] in rsasl's `SessionError`. The code that drives
+//! A mechanism reports a failure by wrapping a [`AuthRefusal`] in rsasl's `SessionError`. The code that drives
 //! the session extracts it again with the functions in this module.
 //!
 //! # Invariants
 //!
-//! * A [`Refusal`] raised by a mechanism reaches the caller of the session unchanged.
+//! * A [`AuthRefusal`] raised by a mechanism reaches the caller of the session unchanged.
 //! * Every other session error also becomes a refusal. No error leads to a successful authentication.
 
 use std::error::Error;
@@ -15,29 +15,29 @@ use rsasl::mechanism::{MechanismError, MechanismErrorKind};
 use rsasl::prelude::SessionError;
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Refusal, SaslStep};
+use crate::auth::sasl::{AuthRefusal, SaslStep};
 
 /// The peer failed authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refused(pub Refusal);
+pub struct Refused(pub AuthRefusal);
 
 /// The client could not be authenticated because of a server-side or temporary problem. The server closes the
 /// connection without a reply, so that the client retries, possibly on another server, instead of giving up
 /// permanently.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Broken(pub Refusal);
+pub struct Broken(pub AuthRefusal);
 
 /// A failed authentication, classified by whether the client is at fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum AuthError {
     /// See [`Refused`].
-    Refused(Refusal),
+    Refused(AuthRefusal),
     /// See [`Broken`].
-    Broken(Refusal),
+    Broken(AuthRefusal),
 }
 
-impl From<Refusal> for AuthError {
-    fn from(refusal: Refusal) -> AuthError {
+impl From<AuthRefusal> for AuthError {
+    fn from(refusal: AuthRefusal) -> AuthError {
         AuthError::Refused(refusal)
     }
 }
@@ -70,8 +70,8 @@ mechanism_error!(Refused, Broken);
 
 /// Extracts the refusal from a session error. Returns `None` if the error came from rsasl rather than from a
 /// mechanism.
-pub fn of(error: &SessionError) -> Option<Refusal> {
-    raised(error).map(|no| match no {
+pub fn refusal_of(error: &SessionError) -> Option<AuthRefusal> {
+    downcast(error).map(|no| match no {
         AuthError::Refused(refusal) | AuthError::Broken(refusal) => refusal,
     })
 }
@@ -79,14 +79,14 @@ pub fn of(error: &SessionError) -> Option<Refusal> {
 /// Converts a session error into the step that the server takes. Errors from rsasl itself are reported as a
 /// token that is out of sequence.
 pub fn step_of(error: &SessionError) -> SaslStep {
-    match raised(error) {
+    match downcast(error) {
         Some(AuthError::Refused(refusal)) => SaslStep::Refused(refusal),
-        Some(AuthError::Broken(refusal)) => SaslStep::Broken(refusal),
-        None => SaslStep::Refused(Refusal::new(Reason::SaslSequence, error.to_string())),
+        Some(AuthError::Broken(refusal)) => SaslStep::ServerError(refusal),
+        None => SaslStep::Refused(AuthRefusal::new(Reason::SaslSequence, error.to_string())),
     }
 }
 
-fn raised(error: &SessionError) -> Option<AuthError> {
+fn downcast(error: &SessionError) -> Option<AuthError> {
     let SessionError::MechanismError(error) = error else { return None };
     let error: &(dyn Error + 'static) = error.as_ref();
     let refused = error.downcast_ref().map(|Refused(refusal)| AuthError::Refused(refusal.clone()));
@@ -99,13 +99,13 @@ mod tests {
 
     #[test]
     fn a_refusal_comes_out_as_it_went_in() {
-        let refusal = Refusal::new(Reason::KrbSkew, "412 s").of("alice@ZK.TEST");
+        let refusal = AuthRefusal::new(Reason::KrbSkew, "412 s").with_peer_name("alice@ZK.TEST");
         let error = SessionError::from(Refused(refusal.clone()));
-        assert_eq!(of(&error), Some(refusal.clone()));
+        assert_eq!(refusal_of(&error), Some(refusal.clone()));
         assert_eq!(step_of(&error), SaslStep::Refused(refusal.clone()));
-        assert_eq!(step_of(&SessionError::from(Broken(refusal.clone()))), SaslStep::Broken(refusal));
+        assert_eq!(step_of(&SessionError::from(Broken(refusal.clone()))), SaslStep::ServerError(refusal));
         let other = SessionError::InputDataRequired;
-        assert_eq!(of(&other), None);
+        assert_eq!(refusal_of(&other), None);
         assert!(matches!(step_of(&other), SaslStep::Refused(r) if r.reason == Reason::SaslSequence));
     }
 }

@@ -15,15 +15,15 @@ use super::acceptor::GssapiConfig;
 use super::default_keytab::keytab_of;
 use super::digest_md5::{self, DigestConfig};
 use super::errors::KerberosError;
-use super::server::{Digest, Meters, Names, SaslServerConfig};
+use super::server::{DigestMode, KerberosMetrics, NameMapper, SaslServerConfig};
 use crate::config::Settings;
-use crate::config::jaas::{Jaas, LoginModule, Module, Section};
+use crate::config::jaas::{Jaas, JaasSection, LoginModule, LoginModuleKind};
 
 /// The file name of the replay cache. It is in the data directory because it must survive a restart and must
 /// not be shared with another server.
 const REPLAY_CACHE: &str = "krb5.rcache2";
 /// The service name that is used if `kerberos.principal` is not set.
-const SERVICE: &str = "zookeeper";
+const DEFAULT_SERVICE: &str = "zookeeper";
 
 /// Returns the mechanisms that clients may authenticate with. The result is empty if none is configured.
 ///
@@ -32,10 +32,10 @@ const SERVICE: &str = "zookeeper";
 /// Fails if the JAAS section has no supported login module, lacks a keytab or principal, or has an invalid
 /// user. Also fails if authentication is required but the JAAS file has no such section and `kerberos.keytab`
 /// is not set.
-pub fn of(
+pub fn from_settings(
     settings: &Settings,
-    names: Names,
-    meters: Arc<dyn Meters>,
+    names: NameMapper,
+    meters: Arc<dyn KerberosMetrics>,
 ) -> Result<SaslServerConfig, KerberosError> {
     let auth = &settings.auth;
     let mut config = SaslServerConfig { gssapi: None, digest: None, names, meters };
@@ -44,31 +44,33 @@ pub fn of(
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig));
     match (section, &settings.jaas) {
         (Some(section), _) => {
-            let place = Place { file, section };
+            let place = LocatedSection { file, section };
             let module = place.module()?;
-            match module.module() {
-                Module::Kerberos | Module::IbmKerberos => {
+            match module.kind() {
+                LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
                     config.gssapi = Some(place.gssapi(module, replay_cache)?);
                 }
                 // Handled below, because a digest module may also appear next to a Kerberos module.
-                Module::Digest => {}
-                Module::Other => {
-                    let what = place
-                        .says(module.line, &format!("the login module {} is not supported", module.class));
+                LoginModuleKind::Digest => {}
+                LoginModuleKind::Other => {
+                    let what = place.with_location(
+                        module.line,
+                        &format!("the login module {} is not supported", module.class),
+                    );
                     return Err(KerberosError::config(what, "use Krb5LoginModule or DigestLoginModule"));
                 }
             }
-            if let Some(module) = section.modules.iter().find(|m| m.module() == Module::Digest) {
+            if let Some(module) = section.modules.iter().find(|m| m.kind() == LoginModuleKind::Digest) {
                 config.digest = Some(place.digest(module, settings)?);
             }
         }
-        (None, Some(jaas)) if demanded(settings) && auth.kerberos_keytab.is_none() => {
-            return Err(missing(file, &auth.sasl_serverconfig, jaas));
+        (None, Some(jaas)) if sasl_required(settings) && auth.kerberos_keytab.is_none() => {
+            return Err(missing_section_error(file, &auth.sasl_serverconfig, jaas));
         }
         (None, _) => {}
     }
     if let (None, Some(keytab)) = (&config.gssapi, &auth.kerberos_keytab) {
-        let principal = auth.kerberos_principal.clone().unwrap_or_else(|| SERVICE.to_owned());
+        let principal = auth.kerberos_principal.clone().unwrap_or_else(|| DEFAULT_SERVICE.to_owned());
         let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
         config.gssapi = Some(GssapiConfig { keytab: keytab.clone(), principal, replay_cache });
     }
@@ -86,48 +88,57 @@ pub fn own_principal(settings: &Settings) -> Option<String> {
 }
 
 /// Returns whether clients must authenticate with SASL before they can use a session.
-fn demanded(settings: &Settings) -> bool {
+fn sasl_required(settings: &Settings) -> bool {
     let auth = &settings.auth;
     let enforced = auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl");
     auth.session_require_client_sasl_auth || (auth.enforce_auth_enabled && enforced)
 }
 
-fn missing(file: &Path, name: &str, jaas: &Jaas) -> KerberosError {
+fn missing_section_error(file: &Path, name: &str, jaas: &Jaas) -> KerberosError {
     let had: Vec<String> = jaas.sections.iter().map(|s| format!("{} (line {})", s.name, s.line)).collect();
     let had = if had.is_empty() { "no sections".to_owned() } else { had.join(", ") };
-    let what = format!("authentication is required, but {} has no section {name}; it contains {had}", file.display());
-    KerberosError::config(what, format!("add a section named {name}, or set sasl.serverconfig to an existing section"))
+    let what = format!(
+        "authentication is required, but {} has no section {name}; it contains {had}",
+        file.display()
+    );
+    KerberosError::config(
+        what,
+        format!("add a section named {name}, or set sasl.serverconfig to an existing section"),
+    )
 }
 
 /// A JAAS section together with the path of its file, so that errors can give the location.
-struct Place<'a> {
+struct LocatedSection<'a> {
     file: &'a Path,
-    section: &'a Section,
+    section: &'a JaasSection,
 }
 
-impl<'a> Place<'a> {
+impl<'a> LocatedSection<'a> {
     /// Prefixes a message with the file, line and section that it refers to.
-    fn says(&self, line: usize, what: &str) -> String {
+    fn with_location(&self, line: usize, what: &str) -> String {
         format!("{}:{line}: section {}: {what}", self.file.display(), self.section.name)
     }
 
     fn module(&self) -> Result<&'a LoginModule, KerberosError> {
         self.section.login_module().ok_or_else(|| {
-            let what = self.says(self.section.line, "no login module");
+            let what = self.with_location(self.section.line, "no login module");
             KerberosError::config(what, "add Krb5LoginModule or DigestLoginModule")
         })
     }
 
     /// Reads the users of a `DigestLoginModule`. DIGEST-MD5 is enabled only if the section has such a module.
-    fn digest(&self, module: &LoginModule, settings: &Settings) -> Result<Digest, KerberosError> {
-        if digest_md5::forbidden(settings.auth.fips_mode_written) {
-            return Ok(Digest::Forbidden);
+    fn digest(&self, module: &LoginModule, settings: &Settings) -> Result<DigestMode, KerberosError> {
+        if digest_md5::forbidden_by_fips(settings.auth.explicit_fips_mode) {
+            return Ok(DigestMode::Forbidden);
         }
         let super_password = settings.auth.sasl_super_password.as_ref();
         let users = DigestConfig::of_clients(module, super_password).map_err(|what| {
-            KerberosError::config(self.says(module.line, &what), "correct the user_ entries of this module")
+            KerberosError::config(
+                self.with_location(module.line, &what),
+                "correct the user_ entries of this module",
+            )
         })?;
-        Ok(Digest::Users(Arc::new(users)))
+        Ok(DigestMode::Users(Arc::new(users)))
     }
 
     fn gssapi(
@@ -136,7 +147,8 @@ impl<'a> Place<'a> {
         replay_cache: Option<std::path::PathBuf>,
     ) -> Result<GssapiConfig, KerberosError> {
         let kerberos = module.kerberos().unwrap_or_default();
-        let lacks = |what: &str, cure: &str| KerberosError::config(self.says(module.line, what), cure);
+        let lacks =
+            |what: &str, cure: &str| KerberosError::config(self.with_location(module.line, what), cure);
         let keytab = keytab_of(&kerberos);
         // In Java, the principal `*` means any principal in the keytab. That is not supported, because the
         // service name is derived from the principal.
@@ -147,10 +159,12 @@ impl<'a> Place<'a> {
             )
         })?;
         let keytab = keytab.ok_or_else(|| {
-            let cure = match module.module() {
-                Module::IbmKerberos => "add useKeytab=\"file:/path/to/keytab\" and credsType=both",
-                _ => "add useKeyTab=true and keyTab=\"/path/to/keytab\"; a ticket cache is not enough to \
-                     authenticate clients",
+            let cure = match module.kind() {
+                LoginModuleKind::IbmKerberos => "add useKeytab=\"file:/path/to/keytab\" and credsType=both",
+                _ => {
+                    "add useKeyTab=true and keyTab=\"/path/to/keytab\"; a ticket cache is not enough to \
+                     authenticate clients"
+                }
             };
             lacks("no keytab", cure)
         })?;
@@ -160,7 +174,7 @@ impl<'a> Place<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::server::NoMeters;
+    use super::super::server::NoKerberosMetrics;
     use super::*;
     use crate::config::jaas::parse_jaas;
     use std::path::PathBuf;
@@ -171,11 +185,12 @@ mod tests {
         settings.auth.login_config = Some(PathBuf::from("/etc/jaas.conf"));
         settings.auth.session_require_client_sasl_auth = demanded;
         settings.jaas = Some(Arc::new(parse_jaas(text, &|_| None).unwrap()));
-        of(&settings, Arc::new(|_, name| Ok(name.to_owned())), Arc::new(NoMeters)).map_err(|e| e.to_string())
+        from_settings(&settings, Arc::new(|_, name| Ok(name.to_owned())), Arc::new(NoKerberosMetrics))
+            .map_err(|e| e.to_string())
     }
 
     #[test]
-    fn both_vendors_forms_say_the_same() {
+    fn sun_and_ibm_modules_give_the_same_config() {
         let sun = "Server {\n com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true\n \
                    keyTab=\"/etc/zk.keytab\" storeKey=true principal=\"zookeeper/zk1@R\"; };";
         let ibm = "Server { com.ibm.security.auth.module.Krb5LoginModule required\n \
@@ -207,11 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn plain_keys_are_enough() {
+    fn zoo_cfg_keys_work_without_a_jaas_file() {
         let mut settings = Settings::default();
         settings.auth.kerberos_keytab = Some(PathBuf::from("/etc/zk.keytab"));
-        let read = || -> Names { Arc::new(|_, name| Ok(name.to_owned())) };
-        let principal = |s: &Settings| of(s, read(), Arc::new(NoMeters)).unwrap().gssapi.unwrap().principal;
+        let read = || -> NameMapper { Arc::new(|_, name| Ok(name.to_owned())) };
+        let principal = |s: &Settings| {
+            from_settings(s, read(), Arc::new(NoKerberosMetrics)).unwrap().gssapi.unwrap().principal
+        };
         assert_eq!(principal(&settings), "zookeeper");
         settings.auth.kerberos_principal = Some("mr_zk/hadoop.hadoop.com".to_owned());
         assert_eq!(principal(&settings), "mr_zk/hadoop.hadoop.com");
@@ -223,7 +240,7 @@ mod tests {
         let digest =
             "org.apache.zookeeper.server.auth.DigestLoginModule required user_bob=\"pw\" user_super=\"s\";";
         let users = |text: &str| match of_jaas(text, true).unwrap().digest {
-            Some(Digest::Users(users)) => Some(users.len()),
+            Some(DigestMode::Users(users)) => Some(users.len()),
             _ => None,
         };
         assert_eq!(users(&format!("Server {{ {digest} }};")), Some(2));
@@ -238,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn kerberos_counts_behind_digest_users_unless_they_are_sufficient() {
+    fn kerberos_module_after_digest_module_is_used_unless_digest_is_sufficient() {
         let offered = |flag: &str| {
             let text = format!(
                 "Server {{ DigestLoginModule {flag} user_bob=\"pw\"; \
@@ -254,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_its_line() {
+    fn errors_name_the_missing_option_and_its_line() {
         let module = "com.sun.security.auth.module.Krb5LoginModule required";
         let says = |text: &str, demanded| of_jaas(text, demanded).err().unwrap_or_default();
         let no_principal = says(&format!("Server {{\n\n {module} useKeyTab=true keyTab=\"/k\"; }};"), false);

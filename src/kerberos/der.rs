@@ -7,7 +7,7 @@ use crate::types::der;
 
 /// A cursor over consecutive DER elements. Reading an element returns another cursor over its contents.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Der<'a>(pub &'a [u8]);
+pub(super) struct DerReader<'a>(pub &'a [u8]);
 
 /// The DER tags that occur in Kerberos messages.
 pub(super) mod tag {
@@ -28,22 +28,22 @@ pub(super) mod tag {
     }
 }
 
-impl<'a> Der<'a> {
+impl<'a> DerReader<'a> {
     /// Reads the next element and returns its tag and contents.
-    pub fn element(&mut self) -> Option<(u8, Der<'a>)> {
+    pub fn element(&mut self) -> Option<(u8, DerReader<'a>)> {
         let mut reader = der::Der(self.0);
         let element = reader.loose_element().ok()?;
         self.0 = reader.0;
-        Some((element.tag, Der(element.value)))
+        Some((element.tag, DerReader(element.value)))
     }
 
     /// Reads the next element and returns its contents, or `None` if it has a different tag.
-    pub fn expect(&mut self, tag: u8) -> Option<Der<'a>> {
+    pub fn expect(&mut self, tag: u8) -> Option<DerReader<'a>> {
         self.element().filter(|(found, _)| *found == tag).map(|(_, inside)| inside)
     }
 
     /// Reads the next element if it has this tag. Otherwise, no input is consumed.
-    pub fn optional(&mut self, tag: u8) -> Option<Der<'a>> {
+    pub fn optional(&mut self, tag: u8) -> Option<DerReader<'a>> {
         let mut ahead = *self;
         let inside = ahead.expect(tag)?;
         *self = ahead;
@@ -80,12 +80,12 @@ impl<'a> Der<'a> {
         let mut take = |n: usize| (0..n).fold(0, |sum, _| sum * 10 + number.next().unwrap_or(0));
         let (year, month, day) = (take(4), take(2), take(2));
         let (hour, minute, second) = (take(2), take(2), take(2));
-        Some(days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
+        Some(days_since_epoch(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
     }
 }
 
 /// Converts a Gregorian date to the number of days since 1970-01-01.
-fn days(year: i64, month: i64, day: i64) -> i64 {
+fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     // Count years from March, so that a leap day is the last day of its year. An era is the 400-year cycle of
     // the calendar, which has 146,097 days. There are 719,468 days from 0000-03-01 to 1970-01-01.
     let year = if month <= 2 { year - 1 } else { year };
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn elements_are_taken_in_turn_and_never_past_their_end() {
-        let mut der = Der(&[0x30, 0x03, 0x02, 0x01, 0x05, 0x04, 0x81, 0x01, 0x07]);
+        let mut der = DerReader(&[0x30, 0x03, 0x02, 0x01, 0x05, 0x04, 0x81, 0x01, 0x07]);
         let mut inside = der.expect(tag::SEQUENCE).unwrap();
         assert_eq!(inside.integer(), Some(5));
         assert!(der.optional(tag::OID).is_none());
@@ -109,15 +109,15 @@ mod tests {
         for bad in
             [&[0x30][..], &[0x30, 0x05, 0x01], &[0x30, 0x80], &[0x30, 0x85, 0, 0, 0, 0, 0], &[0x04, 0x82, 1]]
         {
-            assert!(Der(bad).element().is_none(), "{bad:?}");
+            assert!(DerReader(bad).element().is_none(), "{bad:?}");
         }
-        assert_eq!(Der(&[0x02, 0x01, 0xff]).integer(), Some(-1));
-        assert_eq!(Der(&[0x02, 0x05, 0, 0xff, 0xff, 0xff, 0xff]).integer(), Some(0xffff_ffff));
+        assert_eq!(DerReader(&[0x02, 0x01, 0xff]).integer(), Some(-1));
+        assert_eq!(DerReader(&[0x02, 0x05, 0, 0xff, 0xff, 0xff, 0xff]).integer(), Some(0xffff_ffff));
     }
 
     #[test]
-    fn times_are_those_of_the_calendar() {
-        let at = |text: &str| Der(&[&[tag::TIME, 15][..], text.as_bytes()].concat()).time();
+    fn kerberos_times_are_converted_to_unix_time() {
+        let at = |text: &str| DerReader(&[&[tag::TIME, 15][..], text.as_bytes()].concat()).time();
         assert_eq!(at("19700101000000Z"), Some(0));
         assert_eq!(at("20000229120000Z"), Some(951_825_600));
         assert_eq!(at("20261120111121Z"), Some(1_795_173_081));

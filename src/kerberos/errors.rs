@@ -14,12 +14,12 @@ use std::fmt;
 use libgssapi::error::Error;
 
 use super::auth_error::AuthError;
-use super::keytab::{Entry, Keytab, enctype_name};
+use super::keytab::{Keytab, KeytabEntry, enctype_name};
 use super::names;
-use super::skew::{Opened, in_words};
+use super::skew::{DecryptedTicket, describe_skew};
 use super::token::ApReq;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::error::Culprit;
 
 /// An error in setting up Kerberos or SASL.
@@ -28,26 +28,30 @@ pub struct KerberosError {
     /// Whether the configuration or Oxkeeper itself is at fault.
     pub culprit: Culprit,
     /// A description of the problem, with the relevant names, files and lines.
-    pub what: String,
+    pub problem: String,
     /// What the operator should do about it.
-    pub cure: String,
+    pub remedy: String,
 }
 
 impl KerberosError {
     /// Creates an error caused by the configuration, or by a file that it refers to.
     pub fn config(what: impl Into<String>, cure: impl Into<String>) -> KerberosError {
-        KerberosError { culprit: Culprit::Config, what: what.into(), cure: cure.into() }
+        KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: cure.into() }
     }
 
     /// Creates an error caused by a bug in Oxkeeper.
     pub(super) fn bug(what: impl Into<String>) -> KerberosError {
-        KerberosError { culprit: Culprit::Bug, what: what.into(), cure: "please report this as a bug".to_owned() }
+        KerberosError {
+            culprit: Culprit::Bug,
+            problem: what.into(),
+            remedy: "please report this as a bug".to_owned(),
+        }
     }
 }
 
 impl fmt::Display for KerberosError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}; {}", self.culprit, self.what, self.cure)
+        write!(f, "{}: {}; {}", self.culprit, self.problem, self.remedy)
     }
 }
 
@@ -92,7 +96,7 @@ mod krb5 {
 }
 
 /// Everything that is known about an AP-REQ that the library has rejected.
-pub(super) struct Case<'a> {
+pub(super) struct RejectedApReq<'a> {
     /// The error that the library returned.
     pub error: Error,
     /// The unencrypted fields of the request.
@@ -101,26 +105,28 @@ pub(super) struct Case<'a> {
     pub keytab: Result<&'a Keytab, &'a str>,
     /// The contents of the ticket, if any key in the keytab decrypts it. Keys of this server's service are
     /// tried first.
-    pub opened: Option<&'a Opened>,
+    pub decrypted: Option<&'a DecryptedTicket>,
     /// This server's service name.
     pub service: &'a str,
     /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
-impl Case<'_> {
+impl RejectedApReq<'_> {
     /// Determines why the request was rejected, and whether the client or the server is at fault.
     pub fn explain(&self) -> AuthError {
         let (major, minor) = (self.error.major.bits(), self.error.minor as i32);
         // The minor status holds the libkrb5 error code, which is more specific than the routine error.
         let no = match (minor, (major >> 16) & 0xff) {
-            (krb5::SKEW, _) => self.skewed().into(),
-            (krb5::REPEAT | krb5::RC_REPLAY, _) => self.plain(Reason::KrbReplay).into(),
-            (krb5::TKT_EXPIRED, _) | (_, routine::CREDENTIALS_EXPIRED) => self.expired().into(),
-            (krb5::TKT_NYV, _) => self.early().into(),
-            (krb5::ILL_CR_TKT | krb5::PATH_NOT_ACCEPTED, _) => self.plain(Reason::KrbTransit).into(),
+            (krb5::SKEW, _) => self.skew_refusal().into(),
+            (krb5::REPEAT | krb5::RC_REPLAY, _) => self.library_refusal(Reason::KrbReplay).into(),
+            (krb5::TKT_EXPIRED, _) | (_, routine::CREDENTIALS_EXPIRED) => self.expired_refusal().into(),
+            (krb5::TKT_NYV, _) => self.not_yet_valid_refusal().into(),
+            (krb5::ILL_CR_TKT | krb5::PATH_NOT_ACCEPTED, _) => {
+                self.library_refusal(Reason::KrbTransit).into()
+            }
             (krb5::ETYPE_NOSUPP | krb5::PROG_ETYPE_NOSUPP | krb5::NOPERM_ETYPE | krb5::BAD_ENCTYPE, _) => {
-                self.plain(Reason::KrbEnctype).into()
+                self.library_refusal(Reason::KrbEnctype).into()
             }
             (
                 krb5::BAD_INTEGRITY
@@ -131,125 +137,144 @@ impl Case<'_> {
                 | krb5::KT_NOTFOUND
                 | krb5::KT_KVNONOTFOUND,
                 _,
-            ) => self.no_key(),
+            ) => self.explain_missing_key(),
             (code, _) if krb5::RC.contains(&code) => {
                 let detail = format!("the replay cache cannot be used: {}", self.error);
-                AuthError::Broken(Refusal::new(Reason::KrbOther, detail))
+                AuthError::Broken(AuthRefusal::new(Reason::KrbOther, detail))
             }
             (krb5::BADMATCH | krb5::BADVERSION | krb5::MSG_TYPE | krb5::MODIFIED | krb5::INAPP_CKSUM, _)
-            | (_, routine::BAD_MECH | routine::DEFECTIVE_TOKEN) => self.plain(Reason::KrbBadToken).into(),
+            | (_, routine::BAD_MECH | routine::DEFECTIVE_TOKEN) => {
+                self.library_refusal(Reason::KrbBadToken).into()
+            }
             // Small positive codes are `errno` values: the library could not open, read or write a file.
-            (1..=200, _) => AuthError::Broken(self.file()),
+            (1..=200, _) => AuthError::Broken(self.file_refusal()),
             _ => match self.keytab {
-                Err(_) => AuthError::Broken(self.file()),
-                Ok(_) => self.plain(Reason::KrbOther).into(),
+                Err(_) => AuthError::Broken(self.file_refusal()),
+                Ok(_) => self.library_refusal(Reason::KrbOther).into(),
             },
         };
         // If the ticket could be decrypted, name the client in the refusal.
-        match (no, self.opened) {
-            (AuthError::Refused(refusal), Some(opened)) => AuthError::Refused(refusal.of(&opened.client)),
-            (AuthError::Broken(refusal), Some(opened)) => AuthError::Broken(refusal.of(&opened.client)),
+        match (no, self.decrypted) {
+            (AuthError::Refused(refusal), Some(opened)) => {
+                AuthError::Refused(refusal.with_peer_name(&opened.client))
+            }
+            (AuthError::Broken(refusal), Some(opened)) => {
+                AuthError::Broken(refusal.with_peer_name(&opened.client))
+            }
             (no, None) => no,
         }
     }
 
     /// Builds a refusal from the library's error message. This must run on the thread that got the error,
     /// because MIT Kerberos stores the message per thread and only until the next error.
-    fn plain(&self, reason: Reason) -> Refusal {
-        Refusal::new(reason, format!("{}; ticket {}", self.error, self.ticket()))
+    fn library_refusal(&self, reason: Reason) -> AuthRefusal {
+        AuthRefusal::new(reason, format!("{}; ticket {}", self.error, self.describe_ticket()))
     }
 
     /// Builds the refusal for an I/O error in the library.
-    fn file(&self) -> Refusal {
+    fn file_refusal(&self) -> AuthRefusal {
         match self.keytab {
-            Err(why) => Refusal::new(Reason::KrbKeytab, why),
+            Err(why) => AuthRefusal::new(Reason::KrbKeytab, why),
             // The keytab is readable, and the only other file that the library needs is the replay cache.
             Ok(_) => {
                 let detail = format!("the replay cache cannot be used: {}", self.error);
-                Refusal::new(Reason::KrbOther, detail)
+                AuthRefusal::new(Reason::KrbOther, detail)
             }
         }
     }
 
-    fn skewed(&self) -> Refusal {
-        let stamped = self.opened.and_then(|o| o.stamped_ms);
+    fn skew_refusal(&self) -> AuthRefusal {
+        let stamped = self.decrypted.and_then(|o| o.client_time_ms);
         let detail = match stamped {
             Some(stamped) => format!(
-                "client clock is {} this server's (limit: clockskew of krb5.conf, 300 s unless set)",
-                in_words(stamped - self.now_ms)
+                "client clock is {} this server's (the limit is clockskew in krb5.conf, 300 s by default)",
+                describe_skew(stamped - self.now_ms)
             ),
             None => self.error.to_string(),
         };
-        Refusal::new(Reason::KrbSkew, detail)
+        AuthRefusal::new(Reason::KrbSkew, detail)
     }
 
-    fn expired(&self) -> Refusal {
-        let Some(opened) = self.opened else { return self.plain(Reason::KrbTicketExpired) };
+    fn expired_refusal(&self) -> AuthRefusal {
+        let Some(opened) = self.decrypted else { return self.library_refusal(Reason::KrbTicketExpired) };
         let ago = self.now_ms / 1000 - opened.ends;
-        Refusal::new(
+        AuthRefusal::new(
             Reason::KrbTicketExpired,
-            format!("the ticket ended {ago} s ago; ticket {}", self.ticket()),
+            format!("the ticket expired {ago} s ago; ticket {}", self.describe_ticket()),
         )
     }
 
-    fn early(&self) -> Refusal {
-        let Some(opened) = self.opened else { return self.plain(Reason::KrbTicketEarly) };
+    fn not_yet_valid_refusal(&self) -> AuthRefusal {
+        let Some(opened) = self.decrypted else { return self.library_refusal(Reason::KrbTicketEarly) };
         let ahead = opened.begins - self.now_ms / 1000;
-        Refusal::new(
+        AuthRefusal::new(
             Reason::KrbTicketEarly,
-            format!("the ticket begins in {ahead} s; ticket {}", self.ticket()),
+            format!("the ticket becomes valid in {ahead} s; ticket {}", self.describe_ticket()),
         )
     }
 
     /// Explains why the library found no key for the ticket. The mismatch may be in the principal, the
     /// encryption type, the key version or the key itself.
-    fn no_key(&self) -> AuthError {
+    fn explain_missing_key(&self) -> AuthError {
         let keytab = match self.keytab {
             Ok(keytab) => keytab,
-            Err(why) => return AuthError::Broken(Refusal::new(Reason::KrbKeytab, why)),
+            Err(why) => return AuthError::Broken(AuthRefusal::new(Reason::KrbKeytab, why)),
         };
-        match self.opened {
+        match self.decrypted {
             // A key in the keytab decrypts the ticket, but it belongs to another service.
             Some(opened) if names::primary(&opened.service) != self.service => {
                 return wrong_service(&opened.service, self.service).into();
             }
             // Both the ticket and the authenticator decrypt correctly, so the library must have skipped the
             // key because krb5.conf does not permit its encryption type.
-            Some(Opened { stamped_ms: Some(_), .. }) => {
-                let detail =
-                    format!("a key fits, but krb5.conf does not permit its type; ticket {}", self.ticket());
-                return Refusal::new(Reason::KrbEnctype, detail).into();
+            Some(DecryptedTicket { client_time_ms: Some(_), .. }) => {
+                let detail = format!(
+                    "the keytab has the right key, but krb5.conf does not permit its encryption \
+                         type; ticket {}",
+                    self.describe_ticket()
+                );
+                return AuthRefusal::new(Reason::KrbEnctype, detail).into();
             }
             // The ticket decrypts but the authenticator does not, so the token was corrupted in transit.
-            Some(_) => return self.plain(Reason::KrbBadToken).into(),
+            Some(_) => return self.library_refusal(Reason::KrbBadToken).into(),
             None => {}
         }
         let ticket = &self.request.ticket;
-        let ours = |e: &&Entry| e.name == self.request.service && e.realm == self.request.realm;
-        let keys: Vec<&Entry> = keytab.entries.iter().filter(ours).collect();
+        let ours = |e: &&KeytabEntry| e.name == self.request.service && e.realm == self.request.realm;
+        let keys: Vec<&KeytabEntry> = keytab.entries.iter().filter(ours).collect();
         if keys.is_empty() {
-            let detail = format!("ticket {}; the keytab has {}", self.ticket(), listed(&keytab.principals()));
-            return Refusal::new(Reason::KrbWrongService, detail).into();
+            let detail = format!(
+                "ticket {}; the keytab has {}",
+                self.describe_ticket(),
+                format_list(&keytab.principals())
+            );
+            return AuthRefusal::new(Reason::KrbWrongService, detail).into();
         }
         let mut held: Vec<String> =
             keys.iter().map(|e| format!("kvno {} {}", e.kvno, enctype_name(e.enctype))).collect();
         held.dedup();
-        let detail = format!("ticket {}; the keytab has {} of that name", self.ticket(), listed(&held));
+        let detail = format!(
+            "ticket {}; for that principal, the keytab has {}",
+            self.describe_ticket(),
+            format_list(&held)
+        );
         let numbers = || keys.iter().filter(|e| e.enctype == ticket.enctype).map(|e| e.kvno);
         match (ticket.kvno, numbers().max()) {
-            (_, None) => Refusal::new(Reason::KrbNoKey, detail).into(),
+            (_, None) => AuthRefusal::new(Reason::KrbNoKey, detail).into(),
             // The KDC has a newer key than the keytab. The client is not at fault and should keep retrying,
             // because it will be accepted once the keytab is updated.
             (Some(kvno), Some(newest)) if kvno > newest => {
-                AuthError::Broken(Refusal::new(Reason::KrbNoKey, detail))
+                AuthError::Broken(AuthRefusal::new(Reason::KrbNoKey, detail))
             }
-            (Some(kvno), _) if !numbers().any(|n| n == kvno) => Refusal::new(Reason::KrbNoKey, detail).into(),
-            _ => Refusal::new(Reason::KrbWrongKey, detail).into(),
+            (Some(kvno), _) if !numbers().any(|n| n == kvno) => {
+                AuthRefusal::new(Reason::KrbNoKey, detail).into()
+            }
+            _ => AuthRefusal::new(Reason::KrbWrongKey, detail).into(),
         }
     }
 
     /// Describes the ticket by its unencrypted fields: service principal, key version and encryption type.
-    fn ticket(&self) -> String {
+    fn describe_ticket(&self) -> String {
         let service = names::full(&self.request.service, &self.request.realm);
         let kvno = self.request.ticket.kvno.map_or_else(|| "none".to_owned(), |n| n.to_string());
         format!("for {service}, kvno {kvno}, {}", enctype_name(self.request.ticket.enctype))
@@ -258,13 +283,13 @@ impl Case<'_> {
 
 /// Builds the refusal for a ticket that was issued for the principal `ticket`, which does not belong to this
 /// server's `service`.
-pub(super) fn wrong_service(ticket: &str, service: &str) -> Refusal {
-    let detail = format!("ticket for {ticket}; this server is the service {service}");
-    Refusal::new(Reason::KrbWrongService, detail)
+pub(super) fn wrong_service(ticket: &str, service: &str) -> AuthRefusal {
+    let detail = format!("the ticket is for {ticket}, but this server's service name is {service}");
+    AuthRefusal::new(Reason::KrbWrongService, detail)
 }
 
 /// Formats a list for a message, and abbreviates it if it is long.
-fn listed(items: &[String]) -> String {
+fn format_list(items: &[String]) -> String {
     const SHOWN: usize = 6;
     let shown = items.iter().take(SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
     match items.len() {

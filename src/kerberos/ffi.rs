@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 
 use super::errors::KerberosError;
 use super::krb5_ffi::raw::{
-    Data, EncData, Keyblock, krb5_c_decrypt, krb5_c_encrypt, krb5_c_encrypt_length, krb5_free_context,
+    EncData, Keyblock, Krb5Data, krb5_c_decrypt, krb5_c_encrypt, krb5_c_encrypt_length, krb5_free_context,
     krb5_init_context,
 };
 use super::token::Encrypted;
@@ -35,7 +35,7 @@ const FAILURE: u32 = 13 << 16;
 
 /// What a credential will be used for.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Role<'a> {
+pub(super) enum CredentialUsage<'a> {
     /// Accepting tickets with any key in the keytab.
     Accept,
     /// Accepting tickets for one service on any host. For example, `zookeeper` selects the keys of
@@ -53,11 +53,14 @@ pub(super) enum Role<'a> {
 /// # Errors
 ///
 /// Returns the library's error, or `GSS_S_FAILURE` if a value in `store` contains a NUL byte.
-pub(super) fn credential(role: Role<'_>, store: &[(&'static CStr, String)]) -> Result<Cred, Error> {
+pub(super) fn acquire_credential(
+    role: CredentialUsage<'_>,
+    store: &[(&'static CStr, String)],
+) -> Result<Cred, Error> {
     let (usage, service) = match role {
-        Role::Accept => (sys::GSS_C_ACCEPT, None),
-        Role::AcceptAs(service) => (sys::GSS_C_ACCEPT, Some(ServiceName::new(service)?)),
-        Role::Initiate => (sys::GSS_C_INITIATE, None),
+        CredentialUsage::Accept => (sys::GSS_C_ACCEPT, None),
+        CredentialUsage::AcceptAs(service) => (sys::GSS_C_ACCEPT, Some(ServiceName::new(service)?)),
+        CredentialUsage::Initiate => (sys::GSS_C_INITIATE, None),
     };
     let values = store.iter().map(|(_, value)| CString::new(value.as_str())).collect::<Result<Vec<_>, _>>();
     let values = values.map_err(|_| Error { major: MajorFlags::from_bits_retain(FAILURE), minor: 0 })?;
@@ -139,7 +142,7 @@ impl Drop for ServiceName {
 
 /// Key usage numbers (RFC 4120, section 7.5.1).
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Usage {
+pub(super) enum KeyUsage {
     /// The encrypted timestamp with which a client pre-authenticates to the KDC.
     Timestamp = 1,
     /// The encrypted part of a ticket.
@@ -152,7 +155,7 @@ pub(super) enum Usage {
 
 /// Decrypts `data` with `key`. Returns `None` if the key is wrong, the data was modified, or the library does
 /// not support the encryption type.
-pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<Zeroizing<Vec<u8>>> {
+pub(super) fn decrypt(key: &[u8], usage: KeyUsage, data: &Encrypted<'_>) -> Option<Zeroizing<Vec<u8>>> {
     let magic = 0;
     let length = c_uint::try_from(data.cipher.len()).ok()?;
     // The plaintext is never longer than the ciphertext. It may contain a session key, so it is zeroed on
@@ -164,9 +167,9 @@ pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<
         length: c_uint::try_from(key.len()).ok()?,
         contents: key.as_ptr().cast_mut(),
     };
-    let ciphertext = Data { magic, length, data: data.cipher.as_ptr().cast_mut().cast() };
+    let ciphertext = Krb5Data { magic, length, data: data.cipher.as_ptr().cast_mut().cast() };
     let input = EncData { magic, enctype: data.enctype, kvno: 0, ciphertext };
-    let mut output = Data { magic, length, data: plain.as_mut_ptr().cast() };
+    let mut output = Krb5Data { magic, length, data: plain.as_mut_ptr().cast() };
     CONTEXT.with(|context| {
         let context = context.as_ref()?;
         // SAFETY: `Keyblock`, `EncData` and `Data` are `#[repr(C)]` equivalents of `krb5_keyblock`,
@@ -188,7 +191,7 @@ pub(super) fn decrypt(key: &[u8], usage: Usage, data: &Encrypted<'_>) -> Option<
 
 /// Encrypts `plain` with `key`. Returns `None` if the library does not support the encryption type or the key
 /// is not valid for it.
-pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn encrypt(enctype: i32, key: &[u8], usage: KeyUsage, plain: &[u8]) -> Option<Vec<u8>> {
     let magic = 0;
     let length = c_uint::try_from(plain.len()).ok()?;
     let key = Keyblock {
@@ -197,7 +200,7 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
         length: c_uint::try_from(key.len()).ok()?,
         contents: key.as_ptr().cast_mut(),
     };
-    let input = Data { magic, length, data: plain.as_ptr().cast_mut().cast() };
+    let input = Krb5Data { magic, length, data: plain.as_ptr().cast_mut().cast() };
     CONTEXT.with(|context| {
         let context = context.as_ref()?;
         let mut size = 0_usize;
@@ -209,7 +212,7 @@ pub(super) fn encrypt(enctype: i32, key: &[u8], usage: Usage, plain: &[u8]) -> O
         }
         let mut cipher = vec![0_u8; size];
         let length = c_uint::try_from(size).ok()?;
-        let ciphertext = Data { magic, length, data: cipher.as_mut_ptr().cast() };
+        let ciphertext = Krb5Data { magic, length, data: cipher.as_mut_ptr().cast() };
         let mut output = EncData { magic, enctype, kvno: 0, ciphertext };
         // SAFETY: `Keyblock`, `Data` and `EncData` are `#[repr(C)]` equivalents of `krb5_keyblock`,
         // `krb5_data` and `krb5_enc_data`.
@@ -264,19 +267,19 @@ pub fn use_krb5_conf(path: &Path) -> Result<(), KerberosError> {
 
 /// An owned `krb5_context`. The raw pointer makes this type neither `Send` nor `Sync`, so it stays on the
 /// thread that created it.
-struct Context(*mut c_void);
+struct ThreadContext(*mut c_void);
 
-impl Context {
-    fn new() -> Option<Context> {
+impl ThreadContext {
+    fn new() -> Option<ThreadContext> {
         let mut context = ptr::null_mut();
         // SAFETY: `context` is a writable local. `krb5_init_context` stores a new context in it on success,
         // and leaves it null on failure.
         let code = unsafe { krb5_init_context(&mut context) };
-        (code == 0 && !context.is_null()).then_some(Context(context))
+        (code == 0 && !context.is_null()).then_some(ThreadContext(context))
     }
 }
 
-impl Drop for Context {
+impl Drop for ThreadContext {
     fn drop(&mut self) {
         // SAFETY: `self.0` was set by `krb5_init_context` in `new`. The type is not `Clone` and the context
         // is freed nowhere else, so it is freed exactly once. If initialization failed, `new` drops a wrapper
@@ -288,7 +291,7 @@ impl Drop for Context {
 thread_local! {
     /// The context for `encrypt` and `decrypt`, or `None` if it could not be created. Each thread has its
     /// own, because a libkrb5 context is not thread-safe.
-    static CONTEXT: Option<Context> = Context::new();
+    static CONTEXT: Option<ThreadContext> = ThreadContext::new();
 }
 
 #[cfg(test)]
@@ -296,26 +299,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_encrypted_with_the_key_is_not_decrypted() {
+    fn invalid_ciphertext_is_not_decrypted() {
         for (enctype, length) in [(18, 32), (17, 16), (20, 32), (23, 16), (4711, 3), (18, 0)] {
             for size in [0, 1, 15, 16, 28, 64, 1000] {
                 let data = Encrypted { enctype, kvno: None, cipher: &vec![5; size] };
-                assert!(decrypt(&vec![7; length], Usage::Ticket, &data).is_none(), "{enctype} {size}");
+                assert!(decrypt(&vec![7; length], KeyUsage::Ticket, &data).is_none(), "{enctype} {size}");
             }
         }
     }
 
     #[test]
-    fn what_is_encrypted_is_decrypted_with_the_key_alone() {
+    fn only_the_right_key_decrypts() {
         for (enctype, length) in [(18, 32), (17, 16), (20, 32)] {
-            let cipher = encrypt(enctype, &vec![7; length], Usage::Timestamp, b"now").unwrap();
+            let cipher = encrypt(enctype, &vec![7; length], KeyUsage::Timestamp, b"now").unwrap();
             let data = Encrypted { enctype, kvno: None, cipher: &cipher };
-            let plain = decrypt(&vec![7; length], Usage::Timestamp, &data).unwrap();
+            let plain = decrypt(&vec![7; length], KeyUsage::Timestamp, &data).unwrap();
             assert_eq!(plain.get(..3), Some(&b"now"[..]));
-            assert!(decrypt(&vec![8; length], Usage::Timestamp, &data).is_none());
+            assert!(decrypt(&vec![8; length], KeyUsage::Timestamp, &data).is_none());
         }
-        assert!(encrypt(18, &[7; 3], Usage::Timestamp, b"now").is_none());
-        assert!(encrypt(4711, &[7; 16], Usage::Timestamp, b"now").is_none());
+        assert!(encrypt(18, &[7; 3], KeyUsage::Timestamp, b"now").is_none());
+        assert!(encrypt(4711, &[7; 16], KeyUsage::Timestamp, b"now").is_none());
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::limits::KEYTAB_BYTES;
 
 /// The maximum number of components in a principal name. Real names have one or two. The limit is needed
 /// because an empty component takes much more space in memory than in the file.
-const COMPONENTS: u16 = 16;
+const MAX_COMPONENTS: u16 = 16;
 
 /// The first two bytes of a keytab in format version 2, which is big-endian. Version 1 used the host's byte
 /// order. It is obsolete and not supported.
@@ -31,14 +31,14 @@ const VERSION: [u8; 2] = [5, 2];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keytab {
     /// The keys, in file order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<KeytabEntry>,
     /// The number of gaps left in the file by deleted entries.
     pub holes: usize,
 }
 
 /// One key of one principal.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct KeytabEntry {
     /// The principal name without the realm, escaped as libkrb5 prints it.
     pub name: String,
     pub realm: String,
@@ -51,7 +51,7 @@ pub struct Entry {
     pub(super) key: Zeroizing<Vec<u8>>,
 }
 
-impl Entry {
+impl KeytabEntry {
     /// Returns the full principal, `name@REALM`.
     pub fn principal(&self) -> String {
         names::full(&self.name, &self.realm)
@@ -68,7 +68,7 @@ impl Entry {
     }
 }
 
-impl fmt::Debug for Entry {
+impl fmt::Debug for KeytabEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} kvno {} {}", self.principal(), self.kvno, enctype_name(self.enctype))
     }
@@ -111,12 +111,12 @@ impl std::error::Error for KeytabError {}
 
 impl Keytab {
     /// Returns the keys that have the given encryption type.
-    pub fn of_type(&self, enctype: i32) -> impl Iterator<Item = &Entry> {
+    pub fn of_type(&self, enctype: i32) -> impl Iterator<Item = &KeytabEntry> {
         self.entries.iter().filter(move |e| e.enctype == enctype)
     }
 
     /// Returns the keys of the given service, for any host.
-    pub fn of_service<'a>(&'a self, primary: &'a str) -> impl Iterator<Item = &'a Entry> {
+    pub fn of_service<'a>(&'a self, primary: &'a str) -> impl Iterator<Item = &'a KeytabEntry> {
         self.entries.iter().filter(move |e| e.primary() == primary)
     }
 
@@ -124,17 +124,17 @@ impl Keytab {
     ///
     /// If there is no exact match, case is ignored, because Java and Active Directory do not distinguish
     /// names by case.
-    pub fn named(&self, principal: &str) -> Option<&Entry> {
+    pub fn find_principal(&self, principal: &str) -> Option<&KeytabEntry> {
         let realm = principal.contains('@');
-        let name = |e: &Entry| if realm { e.principal() } else { e.name.clone() };
+        let name = |e: &KeytabEntry| if realm { e.principal() } else { e.name.clone() };
         let spelled = self.entries.iter().find(|e| name(e) == principal);
         spelled.or_else(|| self.entries.iter().find(|e| name(e).eq_ignore_ascii_case(principal)))
     }
 
     /// Returns the other principals that have a key in common with `principal`.
-    pub fn sharing(&self, principal: &str) -> Vec<String> {
-        let own: Vec<&Entry> = self.entries.iter().filter(|e| e.principal() == principal).collect();
-        let shares = |e: &Entry| own.iter().any(|o| (o.enctype, &o.key) == (e.enctype, &e.key));
+    pub fn principals_sharing_key(&self, principal: &str) -> Vec<String> {
+        let own: Vec<&KeytabEntry> = self.entries.iter().filter(|e| e.principal() == principal).collect();
+        let shares = |e: &KeytabEntry| own.iter().any(|o| (o.enctype, &o.key) == (e.enctype, &e.key));
         let mut names = self.principals();
         names.retain(|name| {
             name != principal && self.entries.iter().any(|e| e.principal() == *name && shares(e))
@@ -145,7 +145,7 @@ impl Keytab {
     /// Returns the distinct principals, in file order.
     pub fn principals(&self) -> Vec<String> {
         let mut names = Vec::new();
-        for name in self.entries.iter().map(Entry::principal) {
+        for name in self.entries.iter().map(KeytabEntry::principal) {
             if !names.contains(&name) {
                 names.push(name);
             }
@@ -176,19 +176,19 @@ pub fn read(path: &Path) -> Result<Keytab, KeytabError> {
 pub fn parse(bytes: &[u8]) -> Result<Keytab, BadKeytab> {
     let bad = |at, what| Err(BadKeytab { at, what });
     if bytes.len() > KEYTAB_BYTES {
-        return bad(0, "the file is too long");
+        return bad(0, "the file is too large");
     }
     match bytes.first_chunk() {
         Some(&VERSION) => {}
-        Some([5, 1]) => return bad(0, "an old format (1)"),
-        _ => return bad(0, "no version"),
+        Some([5, 1]) => return bad(0, "unsupported format version 1"),
+        _ => return bad(0, "no keytab header"),
     }
     let mut keytab = Keytab::default();
-    let mut input = Input(bytes.get(2..).unwrap_or_default());
+    let mut input = KeytabCursor(bytes.get(2..).unwrap_or_default());
     while !input.0.is_empty() {
         let at = bytes.len() - input.0.len();
         let Some(size) = input.take::<4>().map(i32::from_be_bytes) else {
-            return bad(at, "a length that is cut off");
+            return bad(at, "a truncated entry length");
         };
         let length = usize::try_from(size.unsigned_abs()).unwrap_or(usize::MAX);
         // libkrb5 treats a length of zero as the end of the keytab.
@@ -196,14 +196,14 @@ pub fn parse(bytes: &[u8]) -> Result<Keytab, BadKeytab> {
             break;
         }
         let Some(inside) = input.bytes(length) else {
-            return bad(at, "an entry that is cut off");
+            return bad(at, "a truncated entry");
         };
         // A negative length marks the space of a deleted entry.
         if size < 0 {
             keytab.holes += 1;
             continue;
         }
-        match entry(Input(inside)) {
+        match parse_entry(KeytabCursor(inside)) {
             Some(entry) => keytab.entries.push(entry),
             None => return bad(at, "a malformed entry"),
         }
@@ -211,32 +211,32 @@ pub fn parse(bytes: &[u8]) -> Result<Keytab, BadKeytab> {
     Ok(keytab)
 }
 
-fn entry(mut input: Input<'_>) -> Option<Entry> {
+fn parse_entry(mut input: KeytabCursor<'_>) -> Option<KeytabEntry> {
     let components = u16::from_be_bytes(input.take()?);
-    if components > COMPONENTS {
+    if components > MAX_COMPONENTS {
         return None;
     }
-    let realm = names::text(input.counted()?);
+    let realm = names::text(input.length_prefixed()?);
     let mut name = Vec::new();
     for _ in 0..components {
-        name.push(names::text(input.counted()?));
+        name.push(names::text(input.length_prefixed()?));
     }
     let _type = input.take::<4>()?;
     let written = u32::from_be_bytes(input.take()?);
     let [short] = input.take()?;
     let enctype = i32::from(i16::from_be_bytes(input.take()?));
-    let key = Zeroizing::new(input.counted()?.to_vec());
+    let key = Zeroizing::new(input.length_prefixed()?.to_vec());
     // The original key version field has only 8 bits. Newer writers append a 32-bit version, which takes
     // precedence unless it is zero.
     let long = input.take().map_or(0, u32::from_be_bytes);
     let kvno = if long == 0 { u32::from(short) } else { long };
-    Some(Entry { name: names::join(&name), realm, written, kvno, enctype, key })
+    Some(KeytabEntry { name: names::join(&name), realm, written, kvno, enctype, key })
 }
 
 /// The part of a keytab that has not been parsed yet.
-struct Input<'a>(&'a [u8]);
+struct KeytabCursor<'a>(&'a [u8]);
 
-impl<'a> Input<'a> {
+impl<'a> KeytabCursor<'a> {
     fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
@@ -248,7 +248,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a byte string that is preceded by its 16-bit length.
-    fn counted(&mut self) -> Option<&'a [u8]> {
+    fn length_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = u16::from_be_bytes(self.take()?);
         self.bytes(usize::from(length))
     }

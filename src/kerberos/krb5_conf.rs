@@ -29,7 +29,7 @@ pub struct Krb5Conf {
     /// The files that were read, in order.
     pub files: Vec<PathBuf>,
     /// Syntax errors and read errors, each with its file and, where known, its line.
-    pub complaints: Vec<String>,
+    pub problems: Vec<String>,
     /// The path of each relation (section, subsections and name) and its value.
     relations: Vec<(Vec<String>, String)>,
 }
@@ -40,7 +40,7 @@ impl Krb5Conf {
     pub fn read(paths: &[PathBuf]) -> Krb5Conf {
         let mut conf = Krb5Conf::default();
         for path in paths {
-            conf.file(path);
+            conf.read_file(path);
         }
         conf
     }
@@ -104,7 +104,7 @@ impl Krb5Conf {
     }
 
     /// Returns a boolean setting from `[libdefaults]`, or `default` if it is not set.
-    pub fn switch(&self, name: &str, default: bool) -> bool {
+    pub fn bool_setting(&self, name: &str, default: bool) -> bool {
         self.first(&["libdefaults", name]).map_or(default, |value| {
             matches!(value.to_ascii_lowercase().as_str(), "true" | "t" | "yes" | "y" | "on" | "1")
         })
@@ -136,22 +136,25 @@ impl Krb5Conf {
         }
     }
 
-    fn file(&mut self, path: &Path) {
+    fn read_file(&mut self, path: &Path) {
         if self.files.len() == KRB5_CONF_FILES {
-            let what = format!("{}: not read, because the configuration has more than {KRB5_CONF_FILES} files", path.display());
-            return self.complaints.push(what);
+            let what = format!(
+                "{}: not read, because the configuration has more than {KRB5_CONF_FILES} files",
+                path.display()
+            );
+            return self.problems.push(what);
         }
         let mut bytes = Vec::new();
         let limit = u64::try_from(KRB5_CONF_BYTES).unwrap_or(u64::MAX);
         let read = File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
         if let Err(why) = read {
-            return self.complaints.push(format!("{}: {why}", path.display()));
+            return self.problems.push(format!("{}: {why}", path.display()));
         }
         self.files.push(path.to_path_buf());
-        self.text(path, &String::from_utf8_lossy(&bytes));
+        self.parse_text(path, &String::from_utf8_lossy(&bytes));
     }
 
-    fn text(&mut self, file: &Path, text: &str) {
+    fn parse_text(&mut self, file: &Path, text: &str) {
         // The current section, followed by the subsections that are open.
         let mut at: Vec<String> = Vec::new();
         // The name from a preceding `name =` line that had no value. It starts a subsection if the next line
@@ -160,7 +163,7 @@ impl Krb5Conf {
         for (n, line) in text.lines().enumerate() {
             let line = line.trim();
             let mut complain =
-                |what: &str| self.complaints.push(format!("{}:{}: {what}", file.display(), n + 1));
+                |what: &str| self.problems.push(format!("{}:{}: {what}", file.display(), n + 1));
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
             }
@@ -185,16 +188,16 @@ impl Krb5Conf {
                 }
             } else if let Some(rest) = directive(line, "includedir") {
                 let mut inside: Vec<PathBuf> = match fs::read_dir(rest) {
-                    Ok(entries) => entries.flatten().map(|e| e.path()).filter(|p| included(p)).collect(),
+                    Ok(entries) => entries.flatten().map(|e| e.path()).filter(|p| is_included(p)).collect(),
                     Err(why) => {
                         complain(&format!("{rest}: {why}"));
                         continue;
                     }
                 };
                 inside.sort();
-                inside.iter().for_each(|path| self.file(path));
+                inside.iter().for_each(|path| self.read_file(path));
             } else if let Some(rest) = directive(line, "include") {
-                self.file(Path::new(rest));
+                self.read_file(Path::new(rest));
             } else if let Some((name, value)) = line.split_once('=') {
                 // A `*` after the name only tells libkrb5 not to search later files, so it is not part of the
                 // name.
@@ -224,7 +227,7 @@ fn directive<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 
 /// Returns whether libkrb5 reads this file from an `includedir` directory. The name must either consist of
 /// letters, digits, dashes and underscores, or end in `.conf` and not start with a dot.
-fn included(path: &Path) -> bool {
+fn is_included(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
     plain || (name.ends_with(".conf") && !name.starts_with('.'))
@@ -255,12 +258,12 @@ mod tests {
             ),
         );
         let conf = Krb5Conf::read(&[main]);
-        assert_eq!(conf.complaints, Vec::<String>::new());
+        assert_eq!(conf.problems, Vec::<String>::new());
         assert_eq!(conf.default_realm(), Some("R.A"));
         assert_eq!(conf.all(&["realms", "R.A", "kdc"]).collect::<Vec<_>>(), ["a1", "a2:88"]);
         assert_eq!(conf.realms(), ["R.B", "R.A"]);
         assert_eq!(conf.known_realms(), ["R.A", "R.B"]);
-        assert!(!conf.switch("rdns", true) && conf.switch("dns_lookup_kdc", true));
+        assert!(!conf.bool_setting("rdns", true) && conf.bool_setting("dns_lookup_kdc", true));
         assert_eq!(conf.realm_of("HOST.x.com"), Some("R.A"));
         assert_eq!(conf.realm_of("other.x.com"), Some("R.B"));
         assert_eq!(conf.realm_of("elsewhere"), Some("R.A"));
@@ -268,23 +271,23 @@ mod tests {
     }
 
     #[test]
-    fn a_brace_may_stand_on_a_line_of_its_own() {
+    fn an_opening_brace_may_be_on_its_own_line() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("krb5.conf");
         fs::write(&path, "[realms]\n R.A =\n # of two\n {\n  kdc = a\n }\n R.B = {\n  kdc =\n }\n").unwrap();
         let conf = Krb5Conf::read(&[path]);
         assert_eq!(conf.first(&["realms", "R.A", "kdc"]), Some("a"));
-        assert_eq!(conf.complaints.len(), 1, "{:?}", conf.complaints);
-        assert!(conf.complaints[0].ends_with(":9: kdc has neither a value nor a {"), "{:?}", conf.complaints);
+        assert_eq!(conf.problems.len(), 1, "{:?}", conf.problems);
+        assert!(conf.problems[0].ends_with(":9: kdc has neither a value nor a {"), "{:?}", conf.problems);
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_line() {
+    fn syntax_errors_are_reported_with_their_line() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("krb5.conf");
         fs::write(&path, format!("x = 1\n}}\n[open\nnonsense\ninclude {}\n", path.display())).unwrap();
         let conf = Krb5Conf::read(&[dir.path().join("none"), path]);
-        let said = conf.complaints.join("\n");
+        let said = conf.problems.join("\n");
         for part in
             [":1: a value", ":2: a }", ":3: no closing", ":4: neither", "none: No such file", "not read"]
         {

@@ -14,7 +14,7 @@ unsafe extern "C" {
 }
 
 /// Flushes stdout and stderr, then exits with status `code` without running any exit handlers.
-pub fn leave(code: u8) -> ! {
+pub fn exit_immediately(code: u8) -> ! {
     // A failed flush, for example to a closed pipe, must not change the exit status.
     let _ = std::io::stdout().flush();
     let _ = std::io::stderr().flush();

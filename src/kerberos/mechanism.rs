@@ -16,22 +16,22 @@ use rsasl::prelude::{Mechanism, Mechname, MessageSent, SessionError, State};
 use rsasl::property::{AuthId, SizedProperty};
 use rsasl::registry::Side;
 
-use super::acceptor::{Acceptor, Exchange, Next};
-use crate::auth::sasl::Login;
+use super::acceptor::{AcceptStep, Acceptor, GssapiExchange};
+use crate::auth::sasl::SaslLogin;
 
 /// The rsasl property through which the mechanism obtains the server's `Acceptor`.
-pub(super) struct Accepting;
+pub(super) struct AcceptorProperty;
 
-impl SizedProperty<'_> for Accepting {
+impl SizedProperty<'_> for AcceptorProperty {
     type Value = Arc<Acceptor>;
     const DESCRIPTION: &'static str = "the acceptor of the server's keytab";
 }
 
 /// The rsasl property through which the mechanism reports the authenticated client.
-pub(super) struct Proven;
+pub(super) struct LoginProperty;
 
-impl SizedProperty<'_> for Proven {
-    type Value = Login;
+impl SizedProperty<'_> for LoginProperty {
+    type Value = SaslLogin;
     const DESCRIPTION: &'static str = "the authenticated principal and its id";
 }
 
@@ -44,7 +44,7 @@ pub(super) const GSSAPI: Mechanism = Mechanism::build(
     NAME,
     300,
     None,
-    Some(|_| Ok(Box::<Server>::default())),
+    Some(|_| Ok(Box::<GssapiServerSide>::default())),
     Side::Client,
     |_| None,
     |_| true,
@@ -55,9 +55,9 @@ pub(super) const GSSAPI: Mechanism = Mechanism::build(
 /// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutex exists only to satisfy
 /// that bound and is never locked.
 #[derive(Default)]
-struct Server(Option<Mutex<Exchange>>);
+struct GssapiServerSide(Option<Mutex<GssapiExchange>>);
 
-impl Authentication for Server {
+impl Authentication for GssapiServerSide {
     fn step(
         &mut self,
         session: &mut MechanismData<'_, '_>,
@@ -67,20 +67,21 @@ impl Authentication for Server {
         let exchange = match &mut self.0 {
             Some(exchange) => exchange,
             none => {
-                let acceptor = session
-                    .need_with::<Accepting, _, _>(&EmptyProvider, |acceptor| Ok(Arc::clone(acceptor)))?;
-                none.insert(Mutex::new(Exchange::new(acceptor)))
+                let acceptor = session.need_with::<AcceptorProperty, _, _>(&EmptyProvider, |acceptor| {
+                    Ok(Arc::clone(acceptor))
+                })?;
+                none.insert(Mutex::new(GssapiExchange::new(acceptor)))
             }
         };
         let exchange = exchange.get_mut().unwrap_or_else(PoisonError::into_inner);
         match exchange.step(input.unwrap_or_default())? {
-            Next::Reply(token) => {
+            AcceptStep::Reply(token) => {
                 writer.write_all(&token)?;
                 Ok(State::Running)
             }
-            Next::Done(login) => {
+            AcceptStep::Done(login) => {
                 let who = ThisProvider::<AuthId>::with(&login.principal);
-                session.validate(&who.and(ThisProvider::<Proven>::with(&login)))?;
+                session.validate(&who.and(ThisProvider::<LoginProperty>::with(&login)))?;
                 Ok(State::Finished(MessageSent::No))
             }
         }

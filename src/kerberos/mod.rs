@@ -52,4 +52,4 @@ pub use default_keytab::keytab_of;
 pub use errors::KerberosError;
 pub use ffi::use_krb5_conf;
 pub use krb5_ffi::default_realm;
-pub use leave::leave;
+pub use leave::exit_immediately;

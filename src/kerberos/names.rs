@@ -4,7 +4,7 @@
 //! This keeps different principals from having the same text form.
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 
 /// Converts a name to text, replacing invalid UTF-8.
 pub(super) fn text(bytes: &[u8]) -> String {
@@ -51,8 +51,8 @@ pub(super) fn primary(name: &str) -> &str {
 /// # Errors
 ///
 /// Returns a refusal with [`Reason::NameShape`] for any other name.
-pub(super) fn identity(proven: &[u8]) -> Result<&str, Refusal> {
-    let shape = |who: &str, what: &str| Err(Refusal::new(Reason::NameShape, what).of(who));
+pub(super) fn validate_identity(proven: &[u8]) -> Result<&str, AuthRefusal> {
+    let shape = |who: &str, what: &str| Err(AuthRefusal::new(Reason::NameShape, what).with_peer_name(who));
     let Ok(name) = std::str::from_utf8(proven) else {
         return shape(&text(proven), "the name is not UTF-8");
     };
@@ -63,15 +63,15 @@ pub(super) fn identity(proven: &[u8]) -> Result<&str, Refusal> {
         return shape(name, "the name has no realm");
     };
     if realm.is_empty() || realm.contains('@') {
-        return shape(name, "the name has not exactly one realm");
+        return shape(name, "the name does not have exactly one realm");
     }
     // RFC 6111 reserves these names. They include the anonymous principal.
     if name.starts_with("WELLKNOWN/") {
-        return shape(name, "an anonymous or otherwise reserved name");
+        return shape(name, "the name is anonymous or otherwise reserved");
     }
     let mut components = local.split('/');
     let fine = components.clone().count() <= 2 && components.all(|c| !c.is_empty());
-    if fine { Ok(name) } else { shape(name, "the name has not one or two components") }
+    if fine { Ok(name) } else { shape(name, "the name does not have one or two non-empty components") }
 }
 
 #[cfg(test)]
@@ -90,13 +90,13 @@ mod tests {
     #[test]
     fn an_identity_has_one_or_two_components_and_a_realm() {
         for good in ["alice@ZK.TEST", "zookeeper/hadoop.hadoop.com@HADOOP.COM", "a@72C0CF82_CD45"] {
-            assert_eq!(identity(good.as_bytes()).unwrap(), good);
+            assert_eq!(validate_identity(good.as_bytes()).unwrap(), good);
         }
         let bad =
             ["alice", "alice@", "@R", "a/b/c@R", "a//b@R", "/b@R", "a/@R", "a@R@S", "a\\/b@R", "a\\@b@R"];
         for bad in bad.into_iter().chain(["a\n@R", "WELLKNOWN/ANONYMOUS@WELLKNOWN:ANONYMOUS"]) {
-            assert_eq!(identity(bad.as_bytes()).unwrap_err().reason, Reason::NameShape, "{bad:?}");
+            assert_eq!(validate_identity(bad.as_bytes()).unwrap_err().reason, Reason::NameShape, "{bad:?}");
         }
-        assert!(identity(b"\xff@R").is_err());
+        assert!(validate_identity(b"\xff@R").is_err());
     }
 }

@@ -29,16 +29,16 @@ pub type Job = Box<dyn FnOnce() + Send>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     /// The default queue.
-    Usual,
+    Normal,
     /// The queue for addresses that repeatedly fail authentication.
     Slow,
 }
 
 /// The error returned when a queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Busy;
+pub struct AuthQueueFull;
 
-impl fmt::Display for Busy {
+impl fmt::Display for AuthQueueFull {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "too many authentications are already queued")
     }
@@ -46,7 +46,7 @@ impl fmt::Display for Busy {
 
 /// The authentication threads and their queues. Dropping the pool waits until all queued jobs have run and
 /// the threads have exited.
-pub struct GssThreads {
+pub struct AuthThreadPool {
     /// `None` only while the pool is being dropped.
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
@@ -57,19 +57,19 @@ struct Queues {
     slow: SyncSender<Job>,
 }
 
-impl GssThreads {
+impl AuthThreadPool {
     /// Starts one thread per CPU, up to [`GSS_THREADS`], for the normal lane, and one thread for the slow
     /// lane.
     ///
     /// # Errors
     ///
     /// Fails if a thread cannot be spawned.
-    pub fn start() -> io::Result<GssThreads> {
+    pub fn start() -> io::Result<AuthThreadPool> {
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        GssThreads::with(processors.min(GSS_THREADS), GSS_QUEUE, GSS_SLOW_QUEUE)
+        AuthThreadPool::with_sizes(processors.min(GSS_THREADS), GSS_QUEUE, GSS_SLOW_QUEUE)
     }
 
-    fn with(threads: usize, queue: usize, slow_queue: usize) -> io::Result<GssThreads> {
+    fn with_sizes(threads: usize, queue: usize, slow_queue: usize) -> io::Result<AuthThreadPool> {
         let (usual, jobs) = sync_channel::<Job>(queue);
         let (slow, slow_jobs) = sync_channel::<Job>(slow_queue);
         let jobs = Arc::new(Mutex::new(jobs));
@@ -77,17 +77,17 @@ impl GssThreads {
         let threads = (0..threads.max(1)).map(|i| {
             let jobs = Arc::clone(&jobs);
             named(format!("login-{i}")).spawn(move || {
-                give_way(LOGIN_NICENESS);
+                lower_priority(LOGIN_NICENESS);
                 work(&jobs);
             })
         });
         let mut threads = threads.collect::<io::Result<Vec<_>>>()?;
         let slowly = move || {
-            give_way(SLOW_LOGIN_NICENESS);
+            lower_priority(SLOW_LOGIN_NICENESS);
             work_slowly(&slow_jobs);
         };
         threads.push(named("login-slow".to_owned()).spawn(slowly)?);
-        Ok(GssThreads { queues: Some(Queues { usual, slow }), threads })
+        Ok(AuthThreadPool { queues: Some(Queues { usual, slow }), threads })
     }
 
     /// Queues `job` in the given lane, without blocking.
@@ -95,17 +95,17 @@ impl GssThreads {
     /// # Errors
     ///
     /// Fails if the queue is full. The job is then dropped.
-    pub fn submit(&self, lane: Lane, job: Job) -> Result<(), Busy> {
-        let queues = self.queues.as_ref().ok_or(Busy)?;
+    pub fn submit(&self, lane: Lane, job: Job) -> Result<(), AuthQueueFull> {
+        let queues = self.queues.as_ref().ok_or(AuthQueueFull)?;
         let queue = match lane {
-            Lane::Usual => &queues.usual,
+            Lane::Normal => &queues.usual,
             Lane::Slow => &queues.slow,
         };
-        queue.try_send(job).map_err(|_| Busy)
+        queue.try_send(job).map_err(|_| AuthQueueFull)
     }
 }
 
-impl Drop for GssThreads {
+impl Drop for AuthThreadPool {
     fn drop(&mut self) {
         // Dropping the senders makes each thread exit once its queue is empty.
         self.queues = None;
@@ -118,7 +118,7 @@ impl Drop for GssThreads {
 
 /// Raises the nice value of the calling thread to at least `niceness`. On Linux, each thread has its own nice
 /// value. A failure is ignored.
-fn give_way(niceness: i32) {
+fn lower_priority(niceness: i32) {
     let own = rustix::process::getpriority_process(None).unwrap_or(0);
     let _ = rustix::process::setpriority_process(None, niceness.max(own));
 }
@@ -149,10 +149,10 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
     use std::sync::mpsc::channel;
 
-    type Counted = (GssThreads, Arc<AtomicU32>);
+    type Counted = (AuthThreadPool, Arc<AtomicU32>);
 
     fn pool() -> Counted {
-        (GssThreads::with(1, 2, 3).unwrap(), Arc::new(AtomicU32::new(0)))
+        (AuthThreadPool::with_sizes(1, 2, 3).unwrap(), Arc::new(AtomicU32::new(0)))
     }
 
     fn count(ran: &Arc<AtomicU32>) -> Job {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     /// Blocks the thread of a lane until the returned sender is dropped.
-    fn occupy(pool: &GssThreads, lane: Lane) -> std::sync::mpsc::Sender<()> {
+    fn occupy(pool: &AuthThreadPool, lane: Lane) -> std::sync::mpsc::Sender<()> {
         let (begun, has_begun) = channel();
         let (go, may_go) = channel::<()>();
         let blocker: Job = Box::new(move || {
@@ -176,10 +176,10 @@ mod tests {
     }
 
     #[test]
-    fn logins_give_way_to_everything_else() {
+    fn authentication_threads_have_a_lower_priority() {
         let (pool, _) = pool();
         let (tell, told) = channel();
-        for (lane, niceness) in [(Lane::Usual, LOGIN_NICENESS), (Lane::Slow, SLOW_LOGIN_NICENESS)] {
+        for (lane, niceness) in [(Lane::Normal, LOGIN_NICENESS), (Lane::Slow, SLOW_LOGIN_NICENESS)] {
             let tell = tell.clone();
             let job = move || tell.send(rustix::process::getpriority_process(None).unwrap()).unwrap();
             pool.submit(lane, Box::new(job)).unwrap();
@@ -191,23 +191,23 @@ mod tests {
     #[test]
     fn jobs_run_until_the_queue_is_full() {
         let (pool, ran) = pool();
-        let held = occupy(&pool, Lane::Usual);
-        let submit = || pool.submit(Lane::Usual, count(&ran));
-        assert_eq!([submit(), submit(), submit()], [Ok(()), Ok(()), Err(Busy)]);
+        let held = occupy(&pool, Lane::Normal);
+        let submit = || pool.submit(Lane::Normal, count(&ran));
+        assert_eq!([submit(), submit(), submit()], [Ok(()), Ok(()), Err(AuthQueueFull)]);
         drop(held);
         drop(pool);
         assert_eq!(ran.load(Ordering::Relaxed), 2, "queued jobs must run before the pool stops");
     }
 
     #[test]
-    fn a_full_slow_lane_keeps_nobody_else_waiting() {
+    fn a_full_slow_lane_does_not_delay_the_normal_lane() {
         let (pool, ran) = pool();
         let held = occupy(&pool, Lane::Slow);
         let submit = || pool.submit(Lane::Slow, count(&ran));
-        assert_eq!([submit(), submit(), submit(), submit()], [Ok(()), Ok(()), Ok(()), Err(Busy)]);
+        assert_eq!([submit(), submit(), submit(), submit()], [Ok(()), Ok(()), Ok(()), Err(AuthQueueFull)]);
         let (done, is_done) = channel();
         let usual: Job = Box::new(move || done.send(()).unwrap());
-        pool.submit(Lane::Usual, usual).unwrap();
+        pool.submit(Lane::Normal, usual).unwrap();
         is_done.recv().unwrap();
         assert_eq!(ran.load(Ordering::Relaxed), 0);
         drop(held);

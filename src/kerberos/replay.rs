@@ -36,17 +36,17 @@ pub(super) enum Freshness {
 }
 
 #[derive(Default)]
-struct Generation {
+struct ReplayGeneration {
     /// When the first entry was added, in seconds since the Unix epoch.
     started: Option<i64>,
     tags: HashSet<Tag>,
 }
 
-impl Generation {
+impl ReplayGeneration {
     /// Reads a generation from its file. A missing file is treated as empty, and an incomplete last record is
     /// ignored.
-    fn load(path: &Path) -> io::Result<Generation> {
-        let mut generation = Generation::default();
+    fn load(path: &Path) -> io::Result<ReplayGeneration> {
+        let mut generation = ReplayGeneration::default();
         let file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(generation),
             other => other?,
@@ -71,8 +71,8 @@ impl Generation {
 
 /// The authenticators that were accepted recently.
 pub(super) struct ReplayCache {
-    current: Generation,
-    previous: Generation,
+    current: ReplayGeneration,
+    previous: ReplayGeneration,
     current_path: PathBuf,
     previous_path: PathBuf,
     /// The file of the current generation. It is opened on the first write, because the data directory may
@@ -92,8 +92,8 @@ impl ReplayCache {
         let current_path = path.with_extension("seen");
         let previous_path = path.with_extension("seen.old");
         Ok(ReplayCache {
-            current: Generation::load(&current_path)?,
-            previous: Generation::load(&previous_path)?,
+            current: ReplayGeneration::load(&current_path)?,
+            previous: ReplayGeneration::load(&previous_path)?,
             current_path,
             previous_path,
             file: None,

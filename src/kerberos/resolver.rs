@@ -16,7 +16,7 @@ const INET6: u16 = 10;
 /// `NI_NAMEREQD`: fail if the address has no name, instead of returning it in numeric form.
 const NAME_REQUIRED: c_int = 8;
 /// `NI_MAXHOST`.
-const LONGEST: usize = 1025;
+const MAX_HOST_LEN: usize = 1025;
 
 unsafe extern "C" {
     fn getnameinfo(
@@ -32,14 +32,14 @@ unsafe extern "C" {
 
 /// A buffer for a `sockaddr_in` (16 bytes) or a `sockaddr_in6` (28 bytes), sufficiently aligned for both.
 #[repr(C, align(8))]
-struct Address([u8; 28]);
+struct SockaddrBuffer([u8; 28]);
 
 /// Returns the host name of an address, or `None` if the lookup fails. Blocks until the resolver answers.
-pub fn name_of(address: SocketAddr) -> Option<String> {
-    let raw = bytes(address);
-    let mut aligned = Address([0; 28]);
+pub fn reverse_lookup(address: SocketAddr) -> Option<String> {
+    let raw = sockaddr_bytes(address);
+    let mut aligned = SockaddrBuffer([0; 28]);
     aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);
-    let mut host = [0_u8; LONGEST];
+    let mut host = [0_u8; MAX_HOST_LEN];
     let (length, room) = (u32::try_from(raw.len()).ok()?, u32::try_from(host.len()).ok()?);
     // SAFETY: The arguments meet the requirements of `getnameinfo`, which keeps no pointer after it returns:
     //
@@ -63,7 +63,7 @@ pub fn name_of(address: SocketAddr) -> Option<String> {
 }
 
 /// Encodes an address as a `sockaddr_in` or `sockaddr_in6`.
-fn bytes(address: SocketAddr) -> Vec<u8> {
+fn sockaddr_bytes(address: SocketAddr) -> Vec<u8> {
     let port = address.port().to_be_bytes();
     match address {
         SocketAddr::V4(v4) => [&INET.to_ne_bytes()[..], &port, &v4.ip().octets(), &[0; 8]].concat(),
@@ -84,11 +84,11 @@ mod tests {
 
     #[test]
     fn addresses_are_laid_out_as_c_has_them() {
-        let v4 = bytes("127.0.0.1:258".parse().unwrap());
+        let v4 = sockaddr_bytes("127.0.0.1:258".parse().unwrap());
         assert_eq!(v4.get(2..8), Some(&[1, 2, 127, 0, 0, 1][..]));
-        assert_eq!((v4.len(), bytes("[::1]:1".parse().unwrap()).len()), (16, 28));
+        assert_eq!((v4.len(), sockaddr_bytes("[::1]:1".parse().unwrap()).len()), (16, 28));
         // The name of the loopback address varies between machines, so check only that it is not numeric.
-        if let Some(name) = name_of("127.0.0.1:0".parse().unwrap()) {
+        if let Some(name) = reverse_lookup("127.0.0.1:0".parse().unwrap()) {
             assert!(!name.is_empty() && name.parse::<std::net::IpAddr>().is_err(), "{name}");
         }
     }

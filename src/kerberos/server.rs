@@ -24,18 +24,18 @@ use super::acceptor::{Acceptor, GssapiConfig};
 use super::digest_md5::DigestConfig;
 use super::digest_md5::mechanism::{self as digest, DIGEST_MD5, DigestUsers};
 use super::errors::KerberosError;
-use super::mechanism::{self, Accepting, Proven};
+use super::mechanism::{self, AcceptorProperty, LoginProperty};
 use super::{auth_error, token};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Login, Mechanism, Refusal, SaslStep};
+use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 use crate::limits::SASL_TOKEN;
 
 /// Maps an authenticated name to the id that ACLs use, or refuses it. The name is a full Kerberos principal
 /// or a DIGEST-MD5 user name.
-pub type Names = Arc<dyn Fn(Mechanism, &str) -> Result<String, Refusal> + Send + Sync>;
+pub type NameMapper = Arc<dyn Fn(Mechanism, &str) -> Result<String, AuthRefusal> + Send + Sync>;
 
 /// Receives measurements from successful Kerberos authentications.
-pub trait Meters: Send + Sync {
+pub trait KerberosMetrics: Send + Sync {
     /// Records how many milliseconds the client's clock is ahead of the server's. The value is negative if it
     /// is behind.
     fn skew_ms(&self, _ms: i64) {}
@@ -45,9 +45,9 @@ pub trait Meters: Send + Sync {
 
 /// Discards all measurements.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoMeters;
+pub struct NoKerberosMetrics;
 
-impl Meters for NoMeters {}
+impl KerberosMetrics for NoKerberosMetrics {}
 
 /// The mechanisms that clients may authenticate with.
 #[derive(Clone)]
@@ -55,11 +55,11 @@ pub struct SaslServerConfig {
     /// The Kerberos settings, or `None` if Kerberos is not configured.
     pub gssapi: Option<GssapiConfig>,
     /// The DIGEST-MD5 settings, or `None` if DIGEST-MD5 is not configured.
-    pub digest: Option<Digest>,
+    pub digest: Option<DigestMode>,
     /// Maps authenticated names to ACL ids.
-    pub names: Names,
+    pub names: NameMapper,
     /// Receives the clock skew and the key of each accepted ticket.
-    pub meters: Arc<dyn Meters>,
+    pub meters: Arc<dyn KerberosMetrics>,
 }
 
 impl SaslServerConfig {
@@ -71,7 +71,7 @@ impl SaslServerConfig {
 
 /// Whether DIGEST-MD5, having been configured, may be used.
 #[derive(Clone, Debug)]
-pub enum Digest {
+pub enum DigestMode {
     /// These users may authenticate.
     Users(Arc<DigestConfig>),
     /// Users are configured, but FIPS mode forbids DIGEST-MD5. Attempts are refused with that reason.
@@ -84,21 +84,21 @@ static MECHANISMS: [rsasl::prelude::Mechanism; 2] = [mechanism::GSSAPI, DIGEST_M
 
 /// The rsasl validation type. Its value is the client's identity, or the reason why the client's name was
 /// refused.
-struct Outcome;
+struct LoginValidation;
 
-impl Validation for Outcome {
-    type Value = Result<Login, Refusal>;
+impl Validation for LoginValidation {
+    type Value = Result<SaslLogin, AuthRefusal>;
 }
 
 /// The rsasl callback. It supplies the acceptor and the users to the mechanisms, and turns an authenticated
 /// name into a `Login`.
-struct Answers {
+struct ServerCallback {
     acceptor: Option<Arc<Acceptor>>,
     users: Option<Arc<DigestConfig>>,
-    names: Names,
+    names: NameMapper,
 }
 
-impl SessionCallback for Answers {
+impl SessionCallback for ServerCallback {
     fn callback(
         &self,
         _session: &SessionData,
@@ -106,7 +106,7 @@ impl SessionCallback for Answers {
         request: &mut Request<'_>,
     ) -> Result<(), SessionError> {
         if let Some(acceptor) = &self.acceptor {
-            request.satisfy::<Accepting>(acceptor)?;
+            request.satisfy::<AcceptorProperty>(acceptor)?;
         }
         if let Some(users) = &self.users {
             request.satisfy::<DigestUsers>(users)?;
@@ -122,23 +122,23 @@ impl SessionCallback for Answers {
     ) -> Result<(), ValidationError> {
         // GSSAPI has already mapped the name and provides a complete `Login`. DIGEST-MD5 provides only the
         // user name.
-        if let Some(login) = context.get_ref::<Proven>() {
-            validate.finalize::<Outcome>(Ok(login.clone()));
+        if let Some(login) = context.get_ref::<LoginProperty>() {
+            validate.finalize::<LoginValidation>(Ok(login.clone()));
         } else if let (true, Some(user)) =
             (session.mechanism().mechanism == digest::NAME, context.get_ref::<AuthId>())
         {
-            validate.finalize::<Outcome>(self.user(user));
+            validate.finalize::<LoginValidation>(self.digest_login(user));
         }
         Ok(())
     }
 }
 
-impl Answers {
+impl ServerCallback {
     /// Builds the `Login` of a DIGEST-MD5 user whose password has been verified.
-    fn user(&self, user: &str) -> Result<Login, Refusal> {
+    fn digest_login(&self, user: &str) -> Result<SaslLogin, AuthRefusal> {
         let mechanism = Mechanism::DigestMd5;
         let id = (self.names)(mechanism, user)?;
-        Ok(Login { mechanism, principal: user.to_owned(), id, service: None, ends: None })
+        Ok(SaslLogin { mechanism, principal: user.to_owned(), id, service: None, expires_at: None })
     }
 }
 
@@ -147,7 +147,7 @@ impl Answers {
 pub struct SaslServer {
     sasl: Arc<SASLConfig>,
     gssapi: Option<Arc<Acceptor>>,
-    digest: Option<Digest>,
+    digest: Option<DigestMode>,
 }
 
 impl SaslServer {
@@ -162,13 +162,13 @@ impl SaslServer {
         let open = |gssapi: GssapiConfig| Acceptor::open(&gssapi, Arc::clone(&names), meters);
         let acceptor = gssapi.map(open).transpose()?.map(Arc::new);
         let users = match &digest {
-            Some(Digest::Users(users)) => Some(Arc::clone(users)),
-            Some(Digest::Forbidden) | None => None,
+            Some(DigestMode::Users(users)) => Some(Arc::clone(users)),
+            Some(DigestMode::Forbidden) | None => None,
         };
         let gssapi = acceptor.clone();
         let sasl = SASLConfig::builder()
             .with_registry(Registry::with_mechanisms(&MECHANISMS))
-            .with_callback(Answers { acceptor, users, names })
+            .with_callback(ServerCallback { acceptor, users, names })
             .map_err(|e| KerberosError::bug(e.to_string()))?;
         Ok(SaslServer { sasl, gssapi, digest })
     }
@@ -179,47 +179,47 @@ impl SaslServer {
     /// # Errors
     ///
     /// Fails if the keytab is unreadable or has no key for the service.
-    pub fn look(&self) -> Option<Result<String, String>> {
-        self.gssapi.as_ref().map(|acceptor| acceptor.look())
+    pub fn describe_keys(&self) -> Option<Result<String, String>> {
+        self.gssapi.as_ref().map(|acceptor| acceptor.describe_keys())
     }
 
     /// Creates the SASL state for a new connection.
-    pub fn exchange(&self) -> Exchange {
-        Exchange { server: self.clone(), session: None }
+    pub fn exchange(&self) -> SaslExchange {
+        SaslExchange { server: self.clone(), session: None }
     }
 
     /// Infers the mechanism from the client's first token.
-    fn mechanism(&self, first: &[u8]) -> Result<&'static rsasl::prelude::Mechname, Refusal> {
+    fn select_mechanism(&self, first: &[u8]) -> Result<&'static rsasl::prelude::Mechname, AuthRefusal> {
         if first.is_empty() {
             return match self.digest {
-                Some(Digest::Users(_)) => Ok(digest::NAME),
-                Some(Digest::Forbidden) => {
-                    Err(Refusal::new(Reason::DigestFips, "this server is in FIPS mode"))
+                Some(DigestMode::Users(_)) => Ok(digest::NAME),
+                Some(DigestMode::Forbidden) => {
+                    Err(AuthRefusal::new(Reason::DigestFips, "this server is in FIPS mode"))
                 }
-                None => Err(Refusal::new(Reason::SaslNotConfigured, "DIGEST-MD5")),
+                None => Err(AuthRefusal::new(Reason::SaslNotConfigured, "DIGEST-MD5")),
             };
         }
-        token::ap_req(first).map_err(|what| Refusal::new(Reason::KrbBadToken, what))?;
-        let refusal = || Refusal::new(Reason::SaslNotConfigured, "GSSAPI");
+        token::ap_req(first).map_err(|what| AuthRefusal::new(Reason::KrbBadToken, what))?;
+        let refusal = || AuthRefusal::new(Reason::SaslNotConfigured, "GSSAPI");
         self.gssapi.as_ref().map(|_| mechanism::NAME).ok_or_else(refusal)
     }
 }
 
 /// The SASL state of one connection. A connection may authenticate several times in succession.
-pub struct Exchange {
+pub struct SaslExchange {
     server: SaslServer,
     /// The authentication in progress, if any.
-    session: Option<Session<Outcome>>,
+    session: Option<Session<LoginValidation>>,
 }
 
-impl Exchange {
+impl SaslExchange {
     /// Processes the client's next token. A null token is treated as an empty one.
     pub fn step(&mut self, token: Option<&[u8]>) -> SaslStep {
         let token = token.unwrap_or_default();
         if token.len() > SASL_TOKEN {
             self.session = None;
-            let detail = format!("{} bytes of at most {SASL_TOKEN}", token.len());
-            return SaslStep::Refused(Refusal::new(Reason::SaslTooLong, detail));
+            let detail = format!("the token has {} bytes, and the limit is {SASL_TOKEN}", token.len());
+            return SaslStep::Refused(AuthRefusal::new(Reason::SaslTooLong, detail));
         }
         match self.session.take() {
             Some(session) => self.advance(session, Some(token)),
@@ -235,13 +235,13 @@ impl Exchange {
         }
     }
 
-    fn begin(&self, first: &[u8]) -> Result<Session<Outcome>, Refusal> {
-        let name = self.server.mechanism(first)?;
-        let server = SASLServer::<Outcome>::new(Arc::clone(&self.server.sasl));
-        server.start_suggested(name).map_err(|e| Refusal::new(Reason::SaslNotConfigured, e.to_string()))
+    fn begin(&self, first: &[u8]) -> Result<Session<LoginValidation>, AuthRefusal> {
+        let name = self.server.select_mechanism(first)?;
+        let server = SASLServer::<LoginValidation>::new(Arc::clone(&self.server.sasl));
+        server.start_suggested(name).map_err(|e| AuthRefusal::new(Reason::SaslNotConfigured, e.to_string()))
     }
 
-    fn advance(&mut self, mut session: Session<Outcome>, token: Option<&[u8]>) -> SaslStep {
+    fn advance(&mut self, mut session: Session<LoginValidation>, token: Option<&[u8]>) -> SaslStep {
         let mut reply = Vec::new();
         match session.step(token, &mut reply) {
             Ok(State::Running) => {
@@ -253,7 +253,10 @@ impl Exchange {
                     SaslStep::Done { last: (sent == MessageSent::Yes).then_some(reply), login }
                 }
                 Some(Err(refusal)) => SaslStep::Refused(refusal),
-                None => SaslStep::Refused(Refusal::new(Reason::SaslSequence, "the exchange proved nobody")),
+                None => SaslStep::Refused(AuthRefusal::new(
+                    Reason::SaslSequence,
+                    "the exchange ended without authenticating a client",
+                )),
             },
             Err(error) => auth_error::step_of(&error),
         }

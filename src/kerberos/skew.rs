@@ -9,15 +9,15 @@
 //! * Nothing decrypted here is used to decide whether a client is accepted.
 //! * Buffers that contain a session key are zeroed when they are dropped.
 
-use super::der::{Der, tag};
-use super::ffi::{Usage, decrypt};
-use super::keytab::{Entry, Keytab};
+use super::der::{DerReader, tag};
+use super::ffi::{KeyUsage, decrypt};
+use super::keytab::{Keytab, KeytabEntry};
 use super::names;
 use super::token::{ApReq, Encrypted, principal};
 
 /// The relevant contents of a ticket and its authenticator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Opened {
+pub(super) struct DecryptedTicket {
     /// The client principal.
     pub client: String,
     /// The principal of the keytab entry that decrypted the ticket.
@@ -30,26 +30,30 @@ pub(super) struct Opened {
     pub ends: i64,
     /// The authenticator's timestamp, taken from the client's clock, in milliseconds since the Unix epoch. It
     /// is `None` if the ticket's session key does not decrypt the authenticator.
-    pub stamped_ms: Option<i64>,
+    pub client_time_ms: Option<i64>,
 }
 
 /// Decrypts an AP-REQ. Returns `None` if no key in `keytab` decrypts its ticket.
-pub(super) fn open(request: &ApReq<'_>, keytab: &Keytab, service: &str) -> Option<Opened> {
-    let mut keys: Vec<&Entry> = keytab.of_type(request.ticket.enctype).collect();
+pub(super) fn decrypt_ap_req(request: &ApReq<'_>, keytab: &Keytab, service: &str) -> Option<DecryptedTicket> {
+    let mut keys: Vec<&KeytabEntry> = keytab.of_type(request.ticket.enctype).collect();
     // Try the keys of this server's service first, because other principals may share the same key. Among
     // those, prefer the key version and the principal that the ticket names. `false` sorts before `true`.
     keys.sort_by_key(|e| {
         (e.primary() != service, Some(e.kvno) != request.ticket.kvno, e.name != request.service)
     });
     keys.into_iter().find_map(|entry| {
-        let plain = decrypt(&entry.key, Usage::Ticket, &request.ticket)?;
-        ticket(Der(&plain), entry, &request.authenticator)
+        let plain = decrypt(&entry.key, KeyUsage::Ticket, &request.ticket)?;
+        parse_ticket(DerReader(&plain), entry, &request.authenticator)
     })
 }
 
 /// Parses an `EncTicketPart` (RFC 4120, section 5.3), and decrypts the authenticator `sealed` with the
 /// session key from it.
-fn ticket(mut der: Der<'_>, entry: &Entry, sealed: &Encrypted<'_>) -> Option<Opened> {
+fn parse_ticket(
+    mut der: DerReader<'_>,
+    entry: &KeytabEntry,
+    sealed: &Encrypted<'_>,
+) -> Option<DecryptedTicket> {
     let mut fields = der.expect(tag::application(3))?.expect(tag::SEQUENCE)?;
     fields.expect(tag::context(0))?;
     let mut key = fields.expect(tag::context(1))?.expect(tag::SEQUENCE)?;
@@ -63,14 +67,21 @@ fn ticket(mut der: Der<'_>, entry: &Entry, sealed: &Encrypted<'_>) -> Option<Ope
     let begins = fields.optional(tag::context(6)).and_then(|mut time| time.time()).unwrap_or(authenticated);
     let ends = fields.expect(tag::context(7))?.time()?;
     let sealed = Encrypted { enctype, ..*sealed };
-    let stamped_ms =
-        decrypt(session, Usage::Authenticator, &sealed).and_then(|plain| authenticator(Der(&plain)));
-    Some(Opened { client, service: entry.principal(), kvno: entry.kvno, begins, ends, stamped_ms })
+    let stamped_ms = decrypt(session, KeyUsage::Authenticator, &sealed)
+        .and_then(|plain| authenticator_time_ms(DerReader(&plain)));
+    Some(DecryptedTicket {
+        client,
+        service: entry.principal(),
+        kvno: entry.kvno,
+        begins,
+        ends,
+        client_time_ms: stamped_ms,
+    })
 }
 
 /// Parses an `Authenticator` (RFC 4120, section 5.5.1) and returns its timestamp in milliseconds since the
 /// Unix epoch.
-fn authenticator(mut der: Der<'_>) -> Option<i64> {
+fn authenticator_time_ms(mut der: DerReader<'_>) -> Option<i64> {
     let mut fields = der.expect(tag::application(2))?.expect(tag::SEQUENCE)?;
     // Skip the version, the client's realm and name, and the optional checksum.
     for field in 0..=2 {
@@ -83,18 +94,18 @@ fn authenticator(mut der: Der<'_>) -> Option<i64> {
 }
 
 /// Formats a clock difference for use in a sentence, such as `412 s ahead of`.
-pub(super) fn in_words(ms: i64) -> String {
+pub(super) fn describe_skew(ms: i64) -> String {
     let seconds = ms.unsigned_abs() / 1000;
     if ms >= 0 { format!("{seconds} s ahead of") } else { format!("{seconds} s behind") }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::in_words;
+    use super::describe_skew;
 
     #[test]
     fn a_difference_has_a_direction() {
-        assert_eq!(in_words(412_900), "412 s ahead of");
-        assert_eq!(in_words(-400_001), "400 s behind");
+        assert_eq!(describe_skew(412_900), "412 s ahead of");
+        assert_eq!(describe_skew(-400_001), "400 s behind");
     }
 }

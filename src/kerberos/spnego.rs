@@ -9,20 +9,20 @@
 
 use std::sync::Arc;
 
-use super::acceptor::{Acceptor, Exchange, GssapiConfig};
+use super::acceptor::{Acceptor, GssapiConfig, GssapiExchange};
 use super::auth_error::AuthError;
-use super::der::{Der, tag};
+use super::der::{DerReader, tag};
 use super::errors::KerberosError;
-use super::server::{Meters, Names};
+use super::server::{KerberosMetrics, NameMapper};
 use super::token;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Login, Refusal};
+use crate::auth::sasl::{AuthRefusal, SaslLogin};
 use crate::limits::SASL_TOKEN;
 
 /// The object identifier of SPNEGO, 1.3.6.1.5.5.2.
 const SPNEGO: &[u8] = b"\x2b\x06\x01\x05\x05\x02";
 /// Microsoft's legacy object identifier for Kerberos, 1.2.840.48018.1.2.2. Some clients list it first.
-const KERBEROS_OF_OLD: &[u8] = b"\x2a\x86\x48\x82\xf7\x12\x01\x02\x02";
+const MS_LEGACY_KERBEROS: &[u8] = b"\x2a\x86\x48\x82\xf7\x12\x01\x02\x02";
 
 /// Authenticates HTTP requests for one Kerberos service.
 #[derive(Clone)]
@@ -43,8 +43,8 @@ impl Spnego {
     /// cannot be written.
     pub fn open(
         config: &GssapiConfig,
-        names: Names,
-        meters: Arc<dyn Meters>,
+        names: NameMapper,
+        meters: Arc<dyn KerberosMetrics>,
     ) -> Result<Spnego, KerberosError> {
         Ok(Spnego(Arc::new(Acceptor::open(config, names, meters)?)))
     }
@@ -57,20 +57,20 @@ impl Spnego {
     /// # Errors
     ///
     /// Returns the reason why the client is refused.
-    pub fn accept(&self, token: &[u8]) -> Result<(Login, Option<Vec<u8>>), Refusal> {
+    pub fn accept(&self, token: &[u8]) -> Result<(SaslLogin, Option<Vec<u8>>), AuthRefusal> {
         if token.len() > SASL_TOKEN {
-            return Err(Refusal::new(Reason::SaslTooLong, format!("{} bytes", token.len())));
+            return Err(AuthRefusal::new(Reason::SaslTooLong, format!("{} bytes", token.len())));
         }
-        let bad = |what: &str| Refusal::new(Reason::KrbBadToken, what);
+        let bad = |what: &str| AuthRefusal::new(Reason::KrbBadToken, what);
         let (ticket, mechanism) = mechanism_token(token).map_err(bad)?;
         let request = token::ap_req(ticket).map_err(bad)?;
-        let mut exchange = Exchange::new(Arc::clone(&self.0));
-        let (login, reply) = exchange.open(&request, ticket).map_err(|no| match no {
+        let mut exchange = GssapiExchange::new(Arc::clone(&self.0));
+        let (login, reply) = exchange.accept_ticket(&request, ticket).map_err(|no| match no {
             AuthError::Refused(refusal) | AuthError::Broken(refusal) => refusal,
         })?;
         // Reply in the format that the client used: SPNEGO, or a bare Kerberos token.
         let reply = match mechanism {
-            Some(mechanism) => Some(last_message(mechanism, reply.as_deref())),
+            Some(mechanism) => Some(encode_neg_token_resp(mechanism, reply.as_deref())),
             None => reply,
         };
         Ok((login, reply))
@@ -82,25 +82,26 @@ impl Spnego {
 /// For a SPNEGO message, the second value is the mechanism identifier that the reply must repeat. Any other
 /// GSSAPI token is returned unchanged, with `None`.
 fn mechanism_token(token: &[u8]) -> Result<(&[u8], Option<&[u8]>), &'static str> {
-    let mut framed = Der(token).expect(token::FRAMED).ok_or("no GSSAPI framing (NTLM is not taken)")?;
+    let mut framed =
+        DerReader(token).expect(token::FRAMED).ok_or("no GSSAPI framing (NTLM is not supported)")?;
     let mechanism = framed.expect(tag::OID).ok_or("no mechanism in the GSSAPI framing")?.0;
     if mechanism != SPNEGO {
         return Ok((token, None));
     }
-    first_message(framed).ok_or("a malformed SPNEGO token")?
+    parse_neg_token_init(framed).ok_or("a malformed SPNEGO token")?
 }
 
 /// A Kerberos token and its mechanism identifier, or the reason why the message has none.
-type Found<'a> = Result<(&'a [u8], Option<&'a [u8]>), &'static str>;
+type MechanismToken<'a> = Result<(&'a [u8], Option<&'a [u8]>), &'static str>;
 
 /// Parses a `NegTokenInit`. It contains the client's mechanisms in order of preference, optional flags, and a
 /// token for the first mechanism. Returns `None` if the message is malformed.
-fn first_message(mut der: Der<'_>) -> Option<Found<'_>> {
+fn parse_neg_token_init(mut der: DerReader<'_>) -> Option<MechanismToken<'_>> {
     let mut fields = der.expect(tag::context(0))?.expect(tag::SEQUENCE)?;
     let mut mechanisms = fields.expect(tag::context(0))?.expect(tag::SEQUENCE)?;
     let first = mechanisms.expect(tag::OID)?.0;
-    if first != token::KERBEROS && first != KERBEROS_OF_OLD {
-        return Some(Err("a client that prefers another mechanism than Kerberos"));
+    if first != token::KERBEROS && first != MS_LEGACY_KERBEROS {
+        return Some(Err("the client prefers a mechanism other than Kerberos"));
     }
     fields.optional(tag::context(1));
     match fields.optional(tag::context(2)) {
@@ -111,7 +112,7 @@ fn first_message(mut der: Der<'_>) -> Option<Found<'_>> {
 
 /// Builds the `NegTokenResp` that accepts the client, including the AP-REP in `token` if there is one. It
 /// needs no `mechListMIC`, because the server selected the client's preferred mechanism.
-fn last_message(mechanism: &[u8], token: Option<&[u8]>) -> Vec<u8> {
+fn encode_neg_token_resp(mechanism: &[u8], token: Option<&[u8]>) -> Vec<u8> {
     /// The `negState` value `accept-completed`, as a DER ENUMERATED.
     const ACCEPTED: [u8; 3] = [0x0a, 1, 0];
     let mut fields = element(tag::context(0), &ACCEPTED);
@@ -154,7 +155,7 @@ mod tests {
     #[test]
     fn the_ticket_is_found_within_spnego_or_bare() {
         let inner = b"ticket";
-        for mechanism in [token::KERBEROS, KERBEROS_OF_OLD] {
+        for mechanism in [token::KERBEROS, MS_LEGACY_KERBEROS] {
             let message = init(mechanism, Some(inner));
             assert_eq!(mechanism_token(&message), Ok((&inner[..], Some(mechanism))));
         }
@@ -164,8 +165,9 @@ mod tests {
 
     #[test]
     fn the_answer_is_what_rfc_4178_says() {
-        let answer = last_message(b"\x2a", Some(&[7; 200]));
-        let mut fields = Der(&answer).expect(0xa1).and_then(|mut d| d.expect(0x30)).expect("a sequence");
+        let answer = encode_neg_token_resp(b"\x2a", Some(&[7; 200]));
+        let mut fields =
+            DerReader(&answer).expect(0xa1).and_then(|mut d| d.expect(0x30)).expect("a sequence");
         assert_eq!(fields.expect(0xa0).map(|d| d.0), Some(&[0x0a, 1, 0][..]));
         assert_eq!(fields.expect(0xa1).and_then(|mut d| d.expect(6)).map(|d| d.0), Some(&b"\x2a"[..]));
         assert_eq!(fields.expect(0xa2).and_then(|mut d| d.octets()), Some(&[7; 200][..]));
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn other_mechanisms_and_half_tokens_are_refused() {
+    fn other_mechanisms_and_tokens_without_a_ticket_are_refused() {
         let ntlm = b"\x2b\x06\x01\x04\x01\x82\x37\x02\x02\x0a";
         assert!(mechanism_token(&init(ntlm, Some(b"x"))).is_err());
         assert!(mechanism_token(&init(token::KERBEROS, None)).is_err());
@@ -182,7 +184,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_comes_is_judged(bytes in proptest::collection::vec(any::<u8>(), 0..80), cut in 0usize..40) {
+        fn arbitrary_tokens_do_not_panic_and_truncated_ones_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..80), cut in 0usize..40) {
             let _ = mechanism_token(&bytes);
             let good = init(token::KERBEROS, Some(b"ticket"));
             prop_assert!(cut >= good.len() || mechanism_token(&good[..cut]).is_err());

@@ -16,12 +16,12 @@ use super::errors::KerberosError;
 use super::keytab::{self, Keytab};
 
 /// Identifies one version of a file by its device, inode, size and `ctime` (seconds and nanoseconds).
-type Mark = (u64, u64, u64, i64, i64);
+type FileFingerprint = (u64, u64, u64, i64, i64);
 
 /// A keytab file and its contents as of the last read.
 pub(super) struct KeytabFile {
     path: PathBuf,
-    seen: Mutex<Option<(Mark, Arc<Keytab>)>>,
+    cached: Mutex<Option<(FileFingerprint, Arc<Keytab>)>>,
 }
 
 impl KeytabFile {
@@ -31,11 +31,10 @@ impl KeytabFile {
     ///
     /// Fails if the file cannot be read or is not a valid keytab.
     pub fn open(path: &Path) -> Result<KeytabFile, KerberosError> {
-        let file = KeytabFile { path: path.to_path_buf(), seen: Mutex::new(None) };
-        let cure =
-            "check that the path is correct, that the server's user can read the file, and that it is a \
+        let file = KeytabFile { path: path.to_path_buf(), cached: Mutex::new(None) };
+        let cure = "check that the path is correct, that the server's user can read the file, and that it is a \
              keytab";
-        file.now().map_err(|why| KerberosError::config(why, cure))?;
+        file.current().map_err(|why| KerberosError::config(why, cure))?;
         Ok(file)
     }
 
@@ -44,22 +43,22 @@ impl KeytabFile {
     /// # Errors
     ///
     /// Fails if the file cannot be read or is not a valid keytab. The message includes the path.
-    pub fn now(&self) -> Result<Arc<Keytab>, String> {
+    pub fn current(&self) -> Result<Arc<Keytab>, String> {
         let named = |why: &dyn std::fmt::Display| format!("keytab {}: {why}", self.path.display());
         // Take the fingerprint before reading. If the file changes in between, the stored fingerprint is
         // already out of date, and the next call reads the file again.
-        let found = mark(&fs::metadata(&self.path).map_err(|e| named(&e))?);
-        if let Some((mark, keytab)) = &*self.seen.lock()
+        let found = fingerprint(&fs::metadata(&self.path).map_err(|e| named(&e))?);
+        if let Some((mark, keytab)) = &*self.cached.lock()
             && *mark == found
         {
             return Ok(Arc::clone(keytab));
         }
         let keytab = Arc::new(keytab::read(&self.path).map_err(|e| named(&e))?);
-        *self.seen.lock() = Some((found, Arc::clone(&keytab)));
+        *self.cached.lock() = Some((found, Arc::clone(&keytab)));
         Ok(keytab)
     }
 }
 
-fn mark(data: &Metadata) -> Mark {
+fn fingerprint(data: &Metadata) -> FileFingerprint {
     (data.dev(), data.ino(), data.len(), data.ctime(), data.ctime_nsec())
 }

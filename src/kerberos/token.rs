@@ -10,13 +10,13 @@
 //! * The parsed fields are not authenticated and must not be trusted. Kerberos does not protect the service
 //!   name or the key version of a ticket.
 
-use super::der::{Der, tag};
+use super::der::{DerReader, tag};
 use super::names;
 
 /// The object identifier of Kerberos 5, 1.2.840.113554.1.2.2.
 pub(super) const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 /// The object identifiers of other common mechanisms, so that an error message can name them.
-const OTHERS: [(&[u8], &str); 3] = [
+const OTHER_MECHANISMS: [(&[u8], &str); 3] = [
     (b"\x2b\x06\x01\x05\x05\x02", "SPNEGO"),
     (b"\x2b\x06\x01\x04\x01\x82\x37\x02\x02\x0a", "NTLM"),
     (b"\x2a\x86\x48\x82\xf7\x12\x01\x02\x02", "Microsoft's old Kerberos identifier"),
@@ -26,7 +26,7 @@ pub(super) const FRAMED: u8 = 0x60;
 /// The token identifier of an AP-REQ (RFC 4121, section 4.1).
 const AP_REQ: [u8; 2] = [0x01, 0x00];
 /// The maximum number of components in a principal name. A name with more is treated as malformed.
-const COMPONENTS: usize = 8;
+const MAX_COMPONENTS: usize = 8;
 
 /// The fields of an AP-REQ that can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,26 +58,26 @@ pub struct Encrypted<'a> {
 ///
 /// Fails if the token is not a Kerberos 5 AP-REQ. The error describes what was found instead.
 pub fn ap_req(token: &[u8]) -> Result<ApReq<'_>, &'static str> {
-    let (mut outer, mut rest) = (Der(token), Der(token));
+    let (mut outer, mut rest) = (DerReader(token), DerReader(token));
     let mut framed = outer.expect(FRAMED).ok_or("no GSSAPI framing")?;
     let mechanism = framed.expect(tag::OID).ok_or("no mechanism in the GSSAPI framing")?.0;
     if mechanism != KERBEROS {
-        let known = OTHERS.iter().find(|(oid, _)| *oid == mechanism);
+        let known = OTHER_MECHANISMS.iter().find(|(oid, _)| *oid == mechanism);
         return Err(known.map_or("a mechanism other than Kerberos 5", |(_, name)| name));
     }
     if !outer.0.is_empty() {
-        return Err("bytes behind the GSSAPI token");
+        return Err("extra bytes after the GSSAPI token");
     }
     let (kind, inner) = framed.0.split_first_chunk::<2>().ok_or("an empty Kerberos token")?;
     if *kind != AP_REQ {
-        return Err("a Kerberos token that is no AP-REQ");
+        return Err("a Kerberos token that is not an AP-REQ");
     }
     rest.0 = inner;
-    request(rest).ok_or("a malformed AP-REQ")
+    parse_request(rest).ok_or("a malformed AP-REQ")
 }
 
 /// Parses an `AP-REQ` (RFC 4120, section 5.5.1).
-fn request(mut der: Der<'_>) -> Option<ApReq<'_>> {
+fn parse_request(mut der: DerReader<'_>) -> Option<ApReq<'_>> {
     let mut fields = der.expect(tag::application(14))?.expect(tag::SEQUENCE)?;
     let version = fields.expect(tag::context(0))?.integer()?;
     let kind = fields.expect(tag::context(1))?.integer()?;
@@ -94,7 +94,7 @@ fn request(mut der: Der<'_>) -> Option<ApReq<'_>> {
 }
 
 /// Parses an `EncryptedData` value.
-pub(super) fn encrypted(mut der: Der<'_>) -> Option<Encrypted<'_>> {
+pub(super) fn encrypted(mut der: DerReader<'_>) -> Option<Encrypted<'_>> {
     let mut fields = der.expect(tag::SEQUENCE)?;
     let enctype = i32::try_from(fields.expect(tag::context(0))?.integer()?).ok()?;
     let kvno = match fields.optional(tag::context(1)) {
@@ -108,13 +108,13 @@ pub(super) fn encrypted(mut der: Der<'_>) -> Option<Encrypted<'_>> {
 }
 
 /// Parses a `PrincipalName` and formats it as libkrb5 does.
-pub(super) fn principal(mut der: Der<'_>) -> Option<String> {
+pub(super) fn principal(mut der: DerReader<'_>) -> Option<String> {
     let mut fields = der.expect(tag::SEQUENCE)?;
     fields.expect(tag::context(0))?.integer()?;
     let mut parts = fields.expect(tag::context(1))?.expect(tag::SEQUENCE)?;
     let mut components = Vec::new();
     while !parts.0.is_empty() {
-        if components.len() == COMPONENTS {
+        if components.len() == MAX_COMPONENTS {
             return None;
         }
         components.push(names::text(parts.string()?));
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn other_mechanisms_are_named() {
-        assert_eq!(ap_req(&token(OTHERS[0].0, &["zookeeper"])), Err("SPNEGO"));
+        assert_eq!(ap_req(&token(OTHER_MECHANISMS[0].0, &["zookeeper"])), Err("SPNEGO"));
         assert_eq!(ap_req(&token(b"\x2a\x03", &["zookeeper"])), Err("a mechanism other than Kerberos 5"));
         assert_eq!(ap_req(b"realm=x"), Err("no GSSAPI framing"));
         assert_eq!(ap_req(&token(KERBEROS, &[])), Err("a malformed AP-REQ"));

@@ -17,7 +17,7 @@ pub const PARTS_AT_ONCE: usize = 1000;
 
 /// Number of read items that cost as much as one operation of a multi. An item is an operation of a
 /// multi-read, a name in a listing, or 512 bytes of a reply.
-pub const READS_A_PART: usize = 4;
+pub const READS_PER_PART: usize = 4;
 
 /// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
 /// lists a range that includes the failed operation.
@@ -35,11 +35,11 @@ pub const CHANGES_AT_ONCE: usize = 4096;
 pub const APPLIED_CHANGES_FACTOR: usize = 8;
 
 /// Number of ACL entries and identities that a permission check examines per work unit.
-pub const ACL_ENTRIES_A_UNIT: usize = 16;
+pub const ACL_ENTRIES_PER_UNIT: usize = 16;
 
 /// Number of bytes in the ID of an ACL entry that are charged as one additional entry, because long IDs take
 /// longer to compare.
-pub const ACL_ID_BYTES_AN_ENTRY: usize = 256;
+pub const ACL_ID_BYTES_PER_ENTRY: usize = 256;
 
 /// The size up to which a permission check compares every ACL entry with every identity. If the ACL and the
 /// client's list of identities are both longer than this, the identities are sorted and searched instead, to
@@ -59,12 +59,12 @@ pub const ACL_CACHED_VERDICTS: usize = 8;
 pub const ACL_WORK_BEFORE_YIELD: u32 = 256;
 
 /// Number of bytes of data, written or returned, that count as one work unit.
-pub const BYTES_A_UNIT: usize = 512;
+pub const BYTES_PER_UNIT: usize = 512;
 
 /// Maximum number of session closes that the server has proposed on its own and not yet applied. Further
 /// closes wait. This keeps client writes from queuing behind a mass expiry, such as when a whole rack loses
 /// power.
-pub const CLOSES_UNDER_WAY: usize = 256;
+pub const CLOSES_IN_FLIGHT: usize = 256;
 
 /// Maximum number of sessions that one step checks for expiry. The rest is checked in later steps.
 pub const SESSIONS_AT_ONCE: usize = 1024;
@@ -81,7 +81,7 @@ pub const REAPED_AT_ONCE: usize = 64;
 
 /// Maximum number of container and TTL deletes that have been proposed and not yet applied. Further deletes
 /// wait, so that client writes do not queue behind many nodes that expire together.
-pub const REAPED_UNDER_WAY: usize = 256;
+pub const REAPED_IN_FLIGHT: usize = 256;
 
 /// Size in bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times its size towards
 /// [`super::OUTSTANDING_BYTES`].

@@ -9,7 +9,7 @@ pub const FINALIZE_WAIT_MS: u64 = 200;
 ///
 /// The value is long enough for all followers to notice that their leader has failed, and short enough that a
 /// voter that has since come back is waited for again.
-pub const LOSS_IS_NEWS_MS: u64 = 2000;
+pub const RECENTLY_LOST_MS: u64 = 2000;
 
 /// Maximum interval between the election notifications of a non-voting member, in milliseconds. This bounds
 /// how long such a member can take to find a new leader.
@@ -18,4 +18,4 @@ pub const NON_VOTER_INTERVAL_MS: u64 = 10_000;
 /// Maximum number of non-voting senders whose last notification is remembered. Remembering it keeps two
 /// servers that are not in each other's configuration from answering each other forever. When the table is
 /// full, it is cleared.
-pub const ELECTION_STRANGERS: usize = 256;
+pub const ELECTION_NON_VOTERS_REMEMBERED: usize = 256;

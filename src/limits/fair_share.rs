@@ -29,7 +29,7 @@ pub const RELEASED_EVERY_MS: u64 = 50;
 pub const RELEASED_AT_ONCE: usize = 64;
 
 /// Minimum interval between two log lines of the same kind about one limit, in milliseconds.
-pub const LIMIT_NAMED_EVERY_MS: u64 = 10_000;
+pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// The amount added to the nice value of the thread that serves connections that are over a limit. It gives
 /// that thread about a third of the CPU time of a normal thread. With less, pings would be delayed, and so

@@ -42,7 +42,7 @@ pub const HTTP_ANSWERS: usize = 4;
 
 /// How long a request waits for one of the [`HTTP_ANSWERS`] slots, in milliseconds. After it, the client gets
 /// status 503.
-pub const HTTP_TURN_MS: u64 = 5_000;
+pub const HTTP_QUEUE_TIMEOUT_MS: u64 = 5_000;
 
 /// Time allowed for generating and sending a response, in milliseconds. After it, the connection is closed.
 pub const HTTP_ANSWER_MS: u64 = 60_000;
@@ -150,7 +150,7 @@ pub const SEARCH_STEP: usize = 1000;
 pub const SEARCH_ZNODES: usize = 1_000_000;
 
 /// Number of path bytes that a search charges as one additional znode, because it has to copy and hash them.
-pub const SEARCH_BYTES_A_ZNODE: usize = 256;
+pub const SEARCH_BYTES_PER_ZNODE: usize = 256;
 
 /// Number of rows in the console's usage tables, and the default number of subtrees that the `usage` command
 /// returns.
@@ -170,7 +170,7 @@ pub const USAGE_DEPTH: usize = 8;
 /// Maximum number of threads that send inquiries to other members for the console. The value allows for four
 /// page loads at once, plus threads that are still waiting for a slow DNS lookup. If no thread is available,
 /// the member is shown as not having answered in time.
-pub const MEMBERS_ASKED: usize = 64;
+pub const INQUIRY_THREADS: usize = 64;
 
 /// Granularity, in bytes, of the indexes of the largest znodes and child lists. Sizes within the same step
 /// rank as equal, and anything smaller than one step is not tracked.
@@ -181,4 +181,4 @@ pub const SIZE_STEP: u64 = 4096;
 ///
 /// The value covers a transfer (`syncLimit`, usually 10 seconds) and the election after it, and is less than
 /// [`HTTP_ANSWER_MS`].
-pub const ACTION_PATIENCE_MS: u64 = 45_000;
+pub const ACTION_TIMEOUT_MS: u64 = 45_000;

@@ -49,7 +49,7 @@ pub const FLOW_CONTROL_MS: u64 = 100;
 
 /// Maximum number of active sessions that a learner reports to the leader in one packet. Longer lists are
 /// split. The leader processes a packet in one step, which takes a fraction of a millisecond at this size.
-pub const TOUCHES_A_STEP: usize = 4096;
+pub const TOUCHES_PER_STEP: usize = 4096;
 
 /// Period of the timer with which a link detects that the core has stopped sending, in milliseconds. The link
 /// then sends keep-alives on its own. The period is slightly longer than

@@ -80,14 +80,14 @@ pub const PENDING_ANSWERS: usize = 256;
 pub const PING_INTERVAL_MS: u64 = 100;
 /// How long a disk may leave an operation unanswered before it counts as stalled, in milliseconds. If
 /// `peerSilenceMs` is greater, that value is used instead.
-pub const DISK_PATIENCE_MS: u64 = 1000;
+pub const DISK_STALL_TIMEOUT_MS: u64 = 1000;
 /// The multiple of the disk stall timeout that an established leader waits before it steps down. It can
 /// afford to wait longer, because a quorum of followers keeps committing without its disk.
-pub const STALLED_LEADER_PATIENCE: u32 = 5;
+pub const LEADER_DISK_STALL_FACTOR: u32 = 5;
 /// Maximum bytes of transactions that may queue up for a stalled disk. When it is reached, the member ends
 /// its role as leader or learner.
 pub const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 
 /// Minimum interval at which a leader publishes the progress of its learners to the admin server, in
 /// milliseconds. The values are meant for people to read, so they need not be more current.
-pub const LEARNERS_TOLD_MS: u64 = 250;
+pub const LEARNER_STATUS_INTERVAL_MS: u64 = 250;

@@ -59,7 +59,7 @@ pub const KEYTAB_PRINTED: usize = 16;
 
 /// How long the contents of the keytab are cached for metrics, in milliseconds. Scrapes are much more
 /// frequent than key changes.
-pub const KEYTAB_LOOK_MS: u64 = 30_000;
+pub const KEYTAB_CACHE_MS: u64 = 30_000;
 
 /// How long a scraper's connection may be idle before it is closed, in milliseconds. The value is longer than
 /// the usual scrape intervals.

@@ -25,11 +25,11 @@ pub const PEER_HANDSHAKES: usize = 128;
 
 /// Maximum number of concurrent handshakes from one address on each peer port. Further connections are
 /// closed. Several members may share an address, but each makes only one connection at a time.
-pub const PEER_HANDSHAKES_OF_ONE: usize = 32;
+pub const PEER_HANDSHAKES_PER_ADDRESS: usize = 32;
 
 /// Maximum number of servers outside the configuration that may have an election connection. Further ones are
 /// refused. Such connections come from servers that are about to join the ensemble.
-pub const PEER_STRANGERS: usize = 32;
+pub const PEER_UNCONFIGURED_SERVERS: usize = 32;
 
 /// Delay between two attempts to bind the election port, in milliseconds, as in ZooKeeper's
 /// `QuorumCnxManager.Listener`.
@@ -88,11 +88,11 @@ pub const LINK_WRITE_BYTES: usize = 256 << 10;
 
 /// Maximum number of bytes that the thread that produced them writes directly to a link's socket. Larger
 /// amounts are left to the link's task.
-pub const LINK_SPOT_BYTES: usize = 8 << 10;
+pub const LINK_INLINE_SEND_BYTES: usize = 8 << 10;
 
 /// Maximum number of links for which the producing thread writes directly to the sockets. With more links,
 /// all writes are left to the links' tasks, because the core would have to make them one after another.
-pub const LINKS_ON_THE_SPOT: usize = 8;
+pub const LINKS_SENT_INLINE: usize = 8;
 
 /// Size in bytes from which a packet is written without being copied. Smaller packets are copied into one
 /// buffer and written together.

@@ -101,7 +101,7 @@ pub const DRAIN_MAX_MS: u64 = 5000;
 
 /// Time after SIGTERM at which the process exits even if part of the shutdown hangs, in milliseconds. A
 /// member that closes its connections gradually gets `shutdownDrainMs` in addition.
-pub const LAST_RESORT_MS: u64 = 9000;
+pub const SHUTDOWN_DEADLINE_MS: u64 = 9000;
 
 /// Number of keep-alives sent to the service manager's watchdog per watchdog timeout. With three, two may be
 /// late without triggering the watchdog.
@@ -109,15 +109,15 @@ pub const WATCHDOG_FEEDS: u32 = 3;
 
 /// Interval at which the server checks whether the status line for the service manager has changed, in
 /// milliseconds.
-pub const STATUS_LOOK_MS: u64 = 1000;
+pub const STATUS_POLL_MS: u64 = 1000;
 
 /// Minimum number of status checks between two updates to the service manager when only the numbers in the
 /// status have changed. This avoids flooding the service manager. A change of role is reported immediately.
-pub const STATUS_PATIENCE: u32 = 10;
+pub const STATUS_POLLS_PER_UPDATE: u32 = 10;
 
 /// Interval at which a member checks whether it is serving clients, in milliseconds, if it delays its
 /// readiness notification until it has a quorum.
-pub const READY_LOOK_MS: u64 = 50;
+pub const READY_POLL_MS: u64 = 50;
 
 /// How long a restore waits for requests in flight to finish, in milliseconds. After it, the restore fails
 /// without changing anything.

@@ -24,7 +24,7 @@ pub const EVENTS_AT_ONCE: usize = 4096;
 
 /// Number of child names in one cached piece of a long listing, typically 15 KiB. Creating or deleting a
 /// child causes the affected pieces to be encoded again.
-pub const NAMES_IN_A_PIECE: usize = 1024;
+pub const NAMES_PER_PIECE: usize = 1024;
 
 /// Number of pieces of a long listing that are encoded before the tree's lock is released. This takes about
 /// 0.3 ms.
@@ -36,7 +36,7 @@ pub const CHILDREN_COPIED: usize = 4096;
 
 /// Maximum bytes of a long reply that a connection copies into its own buffer at a time; the rest stays in
 /// shared memory. Other connections get their turn after each such chunk.
-pub const OUTGOING_PORTION: usize = 64 << 10;
+pub const OUTGOING_CHUNK_BYTES: usize = 64 << 10;
 
 /// Maximum number of paths of a `setWatches` request that are processed before the tree's lock is released.
 /// This takes about 0.5 ms.

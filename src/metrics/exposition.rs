@@ -15,13 +15,13 @@ use prometheus::proto::{
 
 use super::decisions;
 use super::gauges::{GAUGES, Gauges};
-use super::histogram::Past;
+use super::histogram::HistogramCheckpoint;
 use super::kinds::{Detail, Summary};
 use super::logins;
 use super::server_facts::OWN;
 use super::table::{Kind, Metrics};
 use super::tls;
-use super::window::Marks;
+use super::window::SummaryCheckpoints;
 use crate::types::text::escape_key;
 
 /// The name of the only label of a keyed metric.
@@ -46,11 +46,15 @@ pub(super) fn to_text(families: &[MetricFamily]) -> String {
 /// Returns the metric families, with quantiles computed over all recorded values. Families without samples
 /// are omitted.
 pub fn families(metrics: &Metrics, gauges: &Gauges) -> Vec<MetricFamily> {
-    families_since(metrics, gauges, &Marks::new())
+    families_since(metrics, gauges, &SummaryCheckpoints::new())
 }
 
 /// Like [`families`], but computes quantiles only over the values recorded after the checkpoint `base`.
-pub(super) fn families_since(metrics: &Metrics, gauges: &Gauges, base: &Marks) -> Vec<MetricFamily> {
+pub(super) fn families_since(
+    metrics: &Metrics,
+    gauges: &Gauges,
+    base: &SummaryCheckpoints,
+) -> Vec<MetricFamily> {
     let mut all = gauge_families(gauges);
     for (name, value) in metrics.counters() {
         let sample = counter(value.get() as f64, None);
@@ -87,7 +91,7 @@ fn decision_family(metrics: &Metrics) -> MetricFamily {
     let samples = metrics.decisions.all().into_iter().map(|(operation, outcome, count)| {
         let labels = [("operation", operation.name()), ("result", outcome.name())];
         let mut sample = Metric::from_label(labels.iter().map(|(n, v)| label(n, v)).collect());
-        sample.set_counter(counted(count as f64));
+        sample.set_counter(counter_value(count as f64));
         sample
     });
     family(decisions::NAME, MetricType::COUNTER, samples.collect())
@@ -98,7 +102,7 @@ fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
     let labelled = |name: &str, key: &str, counts: Vec<(&str, u64)>| {
         let samples = counts.into_iter().map(|(value, count)| {
             let mut sample = Metric::from_label(vec![label(key, value)]);
-            sample.set_counter(counted(count as f64));
+            sample.set_counter(counter_value(count as f64));
             sample
         });
         family(name, MetricType::COUNTER, samples.collect())
@@ -111,14 +115,14 @@ fn login_families(metrics: &Metrics) -> Vec<MetricFamily> {
         sample
     });
     let skews = skews.collect();
-    let bare_digests = metrics.logins.bare_digests().map(|n| counter(n as f64, None));
+    let bare_digests = metrics.logins.digest_md5_without_tls().map(|n| counter(n as f64, None));
     let without_login = metrics.logins.without_login().map(|n| gauge(n as f64, None));
     vec![
         labelled(logins::LOGINS, "mechanism", metrics.logins.logins()),
         labelled(logins::REFUSALS, "reason", metrics.logins.refusals()),
         labelled(logins::KEYS, "key", metrics.logins.keys()),
         family(logins::SKEW, MetricType::GAUGE, skews),
-        family(logins::BARE_DIGESTS, MetricType::COUNTER, bare_digests.into_iter().collect()),
+        family(logins::DIGEST_MD5_WITHOUT_TLS, MetricType::COUNTER, bare_digests.into_iter().collect()),
         family(logins::WITHOUT_LOGIN, MetricType::GAUGE, without_login.into_iter().collect()),
     ]
 }
@@ -135,7 +139,7 @@ pub(super) fn own_family((name, kind, value): (&'static str, Kind, u64)) -> Metr
 /// Builds a counter sample with the single label `name`.
 pub(super) fn labelled_count(name: &str, value: &str, count: u64) -> Metric {
     let mut sample = Metric::from_label(vec![label(name, value)]);
-    sample.set_counter(counted(count as f64));
+    sample.set_counter(counter_value(count as f64));
     sample
 }
 
@@ -197,7 +201,7 @@ pub(super) fn label(name: &str, value: &str) -> LabelPair {
     label
 }
 
-pub(super) fn counted(value: f64) -> Counter {
+pub(super) fn counter_value(value: f64) -> Counter {
     let mut counter = Counter::default();
     counter.set_value(value);
     counter
@@ -205,7 +209,7 @@ pub(super) fn counted(value: f64) -> Counter {
 
 pub(super) fn counter(value: f64, key: Option<&str>) -> Metric {
     let mut sample = sample(key);
-    sample.set_counter(counted(value));
+    sample.set_counter(counter_value(value));
     sample
 }
 
@@ -219,7 +223,7 @@ pub(super) fn gauge(value: f64, key: Option<&str>) -> Metric {
 
 /// Builds a summary sample. The quantiles cover the values recorded after `past`, while the count and the sum
 /// always cover all values.
-fn summary(summary: &Summary, key: Option<&str>, past: Option<&Past>) -> Metric {
+fn summary(summary: &Summary, key: Option<&str>, past: Option<&HistogramCheckpoint>) -> Metric {
     let reading = summary.read();
     let quantiles: &[f64] = match summary.detail() {
         Detail::Basic => &[0.5],

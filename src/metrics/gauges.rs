@@ -6,7 +6,7 @@
 
 use super::stats::ServerStats;
 use super::table::{Kind, Row};
-use crate::types::process::ProcessFigures;
+use crate::types::process::ProcessStats;
 
 /// A metric value. The variant determines the format in `mntr`.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -164,7 +164,7 @@ gauges! {
 impl Gauges {
     /// Creates the gauges that can be derived from `stats`. The caller must fill in the others, which start
     /// at zero.
-    pub fn of(stats: &ServerStats) -> Self {
+    pub fn from_stats(stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         let replies = stats.client_responses.read();
         let count = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
@@ -185,10 +185,10 @@ impl Gauges {
     }
 }
 
-impl From<&ProcessFigures> for ProcessGauges {
+impl From<&ProcessStats> for ProcessGauges {
     /// Unknown values become -1, which is what ZooKeeper reports for an unknown file descriptor count. An
     /// unknown CPU time becomes 0.
-    fn from(figures: &ProcessFigures) -> Self {
+    fn from(figures: &ProcessStats) -> Self {
         let number = |n: Option<u64>| n.map_or(-1.0, |n| n as f64);
         Self {
             process_cpu_seconds_total: figures.cpu_seconds.unwrap_or(0.0),
@@ -204,7 +204,7 @@ impl From<&ProcessFigures> for ProcessGauges {
 impl Gauges {
     /// Sets the file descriptor gauges. Also sets the `process_*` metrics if `exported`
     /// (`metricsProvider.exportJvmInfo`) is true.
-    pub fn set_process(&mut self, figures: &ProcessFigures, exported: bool) {
+    pub fn set_process(&mut self, figures: &ProcessStats, exported: bool) {
         let number = |n: Option<u64>| n.and_then(|n| i64::try_from(n).ok()).unwrap_or(-1);
         self.open_file_descriptor_count = number(figures.open_fds);
         self.max_file_descriptor_count = number(figures.max_fds);
@@ -228,11 +228,11 @@ mod tests {
     #[test]
     fn unknown_process_figures_read_minus_one() {
         let mut gauges = Gauges::default();
-        gauges.set_process(&ProcessFigures { max_fds: Some(20), ..ProcessFigures::default() }, true);
+        gauges.set_process(&ProcessStats { max_fds: Some(20), ..ProcessStats::default() }, true);
         assert_eq!(gauges.open_file_descriptor_count, -1);
         assert_eq!(gauges.max_file_descriptor_count, 20);
         assert_eq!(gauges.process.map(|p| (p.process_open_fds, p.process_max_fds)), Some((-1.0, 20.0)));
-        gauges.set_process(&ProcessFigures::default(), false);
+        gauges.set_process(&ProcessStats::default(), false);
         assert_eq!(gauges.process, None);
     }
 
@@ -242,7 +242,7 @@ mod tests {
         stats.request_latency.record(3);
         stats.request_latency.record(4);
         stats.packets_sent.add(7);
-        let gauges = Gauges::of(&stats);
+        let gauges = Gauges::from_stats(&stats);
         assert_eq!(gauges.avg_latency, 3.5);
         assert_eq!(gauges.max_latency, 4);
         assert_eq!(gauges.packets_sent, 7);

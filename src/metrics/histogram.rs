@@ -38,7 +38,7 @@ fn bucket(value: i64) -> usize {
 }
 
 /// Returns the midpoint of a bucket, which represents all values in that bucket.
-fn representative(bucket: usize) -> u64 {
+fn midpoint(bucket: usize) -> u64 {
     let exact = EXACT as usize;
     if bucket < exact {
         return bucket as u64;
@@ -86,13 +86,13 @@ impl Histogram {
 
 /// The sum of the histograms of all threads, from which quantiles are computed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Counts {
+pub(super) struct MergedHistogram {
     counts: Vec<u64>,
     /// Total number of values in all buckets.
     pub(super) total: u64,
 }
 
-impl Counts {
+impl MergedHistogram {
     /// Adds the counts of one thread's histogram.
     pub(super) fn add(&mut self, histogram: &Histogram) {
         self.counts.resize(BUCKETS, 0);
@@ -104,14 +104,14 @@ impl Counts {
     }
 
     /// Returns a compact copy of the current counts, which can later be passed to `subtract`.
-    pub(super) fn past(&self) -> Past {
+    pub(super) fn checkpoint(&self) -> HistogramCheckpoint {
         let counted = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
         // The cast cannot truncate, because there are fewer than 2^16 buckets.
-        Past(counted.map(|(bucket, count)| (bucket as u16, *count)).collect())
+        HistogramCheckpoint(counted.map(|(bucket, count)| (bucket as u16, *count)).collect())
     }
 
     /// Subtracts an earlier checkpoint, which leaves only the values that were recorded after it.
-    pub(super) fn take_away(&mut self, past: &Past) {
+    pub(super) fn subtract(&mut self, past: &HistogramCheckpoint) {
         for (bucket, before) in &past.0 {
             if let Some(count) = self.counts.get_mut(usize::from(*bucket)) {
                 let less = (*before).min(*count);
@@ -123,11 +123,11 @@ impl Counts {
 
     /// Returns, for each of the ascending `bounds`, the number of values that are less than or equal to it.
     /// Each value is approximated by the midpoint of its bucket.
-    pub(super) fn at_most(&self, bounds: &[u64]) -> Vec<u64> {
+    pub(super) fn cumulative_counts(&self, bounds: &[u64]) -> Vec<u64> {
         let mut buckets = self.counts.iter().enumerate().peekable();
         let mut seen = 0;
         let mut upto = |bound: u64| {
-            while let Some((_, count)) = buckets.next_if(|(bucket, _)| representative(*bucket) <= bound) {
+            while let Some((_, count)) = buckets.next_if(|(bucket, _)| midpoint(*bucket) <= bound) {
                 seen += count;
             }
             seen
@@ -168,25 +168,25 @@ impl Counts {
                 break;
             }
         }
-        let value = i64::try_from(representative(found)).unwrap_or(i64::MAX);
+        let value = i64::try_from(midpoint(found)).unwrap_or(i64::MAX);
         value.min(max).max(min)
     }
 }
 
 /// The index and the count of each non-empty bucket at one moment.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Past(Vec<(u16, u64)>);
+pub(super) struct HistogramCheckpoint(Vec<(u16, u64)>);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn counts(values: impl IntoIterator<Item = i64>) -> Counts {
+    fn counts(values: impl IntoIterator<Item = i64>) -> MergedHistogram {
         let histogram = Histogram::default();
         for value in values {
             histogram.observe(value, 1, true);
         }
-        let mut counts = Counts::default();
+        let mut counts = MergedHistogram::default();
         counts.add(&histogram);
         counts
     }
@@ -200,7 +200,7 @@ mod tests {
         for value in (0..5000).chain((0..35).map(|bit| (1 << bit) + 3)) {
             let value: i64 = value;
             let bucket = bucket(value);
-            let middle = representative(bucket) as i64;
+            let middle = midpoint(bucket) as i64;
             assert!((middle - value).abs() * 16 <= value, "{value} as {middle}");
             assert_eq!(super::bucket(middle), bucket, "{value}");
         }
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(hundred.quantile(0.99, 1, 20), 20.0);
         assert_eq!(hundred.quantile(0.0, 1, 20), 1.0);
         assert_eq!(counts([7]).quantile(0.999, 7, 7), 7.0);
-        assert_eq!(Counts::default().quantile(0.5, 0, 0), 0.0);
+        assert_eq!(MergedHistogram::default().quantile(0.5, 0, 0), 0.0);
     }
 
     #[test]

@@ -15,28 +15,28 @@ use crate::types::Instant;
 
 /// The cumulative values of the charted metrics at one moment.
 #[derive(Debug, Clone, Copy, Default)]
-struct Totals {
+struct HistorySample {
     at: Instant,
     requests: u64,
-    latency: Times,
-    fsync: Times,
+    latency: TimingTotals,
+    fsync: TimingTotals,
 }
 
 /// The total duration in milliseconds and the number of a series of timed events.
 #[derive(Debug, Clone, Copy, Default)]
-struct Times {
+struct TimingTotals {
     ms: i64,
     count: u64,
 }
 
-impl Times {
-    fn of(summary: &Summary) -> Times {
+impl TimingTotals {
+    fn of(summary: &Summary) -> TimingTotals {
         let read = summary.read();
-        Times { ms: read.sum, count: read.count }
+        TimingTotals { ms: read.sum, count: read.count }
     }
 
     /// Returns the mean duration of the events since `before` in milliseconds, or 0 if there were none.
-    fn mean(self, before: Times) -> f64 {
+    fn mean(self, before: TimingTotals) -> f64 {
         let count = self.count.saturating_sub(before.count);
         if count == 0 { 0.0 } else { (self.ms - before.ms).max(0) as f64 / count as f64 }
     }
@@ -44,7 +44,7 @@ impl Times {
 
 /// The activity in the interval between two consecutive samples.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Point {
+pub struct HistoryPoint {
     /// The end of the interval.
     pub at: Instant,
     /// Number of requests per second.
@@ -57,16 +57,16 @@ pub struct Point {
 
 /// The samples of the last hour, oldest first.
 #[derive(Debug, Default)]
-pub struct History(Mutex<VecDeque<Totals>>);
+pub struct History(Mutex<VecDeque<HistorySample>>);
 
 impl History {
     /// Takes a sample of the current totals, and drops the oldest sample if the history is full.
-    pub fn note(&self, metrics: &Metrics, now: Instant) {
-        let totals = Totals {
+    pub fn sample(&self, metrics: &Metrics, now: Instant) {
+        let totals = HistorySample {
             at: now,
             requests: metrics.stats.packets_received.get(),
-            latency: Times::of(&metrics.stats.request_latency),
-            fsync: Times::of(&metrics.fsynctime),
+            latency: TimingTotals::of(&metrics.stats.request_latency),
+            fsync: TimingTotals::of(&metrics.fsynctime),
         };
         let mut all = self.0.lock();
         all.push_back(totals);
@@ -76,11 +76,11 @@ impl History {
     }
 
     /// Returns the points of the charts, oldest first.
-    pub fn points(&self) -> Vec<Point> {
+    pub fn points(&self) -> Vec<HistoryPoint> {
         let all = self.0.lock();
         let pairs = all.iter().zip(all.iter().skip(1));
         pairs
-            .map(|(before, now)| Point {
+            .map(|(before, now)| HistoryPoint {
                 at: now.at,
                 requests: now.requests.saturating_sub(before.requests) as f64
                     / now.at.since(before.at).as_secs_f64().max(0.001),
@@ -101,7 +101,7 @@ mod tests {
         let (metrics, history) = (Metrics::new(Provider::Default), History::default());
         assert!(history.points().is_empty());
         for n in 0..2 * HISTORY_POINTS as u64 {
-            history.note(&metrics, Instant::from_millis(n * 10_000));
+            history.sample(&metrics, Instant::from_millis(n * 10_000));
             metrics.stats.packets_received.add(50);
             metrics.stats.request_latency.record(2);
             metrics.stats.request_latency.record(4);
@@ -109,6 +109,6 @@ mod tests {
         let points = history.points();
         assert_eq!(points.len(), HISTORY_POINTS);
         let at = Instant::from_millis(HISTORY_POINTS as u64 * 10_000);
-        assert_eq!(points[0], Point { at, requests: 5.0, latency_ms: 3.0, fsync_ms: 0.0 });
+        assert_eq!(points[0], HistoryPoint { at, requests: 5.0, latency_ms: 3.0, fsync_ms: 0.0 });
     }
 }

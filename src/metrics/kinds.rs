@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::histogram::{Counts, Past};
+use super::histogram::{HistogramCheckpoint, MergedHistogram};
 use super::slots::Pool;
 use crate::types::java;
 
@@ -23,11 +23,11 @@ pub struct Counter {
 impl Counter {
     /// Creates a counter that uses the next free cell of `pool`.
     pub(super) fn in_pool(pool: &Arc<Pool>) -> Self {
-        Self { cell: pool.take_cells(1), pool: Arc::clone(pool) }
+        Self { cell: pool.reserve_cells(1), pool: Arc::clone(pool) }
     }
 
     /// Creates a counter with a pool of its own. Keyed sets use this because they create counters on demand.
-    pub(super) fn alone() -> Self {
+    pub(super) fn with_own_pool() -> Self {
         Self::in_pool(&Arc::new(Pool::new(1, 0)))
     }
 
@@ -51,7 +51,7 @@ impl Counter {
     }
 
     /// Resets the counter's whole pool. Use this only for a counter that was created by `with_own_pool`.
-    pub(super) fn reset_alone(&self) {
+    pub(super) fn reset_own_pool(&self) {
         self.pool.reset();
     }
 }
@@ -85,12 +85,12 @@ pub(super) const SUMMARY_CELLS: usize = 4;
 /// Maps an `i64` to a `u64` while preserving the order, so that a cell can hold the maximum of signed values.
 /// `i64::MIN` maps to 0, the value of an empty cell.
 #[inline]
-fn ordered(value: i64) -> u64 {
+fn to_ordered_bits(value: i64) -> u64 {
     (value as u64) ^ (1 << 63)
 }
 
 /// The inverse of `to_ordered_bits`.
-fn unordered(value: u64) -> i64 {
+fn from_ordered_bits(value: u64) -> i64 {
     (value ^ (1 << 63)) as i64
 }
 
@@ -99,15 +99,15 @@ impl Summary {
     /// histogram.
     pub(super) fn in_pool(pool: &Arc<Pool>, detail: Detail, quantiles: bool) -> Self {
         Self {
-            first: pool.take_cells(SUMMARY_CELLS),
-            histogram: quantiles.then(|| pool.take_histogram()),
+            first: pool.reserve_cells(SUMMARY_CELLS),
+            histogram: quantiles.then(|| pool.reserve_histogram()),
             pool: Arc::clone(pool),
             detail,
         }
     }
 
     /// Creates a summary with a pool of its own. Keyed sets use this because they create summaries on demand.
-    pub(super) fn alone(detail: Detail, quantiles: bool) -> Self {
+    pub(super) fn with_own_pool(detail: Detail, quantiles: bool) -> Self {
         let pool = Arc::new(Pool::new(SUMMARY_CELLS, usize::from(quantiles)));
         Self::in_pool(&pool, detail, quantiles)
     }
@@ -130,8 +130,8 @@ impl Summary {
         writer.add(self.first + SUM, (value as u64).wrapping_mul(times));
         // Cells can only be raised, and an empty cell is 0. The minimum is therefore stored with its bits
         // inverted, which turns the smallest value into the largest.
-        writer.raise(self.first + MIN, !ordered(value));
-        writer.raise(self.first + MAX, ordered(value));
+        writer.raise(self.first + MIN, !to_ordered_bits(value));
+        writer.raise(self.first + MAX, to_ordered_bits(value));
         if let Some(histogram) = self.histogram {
             writer.observe(histogram, value, times);
         }
@@ -176,22 +176,25 @@ impl Summary {
 
     /// Returns the statistics of the values recorded since the server started or since the last reset by
     /// `srst`.
-    pub fn read(&self) -> Reading {
+    pub fn read(&self) -> SummarySnapshot {
         let count = self.pool.sum(self.first + COUNT);
         let (min, max) = if count == 0 {
             (0, 0)
         } else {
-            (unordered(!self.pool.max(self.first + MIN)), unordered(self.pool.max(self.first + MAX)))
+            (
+                from_ordered_bits(!self.pool.max(self.first + MIN)),
+                from_ordered_bits(self.pool.max(self.first + MAX)),
+            )
         };
-        let mut counts = Counts::default();
+        let mut counts = MergedHistogram::default();
         if let Some(histogram) = self.histogram {
             self.pool.merge(histogram, &mut counts);
         }
-        Reading { count, sum: self.pool.sum(self.first + SUM) as i64, min, max, counts }
+        SummarySnapshot { count, sum: self.pool.sum(self.first + SUM) as i64, min, max, counts }
     }
 
     /// Resets the summary's whole pool. Use this only for a summary that was created by `with_own_pool`.
-    pub(super) fn reset_alone(&self) {
+    pub(super) fn reset_own_pool(&self) {
         self.pool.reset();
     }
 }
@@ -200,12 +203,12 @@ impl Summary {
 ///
 /// Call [`RunLengthRecorder::finish`] to record the last run.
 #[derive(Debug, Default)]
-pub struct Run {
+pub struct RunLengthRecorder {
     value: i64,
     times: usize,
 }
 
-impl Run {
+impl RunLengthRecorder {
     /// Adds `value` to the current run. If it differs from the previous value, that run is recorded in
     /// `summary` first.
     #[inline]
@@ -226,7 +229,7 @@ impl Run {
 
 /// The statistics of a summary at one moment.
 #[derive(Debug, Clone)]
-pub struct Reading {
+pub struct SummarySnapshot {
     /// Number of recorded values.
     pub count: u64,
     pub sum: i64,
@@ -234,10 +237,10 @@ pub struct Reading {
     pub min: i64,
     /// The largest value, or 0 if the summary is empty.
     pub max: i64,
-    counts: Counts,
+    counts: MergedHistogram,
 }
 
-impl Reading {
+impl SummarySnapshot {
     /// Returns the mean rounded to four decimal places, or 0 if the summary is empty.
     pub fn average(&self) -> f64 {
         java::java_average(self.sum, self.count)
@@ -249,16 +252,16 @@ impl Reading {
     }
 
     /// Returns a checkpoint of the histogram, which can later be passed to `quantiles_since`.
-    pub(super) fn past(&self) -> Past {
-        self.counts.past()
+    pub(super) fn checkpoint(&self) -> HistogramCheckpoint {
+        self.counts.checkpoint()
     }
 
     /// Returns each quantile in `qs` paired with its value, computed over the values recorded after `past`.
     /// If there are no such values the result is NaN, as is the convention in Prometheus.
-    pub(super) fn quantiles_since(&self, past: Option<&Past>, qs: &[f64]) -> Vec<(f64, f64)> {
+    pub(super) fn quantiles_since(&self, past: Option<&HistogramCheckpoint>, qs: &[f64]) -> Vec<(f64, f64)> {
         let mut recent = self.counts.clone();
         if let Some(past) = past {
-            recent.take_away(past);
+            recent.subtract(past);
         }
         let value = |q: f64| match recent.total {
             0 => f64::NAN,
@@ -269,8 +272,8 @@ impl Reading {
 
     /// Returns, for each of the ascending `bounds`, the number of values that are less than or equal to it.
     /// The precision is limited by the width of the histogram's buckets.
-    pub(super) fn at_most(&self, bounds: &[u64]) -> Vec<u64> {
-        self.counts.at_most(bounds)
+    pub(super) fn cumulative_counts(&self, bounds: &[u64]) -> Vec<u64> {
+        self.counts.cumulative_counts(bounds)
     }
 
     /// Returns the quantile `q`, rounded half up like Java's `Math.round`.
@@ -285,7 +288,7 @@ mod tests {
 
     #[test]
     fn an_empty_summary_reads_as_zeroes() {
-        let reading = Summary::alone(Detail::Advanced, true).read();
+        let reading = Summary::with_own_pool(Detail::Advanced, true).read();
         assert_eq!((reading.count, reading.sum), (0, 0));
         assert_eq!((reading.min, reading.max), (0, 0));
         assert_eq!(reading.average(), 0.0);
@@ -294,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_summary_keeps_extremes_of_either_sign() {
-        let summary = Summary::alone(Detail::Basic, false);
+        let summary = Summary::with_own_pool(Detail::Basic, false);
         for value in [5, -3, 0, 12] {
             summary.record(value);
         }
@@ -302,7 +305,7 @@ mod tests {
         assert_eq!((reading.count, reading.sum), (4, 14));
         assert_eq!((reading.min, reading.max), (-3, 12));
         assert_eq!(reading.average(), 3.5);
-        summary.reset_alone();
+        summary.reset_own_pool();
         summary.record_ns(2_999_999);
         let reading = summary.read();
         assert_eq!((reading.min, reading.max, reading.count), (2, 2, 1));
@@ -310,18 +313,18 @@ mod tests {
 
     #[test]
     fn zero_is_a_minimum_and_a_maximum() {
-        let summary = Summary::alone(Detail::Basic, false);
+        let summary = Summary::with_own_pool(Detail::Basic, false);
         summary.record(0);
         summary.record(-7);
         assert_eq!((summary.read().min, summary.read().max), (-7, 0));
-        let positive = Summary::alone(Detail::Basic, false);
+        let positive = Summary::with_own_pool(Detail::Basic, false);
         positive.record(9);
         assert_eq!((positive.read().min, positive.read().max), (9, 9));
     }
 
     #[test]
-    fn a_batch_counts_as_what_it_holds() {
-        let summary = Summary::alone(Detail::Advanced, true);
+    fn a_batch_records_one_value_per_item() {
+        let summary = Summary::with_own_pool(Detail::Advanced, true);
         summary.record_many(4, 3);
         summary.record_many(9, 0);
         summary.record_share(Duration::from_millis(20), 10);
@@ -329,13 +332,13 @@ mod tests {
         let reading = summary.read();
         assert_eq!((reading.count, reading.sum, reading.min, reading.max), (13, 32, 2, 4));
         assert_eq!(reading.quantile_rounded(0.5), 2);
-        assert_eq!(reading.at_most(&[1, 3, 8]), [0, 10, 13]);
+        assert_eq!(reading.cumulative_counts(&[1, 3, 8]), [0, 10, 13]);
     }
 
     #[test]
     fn a_run_loses_no_value() {
-        let summary = Summary::alone(Detail::Basic, false);
-        let mut run = Run::default();
+        let summary = Summary::with_own_pool(Detail::Basic, false);
+        let mut run = RunLengthRecorder::default();
         for value in [0, 0, 7, 7, 7, 0, -1] {
             run.record(&summary, value);
         }
@@ -346,8 +349,8 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_rounded_as_javas() {
-        let summary = Summary::alone(Detail::Advanced, true);
+    fn percentiles_are_rounded_like_java() {
+        let summary = Summary::with_own_pool(Detail::Advanced, true);
         for value in 1..=9 {
             summary.record(value);
         }

@@ -18,7 +18,7 @@ pub const LOGINS: &str = "oxkeeper_logins";
 /// authentication, with the label `reason`.
 pub const REFUSALS: &str = "oxkeeper_login_refusals";
 /// The counter of DIGEST-MD5 authentications on connections without TLS.
-pub const BARE_DIGESTS: &str = "oxkeeper_digest_md5_without_tls";
+pub const DIGEST_MD5_WITHOUT_TLS: &str = "oxkeeper_digest_md5_without_tls";
 /// The gauge of sessions that have not authenticated although the server requires it.
 pub const WITHOUT_LOGIN: &str = "oxkeeper_sessions_without_login";
 /// The counter of Kerberos authentications by keytab key.
@@ -36,7 +36,7 @@ pub struct LoginCounts {
     logins: CounterSet,
     refusals: CounterSet,
     keys: CounterSet,
-    bare_digests: AtomicU64,
+    digest_md5_without_tls: AtomicU64,
     ahead_ms: AtomicI64,
     behind_ms: AtomicI64,
     /// The number of unauthenticated sessions plus one. 0 means that authentication is not required, so the
@@ -62,13 +62,13 @@ impl LoginCounts {
 
     /// Counts a DIGEST-MD5 authentication without TLS. Returns whether it was the first, so that the caller
     /// can warn once.
-    pub fn bare_digest(&self) -> bool {
-        self.bare_digests.fetch_add(1, Relaxed) == 0
+    pub fn record_digest_md5_without_tls(&self) -> bool {
+        self.digest_md5_without_tls.fetch_add(1, Relaxed) == 0
     }
 
     /// Records that a client's clock is `ms` milliseconds ahead of the server's, or behind it if `ms` is
     /// negative. Returns whether this is the largest skew so far in that direction.
-    pub fn skew(&self, ms: i64) -> bool {
+    pub fn record_skew(&self, ms: i64) -> bool {
         let (ahead, behind) = (self.ahead_ms.fetch_max(ms, Relaxed), self.behind_ms.fetch_min(ms, Relaxed));
         ms > ahead || ms < behind
     }
@@ -80,7 +80,7 @@ impl LoginCounts {
     }
 
     /// Sets the current number of unauthenticated sessions.
-    pub fn without_login_is(&self, sessions: usize) {
+    pub fn set_without_login(&self, sessions: usize) {
         self.without_login.store(sessions as u64 + 1, Relaxed);
     }
 
@@ -100,8 +100,8 @@ impl LoginCounts {
     }
 
     /// Returns the number of DIGEST-MD5 authentications without TLS, or `None` if there have been none.
-    pub fn bare_digests(&self) -> Option<u64> {
-        Some(self.bare_digests.load(Relaxed)).filter(|n| *n > 0)
+    pub fn digest_md5_without_tls(&self) -> Option<u64> {
+        Some(self.digest_md5_without_tls.load(Relaxed)).filter(|n| *n > 0)
     }
 
     /// Returns the number of unauthenticated sessions, or `None` if authentication is not required.
@@ -120,13 +120,16 @@ mod tests {
         counts.login("GSSAPI");
         counts.refused("KRB_SKEW");
         counts.refused("KRB_SKEW");
-        assert_eq!((counts.without_login(), counts.bare_digests()), (None, None));
-        counts.without_login_is(0);
-        assert_eq!((counts.bare_digest(), counts.bare_digest()), (true, false));
-        assert_eq!([5, 3, -1, -1].map(|ms| counts.skew(ms)), [true, false, true, false]);
+        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (None, None));
+        counts.set_without_login(0);
+        assert_eq!(
+            (counts.record_digest_md5_without_tls(), counts.record_digest_md5_without_tls()),
+            (true, false)
+        );
+        assert_eq!([5, 3, -1, -1].map(|ms| counts.record_skew(ms)), [true, false, true, false]);
         assert_eq!(counts.skews(), (5, -1));
         assert_eq!(counts.logins(), [("GSSAPI", 1)]);
         assert_eq!(counts.refusals(), [("KRB_SKEW", 2)]);
-        assert_eq!((counts.without_login(), counts.bare_digests()), (Some(0), Some(2)));
+        assert_eq!((counts.without_login(), counts.digest_md5_without_tls()), (Some(0), Some(2)));
     }
 }

@@ -12,7 +12,7 @@ use prometheus::proto::{LabelPair, MetricType};
 
 use super::exposition;
 use super::gauges::{Gauges, Value};
-use super::kinds::{Detail, Reading, Summary};
+use super::kinds::{Detail, Summary, SummarySnapshot};
 use super::table::{Metrics, Provider};
 
 /// The key prefix and the quantile of each percentile that the default provider prints.
@@ -65,7 +65,7 @@ fn count(n: u64) -> Value {
 }
 
 fn summary_lines(name: &str, summary: &Summary, line: &mut dyn FnMut(&str, Value)) {
-    let reading: Reading = summary.read();
+    let reading: SummarySnapshot = summary.read();
     line(&format!("avg_{name}"), Value::Double(reading.average()));
     line(&format!("min_{name}"), Value::Int(reading.min));
     line(&format!("max_{name}"), Value::Int(reading.max));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_prometheus_provider_prints_the_keys_of_java() {
+    fn the_prometheus_provider_prints_the_same_keys_as_zookeeper() {
         let metrics = Metrics::new(Provider::Prometheus);
         metrics.read_per_namespace.record("ns", 75);
         metrics.write_per_namespace.record("ns", 7);

@@ -68,18 +68,18 @@ pub mod window;
 pub use decisions::DecisionCounts;
 pub use exposition::exposition;
 pub use gauges::{GaugeSet, Gauges, ProcessGauges, Value};
-pub use kinds::{Counter, Detail, Reading, Run, Summary};
+pub use kinds::{Counter, Detail, RunLengthRecorder, Summary, SummarySnapshot};
 pub use logins::LoginCounts;
 pub use server_facts::ServerFacts;
 pub use sets::{CounterSet, SummarySet, top_namespace};
-pub use slow::{Slow, SlowOperations};
+pub use slow::{SlowOperation, SlowOperations};
 pub use stages::Stages;
 pub use stats::{BufferSizes, BufferStats, ServerStats};
 pub use steps::{Step, StepStart, Steps};
 pub use table::{Kind, Metrics, Provider, Row};
 pub use tls::TlsCounts;
 pub use top::Top;
-pub use window::Window;
+pub use window::QuantileWindow;
 
 #[cfg(test)]
 mod tests {

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stand_beside_their_names() {
+    fn values_are_listed_under_their_names() {
         let own = Own::default();
         own.audit_lost.add(2);
         own.audit_lost.inc();

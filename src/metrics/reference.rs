@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use super::absent::{ABSENT, REASON, STILL};
+use super::absent::{ABSENT, ALWAYS_ZERO, REASON};
 use super::gauges::GAUGES;
 use super::kinds::Detail;
 use super::oxkeeper::{Own, meanings};
@@ -86,13 +86,16 @@ instead, and use these terms:
         let (kind, labels) = kind(row.kind);
         (row.name.to_owned(), kind, labels, row.meaning.to_owned())
     };
-    let why = |name: &str| STILL.iter().find(|(still, _)| *still == name).map(|(_, why)| (*why).to_owned());
+    let why =
+        |name: &str| ALWAYS_ZERO.iter().find(|(still, _)| *still == name).map(|(_, why)| (*why).to_owned());
     let (mut still, mut rows): (Vec<_>, Vec<_>) =
         RECORDED.iter().chain(GAUGES).map(of).partition(|row| why(&row.0).is_some());
     table(&mut out, &mut rows);
     still.iter_mut().for_each(|row| row.3 = why(&row.0).unwrap_or_default());
-    out.push_str("The following metrics are exported for compatibility. They are always 0, and their quantiles \
-         are NaN. The last column gives the reason.\n\n");
+    out.push_str(
+        "The following metrics are exported for compatibility. They are always 0, and their quantiles \
+         are NaN. The last column gives the reason.\n\n",
+    );
     table(&mut out, &mut still);
     let _ = writeln!(
         out,

@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType, Summary as Samples};
 
-use super::exposition::{counted, counter, family, gauge, label, labelled_count, own_family};
+use super::exposition::{counter, counter_value, family, gauge, label, labelled_count, own_family};
 use super::slow;
 use super::stages::{self, Stage};
 use super::steps::{self, Step};
 use super::table::Metrics;
-use super::top::{Seen, cut};
+use super::top::{KeyCount, truncate};
 use crate::limits::{KEYTAB_PRINTED, TOP_PRINTED, TOP_SAMPLE, TOP_TEXT};
 use crate::types::Subtree;
-use crate::types::process::ProcessFigures;
+use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 
 /// The state that the server collects for one scrape, in addition to ZooKeeper's gauges.
@@ -34,7 +34,7 @@ pub struct ServerFacts {
     /// The newest key of each principal in the keytab.
     pub keytab: Vec<KeytabKey>,
     /// The space on the file systems of `dataDir` and `dataLogDir`.
-    pub disks: Vec<DiskRoom>,
+    pub disks: Vec<DirectorySpace>,
     /// Number of znodes whose ACL allows anyone to make changes, or `None` if the server is not serving.
     pub world_writable: Option<u64>,
     /// The largest top-level subtrees.
@@ -52,7 +52,7 @@ pub struct ServerFacts {
     /// The server's role, as `srvr` prints it after `Mode:`.
     pub mode: &'static str,
     /// The values for the `jvm_` aliases, or `None` if the aliases are disabled.
-    pub machine: Option<Machine>,
+    pub jvm_aliases: Option<JvmAliasFigures>,
 }
 
 /// The newest key of one principal in the keytab.
@@ -80,7 +80,7 @@ pub struct LimitFacts {
 
 /// The free and total space of a file system, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DiskRoom {
+pub struct DirectorySpace {
     /// The value of the label `dir`: `data` for `dataDir`, or `log` for `dataLogDir`.
     pub dir: &'static str,
     /// The space that is available to this server.
@@ -91,9 +91,9 @@ pub struct DiskRoom {
 
 /// The figures that are exported under the names of JVM metrics.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Machine {
+pub struct JvmAliasFigures {
     /// The resource usage of the process.
-    pub figures: ProcessFigures,
+    pub figures: ProcessStats,
     /// The memory limit of the process in bytes, if it is known.
     pub memory_limit: Option<u64>,
 }
@@ -188,8 +188,8 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
         step_family(steps::NAME, |step| metrics.steps.longest(step)),
         step_family(steps::CPU_NAME, |step| metrics.steps.longest_cpu(step)),
         slow_family(metrics),
-        top_family("oxkeeper_top_principals", "principal", &metrics.principals.first(TOP_PRINTED)),
-        top_family("oxkeeper_top_prefixes", "prefix", &metrics.prefixes.first(TOP_PRINTED)),
+        top_family("oxkeeper_top_principals", "principal", &metrics.principals.most_frequent(TOP_PRINTED)),
+        top_family("oxkeeper_top_prefixes", "prefix", &metrics.prefixes.most_frequent(TOP_PRINTED)),
     ];
     let of = |name: &'static str, samples: Vec<Metric>| family(name, MetricType::GAUGE, samples);
     let expiry = beyond.certificates.iter().map(|(port, left)| labelled("port", port, *left as f64));
@@ -201,7 +201,7 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_keytab_kvno", keys(&|key| Some(f64::from(key.kvno)))));
     all.push(of("oxkeeper_keytab_key_age_seconds", keys(&|key| Some(key.age as f64))));
     all.push(of("oxkeeper_keytab_expiry_seconds", keys(&|key| key.expires.map(|left| left as f64))));
-    let disks = |value: fn(&DiskRoom) -> u64| -> Vec<Metric> {
+    let disks = |value: fn(&DirectorySpace) -> u64| -> Vec<Metric> {
         beyond.disks.iter().map(|disk| labelled("dir", disk.dir, value(disk) as f64)).collect()
     };
     all.push(of("oxkeeper_disk_free_bytes", disks(|disk| disk.free)));
@@ -210,7 +210,7 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     all.push(of("oxkeeper_world_writable_znodes", open.into_iter().collect()));
     all.extend(usage_families(beyond));
     let limits = |value: fn(&LimitFacts) -> u64| -> Vec<Metric> {
-        let counts = beyond.limits.iter().map(|limit| (cut(&limit.name, TOP_TEXT), value(limit)));
+        let counts = beyond.limits.iter().map(|limit| (truncate(&limit.name, TOP_TEXT), value(limit)));
         counts.map(|(name, count)| labelled_count("limit", name, count)).collect()
     };
     all.push(family("oxkeeper_limit_delayed", MetricType::COUNTER, limits(|limit| limit.delayed)));
@@ -222,19 +222,19 @@ pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFam
     // `exposition::families_since` exports these metrics only while they are non-zero. Alert rules also need
     // the zeros, so add them here.
     all.extend(metrics.own.all().into_iter().filter(|(_, _, value)| *value == 0).map(own_family));
-    all.extend(beyond.machine.iter().flat_map(aliases));
+    all.extend(beyond.jvm_aliases.iter().flat_map(jvm_alias_families));
     all.retain(|family| !family.get_metric().is_empty());
     all
 }
 
 fn usage_families(facts: &ServerFacts) -> [MetricFamily; 6] {
     let of = |name: &'static str, samples: Vec<Metric>| family(name, MetricType::GAUGE, samples);
-    let at = |path: &str, value: u64| labelled("path", cut(path, TOP_TEXT), value as f64);
+    let at = |path: &str, value: u64| labelled("path", truncate(path, TOP_TEXT), value as f64);
     let subtrees =
         |value: fn(&Subtree) -> u64| facts.subtrees.iter().map(|part| at(&part.path, value(part))).collect();
     let large = |znodes: &[LargeZnode]| znodes.iter().map(|znode| at(&znode.path, znode.bytes)).collect();
     let writes =
-        facts.subtrees.iter().map(|part| labelled_count("path", cut(&part.path, TOP_TEXT), part.writes));
+        facts.subtrees.iter().map(|part| labelled_count("path", truncate(&part.path, TOP_TEXT), part.writes));
     [
         of("oxkeeper_subtree_znodes", subtrees(|part| part.below.znodes)),
         of("oxkeeper_subtree_bytes", subtrees(|part| part.below.bytes)),
@@ -270,7 +270,7 @@ fn step_family(name: &'static str, longest: impl Fn(Step) -> Duration) -> Metric
 fn histogram(stage: &Stage) -> Histogram {
     const MICROS: f64 = 1e6;
     let reading = stage.summary.read();
-    let seen = reading.at_most(&stages::BOUNDS);
+    let seen = reading.cumulative_counts(&stages::BOUNDS);
     let bucket = |(bound, seen): (&u64, u64)| {
         let mut bucket = Bucket::default();
         bucket.set_upper_bound(*bound as f64 / MICROS);
@@ -288,13 +288,13 @@ fn slow_family(metrics: &Metrics) -> MetricFamily {
     let samples = metrics.slow.counts().into_iter().map(|(operation, stage, count)| {
         let labels = vec![label("operation", &operation), label("stage", &stage)];
         let mut sample = Metric::from_label(labels);
-        sample.set_counter(counted(count as f64));
+        sample.set_counter(counter_value(count as f64));
         sample
     });
     family(slow::NAME, MetricType::COUNTER, samples.collect())
 }
 
-fn top_family(name: &str, by: &str, seen: &[Seen]) -> MetricFamily {
+fn top_family(name: &str, by: &str, seen: &[KeyCount]) -> MetricFamily {
     // Omit keys whose count may consist mostly of the sketch's error. A key is exported only if its count is
     // at least twice its error and at least the weight of one sample.
     let sure = seen.iter().filter(|s| s.count >= 2 * s.error.max(u64::from(TOP_SAMPLE) / 2));
@@ -306,7 +306,7 @@ fn top_family(name: &str, by: &str, seen: &[Seen]) -> MetricFamily {
 ///
 /// Resident memory is reported as the used heap, and the memory limit as the maximum heap. Metrics without an
 /// equivalent, such as garbage collection time, are constant.
-fn aliases(machine: &Machine) -> Vec<MetricFamily> {
+fn jvm_alias_families(machine: &JvmAliasFigures) -> Vec<MetricFamily> {
     let figures = &machine.figures;
     let number = |n: Option<u64>| n.map_or(-1.0, |n| n as f64);
     let (used, most) = (number(figures.resident_bytes), number(machine.memory_limit));
@@ -358,7 +358,7 @@ mod tests {
     use crate::types::Usage;
     use std::collections::BTreeSet;
 
-    fn beyond() -> ServerFacts {
+    fn sample_facts() -> ServerFacts {
         ServerFacts {
             certificates: vec![("client", -5)],
             keytab: vec![KeytabKey {
@@ -367,7 +367,7 @@ mod tests {
                 age: 60,
                 expires: Some(86_340),
             }],
-            disks: vec![DiskRoom { dir: "log", free: 7, total: 9 }],
+            disks: vec![DirectorySpace { dir: "log", free: 7, total: 9 }],
             world_writable: Some(4),
             limits: vec![LimitFacts { name: "batch".to_owned(), delayed: 7, refused: 2 }],
             subtrees: vec![Subtree {
@@ -384,8 +384,8 @@ mod tests {
             audit_enabled: true,
             serving: true,
             mode: "leader",
-            machine: Some(Machine {
-                figures: ProcessFigures { resident_bytes: Some(50), threads: Some(6), ..Default::default() },
+            jvm_aliases: Some(JvmAliasFigures {
+                figures: ProcessStats { resident_bytes: Some(50), threads: Some(6), ..Default::default() },
                 memory_limit: Some(100),
             }),
         }
@@ -401,7 +401,7 @@ mod tests {
         );
         metrics.principals.add("hbase/x@R", 320);
         metrics.prefixes.add("/hbase/rs", 320);
-        metrics.slow.add(super::super::Slow {
+        metrics.slow.add(super::super::SlowOperation {
             at_ms: 0,
             session: 1,
             peer: std::net::SocketAddr::from(([127, 0, 0, 1], 1)),
@@ -416,7 +416,7 @@ mod tests {
 
     #[test]
     fn our_own_series_have_labels_and_units() {
-        let text = to_text(&families(&metrics(), &beyond()));
+        let text = to_text(&families(&metrics(), &sample_facts()));
         for line in [
             "# TYPE oxkeeper_stage_seconds histogram",
             "oxkeeper_stage_seconds_bucket{stage=\"fsync\",le=\"0.000064\"} 0",
@@ -449,16 +449,16 @@ mod tests {
         ] {
             assert!(text.lines().any(|l| l == line), "{line} in\n{text}");
         }
-        let without = to_text(&families(&metrics(), &ServerFacts { machine: None, ..beyond() }));
+        let without = to_text(&families(&metrics(), &ServerFacts { jvm_aliases: None, ..sample_facts() }));
         assert!(!without.contains("jvm_"));
     }
 
     #[test]
-    fn every_series_here_has_a_row_and_every_row_its_meaning() {
+    fn every_metric_is_documented() {
         let rows: BTreeSet<&str> = OWN.iter().map(|row| row.name).collect();
         assert_eq!(rows.len(), OWN.len());
         let numbers: BTreeSet<&str> = Own::default().all().into_iter().map(|(name, _, _)| name).collect();
-        for family in families(&metrics(), &beyond()) {
+        for family in families(&metrics(), &sample_facts()) {
             let name = family.name();
             let known = name.starts_with("jvm_") || rows.contains(name) || numbers.contains(name);
             assert!(known, "{name} has no row");

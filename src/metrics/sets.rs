@@ -19,30 +19,30 @@ pub const OTHER_KEYS: &str = "*";
 
 /// Number of slots in the hash table. It is twice the maximum number of keys, which keeps probe sequences
 /// short.
-const PLACES: usize = METRIC_SET_KEYS * 2;
+const TABLE_SLOTS: usize = METRIC_SET_KEYS * 2;
 /// Maximum number of slots that a lookup examines.
-const PROBES: usize = 32;
+const MAX_PROBES: usize = 32;
 
-struct Entry<T> {
+struct KeyedEntry<T> {
     key: Box<str>,
     value: T,
 }
 
 /// An insert-only hash table from key to metric, with open addressing and linear probing.
-struct Keyed<T> {
+struct KeyedTable<T> {
     hasher: foldhash::fast::RandomState,
-    places: Box<[OnceLock<Box<Entry<T>>>]>,
+    slots: Box<[OnceLock<Box<KeyedEntry<T>>>]>,
     /// Number of occupied slots.
     keys: AtomicUsize,
     /// The metric for `OTHER_KEYS`, which is created on first use.
     other: OnceLock<T>,
 }
 
-impl<T> Keyed<T> {
+impl<T> KeyedTable<T> {
     fn new() -> Self {
         Self {
             hasher: foldhash::fast::RandomState::default(),
-            places: (0..PLACES).map(|_| OnceLock::new()).collect(),
+            slots: (0..TABLE_SLOTS).map(|_| OnceLock::new()).collect(),
             keys: AtomicUsize::new(0),
             other: OnceLock::new(),
         }
@@ -53,8 +53,8 @@ impl<T> Keyed<T> {
     #[inline]
     fn entry(&self, key: &str, make: impl Fn() -> T) -> &T {
         let start = self.hasher.hash_one(key) as usize;
-        for probe in 0..PROBES {
-            let Some(place) = self.places.get(start.wrapping_add(probe) % PLACES) else {
+        for probe in 0..MAX_PROBES {
+            let Some(place) = self.slots.get(start.wrapping_add(probe) % TABLE_SLOTS) else {
                 break;
             };
             let entry = match place.get() {
@@ -65,7 +65,7 @@ impl<T> Keyed<T> {
                 None => place.get_or_init(|| {
                     self.keys.fetch_add(1, Relaxed);
                     let key = key.into();
-                    Box::new(Entry { key, value: make() })
+                    Box::new(KeyedEntry { key, value: make() })
                 }),
             };
             // Compare the key even after `get_or_init`, because another thread may have filled the slot with
@@ -79,7 +79,7 @@ impl<T> Keyed<T> {
 
     /// Returns all keys with their metrics, sorted by key. `OTHER_KEYS` comes last if it has been used.
     fn all(&self) -> Vec<(&str, &T)> {
-        let entries = self.places.iter().filter_map(OnceLock::get);
+        let entries = self.slots.iter().filter_map(OnceLock::get);
         let mut all: Vec<_> = entries.map(|e| (&*e.key, &e.value)).collect();
         all.sort_unstable_by_key(|(key, _)| *key);
         all.extend(self.other.get().map(|value| (OTHER_KEYS, value)));
@@ -89,19 +89,19 @@ impl<T> Keyed<T> {
 
 /// One counter per key, like ZooKeeper's `SimpleCounterSet`.
 pub struct CounterSet {
-    table: Keyed<Counter>,
+    table: KeyedTable<Counter>,
 }
 
 impl Default for CounterSet {
     fn default() -> Self {
-        Self { table: Keyed::new() }
+        Self { table: KeyedTable::new() }
     }
 }
 
 impl CounterSet {
     /// Increments the counter for `key` by `n`.
     pub fn add(&self, key: &str, n: u64) {
-        self.table.entry(key, Counter::alone).add(n);
+        self.table.entry(key, Counter::with_own_pool).add(n);
     }
 
     /// Returns all keys with their counters, sorted by key.
@@ -110,27 +110,27 @@ impl CounterSet {
     }
 
     pub(super) fn reset(&self) {
-        self.all().iter().for_each(|(_, c)| c.reset_alone());
+        self.all().iter().for_each(|(_, c)| c.reset_own_pool());
     }
 }
 
 /// One summary per key, like ZooKeeper's `AvgMinMaxCounterSet` and `AvgMinMaxPercentileCounterSet`.
 pub struct SummarySet {
-    table: Keyed<Summary>,
+    table: KeyedTable<Summary>,
     detail: Detail,
     quantiles: bool,
 }
 
 impl SummarySet {
     pub(super) fn new(detail: Detail, quantiles: bool) -> Self {
-        Self { table: Keyed::new(), detail, quantiles }
+        Self { table: KeyedTable::new(), detail, quantiles }
     }
 
     /// Returns the summary for `key`, and creates it if necessary. A caller that records often can keep the
     /// reference to avoid repeated lookups.
     #[inline]
     pub fn entry(&self, key: &str) -> &Summary {
-        self.table.entry(key, || Summary::alone(self.detail, self.quantiles))
+        self.table.entry(key, || Summary::with_own_pool(self.detail, self.quantiles))
     }
 
     /// Records `value` under `key`.
@@ -151,7 +151,7 @@ impl SummarySet {
     }
 
     pub(super) fn reset(&self) {
-        self.all().iter().for_each(|(_, s)| s.reset_alone());
+        self.all().iter().for_each(|(_, s)| s.reset_own_pool());
     }
 }
 

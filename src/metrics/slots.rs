@@ -31,23 +31,23 @@ const SHARED: usize = 0;
 /// The value of `CURRENT` on a thread that has not recorded anything yet.
 const UNCLAIMED: usize = usize::MAX;
 /// Number of cells in one cache line.
-const LINE: usize = 8;
+const CELLS_PER_LINE: usize = 8;
 
 /// A bitmap of the slots that running threads own. Bit `n` represents slot `n + 1`.
 static CLAIMED: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static CURRENT: Cell<usize> = const { Cell::new(UNCLAIMED) };
-    static GUARD: Guard = const { Guard { slot: Cell::new(SHARED) } };
+    static GUARD: SlotGuard = const { SlotGuard { slot: Cell::new(SHARED) } };
 }
 
 /// Releases a thread's slot when the thread exits. The blocks keep their values, and the next thread that
 /// claims the slot continues to add to them.
-struct Guard {
+struct SlotGuard {
     slot: Cell<usize>,
 }
 
-impl Drop for Guard {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         let slot = self.slot.get();
         if slot != SHARED {
@@ -96,14 +96,14 @@ fn claim() -> usize {
 /// The cells in one cache line. The alignment prevents false sharing between threads.
 #[repr(align(64))]
 #[derive(Default)]
-struct Line([AtomicU64; LINE]);
+struct CacheLine([AtomicU64; CELLS_PER_LINE]);
 
 /// One slot's copy of the cells and histograms of a pool.
 #[repr(align(128))]
 struct Block {
     /// The generation of the pool in which the block was last cleared.
     generation: AtomicU64,
-    lines: Box<[Line]>,
+    lines: Box<[CacheLine]>,
     histograms: Box<[OnceLock<Box<Histogram>>]>,
 }
 
@@ -111,14 +111,14 @@ impl Block {
     fn new(cells: usize, histograms: usize, generation: u64) -> Self {
         Self {
             generation: AtomicU64::new(generation),
-            lines: (0..cells.div_ceil(LINE)).map(|_| Line::default()).collect(),
+            lines: (0..cells.div_ceil(CELLS_PER_LINE)).map(|_| CacheLine::default()).collect(),
             histograms: (0..histograms).map(|_| OnceLock::new()).collect(),
         }
     }
 
     #[inline]
     fn cell(&self, at: usize) -> Option<&AtomicU64> {
-        self.lines.get(at / LINE)?.0.get(at % LINE)
+        self.lines.get(at / CELLS_PER_LINE)?.0.get(at % CELLS_PER_LINE)
     }
 
     fn clear(&self) {
@@ -158,24 +158,24 @@ impl Pool {
 
     /// Reserves `count` consecutive cells and returns the index of the first. Call this only while creating
     /// the pool's metrics.
-    pub(super) fn take_cells(&self, count: usize) -> usize {
+    pub(super) fn reserve_cells(&self, count: usize) -> usize {
         self.taken_cells.fetch_add(count, Relaxed)
     }
 
     /// Reserves one histogram and returns its index.
-    pub(super) fn take_histogram(&self) -> usize {
+    pub(super) fn reserve_histogram(&self) -> usize {
         self.taken_histograms.fetch_add(1, Relaxed)
     }
 
     /// Returns whether exactly as many cells and histograms have been reserved as the pool was created with.
-    pub(super) fn is_laid_out(&self) -> bool {
+    pub(super) fn is_fully_reserved(&self) -> bool {
         self.taken_cells.load(Relaxed) == self.cells && self.taken_histograms.load(Relaxed) == self.histograms
     }
 
     /// Returns a writer for the calling thread's block. The block is cleared first if the pool has been reset
     /// since it was last used.
     #[inline]
-    pub(super) fn writer(&self) -> Option<Writer<'_>> {
+    pub(super) fn writer(&self) -> Option<BlockWriter<'_>> {
         let slot = current();
         let cell = self.slots.get(slot)?;
         let block = match cell.get() {
@@ -186,7 +186,7 @@ impl Pool {
         if block.generation.load(Relaxed) != generation {
             renew(block, generation, slot == SHARED);
         }
-        Some(Writer { block, owned: slot != SHARED })
+        Some(BlockWriter { block, owned: slot != SHARED })
     }
 
     #[cold]
@@ -219,7 +219,7 @@ impl Pool {
     }
 
     /// Adds every thread's copy of histogram `at` to `into`.
-    pub(super) fn merge(&self, at: usize, into: &mut super::histogram::Counts) {
+    pub(super) fn merge(&self, at: usize, into: &mut super::histogram::MergedHistogram) {
         for block in self.blocks() {
             if let Some(histogram) = block.histograms.get(at).and_then(OnceLock::get) {
                 into.add(histogram);
@@ -253,14 +253,14 @@ fn renew(block: &Block, generation: u64, shared: bool) {
 }
 
 /// Write access to the calling thread's block.
-pub(super) struct Writer<'a> {
+pub(super) struct BlockWriter<'a> {
     block: &'a Block,
     /// Whether the calling thread is the block's only writer. If it is, a plain load and store can replace an
     /// atomic read-modify-write.
     owned: bool,
 }
 
-impl Writer<'_> {
+impl BlockWriter<'_> {
     /// Adds `value` to cell `at`, wrapping around on overflow.
     #[inline]
     pub(super) fn add(&self, at: usize, value: u64) {
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_forgets_every_thread_and_counting_goes_on() {
+    fn a_reset_clears_all_threads_and_counting_continues() {
         let pool = Arc::new(Pool::new(1, 1));
         let count = |pool: &Pool, n| {
             let writer = pool.writer().expect("a block");
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!(pool.sum(0), 0);
         count(&pool, 2);
         assert_eq!(pool.sum(0), 2);
-        let mut counts = super::super::histogram::Counts::default();
+        let mut counts = super::super::histogram::MergedHistogram::default();
         pool.merge(0, &mut counts);
         assert_eq!(counts.total, 1);
     }
@@ -366,7 +366,7 @@ mod tests {
         let pool = Pool::new(1, 0);
         let cell = pool.slots.first().expect("slot 0");
         let block = pool.allocate(cell);
-        let shared = Writer { block, owned: false };
+        let shared = BlockWriter { block, owned: false };
         shared.add(0, 9);
         assert_eq!(pool.sum(0), 9);
         pool.reset();

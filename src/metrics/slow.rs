@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use parking_lot::Mutex;
 
 use super::sets::CounterSet;
-use super::top::cut;
+use super::top::truncate;
 use crate::limits::{SLOW_KEPT, SLOW_TEXT};
 
 /// The name of the counter, which has the labels `operation` and `stage`.
@@ -22,7 +22,7 @@ pub const NAME: &str = "oxkeeper_slow_operations";
 
 /// A request that took longer than `slow.operations.thresholdMs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Slow {
+pub struct SlowOperation {
     /// When the request was answered, in milliseconds since the Unix epoch.
     pub at_ms: i64,
     pub session: i64,
@@ -43,7 +43,7 @@ pub struct Slow {
 /// The most recent slow requests and the counts of all slow requests.
 #[derive(Default)]
 pub struct SlowOperations {
-    kept: Mutex<VecDeque<Slow>>,
+    recent: Mutex<VecDeque<SlowOperation>>,
     counts: CounterSet,
 }
 
@@ -52,11 +52,11 @@ const BETWEEN: char = ' ';
 
 impl SlowOperations {
     /// Counts a slow request and stores its details. The oldest entry is dropped if the list is full.
-    pub fn add(&self, mut slow: Slow) {
+    pub fn add(&self, mut slow: SlowOperation) {
         self.counts.add(&format!("{}{BETWEEN}{}", slow.operation, slow.stage), 1);
-        slow.path = cut(&slow.path, SLOW_TEXT).to_owned();
-        slow.principal = slow.principal.map(|who| cut(&who, SLOW_TEXT).to_owned());
-        let mut kept = self.kept.lock();
+        slow.path = truncate(&slow.path, SLOW_TEXT).to_owned();
+        slow.principal = slow.principal.map(|who| truncate(&who, SLOW_TEXT).to_owned());
+        let mut kept = self.recent.lock();
         if kept.len() >= SLOW_KEPT {
             kept.pop_front();
         }
@@ -64,8 +64,8 @@ impl SlowOperations {
     }
 
     /// Returns the most recent slow requests, oldest first.
-    pub fn kept(&self) -> Vec<Slow> {
-        self.kept.lock().iter().cloned().collect()
+    pub fn recent(&self) -> Vec<SlowOperation> {
+        self.recent.lock().iter().cloned().collect()
     }
 
     /// Returns the number of slow requests for each combination of operation and stage.
@@ -83,10 +83,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_keeps_the_last_ones_and_the_counts_all() {
+    fn only_recent_entries_are_kept_but_all_are_counted() {
         let slow = SlowOperations::default();
         for n in 0..SLOW_KEPT as u64 + 5 {
-            slow.add(Slow {
+            slow.add(SlowOperation {
                 at_ms: 1,
                 session: 7,
                 peer: SocketAddr::from(([127, 0, 0, 1], 1)),
@@ -97,7 +97,7 @@ mod tests {
                 stage: "fsync",
             });
         }
-        let kept = slow.kept();
+        let kept = slow.recent();
         assert_eq!((kept.len(), kept[0].took_ms), (SLOW_KEPT, 5));
         assert!(kept.iter().all(|s| s.path.len() <= SLOW_TEXT));
         assert!(kept.iter().all(|s| s.principal.as_ref().is_some_and(|p| p.len() <= SLOW_TEXT)));

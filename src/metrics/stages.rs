@@ -106,7 +106,7 @@ mod tests {
         stages.queue.record_share(Duration::from_micros(3000), 0);
         let reading = stages.queue.summary.read();
         assert_eq!((reading.count, reading.sum, reading.max), (4, 3048, 1000));
-        assert_eq!(reading.at_most(&BOUNDS)[..7], [0, 1, 1, 1, 1, 4, 4]);
+        assert_eq!(reading.cumulative_counts(&BOUNDS)[..7], [0, 1, 1, 1, 1, 4, 4]);
         assert_eq!(stages.reply.summary.read().count, 0);
         assert_eq!(BOUNDS[18], 8_388_608);
     }

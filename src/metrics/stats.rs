@@ -103,21 +103,21 @@ pub struct ServerStats {
     /// The sizes of the proposals that this server made as leader (ZooKeeper's `proposalStats`).
     pub proposals: BufferStats,
     /// Number of log syncs that took longer than `fsync.warningthresholdms`.
-    pub fsync_threshold_exceeded: LifelongCount,
+    pub fsync_threshold_exceeded: LifetimeCounter,
     /// Number of failed TLS handshakes with clients.
-    pub auth_failed: LifelongCount,
+    pub auth_failed: LifetimeCounter,
     /// Number of plaintext connections from remote addresses to a server that has TLS configured.
-    pub non_mtls_remote_connections: LifelongCount,
+    pub non_mtls_remote_connections: LifetimeCounter,
     /// Number of plaintext connections from loopback addresses to a server that has TLS configured.
-    pub non_mtls_local_connections: LifelongCount,
+    pub non_mtls_local_connections: LifetimeCounter,
     pool: Arc<Pool>,
 }
 
 /// A counter for rare events that `srst` does not reset.
 #[derive(Debug, Default)]
-pub struct LifelongCount(AtomicI64);
+pub struct LifetimeCounter(AtomicI64);
 
-impl LifelongCount {
+impl LifetimeCounter {
     /// Increments the counter by one.
     pub fn inc(&self) {
         self.0.fetch_add(1, Relaxed);
@@ -138,10 +138,10 @@ impl Default for ServerStats {
             request_latency: Summary::in_pool(&pool, Detail::Basic, false),
             client_responses: BufferStats::default(),
             proposals: BufferStats::default(),
-            fsync_threshold_exceeded: LifelongCount::default(),
-            auth_failed: LifelongCount::default(),
-            non_mtls_remote_connections: LifelongCount::default(),
-            non_mtls_local_connections: LifelongCount::default(),
+            fsync_threshold_exceeded: LifetimeCounter::default(),
+            auth_failed: LifetimeCounter::default(),
+            non_mtls_remote_connections: LifetimeCounter::default(),
+            non_mtls_local_connections: LifetimeCounter::default(),
             pool,
         }
     }

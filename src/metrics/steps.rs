@@ -71,7 +71,7 @@ pub struct StepStart {
     /// The start time on the monotonic clock.
     pub at: Instant,
     /// The thread's CPU time, read at most `CPU_READ_EVERY` before the start.
-    worked: Instant,
+    cpu_time: Instant,
 }
 
 impl StepStart {
@@ -79,10 +79,10 @@ impl StepStart {
     #[inline]
     pub fn new(at: Instant) -> StepStart {
         thread_local! {
-            static READ: Cell<StepStart> = const { Cell::new(StepStart { at: Instant(0), worked: Instant(0) }) };
+            static READ: Cell<StepStart> = const { Cell::new(StepStart { at: Instant(0), cpu_time: Instant(0) }) };
         }
         if at.since(READ.get().at) > CPU_READ_EVERY {
-            READ.set(StepStart { at, worked: clock::worked() });
+            READ.set(StepStart { at, cpu_time: clock::thread_cpu_time() });
         }
         StepStart { at, ..READ.get() }
     }
@@ -90,15 +90,15 @@ impl StepStart {
     /// Returns the CPU time of a step that ends now and lasted for `took`. For a short step, `took` itself
     /// serves as an upper bound, which saves a system call.
     fn cpu(self, took: Duration) -> Duration {
-        if took > CPU_READ_EVERY { clock::worked().since(self.worked).min(took) } else { took }
+        if took > CPU_READ_EVERY { clock::thread_cpu_time().since(self.cpu_time).min(took) } else { took }
     }
 }
 
 /// The longest duration recorded so far, in nanoseconds.
 #[derive(Debug, Default)]
-struct Longest(AtomicU64);
+struct MaxDuration(AtomicU64);
 
-impl Longest {
+impl MaxDuration {
     #[inline]
     fn record(&self, took: Duration) {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
@@ -115,22 +115,22 @@ impl Longest {
 
 /// The maxima and the log rate limit for one kind of step.
 #[derive(Debug, Default)]
-struct Kind {
-    took: Longest,
-    cpu: Longest,
-    named_again: OnceEvery,
+struct StepStats {
+    elapsed: MaxDuration,
+    cpu: MaxDuration,
+    warning_limit: OnceEvery,
 }
 
 /// The longest step of each kind.
 #[derive(Debug, Default)]
-pub struct Steps([Kind; KINDS]);
+pub struct Steps([StepStats; KINDS]);
 
 impl Steps {
     /// Records a step that started at `start` and lasted for `took`. Logs a warning if it took far too long.
     #[inline]
     pub fn record(&self, step: Step, start: StepStart, took: Duration) {
         let (kind, cpu) = (&self.0[step as usize], start.cpu(took));
-        kind.took.record(took);
+        kind.elapsed.record(took);
         kind.cpu.record(cpu);
         if took > Duration::from_millis(STEP_WARNING_MS) {
             self.warn(step, took, cpu);
@@ -140,12 +140,12 @@ impl Steps {
     /// Records how long a step waited for disk syncs. This logs nothing, because `fsync.warningthresholdms`
     /// already controls the warning about slow syncs.
     pub fn record_sync(&self, waited: Duration) {
-        self.0[Step::DiskSync as usize].took.record(waited);
+        self.0[Step::DiskSync as usize].elapsed.record(waited);
     }
 
     #[cold]
     fn warn(&self, step: Step, took: Duration, cpu: Duration) {
-        if self.is_named(step, clock::mono()) {
+        if self.try_claim_warning(step, clock::mono()) {
             let [took_ms, cpu_ms] =
                 [took, cpu].map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
             warn!(
@@ -157,13 +157,13 @@ impl Steps {
 
     /// Returns whether the rate limit allows a warning for this kind of step now. If it does, further
     /// warnings are suppressed for `STEP_WARNING_EVERY_MS`.
-    fn is_named(&self, step: Step, now: Instant) -> bool {
-        self.0[step as usize].named_again.passes(now, STEP_WARNING_EVERY_MS)
+    fn try_claim_warning(&self, step: Step, now: Instant) -> bool {
+        self.0[step as usize].warning_limit.try_acquire(now, STEP_WARNING_EVERY_MS)
     }
 
     /// Returns the duration of the longest step of this kind since the server started.
     pub fn longest(&self, step: Step) -> Duration {
-        self.0[step as usize].took.get()
+        self.0[step as usize].elapsed.get()
     }
 
     /// Returns the highest CPU time that a step of this kind has used since the server started.
@@ -191,8 +191,8 @@ mod tests {
     #[test]
     fn processor_time_counts_work_and_not_waiting() {
         let (steps, work, pause) = (Steps::default(), Duration::from_millis(3), Duration::from_millis(50));
-        let (start, worked) = (StepStart::new(clock::mono()), clock::worked());
-        while clock::worked().since(worked) < work {}
+        let (start, worked) = (StepStart::new(clock::mono()), clock::thread_cpu_time());
+        while clock::thread_cpu_time().since(worked) < work {}
         std::thread::sleep(pause);
         steps.record(Step::DiskOther, start, clock::mono().since(start.at));
         let cpu = steps.longest_cpu(Step::DiskOther);
@@ -200,11 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_is_named_once_in_a_while() {
+    fn warnings_are_rate_limited_per_kind() {
         let (steps, at) = (Steps::default(), Instant::from_millis);
-        let named = |step, ms| steps.is_named(step, at(ms));
+        let named = |step, ms| steps.try_claim_warning(step, at(ms));
         assert!(named(Step::DiskOther, 5) && !named(Step::DiskOther, 6));
-        assert!(named(Step::CoreMessages, 6), "a warning for one kind must not suppress warnings for another");
+        assert!(
+            named(Step::CoreMessages, 6),
+            "a warning for one kind must not suppress warnings for another"
+        );
         assert!(
             !named(Step::DiskOther, 4 + STEP_WARNING_EVERY_MS)
                 && named(Step::DiskOther, 5 + STEP_WARNING_EVERY_MS)

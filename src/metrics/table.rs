@@ -378,7 +378,7 @@ impl Metrics {
         };
         let cells = COUNTERS + (BASICS + ADVANCEDS) * SUMMARY_CELLS;
         let metrics = Self::in_pool(Arc::new(Pool::new(cells, histograms)), provider);
-        debug_assert!(metrics.pool.is_laid_out());
+        debug_assert!(metrics.pool.is_fully_reserved());
         metrics
     }
 
@@ -414,9 +414,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_providers_lay_their_pool_out_exactly() {
+    fn every_provider_reserves_its_whole_pool() {
         for provider in [Provider::Default, Provider::Prometheus, Provider::Null] {
-            assert!(Metrics::new(provider).pool.is_laid_out());
+            assert!(Metrics::new(provider).pool.is_fully_reserved());
         }
     }
 

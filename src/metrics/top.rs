@@ -16,7 +16,7 @@ use crate::limits::{TOP_HALVED_AT, TOP_KEYS, TOP_TEXT};
 
 /// A key and its estimated frequency.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct KeyCount {
     pub key: String,
     /// An upper bound on the number of occurrences.
     pub count: u64,
@@ -27,11 +27,11 @@ pub struct Seen {
 /// A Space-Saving sketch of the most frequent keys.
 #[derive(Default)]
 pub struct Top {
-    seen: Mutex<Vec<Seen>>,
+    entries: Mutex<Vec<KeyCount>>,
 }
 
 /// Returns the longest prefix of `text` that has at most `most` bytes and ends at a character boundary.
-pub(super) fn cut(text: &str, most: usize) -> &str {
+pub(super) fn truncate(text: &str, most: usize) -> &str {
     let mut end = text.len().min(most);
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -42,8 +42,8 @@ pub(super) fn cut(text: &str, most: usize) -> &str {
 impl Top {
     /// Records `weight` occurrences of `key`.
     pub fn add(&self, key: &str, weight: u64) {
-        let Some(mut seen) = self.seen.try_lock() else { return };
-        let key = cut(key, TOP_TEXT);
+        let Some(mut seen) = self.entries.try_lock() else { return };
+        let key = truncate(key, TOP_TEXT);
         if let Some(known) = seen.iter_mut().find(|s| s.key == key) {
             known.count += weight;
             if known.count >= TOP_HALVED_AT {
@@ -53,18 +53,18 @@ impl Top {
             return;
         }
         if seen.len() < TOP_KEYS {
-            seen.push(Seen { key: key.to_owned(), count: weight, error: 0 });
+            seen.push(KeyCount { key: key.to_owned(), count: weight, error: 0 });
         } else if let Some(least) = seen.iter_mut().min_by_key(|s| s.count) {
             // The new key may have been evicted earlier, with a count no higher than the current minimum.
             // Starting from that minimum keeps the count an upper bound.
             let error = least.count;
-            *least = Seen { key: key.to_owned(), count: error + weight, error };
+            *least = KeyCount { key: key.to_owned(), count: error + weight, error };
         }
     }
 
     /// Returns up to `most` keys, the most frequent first.
-    pub fn first(&self, most: usize) -> Vec<Seen> {
-        let mut seen = self.seen.lock().clone();
+    pub fn most_frequent(&self, most: usize) -> Vec<KeyCount> {
+        let mut seen = self.entries.lock().clone();
         seen.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.key.cmp(&b.key)));
         seen.truncate(most);
         seen
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_frequent_ones_stay_whatever_else_comes() {
+    fn frequent_keys_survive_many_rare_keys() {
         let top = Top::default();
         for n in 0..20_000u64 {
             top.add(&format!("rare{n}"), 1);
@@ -94,20 +94,20 @@ mod tests {
                 top.add("less", 1);
             }
         }
-        let first = top.first(2);
+        let first = top.most_frequent(2);
         assert_eq!(first.iter().map(|s| s.key.as_str()).collect::<Vec<_>>(), ["often", "less"]);
         assert!(first[0].count >= 5000 && first[0].count - first[0].error <= 5000, "{first:?}");
-        assert_eq!(top.first(usize::MAX).len(), TOP_KEYS);
+        assert_eq!(top.most_frequent(usize::MAX).len(), TOP_KEYS);
     }
 
     #[test]
     fn keys_are_bounded_and_old_counts_fade() {
         let top = Top::default();
         top.add(&"é".repeat(TOP_TEXT), 3);
-        assert!(top.first(1)[0].key.len() <= TOP_TEXT);
+        assert!(top.most_frequent(1)[0].key.len() <= TOP_TEXT);
         top.add("a", TOP_HALVED_AT - 1);
         top.add("a", 1);
-        assert_eq!(top.first(2).iter().map(|s| s.count).collect::<Vec<_>>(), [TOP_HALVED_AT / 2, 1]);
+        assert_eq!(top.most_frequent(2).iter().map(|s| s.count).collect::<Vec<_>>(), [TOP_HALVED_AT / 2, 1]);
     }
 
     #[test]

@@ -16,25 +16,25 @@ use std::collections::{HashMap, VecDeque};
 
 use super::exposition::{families_since, to_text};
 use super::gauges::Gauges;
-use super::histogram::Past;
+use super::histogram::HistogramCheckpoint;
 use super::server_facts::{self, ServerFacts};
 use super::table::Metrics;
 use crate::limits::{METRIC_WINDOW_MARK_SECONDS, METRIC_WINDOW_MARKS};
 use crate::types::Instant;
 
 /// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
-pub(super) type Marks = HashMap<(&'static str, Option<String>), Past>;
+pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;
 
 /// Produces the Prometheus output with quantiles over roughly the last ten minutes.
-pub struct Window {
+pub struct QuantileWindow {
     /// The checkpoints with the times at which they were taken, oldest first.
-    marks: VecDeque<(Instant, Marks)>,
+    checkpoints: VecDeque<(Instant, SummaryCheckpoints)>,
 }
 
-impl Window {
+impl QuantileWindow {
     /// Creates a window that starts at `start`, a time at which nothing had been recorded yet.
     pub fn new(start: Instant) -> Self {
-        Self { marks: VecDeque::from([(start, Marks::new())]) }
+        Self { checkpoints: VecDeque::from([(start, SummaryCheckpoints::new())]) }
     }
 
     /// Returns the complete response to a scrape at time `now`, in the Prometheus text format.
@@ -46,8 +46,8 @@ impl Window {
         now: Instant,
     ) -> String {
         self.advance(metrics, now);
-        let empty = Marks::new();
-        let base = self.marks.front().map_or(&empty, |(_, marks)| marks);
+        let empty = SummaryCheckpoints::new();
+        let base = self.checkpoints.front().map_or(&empty, |(_, marks)| marks);
         let mut families = families_since(metrics, gauges, base);
         families.extend(server_facts::families(metrics, beyond));
         to_text(&families)
@@ -59,21 +59,22 @@ impl Window {
         let age = |at: Instant| now.since(at).as_secs();
         let reach = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64;
         // Drop the oldest checkpoint only when the next one is old enough to cover the whole window.
-        while self.marks.get(1).is_some_and(|(at, _)| age(*at) >= reach) {
-            self.marks.pop_front();
+        while self.checkpoints.get(1).is_some_and(|(at, _)| age(*at) >= reach) {
+            self.checkpoints.pop_front();
         }
-        if self.marks.back().is_none_or(|(at, _)| age(*at) >= METRIC_WINDOW_MARK_SECONDS) {
-            self.marks.push_back((now, mark(metrics)));
+        if self.checkpoints.back().is_none_or(|(at, _)| age(*at) >= METRIC_WINDOW_MARK_SECONDS) {
+            self.checkpoints.push_back((now, take_checkpoints(metrics)));
         }
     }
 }
 
-fn mark(metrics: &Metrics) -> Marks {
+fn take_checkpoints(metrics: &Metrics) -> SummaryCheckpoints {
     let single = metrics.summaries().into_iter();
-    let mut marks: Marks = single.map(|(name, s)| ((name, None), s.read().past())).collect();
+    let mut marks: SummaryCheckpoints =
+        single.map(|(name, s)| ((name, None), s.read().checkpoint())).collect();
     for (name, set) in metrics.summary_sets() {
         let keyed = set.all().into_iter();
-        marks.extend(keyed.map(|(key, s)| ((name, Some(key.to_owned())), s.read().past())));
+        marks.extend(keyed.map(|(key, s)| ((name, Some(key.to_owned())), s.read().checkpoint())));
     }
     marks
 }
@@ -92,7 +93,7 @@ mod tests {
     fn quantiles_forget_what_is_older_than_the_window() {
         let metrics = Metrics::new(Provider::Prometheus);
         let gauges = Gauges::default();
-        let mut window = Window::new(Instant(0));
+        let mut window = QuantileWindow::new(Instant(0));
         let minute = |n: u64| Instant::from_millis(n * 60_000);
         metrics.readlatency.record(20);
         metrics.ack_latency.record("3", 20);
@@ -103,7 +104,7 @@ mod tests {
                 metrics.readlatency.record(4);
             }
             let text = window.exposition(&metrics, &gauges, &ServerFacts::default(), minute(n));
-            assert!(window.marks.len() <= METRIC_WINDOW_MARKS + 1);
+            assert!(window.checkpoints.len() <= METRIC_WINDOW_MARKS + 1);
             let expected = match n {
                 2..=10 => "20",
                 16.. => "4",
@@ -119,9 +120,9 @@ mod tests {
     }
 
     #[test]
-    fn a_long_pause_between_scrapes_is_the_window() {
+    fn the_window_covers_a_long_pause_between_scrapes() {
         let metrics = Metrics::new(Provider::Prometheus);
-        let mut window = Window::new(Instant(0));
+        let mut window = QuantileWindow::new(Instant(0));
         metrics.fsynctime.record(9);
         let day = Instant::from_millis(86_400_000);
         let text = window.exposition(&metrics, &Gauges::default(), &ServerFacts::default(), day);

@@ -11,36 +11,36 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub struct LargeBudget {
     threshold: usize,
     limit: usize,
-    taken: AtomicUsize,
+    reserved: AtomicUsize,
 }
 
 impl LargeBudget {
     /// Creates a budget. A request of more than `threshold` bytes is large, and all large requests together
     /// may use up to `limit` bytes.
     pub fn new(threshold: usize, limit: usize) -> LargeBudget {
-        LargeBudget { threshold, limit, taken: AtomicUsize::new(0) }
+        LargeBudget { threshold, limit, reserved: AtomicUsize::new(0) }
     }
 
     /// Returns whether a request of `length` bytes would fit now. This reserves nothing, so a later
     /// [`LargeBudget::reserve`] can still fail.
     pub fn has_room(&self, length: usize) -> bool {
-        length <= self.threshold || self.taken.load(Ordering::Relaxed).saturating_add(length) <= self.limit
+        length <= self.threshold || self.reserved.load(Ordering::Relaxed).saturating_add(length) <= self.limit
     }
 
     /// Reserves room for a request of `length` bytes, or returns `None` if the budget is exhausted. A request
     /// that is not large always succeeds and reserves nothing.
-    pub fn take(self: &Arc<Self>, length: usize) -> Option<LargeGuard> {
+    pub fn reserve(self: &Arc<Self>, length: usize) -> Option<LargeGuard> {
         if length <= self.threshold {
             return Some(LargeGuard { budget: Arc::clone(self), length: 0 });
         }
         let add = |taken: usize| taken.checked_add(length).filter(|sum| *sum <= self.limit);
-        let taken = self.taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let taken = self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
         taken.ok().map(|_| LargeGuard { budget: Arc::clone(self), length })
     }
 
     /// Returns the number of bytes currently reserved.
-    pub fn taken(&self) -> usize {
-        self.taken.load(Ordering::Relaxed)
+    pub fn reserved(&self) -> usize {
+        self.reserved.load(Ordering::Relaxed)
     }
 }
 
@@ -53,7 +53,7 @@ pub struct LargeGuard {
 
 impl Drop for LargeGuard {
     fn drop(&mut self) {
-        self.budget.taken.fetch_sub(self.length, Ordering::Relaxed);
+        self.budget.reserved.fetch_sub(self.length, Ordering::Relaxed);
     }
 }
 
@@ -64,15 +64,15 @@ mod tests {
     #[test]
     fn large_requests_share_a_budget_and_small_ones_are_free() {
         let budget = Arc::new(LargeBudget::new(100, 500));
-        let small = budget.take(100);
+        let small = budget.reserve(100);
         assert!(small.is_some());
-        let one = budget.take(300).expect("room");
+        let one = budget.reserve(300).expect("room");
         assert!(budget.has_room(200) && !budget.has_room(201));
-        assert!(budget.take(201).is_none());
-        let two = budget.take(200).expect("room");
-        assert_eq!(budget.taken(), 500);
-        assert!(budget.take(100).is_some());
+        assert!(budget.reserve(201).is_none());
+        let two = budget.reserve(200).expect("room");
+        assert_eq!(budget.reserved(), 500);
+        assert!(budget.reserve(100).is_some());
         drop((one, two, small));
-        assert_eq!(budget.taken(), 0);
+        assert_eq!(budget.reserved(), 0);
     }
 }

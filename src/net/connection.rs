@@ -66,12 +66,12 @@ use tokio::runtime::Handle;
 use tracing::{debug, warn};
 
 use super::budget::LargeBudget;
-use super::direct::{Direct, DirectWriter, PlainStream};
-use super::frame::{Front, Leftover, front};
-use super::registry::Admission;
+use super::direct::{DirectSend, DirectWriter, PlainStream};
+use super::frame::{FrameStatus, Leftover, peek_frame};
+use super::registry::Registration;
 use super::scratch::{SCRATCH, Scratch};
-use super::service::{CloseReason, FirstBytes, Flow, NetEvent, Service, Verdict};
-use super::stage::{First, Stage};
+use super::service::{CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, Service};
+use super::stage::{ConnectionStage, WordDetection};
 use crate::limits::{OUTGOING_HARD, OUTGOING_HIGH_WATER, READS_PER_POLL};
 use crate::types::Now;
 
@@ -91,36 +91,36 @@ pub struct Connection<S, V: Service> {
     service: Arc<V>,
     /// This connection's entry in the registry. It also gives access to the service's per-client state and to
     /// the waker.
-    place: Admission<V::Client>,
+    registration: Registration<V::Client>,
     limits: Arc<ConnectionLimits>,
-    stage: Stage,
+    stage: ConnectionStage,
     /// Bytes that have been read but not processed: an incomplete frame, or complete frames that must wait.
-    left: Leftover,
+    leftover: Leftover,
     /// Total size, including the length prefix, of the frame at which parsing last stopped because the frame
     /// was incomplete or deferred. It is 4 while the length prefix itself is incomplete.
-    whole: usize,
+    expected_frame_len: usize,
     /// Output that has been taken from the service. The bytes from `write_offset` onwards are not written
     /// yet.
-    unsent: Vec<u8>,
+    write_buffer: Vec<u8>,
     /// Number of bytes at the start of `write_buffer` that the socket has already accepted.
-    sent: usize,
+    write_offset: usize,
     /// Set once the connection is due to close. No further frames are processed, and the connection closes
     /// with this reason as soon as its remaining output has been written.
-    ending: Option<CloseReason>,
+    pending_close: Option<CloseReason>,
     /// The service has output that it may not release yet
     /// ([`OutputStatus::withheld`](super::OutputStatus::withheld)). A pending close waits for that output.
-    held: bool,
+    output_withheld: bool,
     /// The service has further chunks of a long reply. The next one is taken when `write_buffer` has been
     /// written completely.
-    more: bool,
+    has_more_chunks: bool,
     /// The service has deferred the first frame in `leftover`. The task yields, and offers the frame again in
     /// a later poll.
-    later: bool,
+    frame_deferred: bool,
     /// [`Service::closed`] has been called, so `Drop` must not call it again.
-    over: bool,
+    close_reported: bool,
     /// Lets other threads write replies to the socket without waking this task. Only plaintext TCP
     /// connections have one.
-    writer: Option<Arc<DirectWriter<V>>>,
+    direct_writer: Option<Arc<DirectWriter<V>>>,
 }
 
 impl<V: Service> Connection<PlainStream, V> {
@@ -129,15 +129,15 @@ impl<V: Service> Connection<PlainStream, V> {
     pub fn plain(
         stream: TcpStream,
         service: Arc<V>,
-        place: Admission<V::Client>,
+        place: Registration<V::Client>,
         limits: Arc<ConnectionLimits>,
     ) -> Connection<PlainStream, V> {
         let stream = PlainStream::from(stream);
         let writer = Arc::new(DirectWriter::new(&stream, &service, place.client()));
-        let direct: Arc<dyn Direct> = writer.clone();
+        let direct: Arc<dyn DirectSend> = writer.clone();
         place.waker().set_direct(direct);
         let mut connection = Connection::new(stream, service, place, limits);
-        connection.writer = Some(writer);
+        connection.direct_writer = Some(writer);
         connection
     }
 }
@@ -151,32 +151,32 @@ where
     pub fn new(
         stream: S,
         service: Arc<V>,
-        place: Admission<V::Client>,
+        place: Registration<V::Client>,
         limits: Arc<ConnectionLimits>,
     ) -> Connection<S, V> {
         Connection {
             stream,
             service,
-            place,
+            registration: place,
             limits,
-            stage: Stage::First,
-            left: Leftover::default(),
-            whole: 4,
-            unsent: Vec::new(),
-            sent: 0,
-            ending: None,
-            held: false,
-            more: false,
-            later: false,
-            over: false,
-            writer: None,
+            stage: ConnectionStage::Initial,
+            leftover: Leftover::default(),
+            expected_frame_len: 4,
+            write_buffer: Vec::new(),
+            write_offset: 0,
+            pending_close: None,
+            output_withheld: false,
+            has_more_chunks: false,
+            frame_deferred: false,
+            close_reported: false,
+            direct_writer: None,
         }
     }
 
     /// Returns the runtime that this connection should move to, or `None` if it should stay on the current
     /// one.
-    pub(super) fn moves_to(&self) -> Option<Handle> {
-        self.service.moves_to(self.place.client())
+    pub(super) fn target_runtime(&self) -> Option<Handle> {
+        self.service.target_runtime(self.registration.client())
     }
 
     /// Runs the poll loop described in the module documentation. Returns `Ready` with the reason when the
@@ -184,15 +184,15 @@ where
     fn drive(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<CloseReason> {
         // The task is running and checks for backpressure itself, so direct writers need not wake it for
         // that.
-        self.say_waiting(false);
+        self.set_waiting(false);
         for _ in 0..READS_PER_POLL {
             ready!(self.poll_word(cx));
-            self.go_on_with_leftover(scratch);
+            self.process_leftover(scratch);
             // A write that returns `Pending` does not end the poll. It has registered the waker with the
             // socket, and the connection may keep reading until the backlog reaches the high-water mark.
             let sent = self.send(cx, scratch);
-            self.service.note_unsent(self.place.client(), self.unsent.len() - self.sent);
-            let killed = self.place.waker().killed();
+            self.service.note_unsent(self.registration.client(), self.write_buffer.len() - self.write_offset);
+            let killed = self.registration.waker().killed();
             match sent {
                 Poll::Ready(Err(e)) => return Poll::Ready(CloseReason::Io(e)),
                 // A killed connection gets the one write attempt above, but does not wait for a full socket
@@ -203,13 +203,13 @@ where
                 Poll::Ready(Ok(())) => {
                     // Everything taken from the service is written. If the service still withholds output,
                     // the close has to wait, or the client would lose its last replies.
-                    if !self.held
-                        && let Some(why) = self.ending.take()
+                    if !self.output_withheld
+                        && let Some(why) = self.pending_close.take()
                     {
                         return Poll::Ready(why);
                     }
                     // Yield between the chunks of a long reply.
-                    if self.more {
+                    if self.has_more_chunks {
                         break;
                     }
                 }
@@ -222,24 +222,24 @@ where
                     }
                 }
             }
-            if !self.flows() {
+            if !self.can_process_frames() {
                 // Another thread can lift the backpressure and send its reply directly, and it wakes this
                 // task only if the waiting flag is set. Setting the flag before checking again prevents a
                 // lost wakeup: either that thread sees the flag, or the second check sees its change.
-                self.say_waiting(true);
-                if !self.flows() {
+                self.set_waiting(true);
+                if !self.can_process_frames() {
                     // The socket wakes the task if a write is pending. Otherwise the service does.
                     return Poll::Pending;
                 }
-                self.say_waiting(false); // The backpressure ended between the two checks.
+                self.set_waiting(false); // The backpressure ended between the two checks.
             }
             // Let other connections run before the deferred frame is offered again.
-            if self.later {
+            if self.frame_deferred {
                 break;
             }
             // Complete frames are still buffered, typically because the backlog was too large until the write
             // above. Process them before reading more, which also keeps `leftover` bounded.
-            if !self.awaits_bytes() {
+            if !self.needs_more_input() {
                 continue;
             }
             let mut buffer = ReadBuf::new(&mut scratch.input);
@@ -247,10 +247,10 @@ where
                 Err(e) => return Poll::Ready(CloseReason::Io(e)),
                 Ok(()) => match buffer.filled().len() {
                     0 => return Poll::Ready(CloseReason::PeerClosed),
-                    n => self.take_in(n, scratch),
+                    n => self.process_input(n, scratch),
                 },
             }
-            if self.later || self.service.is_over_limit(self.place.client()) {
+            if self.frame_deferred || self.service.is_over_limit(self.registration.client()) {
                 break;
             }
         }
@@ -263,73 +263,73 @@ where
     /// Returns the number of output bytes that the socket has not accepted yet, including those still queued
     /// in the service.
     fn backlog(&self) -> usize {
-        self.unsent.len() - self.sent + self.service.outgoing_len(self.place.client())
+        self.write_buffer.len() - self.write_offset + self.service.outgoing_len(self.registration.client())
     }
 
     /// Returns whether the next frame may be processed: the connection is not closing and no backpressure
     /// applies.
-    fn flows(&self) -> bool {
-        self.ending.is_none()
-            && self.service.flow(self.place.client()) == Flow::Read
+    fn can_process_frames(&self) -> bool {
+        self.pending_close.is_none()
+            && self.service.flow(self.registration.client()) == Flow::Read
             && self.backlog() < OUTGOING_HIGH_WATER
     }
 
     /// Returns whether the connection needs more bytes to make progress. It does not while `leftover` starts
     /// with a complete frame or an invalid length.
-    fn awaits_bytes(&self) -> bool {
+    fn needs_more_input(&self) -> bool {
         // In the initial stage the bytes may be a four-letter word, which must not be interpreted as a
         // length.
-        matches!(self.stage, Stage::First)
-            || matches!(front(self.left.bytes(), self.limits.max_frame), Front::Partial(_))
+        matches!(self.stage, ConnectionStage::Initial)
+            || matches!(peek_frame(self.leftover.bytes(), self.limits.max_frame), FrameStatus::Partial(_))
     }
 
     /// Processes the `n` bytes that were just read into the thread's input buffer.
-    fn take_in(&mut self, n: usize, scratch: &mut Scratch) {
+    fn process_input(&mut self, n: usize, scratch: &mut Scratch) {
         let now = self.service.now();
-        self.place.touch(now.mono);
-        self.service.lend(self.place.client(), &mut scratch.output);
+        self.registration.touch(now.mono);
+        self.service.lend_buffer(self.registration.client(), &mut scratch.output);
         let mut arrived = scratch.input.get(..n).unwrap_or_default();
         let mut batch = V::Batch::default();
         // First complete the frame that an earlier read left unfinished. Copy only the bytes that it is
         // missing, so that the frames after it can be parsed in place. This takes an extra iteration if the
         // length prefix was incomplete too.
-        while !self.left.is_empty() && !arrived.is_empty() && self.ending.is_none() {
-            let missing = self.whole.saturating_sub(self.left.bytes().len());
+        while !self.leftover.is_empty() && !arrived.is_empty() && self.pending_close.is_none() {
+            let missing = self.expected_frame_len.saturating_sub(self.leftover.bytes().len());
             let (head, rest) = arrived.split_at(missing.min(arrived.len()));
-            self.left.extend(head, self.whole);
+            self.leftover.extend(head, self.expected_frame_len);
             arrived = rest;
             self.parse_leftover(now, &mut batch);
-            if !self.awaits_bytes() {
+            if !self.needs_more_input() {
                 // The frame is complete but must wait. The remaining bytes are appended to it below.
                 break;
             }
         }
         // The common case: no earlier bytes are waiting, so frames are parsed directly from the input buffer.
-        if self.left.is_empty() {
+        if self.leftover.is_empty() {
             let used = self.parse(arrived, now, &mut batch);
             arrived = arrived.get(used..).unwrap_or_default();
         }
         // The next read on this thread overwrites the input buffer, so unprocessed bytes must be copied. A
         // closing connection discards them.
-        if self.ending.is_none() {
-            self.left.extend(arrived, self.whole);
+        if self.pending_close.is_none() {
+            self.leftover.extend(arrived, self.expected_frame_len);
         }
         self.service.submit(batch);
     }
 
     /// Processes the complete frames in `leftover`, unless backpressure still applies.
-    fn go_on_with_leftover(&mut self, scratch: &mut Scratch) {
-        if self.left.is_empty() || self.awaits_bytes() || !self.flows() {
+    fn process_leftover(&mut self, scratch: &mut Scratch) {
+        if self.leftover.is_empty() || self.needs_more_input() || !self.can_process_frames() {
             return;
         }
-        self.service.lend(self.place.client(), &mut scratch.output);
+        self.service.lend_buffer(self.registration.client(), &mut scratch.output);
         let mut batch = V::Batch::default();
         let now = self.service.now();
         self.parse_leftover(now, &mut batch);
-        if self.later {
+        if self.frame_deferred {
             // The socket is not read until the server has caught up with these frames, so the client's pings
             // go unseen. Record activity to keep the connection from being closed as idle.
-            self.place.touch(now.mono);
+            self.registration.touch(now.mono);
         }
         self.service.submit(batch);
     }
@@ -337,10 +337,10 @@ where
     /// Runs `parse` on `leftover` and removes the bytes that it consumed.
     fn parse_leftover(&mut self, now: Now, batch: &mut V::Batch) {
         // Move the buffer out temporarily, because `parse` borrows `self` mutably.
-        let mut left = std::mem::take(&mut self.left);
+        let mut left = std::mem::take(&mut self.leftover);
         let used = self.parse(left.bytes(), now, batch);
         left.consume(used);
-        self.left = left;
+        self.leftover = left;
     }
 
     /// Passes the complete frames at the start of `bytes` to the service, and returns the number of bytes
@@ -350,34 +350,36 @@ where
     /// connection is due to close.
     fn parse(&mut self, bytes: &[u8], now: Now, batch: &mut V::Batch) -> usize {
         let mut used = 0;
-        self.later = false;
-        if let Stage::First = self.stage {
-            match self.first_bytes(bytes) {
-                First::Word => return bytes.len(), // Discard anything that follows the word.
-                First::Partial => return 0,
-                First::Length => self.stage = Stage::Connect,
+        self.frame_deferred = false;
+        if let ConnectionStage::Initial = self.stage {
+            match self.detect_word(bytes) {
+                WordDetection::Word => return bytes.len(), // Discard anything that follows the word.
+                WordDetection::Partial => return 0,
+                WordDetection::Length => self.stage = ConnectionStage::Connect,
             }
         }
-        while self.flows() {
+        while self.can_process_frames() {
             let rest = bytes.get(used..).unwrap_or_default();
-            match front(rest, self.limits.max_frame) {
-                Front::BadLength(length) => {
-                    self.ending = Some(CloseReason::FrameLength { length, limit: self.limits.max_frame });
+            match peek_frame(rest, self.limits.max_frame) {
+                FrameStatus::BadLength(length) => {
+                    self.pending_close =
+                        Some(CloseReason::FrameLength { length, limit: self.limits.max_frame });
                 }
-                Front::Partial(whole) => {
-                    self.whole = whole;
+                FrameStatus::Partial(whole) => {
+                    self.expected_frame_len = whole;
                     // Once the length prefix is known, an unacceptable frame can be rejected without
                     // buffering its body.
                     if rest.len() >= 4 {
-                        self.ending = self.refusal(whole - 4);
+                        self.pending_close = self.check_frame_length(whole - 4);
                     }
                     break;
                 }
-                Front::Frame(body, n) => {
-                    self.ending = self.refusal(n - 4).or_else(|| self.hand_on(body, now, batch));
+                FrameStatus::Complete(body, n) => {
+                    self.pending_close =
+                        self.check_frame_length(n - 4).or_else(|| self.dispatch_frame(body, now, batch));
                     // A deferred frame does not count as consumed, so it stays buffered and is offered again.
-                    if self.later {
-                        self.whole = n;
+                    if self.frame_deferred {
+                        self.expected_frame_len = n;
                         break;
                     }
                     used += n;
@@ -388,142 +390,142 @@ where
     }
 
     /// Passes one frame to the service. Returns a reason if the service wants the connection closed.
-    fn hand_on(&mut self, body: &[u8], now: Now, batch: &mut V::Batch) -> Option<CloseReason> {
-        let client = self.place.client();
-        let verdict = if let Stage::Connect = self.stage {
-            self.stage = Stage::Open;
+    fn dispatch_frame(&mut self, body: &[u8], now: Now, batch: &mut V::Batch) -> Option<CloseReason> {
+        let client = self.registration.client();
+        let verdict = if let ConnectionStage::Connect = self.stage {
+            self.stage = ConnectionStage::Open;
             self.service.connect(client, body, now, batch)
         } else {
             self.service.request(client, body, now, batch)
         };
         match verdict {
-            Verdict::Taken => None,
-            Verdict::Later => {
-                self.later = true;
+            FrameOutcome::Accepted => None,
+            FrameOutcome::Deferred => {
+                self.frame_deferred = true;
                 None
             }
-            Verdict::Close(why) => Some(why),
+            FrameOutcome::Close(why) => Some(why),
         }
     }
 
     /// Returns the reason to reject a frame whose body has `length` bytes, if there is one. The check needs
     /// only the length, so it can run before the body arrives.
-    fn refusal(&self, length: usize) -> Option<CloseReason> {
-        if matches!(self.stage, Stage::Connect) && !self.service.is_serving() {
+    fn check_frame_length(&self, length: usize) -> Option<CloseReason> {
+        if matches!(self.stage, ConnectionStage::Connect) && !self.service.is_serving() {
             return Some(CloseReason::NotServing);
         }
         if self.limits.large.as_ref().is_some_and(|large| !large.has_room(length)) {
             self.service.count(NetEvent::LargeRejected);
             return Some(CloseReason::LargeRequests);
         }
-        self.service.refuses(self.place.client(), length)
+        self.service.check_frame_length(self.registration.client(), length)
     }
 
     /// Checks whether the stream starts with a four-letter word. If it does and the word's argument is
     /// complete, starts computing the answer on a blocking thread.
-    fn first_bytes(&mut self, bytes: &[u8]) -> First {
+    fn detect_word(&mut self, bytes: &[u8]) -> WordDetection {
         let Some((word, rest)) = bytes.split_first_chunk::<4>() else {
-            return First::Partial;
+            return WordDetection::Partial;
         };
         let FirstBytes::Word(argument) = self.service.first_bytes(*word) else {
-            return First::Length;
+            return WordDetection::Length;
         };
         let Some(argument) = rest.get(..argument) else {
-            self.whole = 4 + argument;
-            return First::Partial;
+            self.expected_frame_len = 4 + argument;
+            return WordDetection::Partial;
         };
-        let (service, client) = (Arc::clone(&self.service), Arc::clone(self.place.client()));
+        let (service, client) = (Arc::clone(&self.service), Arc::clone(self.registration.client()));
         let (word, argument) = (*word, argument.to_vec());
         let answer = move || service.answer_word(&client, word, &argument);
-        self.stage = Stage::Word(tokio::task::spawn_blocking(answer));
-        First::Word
+        self.stage = ConnectionStage::Word(tokio::task::spawn_blocking(answer));
+        WordDetection::Word
     }
 
     /// Waits for the answer to a four-letter word, then queues it and schedules the close. Returns `Ready`
     /// immediately if no word is being answered.
     fn poll_word(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if let Stage::Word(answer) = &mut self.stage {
+        if let ConnectionStage::Word(answer) = &mut self.stage {
             // If the blocking task panicked or was cancelled, the connection closes with an empty answer.
             let answer = ready!(Pin::new(answer).poll(cx)).unwrap_or_default();
-            self.unsent = answer.bytes;
-            self.stage = Stage::Answered(answer.until_sent);
-            self.ending = Some(CloseReason::Word);
+            self.write_buffer = answer.bytes;
+            self.stage = ConnectionStage::Answered(answer.guard);
+            self.pending_close = Some(CloseReason::Word);
         }
         Poll::Ready(())
     }
 
     /// Sets whether the task is paused by backpressure or a pending close. While it is, other threads must
     /// wake it even after a successful direct write.
-    fn say_waiting(&self, waiting: bool) {
-        if let Some(writer) = &self.writer {
+    fn set_waiting(&self, waiting: bool) {
+        if let Some(writer) = &self.direct_writer {
             writer.set_waiting(waiting);
         }
     }
 
     /// Takes the queued output from the service and writes as much of it as the socket accepts.
     fn send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<io::Result<()>> {
-        let Some(writer) = self.writer.clone() else {
-            self.collect(scratch);
+        let Some(writer) = self.direct_writer.clone() else {
+            self.collect_output(scratch);
             return self.flush(cx, scratch);
         };
         // Holding the lock from taking the output until writing it keeps direct writes from overtaking these
         // bytes. The remainder of a partial direct write is older than anything in the queue, so it goes
         // first.
         let mut state = writer.lock_state();
-        self.unsent.append(&mut state.rest);
-        self.collect(scratch);
+        self.write_buffer.append(&mut state.remainder);
+        self.collect_output(scratch);
         let sent = self.flush(cx, scratch);
         // While this task has unwritten bytes, other threads must leave all writing to it.
-        state.busy = sent.is_pending();
+        state.has_unwritten = sent.is_pending();
         sent
     }
 
     /// Moves the output that the service has queued into `write_buffer`, and updates the flags that come with
     /// it.
-    fn collect(&mut self, scratch: &mut Scratch) {
-        if self.more {
-            if self.sent < self.unsent.len() {
+    fn collect_output(&mut self, scratch: &mut Scratch) {
+        if self.has_more_chunks {
+            if self.write_offset < self.write_buffer.len() {
                 // The previous chunk is not fully written. Leave the rest of the reply with the service,
                 // where it is shared and needs no buffer for this connection.
                 return;
             }
             // The client has read a chunk. That counts as activity, because its pings wait until the reply is
             // complete.
-            self.place.touch(self.service.now().mono);
+            self.registration.touch(self.service.now().mono);
         }
         let mut taken = Vec::new();
-        let outgoing = self.service.take_outgoing(self.place.client(), &mut taken);
-        (self.held, self.more) = (outgoing.held, outgoing.more);
-        if outgoing.close_after && self.ending.is_none() {
-            self.ending = Some(CloseReason::Answered);
+        let outgoing = self.service.take_outgoing(self.registration.client(), &mut taken);
+        (self.output_withheld, self.has_more_chunks) = (outgoing.withheld, outgoing.has_more_chunks);
+        if outgoing.close_after && self.pending_close.is_none() {
+            self.pending_close = Some(CloseReason::Answered);
         }
         // The common case: adopt the service's buffer instead of copying it.
-        if self.unsent.is_empty() && !taken.is_empty() {
-            self.unsent = taken;
+        if self.write_buffer.is_empty() && !taken.is_empty() {
+            self.write_buffer = taken;
             return;
         }
         // Drop the written prefix only when it is more than half of the buffer, to amortize the cost of
         // moving the rest.
-        if self.sent > self.unsent.len() / 2 {
-            self.unsent.drain(..self.sent);
-            self.sent = 0;
+        if self.write_offset > self.write_buffer.len() / 2 {
+            self.write_buffer.drain(..self.write_offset);
+            self.write_offset = 0;
         }
-        self.unsent.extend_from_slice(&taken);
-        scratch.give_back(taken);
+        self.write_buffer.extend_from_slice(&taken);
+        scratch.recycle(taken);
     }
 
     /// Writes `write_buffer` to the stream. Once all of it is written, the buffer is returned to the worker
     /// thread.
     fn flush(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<io::Result<()>> {
-        while let Some(rest) = self.unsent.get(self.sent..).filter(|rest| !rest.is_empty()) {
+        while let Some(rest) = self.write_buffer.get(self.write_offset..).filter(|rest| !rest.is_empty()) {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, rest)) {
                 Err(e) => return Poll::Ready(Err(e)),
                 Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                Ok(n) => self.sent += n,
+                Ok(n) => self.write_offset += n,
             }
         }
-        self.sent = 0;
-        scratch.give_back(std::mem::take(&mut self.unsent));
+        self.write_offset = 0;
+        scratch.recycle(std::mem::take(&mut self.write_buffer));
         // A TLS stream may still buffer records that the socket has not accepted. For plain TCP, flushing
         // does nothing.
         Pin::new(&mut self.stream).poll_flush(cx)
@@ -532,9 +534,9 @@ where
     /// Logs and counts the close, removes the connection from the registry, notifies the service and frees
     /// the buffers.
     fn finish(&mut self, why: &CloseReason) {
-        self.over = true;
-        let peer = self.place.peer();
-        let conn = self.place.id().0;
+        self.close_reported = true;
+        let peer = self.registration.peer();
+        let conn = self.registration.id().0;
         if why.is_suspicious() {
             warn!(%peer, conn, "connection closed: {why}");
         } else {
@@ -546,10 +548,10 @@ where
             CloseReason::Throttled => self.service.count(NetEvent::Rejected),
             _ => {}
         }
-        self.place.leave();
-        self.service.closed(self.place.client(), why);
-        self.unsent = Vec::new();
-        self.left = Leftover::default();
+        self.registration.release();
+        self.service.closed(self.registration.client(), why);
+        self.write_buffer = Vec::new();
+        self.leftover = Leftover::default();
     }
 
     /// Shuts down the write side and discards pending input, without waiting for either.
@@ -557,7 +559,7 @@ where
     /// Closing a socket that has unread input makes the kernel send a TCP reset, which can cause the client
     /// to lose the last reply. Draining the input first lets the client see that reply and a normal end of
     /// stream.
-    fn goodbye(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) {
+    fn shutdown_gracefully(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) {
         let _ = Pin::new(&mut self.stream).poll_shutdown(cx);
         for _ in 0..READS_PER_POLL {
             let mut buffer = ReadBuf::new(&mut scratch.input);
@@ -579,12 +581,12 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let me = self.get_mut();
         // Register before examining any state, so that a wakeup during this poll causes another poll.
-        me.place.waker().register(cx.waker());
+        me.registration.waker().register(cx.waker());
         SCRATCH.with_borrow_mut(|scratch| {
             let why = ready!(me.drive(cx, scratch));
             me.finish(&why);
-            if why.is_polite() {
-                me.goodbye(cx, scratch);
+            if why.allows_graceful_shutdown() {
+                me.shutdown_gracefully(cx, scratch);
             }
             Poll::Ready(())
         })
@@ -594,9 +596,9 @@ where
 impl<S, V: Service> Drop for Connection<S, V> {
     fn drop(&mut self) {
         // The task was dropped before it completed, for example because its runtime is shutting down.
-        if !self.over {
-            self.place.leave();
-            self.service.closed(self.place.client(), &CloseReason::Shutdown);
+        if !self.close_reported {
+            self.registration.release();
+            self.service.closed(self.registration.client(), &CloseReason::Shutdown);
         }
     }
 }

@@ -29,7 +29,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use super::service::Service;
 
 /// A [`DirectWriter`] with its service type erased, so that the waker can store it.
-pub(super) trait Direct: Send + Sync {
+pub(super) trait DirectSend: Send + Sync {
     /// Tries to write the connection's queued output on the calling thread. Returns false if the caller must
     /// wake the connection's task.
     fn send(&self) -> bool;
@@ -39,10 +39,10 @@ pub(super) trait Direct: Send + Sync {
 #[derive(Default)]
 pub(super) struct WriteState {
     /// Some bytes are waiting for the socket to become writable, so only the connection's task may write.
-    pub busy: bool,
+    pub has_unwritten: bool,
     /// The bytes that a direct write took from the queue but could not write. They must be sent before
     /// anything that is still queued.
-    pub rest: Vec<u8>,
+    pub remainder: Vec<u8>,
 }
 
 /// Writes the output of a plaintext connection from any thread.
@@ -79,11 +79,13 @@ impl<V: Service> DirectWriter<V> {
     }
 }
 
-impl<V: Service> Direct for DirectWriter<V> {
+impl<V: Service> DirectSend for DirectWriter<V> {
     fn send(&self) -> bool {
         // Never wait for the lock. If another thread is writing, or earlier bytes are unwritten, leave the
         // output to the task.
-        let Some(mut state) = self.state.try_lock().filter(|state| !state.busy) else { return false };
+        let Some(mut state) = self.state.try_lock().filter(|state| !state.has_unwritten) else {
+            return false;
+        };
         let mut taken = Vec::new();
         let outgoing = self.service.take_outgoing(&self.client, &mut taken);
         if !taken.is_empty() {
@@ -92,14 +94,17 @@ impl<V: Service> Direct for DirectWriter<V> {
             let sent = self.socket.try_write(&taken).unwrap_or(0);
             if sent < taken.len() {
                 taken.drain(..sent);
-                *state = WriteState { busy: true, rest: taken };
+                *state = WriteState { has_unwritten: true, remainder: taken };
                 return false;
             }
         }
         drop(state);
         // Everything taken was written, but the task is still needed to close the connection, to handle
         // withheld output or further chunks, or to resume reading after a pause.
-        !outgoing.close_after && !outgoing.held && !outgoing.more && !self.waiting.load(Ordering::SeqCst)
+        !outgoing.close_after
+            && !outgoing.withheld
+            && !outgoing.has_more_chunks
+            && !self.waiting.load(Ordering::SeqCst)
     }
 }
 

@@ -9,9 +9,9 @@
 
 /// The result of [`peek_frame`].
 #[derive(Debug, PartialEq, Eq)]
-pub enum Front<'a> {
+pub enum FrameStatus<'a> {
     /// A complete frame: its body, and its total size including the length prefix.
-    Frame(&'a [u8], usize),
+    Complete(&'a [u8], usize),
     /// An incomplete frame, with its total size including the length prefix. The size is 4 while the prefix
     /// itself is incomplete.
     Partial(usize),
@@ -21,17 +21,17 @@ pub enum Front<'a> {
 
 /// Examines the frame at the start of `bytes`. `limit` is the maximum length of a body in bytes.
 #[inline]
-pub fn front(bytes: &[u8], limit: usize) -> Front<'_> {
+pub fn peek_frame(bytes: &[u8], limit: usize) -> FrameStatus<'_> {
     let Some((head, rest)) = bytes.split_first_chunk::<4>() else {
-        return Front::Partial(4);
+        return FrameStatus::Partial(4);
     };
     let length = i32::from_be_bytes(*head);
     match usize::try_from(length) {
         Ok(n) if n <= limit => match rest.get(..n) {
-            Some(body) => Front::Frame(body, n + 4),
-            None => Front::Partial(n + 4),
+            Some(body) => FrameStatus::Complete(body, n + 4),
+            None => FrameStatus::Partial(n + 4),
         },
-        _ => Front::BadLength(length),
+        _ => FrameStatus::BadLength(length),
     }
 }
 
@@ -41,23 +41,23 @@ pub fn front(bytes: &[u8], limit: usize) -> Front<'_> {
 pub struct Leftover {
     bytes: Vec<u8>,
     /// Number of bytes at the start of `bytes` that have been consumed.
-    used: usize,
+    consumed: usize,
 }
 
 impl Leftover {
     /// Returns the unprocessed bytes.
     pub fn bytes(&self) -> &[u8] {
-        self.bytes.get(self.used..).unwrap_or_default()
+        self.bytes.get(self.consumed..).unwrap_or_default()
     }
 
     /// Returns whether there are no unprocessed bytes.
     pub fn is_empty(&self) -> bool {
-        self.used == self.bytes.len()
+        self.consumed == self.bytes.len()
     }
 
     /// Marks the first `n` unprocessed bytes as consumed, and frees the buffer if none remain.
     pub fn consume(&mut self, n: usize) {
-        self.used = self.bytes.len().min(self.used + n);
+        self.consumed = self.bytes.len().min(self.consumed + n);
         if self.is_empty() {
             *self = Leftover::default();
         }
@@ -69,9 +69,9 @@ impl Leftover {
         if arrived.is_empty() {
             return;
         }
-        if self.used > 0 {
-            self.bytes.drain(..self.used);
-            self.used = 0;
+        if self.consumed > 0 {
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
         }
         let need = self.bytes.len() + arrived.len();
         if need > self.bytes.capacity() {
@@ -92,19 +92,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_is_judged_before_its_body_arrives() {
+    fn a_length_is_validated_before_the_body_arrives() {
         let limit = 10;
-        assert_eq!(front(&[], limit), Front::Partial(4));
-        assert_eq!(front(&[0, 0, 0], limit), Front::Partial(4));
-        assert_eq!(front(&[0, 0, 0, 10], limit), Front::Partial(14));
-        assert_eq!(front(&[0, 0, 0, 11], limit), Front::BadLength(11));
-        assert_eq!(front(&[0xff, 0xff, 0xff, 0xff], limit), Front::BadLength(-1));
-        assert_eq!(front(&[0, 0, 0, 0, 9], limit), Front::Frame(&[], 4));
-        assert_eq!(front(&[0, 0, 0, 2, 7, 8, 9], limit), Front::Frame(&[7, 8], 6));
+        assert_eq!(peek_frame(&[], limit), FrameStatus::Partial(4));
+        assert_eq!(peek_frame(&[0, 0, 0], limit), FrameStatus::Partial(4));
+        assert_eq!(peek_frame(&[0, 0, 0, 10], limit), FrameStatus::Partial(14));
+        assert_eq!(peek_frame(&[0, 0, 0, 11], limit), FrameStatus::BadLength(11));
+        assert_eq!(peek_frame(&[0xff, 0xff, 0xff, 0xff], limit), FrameStatus::BadLength(-1));
+        assert_eq!(peek_frame(&[0, 0, 0, 0, 9], limit), FrameStatus::Complete(&[], 4));
+        assert_eq!(peek_frame(&[0, 0, 0, 2, 7, 8, 9], limit), FrameStatus::Complete(&[7, 8], 6));
     }
 
     #[test]
-    fn leftovers_grow_with_what_arrives_and_end_without_memory() {
+    fn leftover_grows_with_the_input_and_frees_its_buffer_when_empty() {
         let mut left = Leftover::default();
         let whole = 1 << 20;
         left.extend(&[0, 16, 0, 0, 1], whole);

@@ -18,8 +18,8 @@ use tracing::{debug, warn};
 
 use super::connection::{Connection, ConnectionLimits};
 use super::registry::Registry;
-use super::secure::{Wire, greet};
-use super::service::{NetEvent, Peer, Service};
+use super::secure::{PortSecurity, negotiate_and_serve};
+use super::service::{ClientEndpoint, NetEvent, Service};
 use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
 use crate::config::settings::IpStack;
@@ -51,7 +51,7 @@ pub fn bind(at: &ListenAddress) -> io::Result<Listening> {
 /// A permission error is ignored, because the server may have privileges that the calling process lacks. The
 /// check binds the address without listening, so it does not disturb a server that is starting at the same
 /// time.
-pub fn unavailable(at: &ListenAddress) -> Option<io::Error> {
+pub fn bind_error(at: &ListenAddress) -> Option<io::Error> {
     reserve(at).err().filter(|e| e.kind() != io::ErrorKind::PermissionDenied)
 }
 
@@ -60,7 +60,7 @@ fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
 }
 
 /// The state and settings shared by all connections of one listener.
-pub struct Front<V: Service> {
+pub struct ListenerContext<V: Service> {
     /// The server that handles the requests.
     pub service: Arc<V>,
     /// The open connections.
@@ -70,14 +70,14 @@ pub struct Front<V: Service> {
     /// Whether this is the TLS listener (`secureClientPort`).
     pub secure: bool,
     /// Whether the port accepts plaintext, TLS or both.
-    pub wire: Wire,
+    pub security: PortSecurity,
     /// Whether to enable TCP keepalive (`clientTcpKeepAlive`).
     pub keep_alive: bool,
 }
 
 /// Accepts client connections until the task is aborted.
-pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Front<V>>) {
-    let mut refusals = RateLimit::default();
+pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<ListenerContext<V>>) {
+    let mut refusals = LogRateLimit::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -86,9 +86,11 @@ pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Front<V>
                 // ones.
                 tokio::task::yield_now().await;
             }
-            Err(e) if is_about_one_connection(&e) => debug!("a client disconnected before its connection was accepted: {e}"),
+            Err(e) if is_connection_error(&e) => {
+                debug!("a client disconnected before its connection was accepted: {e}")
+            }
             Err(e) => {
-                if refusals.passes(front.service.now().mono) {
+                if refusals.allow(front.service.now().mono) {
                     warn!(
                         "cannot accept client connections at the moment: {e}; if the process has run \
                          out of file descriptors, raise its limit on open files"
@@ -104,14 +106,19 @@ pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Front<V>
 
 /// Returns whether an `accept` error affects only one connection, so that the next `accept` can follow
 /// immediately.
-fn is_about_one_connection(e: &io::Error) -> bool {
+fn is_connection_error(e: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(e.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }
 
 /// Registers an accepted connection and spawns its task, or resets it if a connection limit is reached.
-fn admit<V: Service>(stream: TcpStream, address: SocketAddr, front: &Arc<Front<V>>, log: &mut RateLimit) {
-    let peer = Peer { ip: canonical(address.ip()), port: address.port(), secure: front.secure };
+fn admit<V: Service>(
+    stream: TcpStream,
+    address: SocketAddr,
+    front: &Arc<ListenerContext<V>>,
+    log: &mut LogRateLimit,
+) {
+    let peer = ClientEndpoint { ip: canonical(address.ip()), port: address.port(), secure: front.secure };
     let now = front.service.now().mono;
     let open = |id, waker: &_| front.service.open(id, peer, waker);
     match front.registry.admit(peer, now, open) {
@@ -121,20 +128,20 @@ fn admit<V: Service>(stream: TcpStream, address: SocketAddr, front: &Arc<Front<V
             if front.keep_alive {
                 let _ = sockopt::set_socket_keepalive(&stream, true);
             }
-            match &front.wire {
-                Wire::Plain | Wire::PlainBesideTls => {
-                    if let Wire::PlainBesideTls = front.wire {
+            match &front.security {
+                PortSecurity::Plain | PortSecurity::PlainBesideTls => {
+                    if let PortSecurity::PlainBesideTls = front.security {
                         front.service.count(NetEvent::Plain { local: peer.ip.is_loopback() });
                     }
                     let (service, limits) = (Arc::clone(&front.service), Arc::clone(&front.limits));
                     tokio::spawn(ConnectionTask::new(Connection::plain(stream, service, place, limits)));
                 }
-                _ => drop(tokio::spawn(greet(stream, Arc::clone(front), place))),
+                _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), place))),
             }
         }
         Err(full) => {
             front.service.count(NetEvent::Rejected);
-            if log.passes(now) {
+            if log.allow(now) {
                 warn!(%peer, suppressed = log.take_suppressed(), "connection refused: {full}");
             }
             // With a linger time of zero, dropping the stream sends a TCP reset.
@@ -150,15 +157,15 @@ fn canonical(ip: IpAddr) -> IpAddr {
 
 /// Allows a few log lines per second and counts the ones that it suppresses.
 #[derive(Debug, Default)]
-struct RateLimit {
+struct LogRateLimit {
     second: u64,
     passed: u32,
     suppressed: u64,
 }
 
-impl RateLimit {
+impl LogRateLimit {
     /// Counts one log line and returns whether it may be written.
-    fn passes(&mut self, now: Instant) -> bool {
+    fn allow(&mut self, now: Instant) -> bool {
         let second = now.millis() / 1000;
         if second != self.second {
             (self.second, self.passed) = (second, 0);
@@ -176,7 +183,7 @@ impl RateLimit {
 
 /// Closes the idle connections of a listener until the task is aborted. A single timer serves all
 /// connections.
-pub async fn sweep_loop<V: Service>(front: Arc<Front<V>>) {
+pub async fn sweep_loop<V: Service>(front: Arc<ListenerContext<V>>) {
     let mut pardon = false;
     loop {
         let now = front.service.now().mono;
@@ -187,7 +194,10 @@ pub async fn sweep_loop<V: Service>(front: Arc<Front<V>>) {
         let late = front.service.now().mono.since(next);
         pardon = late > Duration::from_millis(OWN_PAUSE_MS);
         if pardon {
-            warn!(late_ms = late.as_millis() as u64, "this process was paused; restarting the idle timeouts of client connections");
+            warn!(
+                late_ms = late.as_millis() as u64,
+                "this process was paused; restarting the idle timeouts of client connections"
+            );
         }
     }
 }
@@ -214,9 +224,10 @@ mod tests {
 
     #[test]
     fn a_flood_of_refusals_is_logged_a_few_times_a_second() {
-        let mut limit = RateLimit::default();
-        let passed =
-            |limit: &mut RateLimit, ms| (0..1000).filter(|_| limit.passes(Instant::from_millis(ms))).count();
+        let mut limit = LogRateLimit::default();
+        let passed = |limit: &mut LogRateLimit, ms| {
+            (0..1000).filter(|_| limit.allow(Instant::from_millis(ms))).count()
+        };
         assert_eq!(passed(&mut limit, 1), REFUSALS_LOGGED_PER_SECOND as usize);
         assert_eq!(limit.take_suppressed(), 1000 - u64::from(REFUSALS_LOGGED_PER_SECOND));
         assert_eq!(passed(&mut limit, 1001), REFUSALS_LOGGED_PER_SECOND as usize);

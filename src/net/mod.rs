@@ -48,9 +48,11 @@ mod tests;
 
 pub use budget::{LargeBudget, LargeGuard};
 pub use connection::{Connection, ConnectionLimits};
-pub use listener::{Front, ListenAddress, accept_loop, bind, sweep_loop, unavailable};
-pub use registry::{Admission, Entry, Full, Registry};
-pub use secure::Wire;
-pub use service::{CloseReason, FirstBytes, Flow, NetEvent, Outgoing, Peer, Service, Verdict, WordAnswer};
+pub use listener::{ListenAddress, ListenerContext, accept_loop, bind, bind_error, sweep_loop};
+pub use registry::{ConnectionEntry, ConnectionLimitReached, Registration, Registry};
+pub use secure::PortSecurity;
+pub use service::{
+    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus, Service, WordAnswer,
+};
 pub use throttle::{BlueThrottle, ConnectKind};
-pub use waker::{Kill, TaskWaker};
+pub use waker::{KillReason, TaskWaker};

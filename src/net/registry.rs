@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::service::{Peer, Service};
-use super::waker::{Kill, TaskWaker};
+use super::service::{ClientEndpoint, Service};
+use super::waker::{KillReason, TaskWaker};
 use crate::limits::{CLOSED_APART_MS, CLOSED_AT_ONCE, KILLED_BY_CALLER};
 use crate::types::{ConnId, Instant};
 
@@ -30,51 +30,51 @@ use crate::types::{ConnId, Instant};
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// The registry's record of one connection, through which other tasks can inspect, wake or kill it.
-pub struct Entry<C> {
+pub struct ConnectionEntry<C> {
     pub id: ConnId,
     /// The client's address.
-    pub peer: Peer,
+    pub peer: ClientEndpoint,
     /// The service's state for this connection.
     pub client: Arc<C>,
     waker: Arc<TaskWaker>,
     /// Time of the last activity, in milliseconds on the monotonic clock.
-    active_ms: AtomicU64,
+    last_active_ms: AtomicU64,
 }
 
-impl<C> Entry<C> {
+impl<C> ConnectionEntry<C> {
     /// Returns the handle that wakes or kills the connection.
     pub fn waker(&self) -> &Arc<TaskWaker> {
         &self.waker
     }
 
     /// Returns the time of the connection's last activity.
-    pub fn active(&self) -> Instant {
-        Instant::from_millis(self.active_ms.load(Ordering::Relaxed))
+    pub fn last_active(&self) -> Instant {
+        Instant::from_millis(self.last_active_ms.load(Ordering::Relaxed))
     }
 }
 
 /// The connection limit that caused a connection to be refused, with its configured value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Full {
+pub enum ConnectionLimitReached {
     /// The client's IP address already has `maxClientCnxns` connections.
     PerAddress(u32),
     /// The listener already has `maxCnxns` connections.
     Total(u32),
 }
 
-impl std::fmt::Display for Full {
+impl std::fmt::Display for ConnectionLimitReached {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Full::PerAddress(max) => {
+            ConnectionLimitReached::PerAddress(max) => {
                 write!(f, "too many connections from this address, maxClientCnxns is {max}")
             }
-            Full::Total(max) => write!(f, "too many connections, maxCnxns is {max}"),
+            ConnectionLimitReached::Total(max) => write!(f, "too many connections, maxCnxns is {max}"),
         }
     }
 }
 
-struct Inner<C> {
-    entries: HashMap<ConnId, Arc<Entry<C>>>,
+struct RegistryState<C> {
+    entries: HashMap<ConnId, Arc<ConnectionEntry<C>>>,
     per_address: HashMap<IpAddr, u32>,
     /// Connection ids, grouped by the time (monotonic milliseconds) at which they are next checked for
     /// idleness. The id of a closed connection stays here until it is due, and is then skipped.
@@ -86,13 +86,13 @@ struct Inner<C> {
 /// Returns how many timed-out connections to close in one batch, given that the oldest deadline passed
 /// `late_ms` ago. The batch grows by one for each second of delay, so that closing catches up if connections
 /// time out faster than they are closed.
-pub fn portion(late_ms: u64) -> usize {
+pub fn close_batch_size(late_ms: u64) -> usize {
     CLOSED_AT_ONCE + usize::try_from(late_ms / 1000).unwrap_or(usize::MAX - CLOSED_AT_ONCE)
 }
 
-impl<C> Inner<C> {
+impl<C> RegistryState<C> {
     /// Removes and returns the id of one connection whose idle check is due.
-    fn next_due(&mut self, now_ms: u64) -> Option<ConnId> {
+    fn pop_due(&mut self, now_ms: u64) -> Option<ConnId> {
         loop {
             let mut first = self.deadlines.first_entry().filter(|first| *first.key() <= now_ms)?;
             match first.get_mut().pop() {
@@ -105,7 +105,7 @@ impl<C> Inner<C> {
 
 /// The open connections of one listener. `C` is the service's per-connection state.
 pub struct Registry<C> {
-    inner: Mutex<Inner<C>>,
+    inner: Mutex<RegistryState<C>>,
     /// Idle timeout for connections without a session, in milliseconds. All deadlines are rounded up to a
     /// multiple of it.
     sessionless_ms: u64,
@@ -119,7 +119,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
         max_total: Option<u32>,
         sessionless_ms: u32,
     ) -> Arc<Registry<C>> {
-        let inner = Inner {
+        let inner = RegistryState {
             entries: HashMap::new(),
             per_address: HashMap::new(),
             deadlines: BTreeMap::new(),
@@ -131,7 +131,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Changes the connection limits. Existing connections stay open even if they exceed the new limits.
-    pub fn limit(&self, max_per_address: Option<u32>, max_total: Option<u32>) {
+    pub fn set_limits(&self, max_per_address: Option<u32>, max_total: Option<u32>) {
         let mut inner = self.inner.lock();
         (inner.max_per_address, inner.max_total) = (max_per_address, max_total);
     }
@@ -142,34 +142,34 @@ impl<C: Send + Sync + 'static> Registry<C> {
     /// not call back into the registry.
     pub fn admit(
         self: &Arc<Self>,
-        peer: Peer,
+        peer: ClientEndpoint,
         now: Instant,
         open: impl FnOnce(ConnId, &Arc<TaskWaker>) -> Arc<C>,
-    ) -> Result<Admission<C>, Full> {
+    ) -> Result<Registration<C>, ConnectionLimitReached> {
         let mut inner = self.inner.lock();
         if let Some(max) = inner.max_total
             && inner.entries.len() >= max as usize
         {
-            return Err(Full::Total(max));
+            return Err(ConnectionLimitReached::Total(max));
         }
         let max_per_address = inner.max_per_address;
         let same = inner.per_address.entry(peer.ip).or_insert(0);
         if let Some(max) = max_per_address
             && *same >= max
         {
-            return Err(Full::PerAddress(max));
+            return Err(ConnectionLimitReached::PerAddress(max));
         }
         *same += 1;
         let id = ConnId(NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let waker = Arc::new(TaskWaker::default());
         let client = open(id, &waker);
         let active_ms = AtomicU64::new(now.millis());
-        let entry = Arc::new(Entry { id, peer, client, waker, active_ms });
+        let entry = Arc::new(ConnectionEntry { id, peer, client, waker, last_active_ms: active_ms });
         inner.entries.insert(id, Arc::clone(&entry));
-        let deadline = self.bucket(now.millis() + self.sessionless_ms);
+        let deadline = self.round_up_deadline(now.millis() + self.sessionless_ms);
         inner.deadlines.entry(deadline).or_default().push(id);
         drop(inner);
-        Ok(Admission { entry, registry: Arc::clone(self), left: AtomicBool::new(false) })
+        Ok(Registration { entry, registry: Arc::clone(self), released: AtomicBool::new(false) })
     }
 
     /// Returns the number of open connections.
@@ -183,7 +183,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Returns all open connections, in arbitrary order.
-    pub fn all(&self) -> Vec<Arc<Entry<C>>> {
+    pub fn all(&self) -> Vec<Arc<ConnectionEntry<C>>> {
         self.inner.lock().entries.values().cloned().collect()
     }
 
@@ -191,7 +191,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     ///
     /// If there are more than [`KILLED_BY_CALLER`], a separate thread does the work, because the caller may
     /// be the core loop and must not be delayed.
-    pub fn kill_all(&self, why: Kill) {
+    pub fn kill_all(&self, why: KillReason) {
         let wakers: Arc<[_]> = self.inner.lock().entries.values().map(|entry| entry.waker.clone()).collect();
         let is_crowd = wakers.len() > KILLED_BY_CALLER;
         let kill = move || wakers.iter().for_each(|waker| waker.kill(why));
@@ -201,15 +201,15 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Rounds `ms` up to the next multiple of the sessionless timeout, as ZooKeeper does for idle deadlines.
-    fn bucket(&self, ms: u64) -> u64 {
+    fn round_up_deadline(&self, ms: u64) -> u64 {
         (ms / self.sessionless_ms + 1) * self.sessionless_ms
     }
 
     /// Returns the time at which a connection is closed unless it shows activity, in milliseconds on the
     /// monotonic clock.
-    pub fn deadline_ms<V: Service<Client = C>>(&self, service: &V, entry: &Entry<C>) -> u64 {
+    pub fn deadline_ms<V: Service<Client = C>>(&self, service: &V, entry: &ConnectionEntry<C>) -> u64 {
         let limit = service.session_timeout(&entry.client).map_or(self.sessionless_ms, millis);
-        self.bucket(entry.active_ms.load(Ordering::Relaxed).saturating_add(limit))
+        self.round_up_deadline(entry.last_active_ms.load(Ordering::Relaxed).saturating_add(limit))
     }
 
     /// Kills one batch of connections that have been idle for too long. Returns the time for the next call,
@@ -222,21 +222,21 @@ impl<C: Send + Sync + 'static> Registry<C> {
         let mut inner = self.inner.lock();
         let (mut kill, mut stay) = (Vec::new(), Vec::new());
         let first = inner.deadlines.keys().next().copied().unwrap_or(now_ms);
-        let portion = portion(now_ms.saturating_sub(first));
+        let portion = close_batch_size(now_ms.saturating_sub(first));
         while kill.len() < portion
-            && let Some(id) = inner.next_due(now_ms)
+            && let Some(id) = inner.pop_due(now_ms)
         {
             let Some(entry) = inner.entries.get(&id).cloned() else { continue };
             // A connection with requests in progress is waiting for the server, so it is not idle.
             if pardon || service.is_busy(&entry.client) {
-                entry.active_ms.fetch_max(now_ms, Ordering::Relaxed);
+                entry.last_active_ms.fetch_max(now_ms, Ordering::Relaxed);
             }
             let deadline = self.deadline_ms(service, &entry);
             if deadline <= now_ms {
                 kill.push(entry);
                 // Killing only signals the task. Keep the connection scheduled until it has really left the
                 // registry.
-                stay.push((self.bucket(now_ms), id));
+                stay.push((self.round_up_deadline(now_ms), id));
             } else {
                 stay.push((deadline, id));
             }
@@ -246,17 +246,18 @@ impl<C: Send + Sync + 'static> Registry<C> {
         }
         // Sweep at least once per interval, because a connection admitted in the meantime can have an earlier
         // deadline than any that is known now.
-        let next = inner.deadlines.keys().next().copied().unwrap_or(u64::MAX).min(self.bucket(now_ms));
+        let next =
+            inner.deadlines.keys().next().copied().unwrap_or(u64::MAX).min(self.round_up_deadline(now_ms));
         drop(inner);
         // A full batch suggests that more connections are due, so the next sweep follows shortly.
         let more = kill.len() == portion;
         for entry in kill {
-            entry.waker.kill(Kill::Idle);
+            entry.waker.kill(KillReason::Idle);
         }
         if more { now_ms + CLOSED_APART_MS } else { next }
     }
 
-    fn remove(&self, entry: &Entry<C>) {
+    fn remove(&self, entry: &ConnectionEntry<C>) {
         let mut inner = self.inner.lock();
         inner.entries.remove(&entry.id);
         if let Some(same) = inner.per_address.get_mut(&entry.peer.ip) {
@@ -273,20 +274,20 @@ fn millis(d: Duration) -> u64 {
 }
 
 /// A connection's membership in its [`Registry`]. Dropping it removes the connection from the registry.
-pub struct Admission<C: Send + Sync + 'static> {
-    entry: Arc<Entry<C>>,
+pub struct Registration<C: Send + Sync + 'static> {
+    entry: Arc<ConnectionEntry<C>>,
     registry: Arc<Registry<C>>,
-    left: AtomicBool,
+    released: AtomicBool,
 }
 
-impl<C: Send + Sync + 'static> Admission<C> {
+impl<C: Send + Sync + 'static> Registration<C> {
     /// Returns the service's state for this connection.
     pub fn client(&self) -> &Arc<C> {
         &self.entry.client
     }
 
     /// Returns the client's address.
-    pub fn peer(&self) -> Peer {
+    pub fn peer(&self) -> ClientEndpoint {
         self.entry.peer
     }
 
@@ -301,21 +302,21 @@ impl<C: Send + Sync + 'static> Admission<C> {
 
     /// Records activity at `now`, which restarts the idle timeout.
     pub fn touch(&self, now: Instant) {
-        self.entry.active_ms.store(now.millis(), Ordering::Relaxed);
+        self.entry.last_active_ms.store(now.millis(), Ordering::Relaxed);
     }
 
     /// Removes the connection from the registry, so that it no longer counts against the limits. Further
     /// calls do nothing.
-    pub fn leave(&self) {
-        if !self.left.swap(true, Ordering::Relaxed) {
+    pub fn release(&self) {
+        if !self.released.swap(true, Ordering::Relaxed) {
             self.registry.remove(&self.entry);
         }
     }
 }
 
-impl<C: Send + Sync + 'static> Drop for Admission<C> {
+impl<C: Send + Sync + 'static> Drop for Registration<C> {
     fn drop(&mut self) {
-        self.leave();
+        self.release();
         self.entry.waker.retire();
     }
 }

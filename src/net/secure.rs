@@ -20,18 +20,18 @@ use tokio_rustls::server::TlsStream;
 use tracing::debug;
 
 use super::connection::Connection;
-use super::listener::Front;
-use super::registry::Admission;
+use super::listener::ListenerContext;
+use super::registry::Registration;
 use super::service::{CloseReason, NetEvent, Service};
 use super::task::ConnectionTask;
-use super::waker::{Kill, TaskWaker};
-use crate::auth::sasl::Refusal;
-use crate::tls::unify::{Speaks, detect};
+use super::waker::{KillReason, TaskWaker};
+use crate::auth::sasl::AuthRefusal;
+use crate::tls::unify::{DetectedProtocol, detect};
 use crate::tls::{ServerTls, X509Identity};
 
 /// Whether a client port accepts plaintext, TLS or both.
 #[derive(Clone, Debug)]
-pub enum Wire {
+pub enum PortSecurity {
     /// Plaintext only, on a server that has no TLS port.
     Plain,
     /// Plaintext only, on a server that has TLS on another port. These connections are counted in the
@@ -47,87 +47,91 @@ pub enum Wire {
     },
     /// Both TLS and plaintext, distinguished by the first byte that the client sends
     /// (`client.portUnification`).
-    Either(Arc<ServerTls>),
+    Unified(Arc<ServerTls>),
 }
 
 /// A stream that is ready to carry frames.
-enum Opened {
+enum NegotiatedStream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>, Option<X509Identity>),
 }
 
 /// The reason why a connection ended before it could carry frames.
-enum Ended {
-    Refused(Refusal),
+enum NegotiationFailure {
+    Refused(AuthRefusal),
     Closed(CloseReason),
 }
 
 /// Negotiates the protocol of an accepted connection, then serves the connection until it closes.
-pub(super) async fn greet<V: Service>(stream: TcpStream, front: Arc<Front<V>>, place: Admission<V::Client>) {
-    let greeting = Greeting { front: &front, place: Some(place) };
-    let Some(waker) = greeting.place.as_ref().map(|place| Arc::clone(place.waker())) else { return };
-    let from = greeting.place.as_ref().map(|place| place.peer().ip);
+pub(super) async fn negotiate_and_serve<V: Service>(
+    stream: TcpStream,
+    front: Arc<ListenerContext<V>>,
+    place: Registration<V::Client>,
+) {
+    let greeting = NegotiatingConnection { front: &front, registration: Some(place) };
+    let Some(waker) = greeting.registration.as_ref().map(|place| Arc::clone(place.waker())) else { return };
+    let from = greeting.registration.as_ref().map(|place| place.peer().ip);
     let outcome = tokio::select! {
         biased;
-        why = killed(&waker) => Err(Ended::Closed(why.into())),
-        outcome = open(stream, &front, from) => outcome,
+        why = killed(&waker) => Err(NegotiationFailure::Closed(why.into())),
+        outcome = negotiate(stream, &front, from) => outcome,
     };
     match outcome {
-        Ok(opened) => greeting.go_on(opened).await,
-        Err(ended) => greeting.end(&ended),
+        Ok(opened) => greeting.serve(opened).await,
+        Err(ended) => greeting.fail(&ended),
     }
 }
 
 /// Determines whether the client uses TLS, and performs the handshake if it does.
-async fn open<V: Service>(
+async fn negotiate<V: Service>(
     stream: TcpStream,
-    front: &Front<V>,
+    front: &ListenerContext<V>,
     from: Option<IpAddr>,
-) -> Result<Opened, Ended> {
-    let tls = match &front.wire {
-        Wire::Plain | Wire::PlainBesideTls => None,
-        Wire::Tls { early_drop: true, .. } if !front.service.is_serving() => {
+) -> Result<NegotiatedStream, NegotiationFailure> {
+    let tls = match &front.security {
+        PortSecurity::Plain | PortSecurity::PlainBesideTls => None,
+        PortSecurity::Tls { early_drop: true, .. } if !front.service.is_serving() => {
             front.service.count(NetEvent::DroppedEarly);
-            return Err(Ended::Closed(CloseReason::NotServing));
+            return Err(NegotiationFailure::Closed(CloseReason::NotServing));
         }
-        Wire::Tls { tls, .. } => Some(tls),
-        Wire::Either(tls) => match detect(&stream).await {
-            Ok(Speaks::Tls) => Some(tls),
-            Ok(Speaks::Plain) => None,
-            Err(e) => return Err(Ended::Closed(CloseReason::Io(e))),
+        PortSecurity::Tls { tls, .. } => Some(tls),
+        PortSecurity::Unified(tls) => match detect(&stream).await {
+            Ok(DetectedProtocol::Tls) => Some(tls),
+            Ok(DetectedProtocol::Plain) => None,
+            Err(e) => return Err(NegotiationFailure::Closed(CloseReason::Io(e))),
         },
     };
     match (tls, from) {
         (Some(tls), Some(from)) => {
-            let (stream, identity) = tls.accept(stream, from).await.map_err(Ended::Refused)?;
-            Ok(Opened::Tls(Box::new(stream), identity))
+            let (stream, identity) = tls.accept(stream, from).await.map_err(NegotiationFailure::Refused)?;
+            Ok(NegotiatedStream::Tls(Box::new(stream), identity))
         }
         _ => {
             front.service.count(NetEvent::Plain { local: from.is_some_and(|ip| ip.is_loopback()) });
-            Ok(Opened::Plain(stream))
+            Ok(NegotiatedStream::Plain(stream))
         }
     }
 }
 
 /// A connection whose protocol is still being negotiated. If its task is dropped at this stage, `Drop`
 /// releases the registration and notifies the service.
-struct Greeting<'a, V: Service> {
-    front: &'a Front<V>,
+struct NegotiatingConnection<'a, V: Service> {
+    front: &'a ListenerContext<V>,
     /// `None` once the registration has been passed to a [`Connection`] or released.
-    place: Option<Admission<V::Client>>,
+    registration: Option<Registration<V::Client>>,
 }
 
-impl<V: Service> Greeting<'_, V> {
+impl<V: Service> NegotiatingConnection<'_, V> {
     /// Serves the negotiated stream until the connection closes.
-    async fn go_on(mut self, opened: Opened) {
-        let Some(place) = self.place.take() else { return };
+    async fn serve(mut self, opened: NegotiatedStream) {
+        let Some(place) = self.registration.take() else { return };
         let (service, limits) = (Arc::clone(&self.front.service), Arc::clone(&self.front.limits));
         match opened {
-            Opened::Plain(stream) => {
+            NegotiatedStream::Plain(stream) => {
                 ConnectionTask::new(Connection::plain(stream, service, place, limits)).await
             }
-            Opened::Tls(stream, identity) => {
-                service.secured(place.client(), identity.as_ref());
+            NegotiatedStream::Tls(stream, identity) => {
+                service.tls_established(place.client(), identity.as_ref());
                 // The time spent in the handshake does not count towards the idle timeout.
                 place.touch(service.now().mono);
                 ConnectionTask::new(Connection::new(*stream, service, place, limits)).await;
@@ -136,15 +140,15 @@ impl<V: Service> Greeting<'_, V> {
     }
 
     /// Reports a failed negotiation to the service and releases the registration.
-    fn end(mut self, ended: &Ended) {
-        let Some(place) = self.place.take() else { return };
+    fn fail(mut self, ended: &NegotiationFailure) {
+        let Some(place) = self.registration.take() else { return };
         let service = &self.front.service;
         let why = match ended {
-            Ended::Refused(refusal) => {
+            NegotiationFailure::Refused(refusal) => {
                 service.tls_refused(place.peer(), refusal);
                 &CloseReason::Handshake(refusal.reason)
             }
-            Ended::Closed(why) => why,
+            NegotiationFailure::Closed(why) => why,
         };
         debug!(peer = %place.peer(), conn = place.id().0, "connection closed before its first frame: {why}");
         match why {
@@ -152,22 +156,22 @@ impl<V: Service> Greeting<'_, V> {
             CloseReason::Idle => service.count(NetEvent::Expired),
             _ => {}
         }
-        place.leave();
+        place.release();
         service.closed(place.client(), why);
     }
 }
 
-impl<V: Service> Drop for Greeting<'_, V> {
+impl<V: Service> Drop for NegotiatingConnection<'_, V> {
     fn drop(&mut self) {
-        if let Some(place) = self.place.take() {
-            place.leave();
+        if let Some(place) = self.registration.take() {
+            place.release();
             self.front.service.closed(place.client(), &CloseReason::Shutdown);
         }
     }
 }
 
 /// Waits until the connection is killed.
-fn killed(waker: &TaskWaker) -> impl Future<Output = Kill> {
+fn killed(waker: &TaskWaker) -> impl Future<Output = KillReason> {
     poll_fn(move |cx| {
         waker.register(cx.waker());
         waker.killed().map_or(Poll::Pending, Poll::Ready)

@@ -20,13 +20,13 @@ use tokio::runtime::Handle;
 
 use super::TaskWaker;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
 
 /// The remote end of a client connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Peer {
+pub struct ClientEndpoint {
     /// The client's IP address. An IPv4-mapped IPv6 address is converted to IPv4.
     pub ip: IpAddr,
     pub port: u16,
@@ -34,7 +34,7 @@ pub struct Peer {
     pub secure: bool,
 }
 
-impl fmt::Display for Peer {
+impl fmt::Display for ClientEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.ip {
             IpAddr::V4(ip) => write!(f, "{ip}:{}", self.port),
@@ -55,12 +55,12 @@ pub enum Flow {
 
 /// The result of passing a frame to the service.
 #[derive(Debug)]
-pub enum Verdict {
+pub enum FrameOutcome {
     /// The service has answered the request or accepted it for processing.
-    Taken,
+    Accepted,
     /// The frame needs more work, or the connection has used up its turn. The connection must offer the same
     /// frame again after other connections have run.
-    Later,
+    Deferred,
     /// The connection must close. Output that is already queued is sent first.
     Close(CloseReason),
 }
@@ -81,20 +81,20 @@ pub struct WordAnswer {
     pub bytes: Vec<u8>,
     /// A guard, such as a concurrency permit, that is held until the bytes have been sent or the connection
     /// has closed.
-    pub until_sent: Option<Box<dyn Send>>,
+    pub guard: Option<Box<dyn Send>>,
 }
 
 /// Describes the state of a connection's output queue after [`Service::take_outgoing`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outgoing {
+pub struct OutputStatus {
     /// The connection must close once the bytes just taken have been sent.
     pub close_after: bool,
     /// The service has output that it may not release yet, because it is waiting for a lease or for an audit
     /// record to reach the disk. A pending close must wait for that output. The service wakes the connection
     /// when the output is released.
-    pub held: bool,
+    pub withheld: bool,
     /// A long reply has further chunks. The connection takes the next one after it has sent this one.
-    pub more: bool,
+    pub has_more_chunks: bool,
 }
 
 /// The reason why a client connection was closed.
@@ -156,7 +156,7 @@ impl CloseReason {
 
     /// Returns whether a graceful shutdown of the socket is worth attempting. It is not if the socket has
     /// failed, the handshake was refused, or the client is unresponsive.
-    pub fn is_polite(&self) -> bool {
+    pub fn allows_graceful_shutdown(&self) -> bool {
         !matches!(
             self,
             CloseReason::Io(_)
@@ -186,8 +186,11 @@ impl fmt::Display for CloseReason {
             CloseReason::NotServing => f.write_str("the server is not serving requests"),
             CloseReason::Idle => f.write_str("idle for too long"),
             CloseReason::SlowReader { unsent } => {
-                write!(f, "the client is not reading: {unsent} bytes of replies and watch events are waiting \
-                     to be sent")
+                write!(
+                    f,
+                    "the client is not reading: {unsent} bytes of replies and watch events are waiting \
+                     to be sent"
+                )
             }
             CloseReason::Ended(why) => f.write_str(why),
             CloseReason::Replaced => f.write_str("the session moved to another connection"),
@@ -210,14 +213,14 @@ pub trait Service: Send + Sync + 'static {
     fn now(&self) -> Now;
 
     /// Creates the state for a newly accepted connection.
-    fn open(&self, id: ConnId, peer: Peer, waker: &Arc<TaskWaker>) -> Arc<Self::Client>;
+    fn open(&self, id: ConnId, peer: ClientEndpoint, waker: &Arc<TaskWaker>) -> Arc<Self::Client>;
 
     /// Reports a successful TLS handshake, with the identity from the client's certificate if it presented
     /// one. This is called before the connection's first frame.
-    fn secured(&self, client: &Arc<Self::Client>, identity: Option<&X509Identity>);
+    fn tls_established(&self, client: &Arc<Self::Client>, identity: Option<&X509Identity>);
 
     /// Reports that a TLS handshake was refused.
-    fn tls_refused(&self, peer: Peer, refusal: &Refusal);
+    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal);
 
     /// Determines whether the first four bytes of a connection are a four-letter word or a frame length.
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes;
@@ -229,14 +232,26 @@ pub trait Service: Send + Sync + 'static {
     fn is_serving(&self) -> bool;
 
     /// Handles the first frame, which is the connect request. `body` excludes the length prefix.
-    fn connect(&self, client: &Arc<Self::Client>, body: &[u8], now: Now, batch: &mut Self::Batch) -> Verdict;
+    fn connect(
+        &self,
+        client: &Arc<Self::Client>,
+        body: &[u8],
+        now: Now,
+        batch: &mut Self::Batch,
+    ) -> FrameOutcome;
 
     /// Handles each later frame. `body` excludes the length prefix.
-    fn request(&self, client: &Arc<Self::Client>, body: &[u8], now: Now, batch: &mut Self::Batch) -> Verdict;
+    fn request(
+        &self,
+        client: &Arc<Self::Client>,
+        body: &[u8],
+        now: Now,
+        batch: &mut Self::Batch,
+    ) -> FrameOutcome;
 
     /// Returns the reason to reject a frame of this length from this client, if there is one. This is called
     /// as soon as the length is known, possibly before the body has arrived.
-    fn refuses(&self, _client: &Self::Client, _length: usize) -> Option<CloseReason> {
+    fn check_frame_length(&self, _client: &Self::Client, _length: usize) -> Option<CloseReason> {
         None
     }
 
@@ -254,7 +269,7 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the runtime that the connection should move to, or `None` if it should stay on the current
     /// one. This is called before each poll.
-    fn moves_to(&self, _client: &Self::Client) -> Option<Handle> {
+    fn target_runtime(&self, _client: &Self::Client) -> Option<Handle> {
         None
     }
 
@@ -268,13 +283,13 @@ pub trait Service: Send + Sync + 'static {
     ///
     /// The service may take the buffer, and then returns it through [`Service::take_outgoing`]. It leaves
     /// `buffer` unchanged if output is already queued.
-    fn lend(&self, client: &Self::Client, buffer: &mut Vec<u8>);
+    fn lend_buffer(&self, client: &Self::Client, buffer: &mut Vec<u8>);
 
     /// Moves the queued output into `into`, which must be empty. Of a long reply, only the next chunk is
     /// moved.
     ///
     /// For a plaintext connection this may be called from any thread, through [`TaskWaker::send`].
-    fn take_outgoing(&self, client: &Arc<Self::Client>, into: &mut Vec<u8>) -> Outgoing;
+    fn take_outgoing(&self, client: &Arc<Self::Client>, into: &mut Vec<u8>) -> OutputStatus;
 
     /// Returns the client's session timeout, which is also its idle timeout, or `None` if it has no session.
     fn session_timeout(&self, client: &Self::Client) -> Option<Duration>;

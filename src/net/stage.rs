@@ -8,9 +8,9 @@ use tokio::task::JoinHandle;
 use super::service::WordAnswer;
 
 /// The stage of a client connection, which determines how its next bytes are interpreted.
-pub(super) enum Stage {
+pub(super) enum ConnectionStage {
     /// Waiting for the first bytes, which are either a four-letter word or the length of the connect request.
-    First,
+    Initial,
     /// Waiting for the rest of the connect request.
     Connect,
     /// The connect request has been passed to the service. All further frames are ordinary requests.
@@ -23,7 +23,7 @@ pub(super) enum Stage {
 }
 
 /// The result of checking the start of a stream for a four-letter word.
-pub(super) enum First {
+pub(super) enum WordDetection {
     /// More bytes are needed, either for the first four or for the word's argument.
     Partial,
     /// The stream starts with a frame length.

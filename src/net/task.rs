@@ -33,7 +33,7 @@ where
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let Some(connection) = &mut self.0 else { return Poll::Ready(()) };
-        let Some(runtime) = connection.moves_to() else { return Pin::new(connection).poll(cx) };
+        let Some(runtime) = connection.target_runtime() else { return Pin::new(connection).poll(cx) };
         runtime.spawn(ConnectionTask(self.0.take()));
         Poll::Ready(())
     }

@@ -53,7 +53,8 @@ impl BlueThrottle {
     pub fn admit(&mut self, kind: ConnectKind, now: Instant, random: f64) -> bool {
         let now_ms = now.millis();
         self.fill(now_ms);
-        if self.settings.freeze_time.is_some_and(|freeze| !self.blue(u64::from(freeze), now_ms, random)) {
+        if self.settings.freeze_time.is_some_and(|freeze| !self.check_blue(u64::from(freeze), now_ms, random))
+        {
             return false;
         }
         let need = self.weight(kind);
@@ -97,7 +98,7 @@ impl BlueThrottle {
 
     /// Updates the refusal probability from the bucket's level, at most once per `freeze_ms`. Returns whether
     /// the request passes the random check.
-    fn blue(&mut self, freeze_ms: u64, now_ms: u64, random: f64) -> bool {
+    fn check_blue(&mut self, freeze_ms: u64, now_ms: u64, random: f64) -> bool {
         if now_ms.saturating_sub(self.adjusted_ms) > freeze_ms {
             let calm = (self.capacity as f64 * self.settings.decrease_ratio).round();
             if self.tokens == 0 {
@@ -158,7 +159,10 @@ mod tests {
         throttle.filled_ms = 25;
         assert!(!throttle.admit(ConnectKind::Global, at(25), 0.9));
         assert_eq!(throttle.drop_chance(), 0.5);
-        assert!(!throttle.admit(ConnectKind::Global, at(40), 0.4), "refused at random although tokens are available");
+        assert!(
+            !throttle.admit(ConnectKind::Global, at(40), 0.4),
+            "refused at random although tokens are available"
+        );
         assert!(throttle.admit(ConnectKind::Global, at(100_000), 0.4));
         assert_eq!(throttle.drop_chance(), 0.25);
     }

@@ -13,12 +13,12 @@ use std::task::Waker;
 use parking_lot::Mutex;
 
 use super::CloseReason;
-use super::direct::Direct;
+use super::direct::DirectSend;
 
 /// The reason why another task or thread kills a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum Kill {
+pub enum KillReason {
     /// The connection was idle for too long.
     Idle = 1,
     /// The session has moved to a newer connection.
@@ -31,14 +31,14 @@ pub enum Kill {
     Shed = 5,
 }
 
-impl From<Kill> for CloseReason {
-    fn from(kill: Kill) -> CloseReason {
+impl From<KillReason> for CloseReason {
+    fn from(kill: KillReason) -> CloseReason {
         match kill {
-            Kill::Idle => CloseReason::Idle,
-            Kill::Replaced => CloseReason::Replaced,
-            Kill::Shutdown => CloseReason::Shutdown,
-            Kill::NotServing => CloseReason::NotServing,
-            Kill::Shed => CloseReason::Ended("an administrator asked the server to shed connections"),
+            KillReason::Idle => CloseReason::Idle,
+            KillReason::Replaced => CloseReason::Replaced,
+            KillReason::Shutdown => CloseReason::Shutdown,
+            KillReason::NotServing => CloseReason::NotServing,
+            KillReason::Shed => CloseReason::Ended("an administrator asked the server to shed connections"),
         }
     }
 }
@@ -46,30 +46,30 @@ impl From<Kill> for CloseReason {
 /// The handle through which other threads wake or kill a connection's task.
 #[derive(Default)]
 pub struct TaskWaker {
-    slot: Mutex<Slot>,
+    targets: Mutex<WakeTargets>,
     /// The discriminant of the [`KillReason`], or 0 if the connection has not been killed.
     kill: AtomicU8,
 }
 
 #[derive(Default)]
-struct Slot {
+struct WakeTargets {
     waker: Option<Waker>,
     /// Writes to the socket without waking the task. Only plaintext connections have one.
-    line: Option<Arc<dyn Direct>>,
+    direct_writer: Option<Arc<dyn DirectSend>>,
 }
 
 impl TaskWaker {
     /// Stores the task's waker. The task calls this at the start of each poll.
     pub fn register(&self, waker: &Waker) {
-        let mut slot = self.slot.lock();
+        let mut slot = self.targets.lock();
         if !slot.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
             slot.waker = Some(waker.clone());
         }
     }
 
     /// Enables direct writes for [`TaskWaker::send`].
-    pub(super) fn set_direct(&self, line: Arc<dyn Direct>) {
-        self.slot.lock().line = Some(line);
+    pub(super) fn set_direct(&self, line: Arc<dyn DirectSend>) {
+        self.targets.lock().direct_writer = Some(line);
     }
 
     /// Writes the queued output on the calling thread if that is possible without waiting, and wakes the task
@@ -78,7 +78,7 @@ impl TaskWaker {
     /// The caller pays for the system call, so use [`TaskWaker::wake`] when many connections have output at
     /// once.
     pub fn send(&self) {
-        let line = self.slot.lock().line.clone();
+        let line = self.targets.lock().direct_writer.clone();
         if !line.is_some_and(|line| line.send()) {
             self.wake();
         }
@@ -88,7 +88,7 @@ impl TaskWaker {
     pub fn wake(&self) {
         // Release the lock before waking. If this thread has a lower priority, the woken task may preempt it
         // immediately and would then block on the lock.
-        let waker = self.slot.lock().waker.clone();
+        let waker = self.targets.lock().waker.clone();
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -96,7 +96,7 @@ impl TaskWaker {
 
     /// Tells the task to close the connection. The task makes one last attempt to write its queued output,
     /// but does not wait for the client to read it.
-    pub fn kill(&self, why: Kill) {
+    pub fn kill(&self, why: KillReason) {
         let first = self.kill.compare_exchange(0, why as u8, Ordering::AcqRel, Ordering::Relaxed);
         if first.is_ok() {
             self.wake();
@@ -104,21 +104,21 @@ impl TaskWaker {
     }
 
     /// Returns the reason if the connection has been killed.
-    pub fn killed(&self) -> Option<Kill> {
+    pub fn killed(&self) -> Option<KillReason> {
         match self.kill.load(Ordering::Acquire) {
             0 => None,
-            1 => Some(Kill::Idle),
-            2 => Some(Kill::Replaced),
-            3 => Some(Kill::Shutdown),
-            5 => Some(Kill::Shed),
-            _ => Some(Kill::NotServing),
+            1 => Some(KillReason::Idle),
+            2 => Some(KillReason::Replaced),
+            3 => Some(KillReason::Shutdown),
+            5 => Some(KillReason::Shed),
+            _ => Some(KillReason::NotServing),
         }
     }
 
     /// Drops the task's waker and the direct writer after the connection has ended. This breaks the reference
     /// cycle through the direct writer, which would keep the socket open.
     pub fn retire(&self) {
-        *self.slot.lock() = Slot::default();
+        *self.targets.lock() = WakeTargets::default();
     }
 }
 
@@ -144,9 +144,9 @@ mod tests {
         waker.register(&Arc::clone(&one).into());
         waker.wake();
         waker.register(&Arc::clone(&two).into());
-        waker.kill(Kill::Idle);
-        waker.kill(Kill::Shutdown);
-        assert_eq!(waker.killed(), Some(Kill::Idle));
+        waker.kill(KillReason::Idle);
+        waker.kill(KillReason::Shutdown);
+        assert_eq!(waker.killed(), Some(KillReason::Idle));
         waker.retire();
         waker.wake();
         assert_eq!((one.0.load(Ordering::Relaxed), two.0.load(Ordering::Relaxed)), (1, 1));

@@ -36,15 +36,15 @@ pub struct Appender {
     end: Option<u64>,
     /// The offset up to which the file has actually been written, with records or zeros, and not just
     /// preallocated.
-    cleared: u64,
+    initialized_until: u64,
     /// The write buffer. Between appends, it starts with the contents of the last partial block.
-    memory: Aligned,
+    buffer: AlignedBuffer,
     /// A buffer of zeros. It is never modified, so the kernel maps all of it to the shared zero page and it
     /// uses no memory.
-    zeros: Aligned,
+    zeros: AlignedBuffer,
     /// Set when a direct write has been rejected or was incomplete. All later appends then use the page
     /// cache.
-    refused: bool,
+    direct_io_failed: bool,
 }
 
 impl Appender {
@@ -53,12 +53,20 @@ impl Appender {
     pub fn open(path: &Path) -> Option<Appender> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
-        let (memory, zeros) = (Aligned::new(BLOCK), Aligned::new(APPEND_CLEARED));
-        Some(Appender { file, len: 0, end: None, cleared: 0, memory, zeros, refused: false })
+        let (memory, zeros) = (AlignedBuffer::new(BLOCK), AlignedBuffer::new(APPEND_CLEARED));
+        Some(Appender {
+            file,
+            len: 0,
+            end: None,
+            initialized_until: 0,
+            buffer: memory,
+            zeros,
+            direct_io_failed: false,
+        })
     }
 
     /// Records that the file has been extended to `len` bytes. The new space must read as zeros.
-    pub fn grown(&mut self, len: u64) {
+    pub fn set_file_len(&mut self, len: u64) {
         self.len = len;
     }
 
@@ -77,41 +85,42 @@ impl Appender {
         let begin = at - head as u64;
         let long = (head + bytes.len()).next_multiple_of(BLOCK);
         let stop = begin + long as u64;
-        if self.refused || stop > self.len {
+        if self.direct_io_failed || stop > self.len {
             return Ok(false);
         }
         // If this append does not continue the previous direct write, the existing bytes of the first block
         // must be read from the file.
         if !known {
-            cached.read_exact_at(self.memory.get(0, head), begin)?;
-            self.cleared = self.cleared.max(at.next_multiple_of(BLOCK as u64));
+            cached.read_exact_at(self.buffer.get(0, head), begin)?;
+            self.initialized_until = self.initialized_until.max(at.next_multiple_of(BLOCK as u64));
         }
         // Zeroing in advance writes every byte twice, which pays off only for small appends.
-        if stop > self.cleared && bytes.len() <= APPEND_SMALL {
-            self.clear()?;
+        if stop > self.initialized_until && bytes.len() <= APPEND_SMALL {
+            self.zero_next_chunk()?;
         }
-        self.memory.reserve(long, head);
-        self.memory.get(head, bytes.len()).copy_from_slice(bytes);
-        self.memory.get(head + bytes.len(), long - head - bytes.len()).fill(0);
-        self.refused = !written(&self.file, self.memory.get(0, long), begin)?;
-        if self.refused {
+        self.buffer.reserve(long, head);
+        self.buffer.get(head, bytes.len()).copy_from_slice(bytes);
+        self.buffer.get(head + bytes.len(), long - head - bytes.len()).fill(0);
+        self.direct_io_failed = !write_blocks(&self.file, self.buffer.get(0, long), begin)?;
+        if self.direct_io_failed {
             return Ok(false);
         }
-        self.cleared = self.cleared.max(stop);
+        self.initialized_until = self.initialized_until.max(stop);
         let end = at + bytes.len() as u64;
         // Keep the new partial block in the buffer for the next append.
-        self.memory.keep_end(long, usize::try_from(end % BLOCK as u64).unwrap_or(0));
+        self.buffer.move_last_block_to_start(long, usize::try_from(end % BLOCK as u64).unwrap_or(0));
         self.end = Some(end);
         Ok(true)
     }
 
     /// Writes zeros to the next chunk of preallocated space. A rejected write is ignored here, because the
     /// append that follows will be rejected too.
-    fn clear(&mut self) -> io::Result<()> {
-        let room = usize::try_from(self.len - self.cleared).map_or(APPEND_CLEARED, |r| r.min(APPEND_CLEARED));
+    fn zero_next_chunk(&mut self) -> io::Result<()> {
+        let room = usize::try_from(self.len - self.initialized_until)
+            .map_or(APPEND_CLEARED, |r| r.min(APPEND_CLEARED));
         let room = room - room % BLOCK;
-        if written(&self.file, self.zeros.get(0, room), self.cleared)? {
-            self.cleared += room as u64;
+        if write_blocks(&self.file, self.zeros.get(0, room), self.initialized_until)? {
+            self.initialized_until += room as u64;
         }
         Ok(())
     }
@@ -121,7 +130,7 @@ impl Appender {
 ///
 /// A device with a different block size fails with `EINVAL`, which is returned as false. So is a short write.
 /// If it was caused by a real error, the caller gets that error when it retries through the page cache.
-fn written(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
+fn write_blocks(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
     match medium::wait(|| file.write_at(blocks, at)) {
         Ok(n) => Ok(n == blocks.len()),
         Err(e) if matches!(e.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Interrupted) => Ok(false),
@@ -130,37 +139,37 @@ fn written(file: &File, blocks: &[u8], at: u64) -> io::Result<bool> {
 }
 
 /// A zero-initialized buffer whose usable part starts at an address that is a multiple of [`BLOCK`].
-struct Aligned {
-    room: Vec<u8>,
+struct AlignedBuffer {
+    storage: Vec<u8>,
     /// The offset of the first aligned byte in `storage`.
-    front: usize,
+    start: usize,
 }
 
-impl Aligned {
-    fn new(len: usize) -> Aligned {
+impl AlignedBuffer {
+    fn new(len: usize) -> AlignedBuffer {
         let room = vec![0; len + BLOCK];
         let front = room.as_ptr().align_offset(BLOCK);
-        Aligned { room, front }
+        AlignedBuffer { storage: room, start: front }
     }
 
     /// Returns `len` bytes starting at offset `at`, or an empty slice if the buffer is too small.
     fn get(&mut self, at: usize, len: usize) -> &mut [u8] {
-        self.room.get_mut(self.front + at..).and_then(|room| room.get_mut(..len)).unwrap_or_default()
+        self.storage.get_mut(self.start + at..).and_then(|room| room.get_mut(..len)).unwrap_or_default()
     }
 
     /// Grows the buffer to at least `len` bytes, preserving the first `keep` bytes.
     fn reserve(&mut self, len: usize, keep: usize) {
-        if self.room.len() < len + BLOCK {
-            let mut larger = Aligned::new(len.next_multiple_of(16 * BLOCK));
+        if self.storage.len() < len + BLOCK {
+            let mut larger = AlignedBuffer::new(len.next_multiple_of(16 * BLOCK));
             larger.get(0, keep).copy_from_slice(self.get(0, keep));
             *self = larger;
         }
     }
 
     /// Copies the first `keep` bytes of the block that ends at offset `len` to the start of the buffer.
-    fn keep_end(&mut self, len: usize, keep: usize) {
-        let from = self.front + len.saturating_sub(BLOCK);
-        self.room.copy_within(from..from + keep, self.front);
+    fn move_last_block_to_start(&mut self, len: usize, keep: usize) {
+        let from = self.start + len.saturating_sub(BLOCK);
+        self.storage.copy_within(from..from + keep, self.start);
     }
 }
 
@@ -195,7 +204,7 @@ mod tests {
     }
 
     /// Appends to a log in `dir` while another thread verifies the data that has been synced.
-    fn appends_are_read(dir: &Path) {
+    fn append_with_concurrent_reader(dir: &Path) {
         let dir = tempfile::tempdir_in(dir).unwrap();
         let path = dir.path().join("log");
         let mut log = RealDisk::new().create_log(&path).unwrap();
@@ -232,17 +241,17 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_beside_appends_sees_what_was_synced_and_zeros_behind() {
-        appends_are_read(&std::env::temp_dir());
+    fn a_concurrent_reader_sees_synced_data_and_the_rest_is_zero() {
+        append_with_concurrent_reader(&std::env::temp_dir());
     }
 
     #[test]
-    fn a_file_system_in_memory_serves_as_well() {
-        appends_are_read(Path::new("/dev/shm"));
+    fn appends_work_on_tmpfs() {
+        append_with_concurrent_reader(Path::new("/dev/shm"));
     }
 
     #[test]
-    fn a_log_that_was_cut_goes_on_and_shows_nothing_of_what_was_cut() {
+    fn appending_after_truncation_does_not_restore_truncated_data() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut log = RealDisk::new().create_log(&path).unwrap();
@@ -257,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn appends_go_past_the_page_cache_where_that_is_possible() {
+    fn appends_use_direct_io_where_possible() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let Some(mut appender) = File::create(&path).ok().and_then(|_| Appender::open(&path)) else { return };
         let cached = File::options().read(true).write(true).open(&path).unwrap();
         assert!(!appender.append(&cached, b"no room yet", 0).unwrap());
         cached.set_len(3 * BLOCK as u64 + 1).unwrap();
-        appender.grown(3 * BLOCK as u64 + 1);
+        appender.set_file_len(3 * BLOCK as u64 + 1);
         assert!(appender.append(&cached, &[1; BLOCK], 0).unwrap());
         assert!(appender.append(&cached, &[2; BLOCK], BLOCK as u64).unwrap());
         assert!(

@@ -32,7 +32,7 @@ pub fn wall_ms() -> i64 {
 
 /// Returns the CPU time that the current thread has used, which excludes time spent blocked or waiting for a
 /// CPU. Each call makes a system call.
-pub fn worked() -> Instant {
+pub fn thread_cpu_time() -> Instant {
     Instant(nanos(clock_gettime(ClockId::ThreadCPUTime)).max(1))
 }
 

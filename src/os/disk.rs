@@ -8,8 +8,8 @@
 
 use super::append::Appender;
 use super::medium;
-use crate::disk::{DirEntry, Disk, DiskFile, Space, Synced};
-use crate::limits::FREED_ELSEWHERE_BYTES;
+use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
+use crate::limits::BACKGROUND_CLOSE_BYTES;
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -32,7 +32,7 @@ impl RealDisk {
 }
 
 /// Adds the path to an error's message, because errors from the operating system do not include it.
-fn named<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
+fn with_path<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
     result.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display())))
 }
 
@@ -40,15 +40,16 @@ impl Disk for RealDisk {
     type File = RealFile;
 
     fn open_read(&self, path: &Path) -> io::Result<RealFile> {
-        named(path, File::open(path)).map(RealFile::new)
+        with_path(path, File::open(path)).map(RealFile::new)
     }
 
     fn open_write(&self, path: &Path) -> io::Result<RealFile> {
-        named(path, OpenOptions::new().read(true).write(true).open(path)).map(RealFile::new)
+        with_path(path, OpenOptions::new().read(true).write(true).open(path)).map(RealFile::new)
     }
 
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
-        named(path, OpenOptions::new().read(true).write(true).create_new(true).open(path)).map(RealFile::new)
+        with_path(path, OpenOptions::new().read(true).write(true).create_new(true).open(path))
+            .map(RealFile::new)
     }
 
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
@@ -57,16 +58,16 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        named(from, std::fs::rename(from, to))
+        with_path(from, std::fs::rename(from, to))
     }
 
     /// Unlinks the file immediately, but frees the blocks of a large file on a background thread. Freeing
     /// them can take a second, and the thread that writes the transaction log is one of the callers.
     fn remove(&self, path: &Path) -> io::Result<()> {
         // The kernel frees the blocks when the last descriptor is closed, so keep one open across the unlink.
-        let large = |file: &File| file.metadata().is_ok_and(|m| m.len() >= FREED_ELSEWHERE_BYTES);
+        let large = |file: &File| file.metadata().is_ok_and(|m| m.len() >= BACKGROUND_CLOSE_BYTES);
         let held = File::open(path).ok().filter(large);
-        named(path, std::fs::remove_file(path))?;
+        with_path(path, std::fs::remove_file(path))?;
         if let Some(file) = held {
             // If the thread cannot be spawned, the closure is dropped and the file is closed here.
             let _ = std::thread::Builder::new().name("free-space".to_owned()).spawn(move || drop(file));
@@ -75,17 +76,17 @@ impl Disk for RealDisk {
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        named(path, std::fs::remove_dir(path))
+        with_path(path, std::fs::remove_dir(path))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        named(path, std::fs::create_dir_all(path))
+        with_path(path, std::fs::create_dir_all(path))
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
-        for entry in named(path, std::fs::read_dir(path))? {
-            let entry = named(path, entry)?;
+        for entry in with_path(path, std::fs::read_dir(path))? {
+            let entry = with_path(path, entry)?;
             let is_dir = entry.path().is_dir();
             // The server never creates a file whose name is not valid UTF-8, so such entries are skipped.
             if let Ok(name) = entry.file_name().into_string() {
@@ -96,39 +97,39 @@ impl Disk for RealDisk {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        named(path, path.try_exists())
+        with_path(path, path.try_exists())
     }
 
     fn writable(&self, path: &Path) -> io::Result<bool> {
         match rustix::fs::access(path, Access::WRITE_OK | Access::EXEC_OK) {
             Ok(()) => Ok(true),
             Err(rustix::io::Errno::ACCESS | rustix::io::Errno::ROFS | rustix::io::Errno::PERM) => Ok(false),
-            Err(e) => named(path, Err(e.into())),
+            Err(e) => with_path(path, Err(e.into())),
         }
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<Synced> {
-        let dir = named(path, File::open(path))?;
-        named(path, medium::wait(|| rustix::fs::fsync(&dir)).map_err(io::Error::from))?;
+        let dir = with_path(path, File::open(path))?;
+        with_path(path, medium::wait(|| rustix::fs::fsync(&dir)).map_err(io::Error::from))?;
         Ok(Synced::by_disk())
     }
 
     fn lock(&self, folder: &Path) -> io::Result<()> {
         let path = folder.join("lock");
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
-        let file = named(&path, file)?;
+        let file = with_path(&path, file)?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
-        named(&path, locked.map_err(io::Error::from))?;
+        with_path(&path, locked.map_err(io::Error::from))?;
         // The lock lasts only as long as the file stays open.
         self.locks.lock().unwrap_or_else(PoisonError::into_inner).push(file);
         Ok(())
     }
 
-    fn space(&self, path: &Path) -> io::Result<Option<Space>> {
-        let v = named(path, rustix::fs::statvfs(path).map_err(io::Error::from))?;
+    fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>> {
+        let v = with_path(path, rustix::fs::statvfs(path).map_err(io::Error::from))?;
         let total = v.f_blocks.saturating_mul(v.f_frsize);
         // Some file systems, such as procfs, report a size of zero. Their free space is treated as unknown.
-        Ok((total > 0).then(|| Space { free: v.f_bavail.saturating_mul(v.f_frsize), total }))
+        Ok((total > 0).then(|| DiskSpace { free: v.f_bavail.saturating_mul(v.f_frsize), total }))
     }
 }
 
@@ -195,7 +196,7 @@ impl DiskFile for RealFile {
             Err(e) => return Err(e.into()),
         }
         if let Some(appender) = &mut self.appender {
-            appender.grown(len);
+            appender.set_file_len(len);
         }
         Ok(())
     }
@@ -210,7 +211,7 @@ impl DiskFile for RealFile {
         }
     }
 
-    fn forget(&self, at: u64, len: u64) {
+    fn evict_from_cache(&self, at: u64, len: u64) {
         // This is only advice. If the kernel keeps the pages cached, the only cost is memory.
         let _ = rustix::fs::fadvise(&self.file, at, std::num::NonZeroU64::new(len), Advice::DontNeed);
     }
@@ -236,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_preallocated_file_reads_as_zeros_behind_what_was_written() {
+    fn a_preallocated_file_reads_as_zeros_after_the_written_data() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let path = dir.path().join("f");
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_belongs_to_one_disk_until_its_last_clone_is_gone() {
+    fn a_directory_lock_is_held_until_the_last_clone_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let first = RealDisk::new();
         first.lock(dir.path()).unwrap();
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn room_and_permission_are_known() {
+    fn free_space_and_write_permission_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         assert!(disk.space(dir.path()).unwrap().is_some());

@@ -8,7 +8,7 @@ use std::fs;
 
 /// Returns advice for the operator when `port` is already in use. `change` names the setting that specifies
 /// the port.
-pub fn cure(port: u16, change: &str) -> String {
+pub fn port_in_use_remedy(port: u16, change: &str) -> String {
     // systemd's ProcSubset=pid hides /proc/net, but not the same files below /proc/self.
     let tables: Vec<String> = ["/proc/self/net/tcp", "/proc/self/net/tcp6"]
         .iter()
@@ -41,14 +41,15 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     #[test]
-    fn a_listener_is_told_from_a_connection() {
+    fn a_listener_is_distinguished_from_an_outgoing_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let opened = TcpStream::connect(("127.0.0.1", port)).unwrap();
         assert!(
-            cure(port, "clientPort").contains("another process listens there: end it, or change clientPort")
+            port_in_use_remedy(port, "clientPort")
+                .contains("another process listens there: end it, or change clientPort")
         );
         let outgoing = opened.local_addr().unwrap().port();
-        assert!(cure(outgoing, "clientPort").starts_with("nobody listens there"));
+        assert!(port_in_use_remedy(outgoing, "clientPort").starts_with("nobody listens there"));
     }
 }

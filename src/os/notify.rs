@@ -63,12 +63,12 @@ impl Notify {
 
     /// Reports that the service is ready, either after startup or after [`Notify::reloading`].
     pub fn ready(&self, status: &str) {
-        self.send(&format!("READY=1\nSTATUS={}", line(status)));
+        self.send(&format!("READY=1\nSTATUS={}", single_line(status)));
     }
 
     /// Sets the human-readable status that `systemctl status` shows.
     pub fn status(&self, status: &str) {
-        self.send(&format!("STATUS={}", line(status)));
+        self.send(&format!("STATUS={}", single_line(status)));
     }
 
     /// Reports that a reload has started. With `Type=notify-reload`, newer versions of systemd use the
@@ -85,7 +85,7 @@ impl Notify {
 
     /// Reports that the service is shutting down.
     pub fn stopping(&self, status: &str) {
-        self.send(&format!("STOPPING=1\nSTATUS={}", line(status)));
+        self.send(&format!("STOPPING=1\nSTATUS={}", single_line(status)));
     }
 
     /// Sends a notification without blocking. If the service manager is unreachable or its queue is full, the
@@ -104,7 +104,7 @@ fn watchdog(micros: Option<&str>, pid: Option<&str>, own: Option<u32>) -> Option
 }
 
 /// Replaces line breaks and other control characters with spaces.
-fn line(status: &str) -> String {
+fn single_line(status: &str) -> String {
     status.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 

@@ -10,14 +10,14 @@ use std::sync::OnceLock;
 use rustix::process::{Resource, getrlimit, getuid};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::types::process::{EnvironmentFacts, ProcessFigures};
+use crate::types::process::{EnvironmentFacts, ProcessStats};
 
 /// Returns the current resource usage of the process.
-pub fn figures() -> ProcessFigures {
-    let stat = read("/proc/self/stat").and_then(|text| Stat::parse(&text));
+pub fn figures() -> ProcessStats {
+    let stat = read("/proc/self/stat").and_then(|text| ProcStat::parse(&text));
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
     let page = rustix::param::page_size() as u64;
-    ProcessFigures {
+    ProcessStats {
         cpu_seconds: stat.map(|s| s.cpu_ticks as f64 / ticks),
         start_time_seconds: stat.map(|s| boot_time() as f64 + s.start_ticks as f64 / ticks),
         open_fds: open_fds(),
@@ -37,7 +37,7 @@ pub fn open_fds() -> Option<u64> {
 
 /// The fields of `/proc/self/stat` that this module uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stat {
+struct ProcStat {
     cpu_ticks: u64,
     threads: u64,
     start_ticks: u64,
@@ -45,7 +45,7 @@ struct Stat {
     resident_pages: u64,
 }
 
-impl Stat {
+impl ProcStat {
     /// Parses the contents of `/proc/self/stat`. The process name is in parentheses and may itself contain
     /// spaces and parentheses, so fields are counted from the last `)`.
     fn parse(text: &str) -> Option<Self> {
@@ -76,8 +76,10 @@ pub fn environment() -> EnvironmentFacts {
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
     let (user_name, user_home) = account.unzip();
     let host = host_memory();
-    let memory = control_group_memory()
-        .map_or(host, |group| Memory { limit: group.limit.min(host.limit), free: group.free.min(host.free) });
+    let memory = control_group_memory().map_or(host, |group| AvailableMemory {
+        limit: group.limit.min(host.limit),
+        free: group.free.min(host.free),
+    });
     EnvironmentFacts {
         host_name: Some(uname.nodename().to_string_lossy().into_owned()),
         os_version: Some(uname.release().to_string_lossy().into_owned()),
@@ -111,27 +113,27 @@ fn meminfo(text: &str, key: &str) -> Option<u64> {
 
 /// The total and the free memory that is available to the process, in bytes.
 #[derive(Debug, Clone, Copy)]
-struct Memory {
+struct AvailableMemory {
     limit: u64,
     free: u64,
 }
 
-fn host_memory() -> Memory {
+fn host_memory() -> AvailableMemory {
     let info = rustix::system::sysinfo();
     let bytes = |units| u64::saturating_mul(units, info.mem_unit.into());
     // `MemAvailable` is preferred because it includes page cache that can be reclaimed. It requires Linux
     // 3.14 or later.
     let available = read("/proc/meminfo").and_then(|text| meminfo(&text, "MemAvailable:"));
     let unused = bytes(info.freeram.saturating_add(info.bufferram));
-    Memory { limit: bytes(info.totalram), free: available.unwrap_or(unused) }
+    AvailableMemory { limit: bytes(info.totalram), free: available.unwrap_or(unused) }
 }
 
 /// Returns the memory limit and free memory of the process's control group, or `None` if the group has no
 /// limit.
-fn control_group_memory() -> Option<Memory> {
+fn control_group_memory() -> Option<AvailableMemory> {
     let files = memory_controller_files(&read("/proc/self/cgroup")?)?;
     let [limit, used] = files.map(|file| read(&file)?.trim().parse::<u64>().ok());
-    Some(Memory { limit: limit?, free: limit?.saturating_sub(used.unwrap_or(0)) })
+    Some(AvailableMemory { limit: limit?, free: limit?.saturating_sub(used.unwrap_or(0)) })
 }
 
 /// Returns the paths of the files with the memory limit and the memory usage, given the contents of
@@ -170,12 +172,12 @@ mod tests {
     #[test]
     fn a_process_name_with_parentheses_does_not_shift_the_fields() {
         let text = "42 (a) b (c) S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19000 20 21";
-        let stat = Stat::parse(text).expect("fields");
+        let stat = ProcStat::parse(text).expect("fields");
         assert_eq!(stat.cpu_ticks, 11 + 12);
         assert_eq!((stat.start_ticks, stat.virtual_bytes, stat.resident_pages), (19000, 20, 21));
         assert_eq!(stat.threads, 17);
         for broken in ["", "42 (x", "42 (x) S 1", "1 (x) S 1 2 3 4 5 6 7 8 9 10 x y z"] {
-            assert_eq!(Stat::parse(broken), None);
+            assert_eq!(ProcStat::parse(broken), None);
         }
     }
 

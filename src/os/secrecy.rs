@@ -25,7 +25,7 @@ pub fn forbid_core_dumps() -> Result<(), String> {
 ///
 /// The panic message is included if it is a string literal. A message that was formatted at run time may
 /// contain user data, so it is included only if `tell` is true.
-pub fn guard_panics(tell: bool) {
+pub fn install_redacting_panic_hook(tell: bool) {
     std::panic::set_hook(Box::new(move |info| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("<unnamed>");
@@ -47,11 +47,11 @@ fn panic_text(payload: &(dyn Any + Send), tell: bool) -> &str {
 
 /// Describes a file that other users can read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Exposed {
+pub struct ExposedFile {
     /// The file's permission bits.
     pub mode: u32,
     /// A `chmod` command that removes the other users' access.
-    pub cure: String,
+    pub remedy: String,
 }
 
 /// Checks whether other users can read the file at `path`.
@@ -60,7 +60,7 @@ pub struct Exposed {
 /// it, because group access is the usual way to let a service read a file that root owns.
 ///
 /// Returns `None` for a missing file, which is reported by the code that tries to open it.
-pub fn exposed(path: &Path) -> Option<Exposed> {
+pub fn exposed(path: &Path) -> Option<ExposedFile> {
     let meta = std::fs::metadata(path).ok()?;
     let mode = meta.mode() & 0o7777;
     let own = meta.uid() == getuid().as_raw();
@@ -69,7 +69,7 @@ pub fn exposed(path: &Path) -> Option<Exposed> {
     let bits = if own { "go-rwx" } else { "o-rwx" };
     // Escape single quotes so that the command can be pasted into a shell.
     let quoted = path.display().to_string().replace('\'', "'\\''");
-    (everybody || group).then(|| Exposed { mode, cure: format!("chmod {bits} '{quoted}'") })
+    (everybody || group).then(|| ExposedFile { mode, remedy: format!("chmod {bits} '{quoted}'") })
 }
 
 #[cfg(test)]
@@ -79,7 +79,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     #[test]
-    fn the_text_of_a_panic_is_told_only_where_it_can_hold_no_data() {
+    fn a_formatted_panic_message_is_hidden_by_default() {
         let formatted: Box<dyn Any + Send> = Box::new(format!("not a char boundary of `{}`", "hunter2"));
         let literal: Box<dyn Any + Send> = Box::new("a literal");
         assert_eq!(panic_text(&*literal, false), "a literal");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_others_may_read_is_told_with_its_cure() {
+    fn a_file_that_others_can_read_is_reported_with_a_remedy() {
         let home = tempfile::tempdir().expect("a directory");
         let path = home.path().join("it's.keytab");
         std::fs::write(&path, "key").expect("written");
@@ -100,7 +100,7 @@ mod tests {
             assert_eq!(exposed(&path).map(|e| e.mode), open.then_some(mode), "{mode:o}");
         }
         std::fs::set_permissions(&path, Permissions::from_mode(0o644)).expect("set");
-        let cure = exposed(&path).expect("open").cure;
+        let cure = exposed(&path).expect("open").remedy;
         let done = std::process::Command::new("sh").args(["-c", &cure]).status().expect("ran");
         assert!(done.success() && exposed(&path).is_none(), "{cure}");
         assert_eq!(exposed(&home.path().join("none")), None);

@@ -9,18 +9,18 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// A signal that asks the server to shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum ShutdownSignal {
     /// SIGTERM, usually from the service manager.
     Terminate,
     /// SIGINT, usually from a terminal.
     Interrupt,
 }
 
-impl std::fmt::Display for Ending {
+impl std::fmt::Display for ShutdownSignal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Ending::Terminate => "SIGTERM",
-            Ending::Interrupt => "SIGINT",
+            ShutdownSignal::Terminate => "SIGTERM",
+            ShutdownSignal::Interrupt => "SIGINT",
         })
     }
 }
@@ -28,7 +28,7 @@ impl std::fmt::Display for Ending {
 /// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignalRequest {
-    End(Ending),
+    Shutdown(ShutdownSignal),
     /// SIGHUP: reload the settings that can be changed while the server is running.
     Reload,
 }
@@ -59,17 +59,17 @@ impl Signals {
     /// one.
     pub async fn next(&mut self) -> SignalRequest {
         tokio::select! {
-            _ = self.terminate.recv() => SignalRequest::End(Ending::Terminate),
-            _ = self.interrupt.recv() => SignalRequest::End(Ending::Interrupt),
+            _ = self.terminate.recv() => SignalRequest::Shutdown(ShutdownSignal::Terminate),
+            _ = self.interrupt.recv() => SignalRequest::Shutdown(ShutdownSignal::Interrupt),
             _ = self.hang_up.recv() => SignalRequest::Reload,
         }
     }
 
     /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending until [`Signals::next`] is called.
-    pub async fn ending(&mut self) -> Ending {
+    pub async fn next_shutdown(&mut self) -> ShutdownSignal {
         tokio::select! {
-            _ = self.terminate.recv() => Ending::Terminate,
-            _ = self.interrupt.recv() => Ending::Interrupt,
+            _ = self.terminate.recv() => ShutdownSignal::Terminate,
+            _ = self.interrupt.recv() => ShutdownSignal::Interrupt,
         }
     }
 }
@@ -80,15 +80,15 @@ mod tests {
     use rustix::process::{Signal as Number, getpid, kill_process};
 
     #[tokio::test]
-    async fn a_signal_is_told_and_does_not_kill() {
+    async fn a_signal_is_delivered_and_does_not_kill_the_process() {
         let mut signals = Signals::new().expect("handlers");
         kill_process(getpid(), Number::TERM).expect("sent");
-        assert_eq!(signals.ending().await, Ending::Terminate);
+        assert_eq!(signals.next_shutdown().await, ShutdownSignal::Terminate);
         kill_process(getpid(), Number::INT).expect("sent");
-        assert_eq!(signals.ending().await, Ending::Interrupt);
+        assert_eq!(signals.next_shutdown().await, ShutdownSignal::Interrupt);
         kill_process(getpid(), Number::HUP).expect("sent");
         assert_eq!(signals.next().await, SignalRequest::Reload);
         kill_process(getpid(), Number::TERM).expect("sent");
-        assert_eq!(signals.next().await, SignalRequest::End(Ending::Terminate));
+        assert_eq!(signals.next().await, SignalRequest::Shutdown(ShutdownSignal::Terminate));
     }
 }

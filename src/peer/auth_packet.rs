@@ -25,7 +25,7 @@ const HEAD: usize = 16;
 
 /// The state of a SASL exchange.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Status {
+pub enum AuthStatus {
     /// The exchange continues.
     InProgress,
     /// The connecting server has been authenticated.
@@ -34,22 +34,22 @@ pub enum Status {
     Error,
 }
 
-impl Status {
+impl AuthStatus {
     /// The number that represents this status on the wire.
     pub const fn number(self) -> i32 {
         match self {
-            Status::InProgress => 0,
-            Status::Success => 1,
-            Status::Error => -1,
+            AuthStatus::InProgress => 0,
+            AuthStatus::Success => 1,
+            AuthStatus::Error => -1,
         }
     }
 
     /// Decodes a status. An unknown number is treated as `Error`, as in ZooKeeper.
-    pub const fn from_number(number: i32) -> Status {
+    pub const fn from_number(number: i32) -> AuthStatus {
         match number {
-            0 => Status::InProgress,
-            1 => Status::Success,
-            _ => Status::Error,
+            0 => AuthStatus::InProgress,
+            1 => AuthStatus::Success,
+            _ => AuthStatus::Error,
         }
     }
 }
@@ -58,14 +58,14 @@ impl Status {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthPacket {
     /// The state of the exchange.
-    pub status: Status,
+    pub status: AuthStatus,
     /// The SASL token. On the wire, `None` is different from an empty token.
     pub token: Option<Vec<u8>>,
 }
 
 /// Why the input is not a valid [`AuthPacket`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BadPacket {
+pub enum BadAuthPacket {
     /// The input does not start with the magic number.
     NotAuth,
     /// The token's length is negative (other than -1) or exceeds the limit.
@@ -78,7 +78,7 @@ pub enum Decoded {
     /// A complete packet, and the number of bytes that it occupied.
     Packet(AuthPacket, usize),
     /// The input is incomplete. At least this many bytes are needed in total.
-    Wants(usize),
+    Incomplete(usize),
 }
 
 /// Returns whether the first 8 bytes from a server start a SASL exchange, or `None` if there are fewer than
@@ -101,28 +101,28 @@ impl AuthPacket {
     /// # Errors
     ///
     /// Fails if no further input could make `bytes` a valid packet.
-    pub fn decode(bytes: &[u8]) -> Result<Decoded, BadPacket> {
+    pub fn decode(bytes: &[u8]) -> Result<Decoded, BadAuthPacket> {
         match is_auth(bytes) {
-            None => return Ok(Decoded::Wants(8)),
-            Some(false) => return Err(BadPacket::NotAuth),
+            None => return Ok(Decoded::Incomplete(8)),
+            Some(false) => return Err(BadAuthPacket::NotAuth),
             Some(true) => {}
         }
-        let Ok((status, length)) = head(bytes) else { return Ok(Decoded::Wants(HEAD)) };
+        let Ok((status, length)) = head(bytes) else { return Ok(Decoded::Incomplete(HEAD)) };
         let token = match length {
             -1 => None,
             _ => {
                 let length = usize::try_from(length)
                     .ok()
                     .filter(|n| *n <= QUORUM_AUTH_TOKEN)
-                    .ok_or(BadPacket::Length(length))?;
+                    .ok_or(BadAuthPacket::Length(length))?;
                 match bytes.get(HEAD..HEAD + length) {
                     Some(token) => Some(token.to_vec()),
-                    None => return Ok(Decoded::Wants(HEAD + length)),
+                    None => return Ok(Decoded::Incomplete(HEAD + length)),
                 }
             }
         };
         let taken = HEAD + token.as_ref().map_or(0, Vec::len);
-        Ok(Decoded::Packet(AuthPacket { status: Status::from_number(status), token }, taken))
+        Ok(Decoded::Packet(AuthPacket { status: AuthStatus::from_number(status), token }, taken))
     }
 }
 
@@ -141,55 +141,55 @@ mod tests {
     /// Includes the packet that `SaslQuorumAuthLearner` sends in ZooKeeper 3.9.5: in progress, with an empty
     /// token.
     #[test]
-    fn the_layout_is_javas() {
+    fn the_layout_matches_zookeeper() {
         let mut out = Vec::new();
-        AuthPacket { status: Status::InProgress, token: Some(Vec::new()) }.encode(&mut out);
+        AuthPacket { status: AuthStatus::InProgress, token: Some(Vec::new()) }.encode(&mut out);
         assert_eq!(out.len(), HEAD);
         assert_eq!(out[..8], [0x5f, 0x24, 0x35, 0x01, 0x35, 0x01, 0xed, 0xcc]);
         assert_eq!(MAGIC, 0xa0db_cafe_cafe_1234_u64.cast_signed().wrapping_neg());
         assert_eq!(out[8..], [0; 8]);
         out.clear();
-        AuthPacket { status: Status::Success, token: None }.encode(&mut out);
+        AuthPacket { status: AuthStatus::Success, token: None }.encode(&mut out);
         assert_eq!(out[8..], [0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff]);
         out.clear();
-        AuthPacket { status: Status::Error, token: None }.encode(&mut out);
+        AuthPacket { status: AuthStatus::Error, token: None }.encode(&mut out);
         assert_eq!(out[8..12], [0xff; 4]);
     }
 
     #[test]
-    fn what_is_no_packet_is_told_early() {
+    fn invalid_input_is_rejected_from_the_header() {
         let head = |length: i32| {
             let mut bytes = MAGIC.to_be_bytes().to_vec();
             bytes.extend(0i32.to_be_bytes());
             bytes.extend(length.to_be_bytes());
             bytes
         };
-        assert_eq!(AuthPacket::decode(&[]), Ok(Decoded::Wants(8)));
-        assert_eq!(AuthPacket::decode(&[0; 8]), Err(BadPacket::NotAuth));
-        assert_eq!(AuthPacket::decode(&MAGIC.to_be_bytes()), Ok(Decoded::Wants(HEAD)));
-        assert_eq!(AuthPacket::decode(&head(-2)), Err(BadPacket::Length(-2)));
-        assert_eq!(AuthPacket::decode(&head(i32::MAX)), Err(BadPacket::Length(i32::MAX)));
-        assert_eq!(AuthPacket::decode(&head(7)), Ok(Decoded::Wants(HEAD + 7)));
+        assert_eq!(AuthPacket::decode(&[]), Ok(Decoded::Incomplete(8)));
+        assert_eq!(AuthPacket::decode(&[0; 8]), Err(BadAuthPacket::NotAuth));
+        assert_eq!(AuthPacket::decode(&MAGIC.to_be_bytes()), Ok(Decoded::Incomplete(HEAD)));
+        assert_eq!(AuthPacket::decode(&head(-2)), Err(BadAuthPacket::Length(-2)));
+        assert_eq!(AuthPacket::decode(&head(i32::MAX)), Err(BadAuthPacket::Length(i32::MAX)));
+        assert_eq!(AuthPacket::decode(&head(7)), Ok(Decoded::Incomplete(HEAD + 7)));
         assert!(matches!(AuthPacket::decode(&head(-1)), Ok(Decoded::Packet(_, HEAD))));
         assert_eq!(is_auth(&[0; 7]), None);
     }
 
     proptest! {
         #[test]
-        fn packets_come_back(status in -1i32..2, token in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..99)), more in 0usize..5) {
-            let packet = AuthPacket { status: Status::from_number(status), token };
+        fn packets_round_trip(status in -1i32..2, token in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..99)), more in 0usize..5) {
+            let packet = AuthPacket { status: AuthStatus::from_number(status), token };
             let mut bytes = Vec::new();
             packet.encode(&mut bytes);
             let length = bytes.len();
             for cut in 0..length {
-                prop_assert!(matches!(AuthPacket::decode(&bytes[..cut]), Ok(Decoded::Wants(n)) if n > cut && n <= length));
+                prop_assert!(matches!(AuthPacket::decode(&bytes[..cut]), Ok(Decoded::Incomplete(n)) if n > cut && n <= length));
             }
             bytes.extend(std::iter::repeat_n(7, more));
             prop_assert_eq!(AuthPacket::decode(&bytes), Ok(Decoded::Packet(packet, length)));
         }
 
         #[test]
-        fn no_bytes_break_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn the_decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = AuthPacket::decode(&bytes);
             let mut magic = MAGIC.to_be_bytes().to_vec();
             magic.extend(bytes);

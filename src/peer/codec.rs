@@ -82,7 +82,7 @@ impl Packet {
 }
 
 /// A complete packet at the start of a buffer, whose payload has not been split off yet.
-struct Found {
+struct PacketFrame {
     kind: PacketKind,
     zxid: Zxid,
     /// The length of the payload, if there is one.
@@ -93,7 +93,7 @@ struct Found {
 }
 
 /// Parses the packet at the start of `bytes` without consuming it. Returns `None` if it is incomplete.
-fn frame(bytes: &[u8], limit: usize) -> Result<Option<Found>, BadPacket> {
+fn frame(bytes: &[u8], limit: usize) -> Result<Option<PacketFrame>, BadPacket> {
     let mut head = bytes;
     if head.len() < 4 {
         return Ok(None);
@@ -108,7 +108,7 @@ fn frame(bytes: &[u8], limit: usize) -> Result<Option<Found>, BadPacket> {
     let payload = data.unwrap_or(0);
     let Some(rest) = head.get(payload..) else { return Ok(None) };
     let Some((auth, used)) = identities(rest)? else { return Ok(None) };
-    Ok(Some(Found { kind, zxid, data, auth, total: HEAD + payload + used }))
+    Ok(Some(PacketFrame { kind, zxid, data, auth, total: HEAD + payload + used }))
 }
 
 /// Checks that the length `n` is at most `most`. A length of -1 is a null value and yields `None`. `what`
@@ -146,7 +146,10 @@ fn identities(bytes: &[u8]) -> Result<Option<(Vec<Id>, usize)>, BadPacket> {
     let mut r = Reader::new(rest.get(..spans).unwrap_or_default());
     let mut auth = Vec::with_capacity(count);
     for _ in 0..count {
-        auth.push(identity(&mut r).map_err(|_| BadPacket::Form("an identity in the packet is not a valid string"))?);
+        auth.push(
+            identity(&mut r)
+                .map_err(|_| BadPacket::Form("an identity in the packet is not a valid string"))?,
+        );
     }
     Ok(Some((auth, 4 + spans)))
 }
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_javas() {
+    fn the_layout_matches_zookeeper() {
         let bytes = Packet::bare(PacketKind::UpToDate, Zxid(-1)).to_bytes();
         assert_eq!(bytes[..], [&[0, 0, 0, 12][..], &[0xff; 8], &[0xff; 4], &[0xff; 4]].concat());
         let request = Packet::with(PacketKind::Request, Zxid(-1), Bytes::from_static(b"x"));
@@ -188,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_become_a_packet_is_refused_with_its_header() {
+    fn invalid_input_is_rejected_from_the_header() {
         for kind in [0, 20, -1, i32::MAX, i32::from_be_bytes(*b"GET ")] {
             assert_eq!(decode(&kind.to_be_bytes()), Err(BadPacket::Kind(kind)));
         }
@@ -230,7 +233,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_stream_comes_back_whatever_the_pieces(sent in proptest::collection::vec(packets(), 1..6), size in 1usize..40) {
+        fn a_stream_round_trips_in_chunks_of_any_size(sent in proptest::collection::vec(packets(), 1..6), size in 1usize..40) {
             let mut stream = Vec::new();
             sent.iter().for_each(|p| p.encode(&mut stream));
             let (mut buffer, mut got) = (BytesMut::new(), Vec::new());
@@ -245,7 +248,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_break_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..80), kind in 1i32..20) {
+        fn the_decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..80), kind in 1i32..20) {
             let _ = decode(&bytes);
             let _ = decode(&[&kind.to_be_bytes()[..], &bytes].concat());
         }

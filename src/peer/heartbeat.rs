@@ -20,7 +20,7 @@ const NONE: i32 = -1;
 
 /// How recent the history on a member's disk is. Positions are ordered like votes: by epoch, then by zxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Position {
+pub struct HistoryPosition {
     /// `currentEpoch`.
     pub epoch: u32,
     /// The last zxid in the log.
@@ -29,7 +29,7 @@ pub struct Position {
 
 /// How far a member lags behind the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Lag {
+pub struct ReplicationLag {
     /// The time span of the missing writes, in milliseconds.
     pub millis: u32,
     /// The number of missing transactions.
@@ -43,13 +43,13 @@ pub struct Heartbeat {
     pub generation: Generation,
     /// The sender's history. It is `None` if the sender has no data that it trusts, or has not written the
     /// generation to disk yet.
-    pub position: Option<Position>,
+    pub position: Option<HistoryPosition>,
     /// The zxid that the first leader of the generation must have. It is `None` until the generation is
     /// confirmed.
     pub floor: Option<Zxid>,
     /// The sender's lag when it last heard from the leader, or `None` if it has not caught up with a leader
     /// since it started.
-    pub lag: Option<Lag>,
+    pub lag: Option<ReplicationLag>,
     /// Whether the sender serves clients, as the leader or as a learner.
     pub serves: bool,
     /// Whether the sender is the established leader.
@@ -92,9 +92,9 @@ impl Heartbeat {
         let lag = number(r.i32().ok()?).zip(number(r.i32().ok()?));
         Some(Heartbeat {
             generation,
-            position: position.map(|(epoch, last)| Position { epoch, last }),
+            position: position.map(|(epoch, last)| HistoryPosition { epoch, last }),
             floor,
-            lag: lag.map(|(millis, transactions)| Lag { millis, transactions }),
+            lag: lag.map(|(millis, transactions)| ReplicationLag { millis, transactions }),
             serves,
             leads,
             direct,
@@ -116,12 +116,12 @@ mod tests {
     }
 
     #[test]
-    fn it_is_read_back_and_is_no_notification() {
+    fn a_heartbeat_round_trips_and_is_ignored_as_a_notification() {
         let full = Heartbeat {
             generation: Generation::of(7 << 20),
-            position: Some(Position { epoch: 9, last: Zxid::new(9, 3) }),
+            position: Some(HistoryPosition { epoch: 9, last: Zxid::new(9, 3) }),
             floor: Some(Zxid::ZERO),
-            lag: Some(Lag { millis: 40, transactions: 2 }),
+            lag: Some(ReplicationLag { millis: 40, transactions: 2 }),
             serves: true,
             wants_switch: true,
             ..Heartbeat::default()
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_one_and_an_impossible_generation_are_refused() {
+    fn a_truncated_heartbeat_and_an_invalid_generation_are_rejected() {
         let mut bytes = bytes(&Heartbeat::default());
         assert!((0..bytes.len()).all(|len| Heartbeat::decode(&bytes[..len]).is_none()));
         for generation in [2048, -1i32] {

@@ -62,7 +62,7 @@ impl fmt::Display for ElectionAddress {
 
 /// The id of a connecting server, and the addresses at which it can be called back.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Initial {
+pub struct InitialMessage {
     /// The format of the message.
     pub protocol: InitialProtocol,
     /// The id of the connecting server.
@@ -76,15 +76,15 @@ pub struct Initial {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum InitialDecoded {
     /// A complete message, and the number of bytes that it occupied.
-    Initial(Initial, usize),
+    Initial(InitialMessage, usize),
     /// The input is incomplete. At least this many bytes are needed in total.
-    Wants(usize),
+    Incomplete(usize),
 }
 
 /// The size of the header before the addresses, in bytes.
 const HEAD: usize = 20;
 
-impl Initial {
+impl InitialMessage {
     /// Appends the encoded message to `out`. With [`InitialProtocol::One`], only the first address is sent,
     /// as in ZooKeeper.
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -108,12 +108,12 @@ impl Initial {
     ///
     /// Fails if the protocol is unknown, the length is out of range, or an address is malformed.
     pub fn decode(bytes: &[u8]) -> Result<InitialDecoded, BadPacket> {
-        let Some(first) = number(bytes, 0) else { return Ok(InitialDecoded::Wants(8)) };
+        let Some(first) = number(bytes, 0) else { return Ok(InitialDecoded::Incomplete(8)) };
         let protocol = match first {
             // Protocol numbers are negative, so any other value is the id of a server that uses the legacy
             // format.
             0.. => {
-                let legacy = Initial {
+                let legacy = InitialMessage {
                     protocol: InitialProtocol::Legacy,
                     server: ServerId(first),
                     addresses: Vec::new(),
@@ -128,18 +128,18 @@ impl Initial {
             number(bytes, 8),
             bytes.get(16..HEAD).and_then(|b| b.first_chunk()).map(|b| i32::from_be_bytes(*b)),
         ) else {
-            return Ok(InitialDecoded::Wants(HEAD));
+            return Ok(InitialDecoded::Incomplete(HEAD));
         };
         let end = usize::try_from(length)
             .ok()
             .filter(|n| (1..=PEER_INITIAL_BYTES).contains(n))
             .map(|n| HEAD + n)
             .ok_or(BadPacket::Length("a list of election addresses", i64::from(length)))?;
-        let Some(text) = bytes.get(HEAD..end) else { return Ok(InitialDecoded::Wants(end)) };
-        let text =
-            std::str::from_utf8(text).map_err(|_| BadPacket::Form("the election addresses are not valid UTF-8"))?;
+        let Some(text) = bytes.get(HEAD..end) else { return Ok(InitialDecoded::Incomplete(end)) };
+        let text = std::str::from_utf8(text)
+            .map_err(|_| BadPacket::Form("the election addresses are not valid UTF-8"))?;
         let addresses = addresses(text)?;
-        Ok(InitialDecoded::Initial(Initial { protocol, server: ServerId(server), addresses }, end))
+        Ok(InitialDecoded::Initial(InitialMessage { protocol, server: ServerId(server), addresses }, end))
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
 
     fn encoded(protocol: InitialProtocol, addresses: &[ElectionAddress]) -> Vec<u8> {
         let mut out = Vec::new();
-        Initial { protocol, server: ServerId(2), addresses: addresses.to_vec() }.encode(&mut out);
+        InitialMessage { protocol, server: ServerId(2), addresses: addresses.to_vec() }.encode(&mut out);
         out
     }
 
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_javas() {
+    fn the_layout_matches_zookeeper() {
         let two = [at("zk1.example.com", 3888), at("::1", 3889)];
         assert_eq!(encoded(InitialProtocol::One, &two), framed(-65536, b"zk1.example.com:3888"));
         assert_eq!(
@@ -203,8 +203,8 @@ mod tests {
     }
 
     #[test]
-    fn callers_of_every_age_are_read() {
-        let read = |bytes: &[u8]| match Initial::decode(bytes) {
+    fn every_protocol_version_is_decoded() {
+        let read = |bytes: &[u8]| match InitialMessage::decode(bytes) {
             Ok(InitialDecoded::Initial(initial, used)) if used == bytes.len() => initial,
             other => panic!("{other:?}"),
         };
@@ -217,50 +217,50 @@ mod tests {
     }
 
     #[test]
-    fn what_no_member_sends_is_refused_early() {
-        assert_eq!(Initial::decode(&[]), Ok(InitialDecoded::Wants(8)));
+    fn invalid_input_is_rejected_early() {
+        assert_eq!(InitialMessage::decode(&[]), Ok(InitialDecoded::Incomplete(8)));
         for version in [-1, -65534, -65537, i64::MIN] {
-            assert_eq!(Initial::decode(&version.to_be_bytes()), Err(BadPacket::Version(version)));
+            assert_eq!(InitialMessage::decode(&version.to_be_bytes()), Err(BadPacket::Version(version)));
         }
         let with = |length: i32| {
             [&(-65536i64).to_be_bytes()[..], &2i64.to_be_bytes(), &length.to_be_bytes()].concat()
         };
         for length in [0, -1, i32::MIN, i32::MAX, PEER_INITIAL_BYTES as i32 + 1] {
             assert!(
-                matches!(Initial::decode(&with(length)), Err(BadPacket::Length(_, n)) if n == i64::from(length))
+                matches!(InitialMessage::decode(&with(length)), Err(BadPacket::Length(_, n)) if n == i64::from(length))
             );
         }
-        assert_eq!(Initial::decode(&with(7)), Ok(InitialDecoded::Wants(HEAD + 7)));
+        assert_eq!(InitialMessage::decode(&with(7)), Ok(InitialDecoded::Incomplete(HEAD + 7)));
         for text in [
             "h", ":1", "h:", "h:65536", "h:-1", "h:1:2", "[::1", "[::1]", "[::1]1", "h:1|", "|h:1", "a b:1",
             "[]:1", "h\n:1", "h/:1",
         ] {
-            assert!(Initial::decode(&framed(-65535, text.as_bytes())).is_err(), "{text:?}");
+            assert!(InitialMessage::decode(&framed(-65535, text.as_bytes())).is_err(), "{text:?}");
         }
-        assert!(Initial::decode(&framed(-65535, b"\xff:1")).is_err());
+        assert!(InitialMessage::decode(&framed(-65535, b"\xff:1")).is_err());
     }
 
     proptest! {
         #[test]
-        fn messages_come_back(id in 0i64.., hosts in proptest::collection::vec(("[a-z0-9.]{1,12}", any::<u16>()), 1..4), several: bool, more in 0usize..4) {
+        fn messages_round_trip(id in 0i64.., hosts in proptest::collection::vec(("[a-z0-9.]{1,12}", any::<u16>()), 1..4), several: bool, more in 0usize..4) {
             let protocol = if several { InitialProtocol::Several } else { InitialProtocol::One };
             let addresses: Vec<_> = hosts.iter().map(|(h, p)| at(&format!("h{h}"), *p)).collect();
-            let sent = Initial { protocol, server: ServerId(id), addresses: addresses[..if several { addresses.len() } else { 1 }].to_vec() };
+            let sent = InitialMessage { protocol, server: ServerId(id), addresses: addresses[..if several { addresses.len() } else { 1 }].to_vec() };
             let mut bytes = Vec::new();
             sent.encode(&mut bytes);
             let length = bytes.len();
             for cut in 0..length {
-                let wants = Initial::decode(&bytes[..cut]);
-                prop_assert!(matches!(wants, Ok(InitialDecoded::Wants(n)) if n > cut && n <= length), "{:?}", wants);
+                let wants = InitialMessage::decode(&bytes[..cut]);
+                prop_assert!(matches!(wants, Ok(InitialDecoded::Incomplete(n)) if n > cut && n <= length), "{:?}", wants);
             }
             bytes.extend(std::iter::repeat_n(9, more));
-            prop_assert_eq!(Initial::decode(&bytes), Ok(InitialDecoded::Initial(sent, length)));
+            prop_assert_eq!(InitialMessage::decode(&bytes), Ok(InitialDecoded::Initial(sent, length)));
         }
 
         #[test]
-        fn no_bytes_break_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..64), several: bool) {
-            let _ = Initial::decode(&bytes);
-            let _ = Initial::decode(&framed(-65536 + i64::from(several), &bytes));
+        fn the_decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64), several: bool) {
+            let _ = InitialMessage::decode(&bytes);
+            let _ = InitialMessage::decode(&framed(-65536 + i64::from(several), &bytes));
         }
     }
 }

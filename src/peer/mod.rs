@@ -19,8 +19,8 @@ pub mod payload;
 mod ping;
 
 pub use error::BadPacket;
-pub use heartbeat::{Heartbeat, Lag, Position};
-pub use initial::{ElectionAddress, Initial, InitialDecoded, InitialProtocol};
+pub use heartbeat::{Heartbeat, HistoryPosition, ReplicationLag};
+pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};
-pub use packet::{Activation, Forwarded, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
-pub use ping::{KEEP_ALIVE, Ping, Pong, Round};
+pub use packet::{Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
+pub use ping::{KEEP_ALIVE, Ping, PingRound, Pong};

@@ -57,9 +57,9 @@ impl PeerState {
 }
 
 /// The size of the oldest format, which has no epoch.
-const OLDEST: usize = 28;
+const LEN_BEFORE_3_4: usize = 28;
 /// The size of the ZooKeeper 3.4 format, whose version field is ignored.
-const OLD: usize = 40;
+const LEN_3_4: usize = 40;
 
 /// One member's vote, together with its state and its configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -108,10 +108,11 @@ impl Notification {
             let length = i64::try_from(bytes.len()).unwrap_or(i64::MAX);
             return Err(BadPacket::Length("a notification", length));
         }
-        if bytes.len() < OLDEST {
+        if bytes.len() < LEN_BEFORE_3_4 {
             return Ok(None);
         }
-        let read = Notification::read(bytes).map_err(|_| BadPacket::Form("a notification is truncated or malformed"))?;
+        let read = Notification::read(bytes)
+            .map_err(|_| BadPacket::Form("a notification is truncated or malformed"))?;
         let Some(state) = PeerState::from_number(read.0) else { return Ok(None) };
         Ok(Some(Notification { state, ..read.1 }))
     }
@@ -131,10 +132,10 @@ impl Notification {
             peer_epoch: zxid.0 >> 32,
             config: None,
         };
-        if bytes.len() > OLDEST {
+        if bytes.len() > LEN_BEFORE_3_4 {
             note.peer_epoch = r.i64()?;
         }
-        let version = if matches!(bytes.len(), OLDEST | OLD) { 0 } else { r.i32()? };
+        let version = if matches!(bytes.len(), LEN_BEFORE_3_4 | LEN_3_4) { 0 } else { r.i32()? };
         if version > 1 {
             let text = r.buffer()?.ok_or(JuteError::Null("config"))?;
             note.config = Some(String::from_utf8_lossy(text).into_owned());
@@ -169,7 +170,7 @@ mod tests {
     fn every_version_is_read() {
         let bytes = encoded(Some("version=0"));
         assert_eq!(bytes.len(), 44 + 9);
-        assert_eq!(encoded(None).len(), OLD);
+        assert_eq!(encoded(None).len(), LEN_3_4);
         assert_eq!(bytes[36..44], [&2i32.to_be_bytes()[..], &9i32.to_be_bytes()].concat());
         assert_eq!(Notification::decode(&bytes), Ok(Some(note(Some("version=0")))));
         assert_eq!(Notification::decode(&encoded(None)), Ok(Some(note(None))));
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_java_ignores_is_ignored_and_what_is_cut_is_refused() {
+    fn short_or_unknown_messages_are_ignored_and_truncated_ones_are_rejected() {
         let bytes = encoded(Some("version=0"));
         for n in 0..bytes.len() {
             let read = Notification::decode(&bytes[..n]);
@@ -205,7 +206,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn notifications_come_back(state in 0i32..4, a: i64, b: i64, c: i64, d: i64, config in proptest::option::of("\\PC{0,60}")) {
+        fn notifications_round_trip(state in 0i32..4, a: i64, b: i64, c: i64, d: i64, config in proptest::option::of("\\PC{0,60}")) {
             let state = PeerState::from_number(state).unwrap();
             let sent = Notification { state, leader: ServerId(a), zxid: Zxid(b), election_epoch: c, peer_epoch: d, config };
             let mut bytes = Vec::new();
@@ -214,7 +215,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_break_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
+        fn the_decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
             let _ = Notification::decode(&bytes);
         }
     }

@@ -137,7 +137,7 @@ pub struct LearnerInfo {
 
 /// The payload of [`PacketKind::Request`]: a client's request that a learner forwards to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Forwarded {
+pub struct ForwardedRequest {
     /// The session that sent the request.
     pub session: SessionId,
     /// The client's xid.
@@ -151,7 +151,7 @@ pub struct Forwarded {
 /// The opcode of `sync` (`ZooDefs.OpCode.sync`).
 const SYNC: i32 = 9;
 
-impl Forwarded {
+impl ForwardedRequest {
     /// Whether this is a `sync`, which the leader answers with a SYNC packet instead of a commit.
     pub fn is_sync(&self) -> bool {
         self.op == SYNC

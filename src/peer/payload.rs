@@ -5,7 +5,7 @@
 //! * No decoder panics on any input, and none allocates more memory than the size of its input warrants.
 //! * Trailing bytes are ignored where ZooKeeper ignores them, and rejected elsewhere.
 
-use super::{Activation, BadPacket, Forwarded, LearnerInfo, Revalidation, Touch};
+use super::{Activation, BadPacket, ForwardedRequest, LearnerInfo, Revalidation, Touch};
 use crate::jute::{Reader, Writer};
 use crate::types::{ServerId, SessionId};
 use bytes::Bytes;
@@ -38,7 +38,9 @@ pub fn encode_number(number: i32) -> Bytes {
 ///
 /// Fails if there are fewer than 4 bytes.
 pub fn decode_number(data: &[u8]) -> Result<i32, BadPacket> {
-    data.first_chunk().map(|b| i32::from_be_bytes(*b)).ok_or(short("the payload of LEADERINFO or ACKEPOCH is shorter than 4 bytes"))
+    data.first_chunk()
+        .map(|b| i32::from_be_bytes(*b))
+        .ok_or(short("the payload of LEADERINFO or ACKEPOCH is shorter than 4 bytes"))
 }
 
 /// Encodes the payload of COMMITANDACTIVATE, which is the leader of the new configuration.
@@ -96,7 +98,7 @@ impl LearnerInfo {
     }
 }
 
-impl Forwarded {
+impl ForwardedRequest {
     /// Encodes the session, the xid, the opcode and the body.
     pub fn encode(&self) -> Bytes {
         bytes(|w| {
@@ -113,12 +115,12 @@ impl Forwarded {
     /// # Errors
     ///
     /// Fails if there are fewer than 16 bytes.
-    pub fn decode(data: &Bytes) -> Result<Forwarded, BadPacket> {
+    pub fn decode(data: &Bytes) -> Result<ForwardedRequest, BadPacket> {
         let mut r = Reader::new(data);
         let head = (|| Ok::<_, crate::jute::JuteError>((r.i64()?, r.i32()?, r.i32()?)))();
         let (session, cxid, op) = head.map_err(|_| short("a forwarded request is shorter than 16 bytes"))?;
         let record = data.slice(data.len() - r.remaining()..);
-        Ok(Forwarded { session: SessionId(session), cxid, op, record })
+        Ok(ForwardedRequest { session: SessionId(session), cxid, op, record })
     }
 }
 
@@ -134,7 +136,8 @@ impl Touch {
     ///
     /// Fails if there are fewer than 12 bytes.
     pub fn decode(data: &Bytes) -> Result<Touch, BadPacket> {
-        touch(&mut Reader::new(data)).ok_or(short("a request to revalidate a session is shorter than 12 bytes"))
+        touch(&mut Reader::new(data))
+            .ok_or(short("a request to revalidate a session is shorter than 12 bytes"))
     }
 
     /// Encodes a list of sessions, as the payload of a learner's answer to a PING.
@@ -215,7 +218,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn learners_of_every_age_are_known() {
+    fn every_version_of_learner_info_is_decoded() {
         let full = LearnerInfo::ours(ServerId(3), 0x1_0000_0001);
         let bytes = full.encode();
         assert_eq!(
@@ -245,9 +248,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_is_refused() {
+    fn truncated_payloads_are_rejected() {
         let cut = |n: usize| Bytes::from(vec![0; n]);
-        assert!((0..16).all(|n| Forwarded::decode(&cut(n)).is_err()) && Forwarded::decode(&cut(16)).is_ok());
+        assert!(
+            (0..16).all(|n| ForwardedRequest::decode(&cut(n)).is_err())
+                && ForwardedRequest::decode(&cut(16)).is_ok()
+        );
         assert!((0..12).all(|n| Touch::decode(&cut(n)).is_err()) && Touch::decode(&cut(12)).is_ok());
         assert!(
             (0..9).all(|n| Revalidation::decode(&cut(n)).is_err()) && Revalidation::decode(&cut(9)).is_ok()
@@ -263,9 +269,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn payloads_come_back(a: i64, b: i32, c: i32, more in proptest::collection::vec(any::<u8>(), 0..30), yes: bool, list in proptest::collection::vec((any::<i64>(), any::<i32>()), 0..9)) {
-            let request = Forwarded { session: SessionId(a), cxid: b, op: c, record: Bytes::from(more.clone()) };
-            prop_assert_eq!(Forwarded::decode(&request.encode()), Ok(request));
+        fn payloads_round_trip(a: i64, b: i32, c: i32, more in proptest::collection::vec(any::<u8>(), 0..30), yes: bool, list in proptest::collection::vec((any::<i64>(), any::<i32>()), 0..9)) {
+            let request = ForwardedRequest { session: SessionId(a), cxid: b, op: c, record: Bytes::from(more.clone()) };
+            prop_assert_eq!(ForwardedRequest::decode(&request.encode()), Ok(request));
             let word = Revalidation { session: SessionId(a), valid: yes };
             prop_assert_eq!(Revalidation::decode(&word.encode()), Ok(word));
             let activation = Activation { leader: ServerId(a), txn: Bytes::from(more) };

@@ -26,19 +26,19 @@ const NATIVE: i64 = 1 << 62;
 
 /// The number of a round of pings. Each leader and each relay counts its own rounds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Round(pub u64);
+pub struct PingRound(pub u64);
 
-impl Round {
+impl PingRound {
     /// The round before the first ping. A learner's ACK of NEWLEADER counts as its answer to this round.
-    pub const NEWLEADER: Round = Round(0);
+    pub const NEWLEADER: PingRound = PingRound(0);
 
     #[must_use]
-    pub const fn next(self) -> Round {
-        Round(self.0 + 1)
+    pub const fn next(self) -> PingRound {
+        PingRound(self.0 + 1)
     }
 
-    fn of(zxid: Zxid) -> Round {
-        Round((zxid.0 & ROUND_MASK).cast_unsigned())
+    fn of(zxid: Zxid) -> PingRound {
+        PingRound((zxid.0 & ROUND_MASK).cast_unsigned())
     }
 
     fn bits(self) -> i64 {
@@ -49,12 +49,12 @@ impl Round {
 /// A ping from an Oxkeeper leader, or from a relay that follows one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ping {
-    pub round: Round,
+    pub round: PingRound,
     /// The longest time between two pings of the sender.
     pub interval: Duration,
     /// The receiver's answer to this round has reached the leader, and a quorum has confirmed the leader
     /// since then.
-    pub vouched: Option<Round>,
+    pub vouched: Option<PingRound>,
 }
 
 impl Ping {
@@ -63,7 +63,7 @@ impl Ping {
         let mut writer = Writer::new(&mut data);
         writer.raw(MARKER);
         writer.i32(i32::try_from(self.interval.as_millis()).unwrap_or(i32::MAX));
-        writer.i64(self.vouched.map_or(-1, Round::bits));
+        writer.i64(self.vouched.map_or(-1, PingRound::bits));
         Packet::with(PacketKind::Ping, Zxid(self.round.bits()), data.into())
     }
 
@@ -72,8 +72,8 @@ impl Ping {
     pub fn from_packet(packet: &Packet) -> Option<Ping> {
         let mut reader = Reader::new(packet.data.as_deref()?.strip_prefix(MARKER)?);
         let interval = Duration::from_millis(u64::try_from(reader.i32().ok()?).ok()?);
-        let vouched = u64::try_from(reader.i64().ok()?).ok().map(Round);
-        Some(Ping { round: Round::of(packet.zxid), interval, vouched })
+        let vouched = u64::try_from(reader.i64().ok()?).ok().map(PingRound);
+        Some(Ping { round: PingRound::of(packet.zxid), interval, vouched })
     }
 }
 
@@ -84,7 +84,7 @@ pub const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
 /// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pong {
-    pub round: Round,
+    pub round: PingRound,
     /// Whether the learner understood the data of the ping, which identifies it as an Oxkeeper server.
     pub is_native: bool,
 }
@@ -95,7 +95,7 @@ impl Pong {
     }
 
     pub fn from_zxid(zxid: Zxid) -> Pong {
-        Pong { round: Round::of(zxid), is_native: zxid.0 & NATIVE != 0 }
+        Pong { round: PingRound::of(zxid), is_native: zxid.0 & NATIVE != 0 }
     }
 }
 
@@ -104,9 +104,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ping_is_read_back_with_later_additions_and_not_when_cut() {
-        for vouched in [None, Some(Round::NEWLEADER), Some(Round(6))] {
-            let ping = Ping { round: Round(8), interval: Duration::from_millis(100), vouched };
+    fn a_ping_is_decoded_with_extra_fields_but_not_when_truncated() {
+        for vouched in [None, Some(PingRound::NEWLEADER), Some(PingRound(6))] {
+            let ping = Ping { round: PingRound(8), interval: Duration::from_millis(100), vouched };
             let data = ping.to_packet().data.unwrap();
             let with = |data: &[u8]| Packet::with(PacketKind::Ping, Zxid(8), data.to_vec().into());
             assert_eq!(Ping::from_packet(&with(&[&data[..], b"more"].concat())), Some(ping));
@@ -116,9 +116,9 @@ mod tests {
 
     #[test]
     fn an_echo_names_the_round_and_is_not_native() {
-        let ping = Ping { round: Round(8), interval: Duration::ZERO, vouched: None };
-        assert_eq!(Pong::from_zxid(ping.to_packet().zxid), Pong { round: Round(8), is_native: false });
-        let native = Pong { round: Round(8), is_native: true };
+        let ping = Ping { round: PingRound(8), interval: Duration::ZERO, vouched: None };
+        assert_eq!(Pong::from_zxid(ping.to_packet().zxid), Pong { round: PingRound(8), is_native: false });
+        let native = Pong { round: PingRound(8), is_native: true };
         assert_eq!(Pong::from_zxid(native.to_zxid()), native);
     }
 }

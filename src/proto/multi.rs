@@ -16,7 +16,7 @@ use crate::types::CreateMode;
 pub const MULTI_END: i32 = -1;
 
 /// Estimated size of a typical part including its header, used to size the vector of parts.
-const USUAL_PART: usize = 128;
+const TYPICAL_PART_BYTES: usize = 128;
 
 /// One part of a multi request.
 #[derive(Clone, PartialEq, Debug)]
@@ -93,7 +93,7 @@ pub fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError>
     let count = if r.remaining() > MULTI_AT_ONCE { MultiCursor::each(r.rest(), drop)? } else { 0 };
     // For a small multi, estimate the number of parts instead of counting them. A low estimate only costs a
     // reallocation.
-    let room = if count > 0 { count } else { r.remaining() / USUAL_PART + 1 };
+    let room = if count > 0 { count } else { r.remaining() / TYPICAL_PART_BYTES + 1 };
     let mut ops = Vec::with_capacity(room);
     while let Some(part) = read_part(r)? {
         ops.push(part);

@@ -185,19 +185,19 @@ pub enum Request<'a> {
     CloseSession,
     Auth {
         scheme: Cow<'a, str>,
-        auth: Option<Proof<'a>>,
+        auth: Option<AuthSecret<'a>>,
     },
     Sasl {
-        token: Option<Proof<'a>>,
+        token: Option<AuthSecret<'a>>,
     },
 }
 
 /// A secret with which a client authenticates, such as a password or a SASL token. The `Debug` output shows
 /// only its length.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Proof<'a>(pub &'a [u8]);
+pub struct AuthSecret<'a>(pub &'a [u8]);
 
-impl std::fmt::Debug for Proof<'_> {
+impl std::fmt::Debug for AuthSecret<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "*** ({} bytes)", self.0.len())
     }
@@ -270,9 +270,9 @@ impl<'a> Request<'a> {
             OpCode::Auth => {
                 // Skip the `type` field of `AuthPacket`, which is unused.
                 r.i32()?;
-                Request::Auth { scheme: r.required_string("scheme")?, auth: r.buffer()?.map(Proof) }
+                Request::Auth { scheme: r.required_string("scheme")?, auth: r.buffer()?.map(AuthSecret) }
             }
-            OpCode::Sasl => Request::Sasl { token: r.buffer()?.map(Proof) },
+            OpCode::Sasl => Request::Sasl { token: r.buffer()?.map(AuthSecret) },
             OpCode::WhoAmI => Request::WhoAmI,
             OpCode::Ping => Request::Ping,
             OpCode::CloseSession => Request::CloseSession,
@@ -425,7 +425,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn back(op: OpCode, request: Request<'_>) {
+    fn assert_round_trip(op: OpCode, request: Request<'_>) {
         let mut out = Vec::new();
         request.encode_record(&mut out);
         out.push(0xee);
@@ -435,7 +435,7 @@ mod tests {
     #[test]
     fn requests_round_trip_and_trailing_bytes_are_ignored() {
         let acl = vec![Acl::open()];
-        back(
+        assert_round_trip(
             OpCode::CreateTtl,
             Request::Create {
                 kind: CreateKind::Ttl(5),
@@ -445,7 +445,7 @@ mod tests {
                 flags: 5,
             },
         );
-        back(
+        assert_round_trip(
             OpCode::Create,
             Request::Create {
                 kind: CreateKind::Create,
@@ -455,13 +455,16 @@ mod tests {
                 flags: 0,
             },
         );
-        back(OpCode::SetAcl, Request::SetAcl { path: "/a".into(), acl, version: -1 });
-        back(OpCode::RemoveWatches, Request::RemoveWatches { path: "/a".into(), kind: WatcherType::Any });
-        back(
+        assert_round_trip(OpCode::SetAcl, Request::SetAcl { path: "/a".into(), acl, version: -1 });
+        assert_round_trip(
+            OpCode::RemoveWatches,
+            Request::RemoveWatches { path: "/a".into(), kind: WatcherType::Any },
+        );
+        assert_round_trip(
             OpCode::AddWatch,
             Request::AddWatch { path: "/a".into(), mode: AddWatchMode::PersistentRecursive },
         );
-        back(
+        assert_round_trip(
             OpCode::SetWatches2,
             Request::SetWatches(SetWatches {
                 relative_zxid: 3,
@@ -469,11 +472,14 @@ mod tests {
                 ..Default::default()
             }),
         );
-        back(
+        assert_round_trip(
             OpCode::Reconfig,
             Request::Reconfig { joining: None, leaving: Some("1".into()), members: None, config_id: -1 },
         );
-        back(OpCode::Auth, Request::Auth { scheme: "digest".into(), auth: Some(Proof(b"u:p")) });
+        assert_round_trip(
+            OpCode::Auth,
+            Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"u:p")) },
+        );
     }
 
     #[test]

@@ -9,29 +9,29 @@ use bytes::{Bytes, BytesMut};
 #[derive(Debug)]
 pub(super) struct Arena {
     /// The unused remainder of the current block.
-    room: BytesMut,
+    block: BytesMut,
 }
 
 impl Arena {
     pub fn new() -> Arena {
-        Arena { room: BytesMut::new() }
+        Arena { block: BytesMut::new() }
     }
 
     /// Calls `write` with an empty buffer and returns the bytes that it appended. `expected` is an estimate
     /// of their length and does not have to be exact.
-    pub fn make(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
+    pub fn alloc_with(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
         // A large string gets its own allocation, because it would use up most of a block.
         if expected > ARENA_BYTES / 4 {
             let mut own = BytesMut::with_capacity(expected);
             write(&mut own);
             return own.freeze();
         }
-        if self.room.capacity() < expected {
+        if self.block.capacity() < expected {
             // Start a new block, because growing the current one would copy it.
-            self.room = BytesMut::with_capacity(ARENA_BYTES);
+            self.block = BytesMut::with_capacity(ARENA_BYTES);
         }
-        write(&mut self.room);
-        self.room.split().freeze()
+        write(&mut self.block);
+        self.block.split().freeze()
     }
 }
 
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strings_of_every_size_stay_as_they_were_made() {
+    fn strings_of_every_size_keep_their_contents() {
         let mut arena = Arena::new();
         let sizes = [0, 1, 1000, ARENA_BYTES / 4, ARENA_BYTES / 4 + 1, 3 * ARENA_BYTES, 17];
         let made: Vec<(Vec<u8>, Bytes)> = (0..400usize)
@@ -48,7 +48,7 @@ mod tests {
                 let wanted = vec![i as u8; sizes[i % sizes.len()]];
                 // The estimate may be too low or too high.
                 let expected = [wanted.len(), wanted.len() / 2, wanted.len() * 2][i % 3];
-                let bytes = arena.make(expected, |out| out.extend_from_slice(&wanted));
+                let bytes = arena.alloc_with(expected, |out| out.extend_from_slice(&wanted));
                 (wanted, bytes)
             })
             .collect();
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn short_strings_share_their_memory() {
         let mut arena = Arena::new();
-        let mut make = |byte: u8| arena.make(100, |out| out.extend_from_slice(&[byte; 100]));
+        let mut make = |byte: u8| arena.alloc_with(100, |out| out.extend_from_slice(&[byte; 100]));
         let (one, two) = (make(1), make(2));
         assert_eq!(one.as_ptr().wrapping_add(100), two.as_ptr());
     }

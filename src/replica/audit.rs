@@ -10,21 +10,23 @@
 //! * A decision is reported before its reply is queued, so that the connection can hold back the reply until
 //!   the record is on disk.
 
-use super::audited_write::{Asked, Write, mode_of, operation_of, part_of, part_operation, who, with_request};
+use super::audited_write::{
+    AuditedWrite, ClientWrite, mode_of, operation_of, part_of, part_operation, who, with_request,
+};
 use super::conn::Conn;
-use super::read::ask::{Ask, Holder};
-use super::request::{Origin, Pending, Request, Source};
+use super::read::ask::{IdentitySource, ReadRequest};
+use super::request::{Origin, PendingTxn, Request, TxnSource};
 use super::shared::Shared;
 use crate::error::Code;
 use crate::limits::{AUDITED_PARTS, AUDITED_PARTS_PER_RECORD};
 use crate::proto::{CreateKind, EventKind, MultiCursor, MultiOp, OpCode, Request as Decoded};
-use crate::tree::{AclList, Applied, Change, Tree};
+use crate::tree::{AclList, NodeChange, Tree, TxnResult};
 use crate::txn::{Record, SubTxn, Txn, TxnHeader, kind};
 use crate::types::SessionId;
-use crate::types::decision::{Decision, Operation, Outcome, Who};
+use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 
 /// Returns the ACL that a `setACL` transaction is about to replace, or `None` for any other transaction.
-pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
+pub(super) fn acl_before_txn(tree: &Tree, txn: &Txn) -> Option<AclList> {
     let Txn::SetAcl { path, .. } = txn else { return None };
     tree.get(path).map(|node| node.acl().clone())
 }
@@ -32,36 +34,38 @@ pub(super) fn acl_of(tree: &Tree, txn: &Txn) -> Option<AclList> {
 /// Reports an applied transaction. The parts of a successful multi are reported by [`parts_applied`] instead.
 pub(super) fn applied(
     shared: &Shared,
-    pending: &Pending,
-    applied: &Applied,
-    changes: &[Change<'_>],
+    pending: &PendingTxn,
+    applied: &TxnResult,
+    changes: &[NodeChange<'_>],
     acl_before: Option<&[crate::types::Acl]>,
 ) {
-    let Pending { record, source, .. } = pending;
+    let PendingTxn { record, source, .. } = pending;
     if let Txn::CloseSession { paths } = &record.txn {
         let listed = paths.iter().flatten().map(String::as_str);
         return ephemerals(shared, &record.header, listed, changes);
     }
     let origin = match source {
-        Source::Client(origin) => origin,
-        Source::Own => return own_delete(shared, record, applied),
+        TxnSource::Client(origin) => origin,
+        TxnSource::Own => return report_server_delete(shared, record, applied),
         // Only the member that the client is connected to knows the user, so that member writes the record.
-        Source::Elsewhere | Source::Queued | Source::Resumes(..) => return,
+        TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => return,
     };
-    let Some(asked) = &origin.asked else { return };
+    let Some(asked) = &origin.audited else { return };
     // Without this, dropping the request would report the write as unconfirmed.
     asked.set_result_recorded();
-    let base = base(origin, asked, &record.header);
-    let request = || request_of(origin.op, &asked.record);
+    let base = base_decision(origin, asked, &record.header);
+    let request = || decode_request(origin.op, &asked.record);
     match &record.txn {
-        Txn::Multi(_) if has_failed(&applied.parts) => failed_multi(shared, origin, base, asked, applied),
+        Txn::Multi(_) if has_failed(&applied.parts) => {
+            report_failed_multi(shared, origin, base, asked, applied)
+        }
         // `parts_applied` has already reported each part.
         Txn::Multi(_) => {}
         Txn::Error { err } => {
             let code = Code::from_number(*err).unwrap_or(Code::SystemError);
-            failed(shared, &origin.conn, base, request().as_ref(), code);
+            report_failure(shared, &origin.conn, base, request().as_ref(), code);
         }
-        txn => done(shared, origin, base, txn, request().as_ref(), applied.code, acl_before),
+        txn => report_write(shared, origin, base, txn, request().as_ref(), applied.code, acl_before),
     }
 }
 
@@ -71,48 +75,49 @@ pub(super) fn applied(
 /// from one call to the next.
 pub(super) fn parts_applied(
     shared: &Shared,
-    pending: &Pending,
+    pending: &PendingTxn,
     told: &mut MultiCursor,
     parts: &[SubTxn],
-    results: &[(i32, Applied)],
-    changes: &[Change<'_>],
+    results: &[(i32, TxnResult)],
+    changes: &[NodeChange<'_>],
 ) {
     let header = &pending.record.header;
     let Some(origin) = pending.origin() else {
         // No local client sent this multi. It is reported only if it deletes the ephemerals of a closing
         // session.
-        if is_portion_of_an_end(header, parts) {
-            ephemerals(shared, header, parts.iter().filter_map(deleted), changes);
+        if is_legacy_close_batch(header, parts) {
+            ephemerals(shared, header, parts.iter().filter_map(deleted_path), changes);
         }
         return;
     };
     // A failed multi is reported as a whole by `applied`.
-    let Some(asked) = origin.asked.as_ref().filter(|_| !has_failed(results)) else { return };
-    let base = base(origin, asked, header);
+    let Some(asked) = origin.audited.as_ref().filter(|_| !has_failed(results)) else { return };
+    let base = base_decision(origin, asked, header);
     for (part, (_, result)) in parts.iter().zip(results) {
         let Ok(Some(MultiOp { request, .. })) = told.next(&asked.record) else { break };
         let operation = part_operation(&request);
         if operation != Operation::Check {
-            let base = Decision { operation, mode_in_java: tells_mode(&part.txn, &request), ..base };
-            done(shared, origin, base, &part.txn, Some(&request), result.code, None);
+            let base =
+                Decision { operation, zookeeper_logs_mode: java_records_mode(&part.txn, &request), ..base };
+            report_write(shared, origin, base, &part.txn, Some(&request), result.code, None);
         }
     }
 }
 
 /// Returns a decision with the fields that all records of this transaction share: user, operation and zxid.
-fn base<'a>(origin: &Origin, asked: &'a Asked, header: &TxnHeader) -> Decision<'a> {
+fn base_decision<'a>(origin: &Origin, asked: &'a AuditedWrite, header: &TxnHeader) -> Decision<'a> {
     let who = who(&origin.conn, &asked.identities);
     Decision { zxid: Some(header.zxid), ..Decision::new(who, operation_of(origin.op), Code::Ok, 0) }
 }
 
 /// Returns whether a multi failed. Every result of a failed multi is an error, so the first one is enough to
 /// check.
-fn has_failed(results: &[(i32, Applied)]) -> bool {
+fn has_failed(results: &[(i32, TxnResult)]) -> bool {
     results.first().is_some_and(|(of, _)| *of == kind::ERROR)
 }
 
 /// Reports a single write, or one part of a successful multi.
-fn done(
+fn report_write(
     shared: &Shared,
     origin: &Origin,
     base: Decision<'_>,
@@ -146,7 +151,13 @@ fn done(
 
 /// Reports a failed multi as a single decision, which lists at most [`AUDITED_PARTS`] parts. The list always
 /// includes the part that failed.
-fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &Asked, applied: &Applied) {
+fn report_failed_multi(
+    shared: &Shared,
+    origin: &Origin,
+    base: Decision<'_>,
+    asked: &AuditedWrite,
+    applied: &TxnResult,
+) {
     let codes = || applied.parts.iter().map(|(_, result)| result.code);
     // The parts before the failed one have the code `Ok`, and those after it have `RuntimeInconsistency`.
     let culprit = codes().enumerate().find(|(_, c)| !matches!(c, Code::Ok | Code::RuntimeInconsistency));
@@ -164,7 +175,7 @@ fn failed_multi(shared: &Shared, origin: &Origin, base: Decision<'_>, asked: &As
 ///
 /// ZooKeeper looks up the mode by the znode's final path, so it finds none for a sequential create. It does
 /// not record one for a TTL create either.
-fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
+fn java_records_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
     match (txn, request) {
         (_, Decoded::Create { kind: CreateKind::Ttl(_), .. }) => false,
         (Txn::Create(new) | Txn::CreateContainer(new), Decoded::Create { path, .. }) => new.path == **path,
@@ -174,7 +185,13 @@ fn tells_mode(txn: &Txn, request: &Decoded<'_>) -> bool {
 
 /// Reports a failed request. The details come from the request, because an error transaction contains only
 /// the code.
-fn failed(shared: &Shared, conn: &Conn, base: Decision<'_>, request: Option<&Decoded<'_>>, code: Code) {
+fn report_failure(
+    shared: &Shared,
+    conn: &Conn,
+    base: Decision<'_>,
+    request: Option<&Decoded<'_>>,
+    code: Code,
+) {
     let decision = Decision { code, outcome: Outcome::of(code), ..base };
     shared.decided(Some(conn), &request.map_or(decision, |request| with_request(decision, request)));
 }
@@ -183,7 +200,7 @@ fn failed(shared: &Shared, conn: &Conn, base: Decision<'_>, request: Option<&Dec
 /// nothing if the request is neither a write nor a `closeSession`.
 pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
     let Some(op) = request.op.filter(|op| op.is_ordered() && *op != OpCode::Sync) else { return };
-    let write = Write {
+    let write = ClientWrite {
         conn: &request.conn,
         op,
         xid: request.xid,
@@ -201,25 +218,31 @@ pub(super) fn refused(shared: &Shared, request: &Request, code: Code) {
     if !op.is_ordered() && !base.is_audited() {
         return;
     }
-    failed(shared, &request.conn, base, request_of(op, &request.record).as_ref(), code);
+    report_failure(shared, &request.conn, base, decode_request(op, &request.record).as_ref(), code);
 }
 
 /// Decodes a request for its audit record. Returns `None` for a multi or a multi-read, which has no path,
 /// mode or ACL of its own and can be expensive to decode.
-fn request_of(op: OpCode, record: &[u8]) -> Option<Decoded<'_>> {
+fn decode_request(op: OpCode, record: &[u8]) -> Option<Decoded<'_>> {
     if matches!(op, OpCode::Multi | OpCode::MultiRead) { None } else { Decoded::of_record(op, record) }
 }
 
 /// Reports a read that failed, but only if it failed because access was denied.
-pub(super) fn refused_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code) {
+pub(super) fn refused_read(shared: &Shared, ask: &ReadRequest<'_>, path: &str, code: Code) {
     denied_read(shared, ask, path, code, &[]);
 }
 
-fn denied_read(shared: &Shared, ask: &Ask<'_>, path: &str, code: Code, extra: &[(&'static str, &str)]) {
+fn denied_read(
+    shared: &Shared,
+    ask: &ReadRequest<'_>,
+    path: &str,
+    code: Code,
+    extra: &[(&'static str, &str)],
+) {
     let live;
-    let identities = match ask.holder {
-        Holder::Held(identities) => identities,
-        Holder::Live => {
+    let identities = match ask.identity_source {
+        IdentitySource::Captured(identities) => identities,
+        IdentitySource::Current => {
             live = ask.conn.identities();
             &live
         }
@@ -240,7 +263,7 @@ pub(super) struct DeniedParts(usize);
 
 impl DeniedParts {
     /// Reports a part that failed with `code`, if that code means that access was denied.
-    pub fn refused(&mut self, shared: &Shared, part: &Ask<'_>, path: &str, code: Code) {
+    pub fn refused(&mut self, shared: &Shared, part: &ReadRequest<'_>, path: &str, code: Code) {
         if Outcome::of(code) == Outcome::Denied {
             self.0 += 1;
             if self.0 <= AUDITED_PARTS_PER_RECORD {
@@ -251,7 +274,7 @@ impl DeniedParts {
 
     /// Reports how many denied parts got no record of their own. Call this after the last part of the
     /// request.
-    pub fn finish(&mut self, shared: &Shared, request: &Ask<'_>) {
+    pub fn finish(&mut self, shared: &Shared, request: &ReadRequest<'_>) {
         let omitted = std::mem::take(&mut self.0).saturating_sub(AUDITED_PARTS_PER_RECORD);
         if omitted > 0 {
             denied_read(shared, request, "", Code::NoAuth, &[("omitted", &omitted.to_string())]);
@@ -267,12 +290,12 @@ pub(super) fn ephemerals<'p>(
     shared: &Shared,
     header: &TxnHeader,
     listed: impl Iterator<Item = &'p str>,
-    changes: &[Change<'_>],
+    changes: &[NodeChange<'_>],
 ) {
     let session = Some(SessionId(header.client_id));
     let (operation, zxid) = (Operation::EphemeralDelete, Some(header.zxid));
     let tell = |path: &str, code| {
-        let who = Who { session, ..Who::default() };
+        let who = AuditSubject { session, ..AuditSubject::default() };
         shared.decided(None, &Decision { zxid, ..Decision::new(who, operation, code, 0).at(path) });
     };
     let mut gone =
@@ -290,19 +313,19 @@ pub(super) fn ephemerals<'p>(
 /// releases wrote such batches when a session had many ephemerals.
 ///
 /// A batch has a session id but the xid 0, whereas clients number their requests from 1.
-fn is_portion_of_an_end(header: &TxnHeader, parts: &[SubTxn]) -> bool {
-    header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted(part).is_some())
+fn is_legacy_close_batch(header: &TxnHeader, parts: &[SubTxn]) -> bool {
+    header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted_path(part).is_some())
 }
 
-fn deleted(part: &SubTxn) -> Option<&str> {
+fn deleted_path(part: &SubTxn) -> Option<&str> {
     if let Txn::Delete { path } = &part.txn { Some(path) } else { None }
 }
 
 /// Reports that the server itself deleted an empty container or an expired TTL znode.
-fn own_delete(shared: &Shared, record: &Record, applied: &Applied) {
+fn report_server_delete(shared: &Shared, record: &Record, applied: &TxnResult) {
     if let Txn::Delete { path } = &record.txn {
         let zxid = Some(record.header.zxid);
-        let decision = Decision::new(Who::default(), Operation::Delete, applied.code, 0).at(path);
+        let decision = Decision::new(AuditSubject::default(), Operation::Delete, applied.code, 0).at(path);
         shared.decided(None, &Decision { zxid, ..decision });
     }
 }

@@ -23,7 +23,7 @@ use crate::error::Code;
 use crate::limits::AUDITED_PARTS_PER_RECORD;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 use crate::types::CreateMode;
-use crate::types::decision::{Decision, Operation, Outcome, Part, Who};
+use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation, Outcome};
 
 /// Returns the operation under which a request with this op code is audited.
 pub fn operation_of(op: OpCode) -> Operation {
@@ -57,8 +57,13 @@ pub fn operation_of(op: OpCode) -> Operation {
 }
 
 /// Describes the client for an audit record: its session, address and identities.
-pub(super) fn who<'a>(conn: &Conn, identities: &'a Identities) -> Who<'a> {
-    Who { session: Some(conn.session_id()), address: Some(conn.peer.ip()), identities, ..Who::default() }
+pub(super) fn who<'a>(conn: &Conn, identities: &'a Identities) -> AuditSubject<'a> {
+    AuditSubject {
+        session: Some(conn.session_id()),
+        address: Some(conn.peer.ip()),
+        identities,
+        ..AuditSubject::default()
+    }
 }
 
 /// Returns the operation under which a part of a multi is audited.
@@ -78,8 +83,8 @@ pub(super) fn mode_of(request: &Decoded<'_>) -> Option<CreateMode> {
     }
 }
 
-pub(super) fn part_of<'a>(request: &'a Decoded<'_>, code: Code) -> Part<'a> {
-    Part { operation: part_operation(request), path: request.path().unwrap_or_default(), code }
+pub(super) fn part_of<'a>(request: &'a Decoded<'_>, code: Code) -> AuditedPart<'a> {
+    AuditedPart { operation: part_operation(request), path: request.path().unwrap_or_default(), code }
 }
 
 /// Adds the path, create mode and ACL from `request` to the decision.
@@ -89,7 +94,7 @@ pub(super) fn with_request<'a>(decision: Decision<'a>, request: &'a Decoded<'_>)
 }
 
 /// A client's request that changes znodes or the configuration.
-pub(super) struct Write<'a> {
+pub(super) struct ClientWrite<'a> {
     pub conn: &'a Conn,
     pub op: OpCode,
     pub xid: i32,
@@ -98,7 +103,7 @@ pub(super) struct Write<'a> {
     pub identities: &'a Identities,
 }
 
-impl Write<'_> {
+impl ClientWrite<'_> {
     /// Reports the request as a decision with the operation `kind`. A multi is split into as many decisions
     /// as its parts need.
     pub fn describe(&self, kind: Operation, mut report: impl FnMut(&Decision<'_>)) {
@@ -137,7 +142,7 @@ impl Write<'_> {
 ///
 /// Dropping this value before [`AuditedWrite::set_result_recorded`] was called reports the write as
 /// unconfirmed. The node can abandon a request in many places, and reporting in `Drop` covers all of them.
-pub(super) struct Asked {
+pub(super) struct AuditedWrite {
     /// The bytes after the request header.
     pub record: Bytes,
     /// The connection's identities when the request arrived.
@@ -149,7 +154,7 @@ pub(super) struct Asked {
     has_result: AtomicBool,
 }
 
-impl Asked {
+impl AuditedWrite {
     /// Returns `None` if auditing is disabled, or for a `closeSession`, which is audited separately.
     #[inline]
     pub fn new(
@@ -159,9 +164,9 @@ impl Asked {
         xid: i32,
         record: &Bytes,
         identities: &Identities,
-    ) -> Option<Box<Asked>> {
+    ) -> Option<Box<AuditedWrite>> {
         (shared.audited() && op != OpCode::CloseSession).then(|| {
-            Box::new(Asked {
+            Box::new(AuditedWrite {
                 record: record.clone(),
                 identities: identities.clone(),
                 conn: Arc::clone(conn),
@@ -179,12 +184,12 @@ impl Asked {
     }
 }
 
-impl Drop for Asked {
+impl Drop for AuditedWrite {
     fn drop(&mut self) {
         if *self.has_result.get_mut() {
             return;
         }
-        let write = Write {
+        let write = ClientWrite {
             conn: &self.conn,
             op: self.op,
             xid: self.xid,
@@ -197,7 +202,7 @@ impl Drop for Asked {
     }
 }
 
-impl std::fmt::Debug for Asked {
+impl std::fmt::Debug for AuditedWrite {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("AuditedWrite").field("op", &self.op).field("xid", &self.xid).finish_non_exhaustive()
     }

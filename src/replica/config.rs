@@ -81,7 +81,7 @@ impl ReplicaConfig {
     /// Returns [`ReplicaConfig::parts_at_once`], or a practically unlimited size if the mutant (a defect that
     /// tests inject) named `unbounded_by` is active.
     #[inline]
-    pub(super) fn portion(&self, unbounded_by: &'static str) -> usize {
+    pub(super) fn batch_size(&self, unbounded_by: &'static str) -> usize {
         if mutant::on(unbounded_by) { u32::MAX as usize } else { self.parts_at_once }
     }
 
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_that_is_required_registers_its_scheme() {
+    fn requiring_sasl_enables_the_sasl_scheme() {
         let mut settings = Settings::default();
         assert!(!providers(&settings).sasl);
         settings.auth.session_require_client_sasl_auth = true;

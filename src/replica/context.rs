@@ -4,9 +4,9 @@ use super::conn::Conn;
 use super::input::StorageState;
 use super::observe::Event;
 use super::propose::proposer::Proposer;
-use super::request::Source;
+use super::request::TxnSource;
 use super::role::RoleState;
-use super::session::table::Sessions;
+use super::session::table::SessionRegistry;
 use super::shared::Shared;
 use super::work::WorkMeter;
 use crate::types::Now;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub(super) struct Context<'a> {
     pub shared: &'a Shared,
     pub role: &'a mut RoleState,
-    pub sessions: &'a mut Sessions,
+    pub sessions: &'a mut SessionRegistry,
     pub proposer: &'a mut Proposer,
     pub meter: &'a mut WorkMeter,
     pub wakeups: &'a mut Wakeups,
@@ -30,8 +30,8 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     /// See [`Wakeups::finish_request`].
     #[inline]
-    pub fn finish_flight(&mut self, conn: &Arc<Conn>) {
-        self.wakeups.finish_flight(self.shared, conn);
+    pub fn finish_request(&mut self, conn: &Arc<Conn>) {
+        self.wakeups.finish_request(self.shared, conn);
     }
 
     /// See [`Wakeups::drop_conn`].
@@ -41,10 +41,10 @@ impl Context<'_> {
 
     /// Abandons the client request, if any, that is waiting for a transaction. The client's connection is
     /// closed, because it must not receive later replies when this one is missing.
-    pub fn abandon(&mut self, source: Source) {
+    pub fn abandon(&mut self, source: TxnSource) {
         if let Some(conn) = source.into_conn() {
             conn.close_after_flush();
-            self.finish_flight(&conn);
+            self.finish_request(&conn);
         }
     }
 }
@@ -62,7 +62,7 @@ impl Wakeups {
     /// Schedules a wake-up for the connection, unless one is already scheduled.
     #[inline]
     pub fn add(&mut self, conn: &Arc<Conn>) {
-        if conn.mark_touched() {
+        if conn.mark_for_wakeup() {
             self.conns.push(conn.clone());
         }
     }
@@ -80,8 +80,8 @@ impl Wakeups {
     /// Removes a request from the counts of requests in flight, whether or not it was answered. The
     /// connection is woken, because its task may have stopped reading while it waited for this request.
     #[inline]
-    pub fn finish_flight(&mut self, shared: &Shared, conn: &Arc<Conn>) {
-        shared.end_flight(conn);
+    pub fn finish_request(&mut self, shared: &Shared, conn: &Arc<Conn>) {
+        shared.end_request(conn);
         shared.subtract_outstanding(1);
         self.add(conn);
     }

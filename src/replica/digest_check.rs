@@ -23,7 +23,7 @@ use crate::txn::{Record, Txn};
 
 /// The result of comparing the tree with a transaction's digest.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Verdict {
+pub(super) enum DigestVerdict {
     Equal,
     /// The leader mispredicted the digest (see the module documentation), so the mismatch says nothing about
     /// the tree.
@@ -33,7 +33,7 @@ pub(super) enum Verdict {
 
 /// The outcome of the previous comparison.
 #[derive(Clone, Copy, Debug, Default)]
-enum Previous {
+enum PreviousVerdict {
     /// Nothing has been compared yet, so a misprediction may already be in progress.
     #[default]
     Unknown,
@@ -50,7 +50,7 @@ enum Previous {
 /// Checks the digests of one sequence of transactions, which must be passed in order.
 #[derive(Debug, Default)]
 pub(super) struct DigestCheck {
-    previous: Previous,
+    previous: PreviousVerdict,
     /// The time of the last change to the root's ACL. It is tracked here because the root's stat records only
     /// when its data changed.
     root_acl_time: Option<i64>,
@@ -66,22 +66,22 @@ impl DigestCheck {
     }
 
     /// Compares the digest `recorded` in a transaction with the tree after that transaction.
-    pub fn compare(&mut self, record: &Record, recorded: i64, tree: &Tree) -> Verdict {
+    pub fn compare(&mut self, record: &Record, recorded: i64, tree: &Tree) -> DigestVerdict {
         let offset = recorded.wrapping_sub(tree.digest());
         if offset == 0 {
-            self.previous = Previous::Equal;
-            return Verdict::Equal;
+            self.previous = PreviousVerdict::Equal;
+            return DigestVerdict::Equal;
         }
         let time = record.header.time;
         // If the mismatch fits the pattern of a misprediction, find the time at which that began.
         let since = match self.previous {
             // The misprediction may have begun before the first comparison, so this transaction does not have
             // to change the root.
-            Previous::Unknown if self.was_root_written_near(time, tree) => Some(time),
-            Previous::Equal if changes_root(&record.txn) && self.was_root_written_near(time, tree) => {
+            PreviousVerdict::Unknown if self.was_root_written_near(time, tree) => Some(time),
+            PreviousVerdict::Equal if changes_root(&record.txn) && self.was_root_written_near(time, tree) => {
                 Some(time)
             }
-            Previous::Mispredicted { offset: before, since }
+            PreviousVerdict::Mispredicted { offset: before, since }
                 if offset == before || changes_root(&record.txn) =>
             {
                 Some(since)
@@ -90,11 +90,11 @@ impl DigestCheck {
         };
         // A mismatch that lasts too long is a real difference.
         if let Some(since) = since.filter(|since| is_near(*since, time)) {
-            self.previous = Previous::Mispredicted { offset, since };
-            Verdict::Mispredicted
+            self.previous = PreviousVerdict::Mispredicted { offset, since };
+            DigestVerdict::Mispredicted
         } else {
-            self.previous = Previous::Different;
-            Verdict::Different
+            self.previous = PreviousVerdict::Different;
+            DigestVerdict::Different
         }
     }
 
@@ -138,7 +138,7 @@ fn changes_root(txn: &Txn) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Different, Equal, Mispredicted};
+    use super::DigestVerdict::{Different, Equal, Mispredicted};
     use super::*;
     use crate::tree::{Changes, TreeConfig};
     use crate::txn::{CreateTxn, TxnHeader};
@@ -161,7 +161,7 @@ mod tests {
 
     /// Applies the transactions and returns the verdict for the last one. Each comes with its time and the
     /// offset that is added to its correct digest.
-    fn verdict(history: &[(Txn, i64, i64)]) -> Verdict {
+    fn verdict(history: &[(Txn, i64, i64)]) -> DigestVerdict {
         let mut tree = Tree::new(TreeConfig::default());
         let mut check = DigestCheck::default();
         let mut last = Equal;
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_to_the_root_and_a_top_level_change_may_miss_each_other() {
+    fn a_root_write_next_to_a_top_level_change_can_be_mispredicted() {
         let set_acl = Txn::SetAcl { path: "/".to_owned(), acl: vec![Acl::open()], version: 1 };
         for write in [set("/"), set_acl] {
             for change in [create("/b"), Txn::Delete { path: "/a".to_owned() }, close("/a")] {

@@ -11,7 +11,7 @@
 //! * If the tree mismatches again before the new snapshot has matched even one digest, another snapshot would
 //!   not help. The member then reports the mismatch and keeps serving, as ZooKeeper does.
 
-use super::digest_check::{DigestCheck, Verdict};
+use super::digest_check::{DigestCheck, DigestVerdict};
 use super::observe::Event;
 use super::role::RoleState;
 use super::shared::Shared;
@@ -30,7 +30,7 @@ pub struct Divergence {
     /// The digest of the local tree.
     pub computed: i64,
     /// The last transaction after which the digests matched, if any.
-    pub agreed: Option<Zxid>,
+    pub last_match: Option<Zxid>,
     /// The encoded transaction as it appears in the log: header, body and digest.
     pub transaction: Vec<u8>,
 }
@@ -56,10 +56,13 @@ impl Divergence {
 impl fmt::Display for Divergence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Divergence { zxid, recorded, computed, .. } = self;
-        write!(f, "after {zxid} the digest here is 0x{computed:x} and the ensemble's 0x{recorded:x}; ")?;
-        match self.agreed {
-            Some(agreed) => write!(f, "both were equal after {agreed}"),
-            None => f.write_str("they were not seen equal since this state was loaded"),
+        write!(
+            f,
+            "after {zxid} this member's digest is 0x{computed:x}, but the ensemble's is 0x{recorded:x}; "
+        )?;
+        match self.last_match {
+            Some(agreed) => write!(f, "they last matched after {agreed}"),
+            None => f.write_str("they have not matched since this member loaded its state"),
         }
     }
 }
@@ -73,15 +76,15 @@ pub(super) struct DigestState {
     /// The last transaction that the fuzzy snapshot may already contain.
     fuzzy_upto: Zxid,
     /// The last transaction after which the digests matched.
-    agreed: Option<Zxid>,
+    last_match: Option<Zxid>,
     check: DigestCheck,
     /// Whether a misprediction has been logged. Only the first one is, because ordinary client writes can
     /// cause any number of them.
     misprediction_reported: bool,
     /// Whether the tree has been replaced because of an earlier divergence.
-    relearned: bool,
+    resynced: bool,
     /// Set when the tree has diverged.
-    lost: Option<Box<Divergence>>,
+    evidence: Option<Box<Divergence>>,
 }
 
 impl DigestState {
@@ -98,43 +101,43 @@ impl DigestState {
         if self.fuzzy || zxid <= self.fuzzy_upto {
             return true;
         }
-        if self.is_lost() {
+        if self.has_diverged() {
             return false;
         }
         match self.check.compare(record, recorded.digest, &store.tree) {
-            Verdict::Equal => self.agreed = Some(zxid),
-            Verdict::Mispredicted if self.misprediction_reported => {}
-            Verdict::Mispredicted => {
+            DigestVerdict::Equal => self.last_match = Some(zxid),
+            DigestVerdict::Mispredicted if self.misprediction_reported => {}
+            DigestVerdict::Mispredicted => {
                 self.misprediction_reported = true;
                 shared.note(&Event::DigestMispredicted { zxid });
             }
-            Verdict::Different => {
+            DigestVerdict::Different => {
                 let found = store.tree.digest();
                 shared.note(&Event::DigestMismatch { zxid, expected: recorded.digest, found });
                 let only_reports = role.is_standalone() || mutant::on("difference-served");
-                return only_reports || !self.differs(record, recorded.digest, found);
+                return only_reports || !self.record_divergence(record, recorded.digest, found);
             }
         }
         true
     }
 
     pub fn divergence(&self) -> Option<&Divergence> {
-        self.lost.as_deref()
+        self.evidence.as_deref()
     }
 
-    pub fn is_lost(&self) -> bool {
-        self.lost.is_some()
+    pub fn has_diverged(&self) -> bool {
+        self.evidence.is_some()
     }
 
     /// Resets the state after the tree was replaced by one that may be fuzzy.
-    pub fn replaced(&mut self) {
-        let relearned = self.relearned || self.lost.is_some();
-        *self = DigestState { fuzzy: true, relearned, ..DigestState::default() };
+    pub fn mark_replaced(&mut self) {
+        let relearned = self.resynced || self.evidence.is_some();
+        *self = DigestState { fuzzy: true, resynced: relearned, ..DigestState::default() };
     }
 
     /// Records that the tree is no longer fuzzy once `committed` has been applied. That transaction may still
     /// be in the pipeline.
-    pub fn exact(&mut self, committed: Zxid) {
+    pub fn mark_exact(&mut self, committed: Zxid) {
         if std::mem::take(&mut self.fuzzy) {
             self.fuzzy_upto = committed;
         }
@@ -142,13 +145,14 @@ impl DigestState {
 
     /// Records a mismatch after this transaction. Returns false if the member should keep serving in spite of
     /// it.
-    pub fn differs(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
+    pub fn record_divergence(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
         // The last snapshot never matched a digest, so fetching another one would only repeat the cycle.
-        if self.relearned && self.agreed.is_none() {
+        if self.resynced && self.last_match.is_none() {
             return false;
         }
-        let (zxid, agreed, transaction) = (record.header.zxid, self.agreed, record.to_bytes());
-        self.lost = Some(Box::new(Divergence { zxid, recorded, computed, agreed, transaction }));
+        let (zxid, agreed, transaction) = (record.header.zxid, self.last_match, record.to_bytes());
+        self.evidence =
+            Some(Box::new(Divergence { zxid, recorded, computed, last_match: agreed, transaction }));
         true
     }
 }

@@ -16,14 +16,14 @@ pub enum Input {
     /// A request that the connection's thread could not answer itself.
     Request(Request),
     /// The connection's socket was closed. No further input from that connection follows.
-    Gone { conn: Arc<Conn> },
+    Disconnected { conn: Arc<Conn> },
     /// An operator has asked to close this session.
     CloseSession(SessionId),
 }
 
 /// The state that recovery loaded from the disk.
 #[derive(Debug)]
-pub struct Recovered {
+pub struct RecoveredDatabase {
     /// The tree after the last durable transaction.
     pub tree: Tree,
     /// The sessions that were open, with their timeouts in milliseconds.
@@ -60,5 +60,5 @@ pub enum Accepted {
     /// The frame is invalid for the given reason. The connection must be closed without a reply.
     Close(&'static str),
     /// The caller must stop reading, send what is queued, and then close the connection.
-    Finish,
+    FlushAndClose,
 }

@@ -7,7 +7,7 @@
 //! * A failed operation is answered with a single [`DiskDone::Failed`], and no later operation is executed.
 
 use super::digest_state::Divergence;
-use super::input::{Recovered, StorageState};
+use super::input::{RecoveredDatabase, StorageState};
 use crate::disk::Durable;
 use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
@@ -19,9 +19,9 @@ pub enum DiskOp {
     /// Appends a transaction to the log.
     Append(Proposal),
     /// Writes `acceptedEpoch`, which records that the member no longer accepts a leader of an earlier epoch.
-    Accepted(u32),
+    SetAcceptedEpoch(u32),
     /// Writes `currentEpoch`, which records that all earlier appends are part of this epoch's history.
-    Current(u32),
+    SetCurrentEpoch(u32),
     /// Saves a copy of the history, because a leader of this generation is about to truncate or replace it.
     Preserve(Generation),
     /// Saves a copy of the history, which ends at this zxid, because it may contain committed transactions
@@ -31,7 +31,7 @@ pub enum DiskOp {
     CopyIfPossible(Zxid),
     /// Saves these transactions, which are about to be removed from the log. An error does not count as a
     /// disk failure.
-    KeepTail(Vec<Proposal>),
+    SaveTail(Vec<Proposal>),
     /// Notes that the log is committed up to this zxid. The zxid is written later, without a sync, and the
     /// operation has no result.
     Committed(Zxid),
@@ -46,7 +46,7 @@ pub enum DiskOp {
         zxid: Zxid,
     },
     /// Saves the evidence of a divergence to a file. An error does not count as a disk failure.
-    Keep(Box<Divergence>),
+    SaveDivergence(Box<Divergence>),
     /// Reports where the log ends, after a role has ended. Appends that are still waiting for disk space are
     /// discarded, together with all operations between them and this one.
     Settle,
@@ -69,16 +69,16 @@ pub enum DiskDone {
         waiting: usize,
     },
     /// The result of [`DiskOp::SetAcceptedEpoch`].
-    Accepted(Durable<u32>),
+    AcceptedEpochSet(Durable<u32>),
     /// The result of [`DiskOp::SetCurrentEpoch`].
-    Current(Durable<u32>),
+    CurrentEpochSet(Durable<u32>),
     /// The result of [`DiskOp::Truncate`] or [`DiskOp::Install`].
     Reloaded {
         /// The new end of the log. After a truncation, this is lower than the requested zxid if the log did
         /// not contain that transaction.
         last: Durable<Zxid>,
         /// The database at that point.
-        recovered: Box<Recovered>,
+        recovered: Box<RecoveredDatabase>,
         /// The last transactions of the log, oldest first. Empty after a snapshot was installed.
         window: Vec<Proposal>,
     },
@@ -92,12 +92,12 @@ pub enum DiskDone {
         view: LogView,
     },
     /// The result of [`DiskOp::SaveDivergence`]: the path of the file, or an error message.
-    Kept(Result<PathBuf, String>),
+    DivergenceSaved(Result<PathBuf, String>),
     /// The result of [`DiskOp::Preserve`] or [`DiskOp::Copy`]: the path of the copy.
     Preserved(PathBuf),
     /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions,
     /// or an error message.
-    TailKept(Result<PathBuf, String>),
+    TailSaved(Result<PathBuf, String>),
     /// The result of [`DiskOp::Settle`].
     Settled {
         /// The end of the log. No write is in flight.

@@ -67,22 +67,24 @@ mod work;
 #[cfg(test)]
 mod tests;
 
-pub use admit::Standing;
+pub use admit::ReconfigState;
 pub use audit::describe_write;
 pub use audited_write::operation_of;
 pub use config::ReplicaConfig;
 pub use conn::accept::{accept, accept_connect};
 pub use conn::login::{
-    SaslEnd, finish_sasl, is_proven, note_refusal, sasl_token_refusal, turn_away, without_sasl,
+    SaslProgress, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal, sasl_token_refusal,
+    without_sasl,
 };
-pub use conn::{Conn, ConnStats, Outgoing, Phase, Wake};
+pub use conn::{AfterSend, Conn, ConnPhase, ConnStats, Wake};
 pub use digest_state::Divergence;
-pub use input::{Accepted, Input, Recovered, StorageState};
+pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
 pub use io::{DiskDone, DiskOp};
 pub use lease::Contact;
 pub use node::{BadProposal, CannotPropose, Node};
 pub use observe::{
-    Applied, Event, HoldEvent, Observe, Round, SessionEnded, SessionEvent, SessionQueue, Silent, Work,
+    AppliedStats, Event, HoldEvent, NoopObserver, Observe, RoundStats, SessionEnded, SessionEvent,
+    SessionQueueStats, TimedWork,
 };
 pub use read::listing::prepare;
 pub use recovery::{DigestDifference, Rebuild};

@@ -6,7 +6,7 @@
 //! * Events may contain paths and identities, but never secrets.
 
 use super::conn::Conn;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::proto::{EventKind, OpCode};
 use crate::tree::QuotaExceeded;
@@ -54,14 +54,14 @@ pub enum Event<'a> {
         /// The authenticated name or, after a failure, the name that the client claimed.
         principal: Option<&'a str>,
         /// The reason for the failure, or `None` on success.
-        refused: Option<&'a Refusal>,
+        refused: Option<&'a AuthRefusal>,
     },
     /// Watchers were notified of a change.
     Fired {
         /// The kind of change.
         kind: EventKind,
         /// The number of connections that were notified.
-        told: usize,
+        notified: usize,
         /// The number of connections that were not notified because they may not read the znode.
         withheld: usize,
         /// The total size of the notifications.
@@ -71,7 +71,7 @@ pub enum Event<'a> {
     Admitted {
         zxid: Zxid,
         /// The number of transactions in flight.
-        under_way: usize,
+        in_flight: usize,
         /// The number of znode changes that admission keeps for this transaction until it is applied.
         changes: usize,
     },
@@ -106,17 +106,17 @@ pub enum Event<'a> {
     /// statistics are reported as one event, no later than the end of their round.
     Applied {
         /// The statistics of each of the transactions.
-        applied: &'a Applied,
+        applied: &'a AppliedStats,
         /// The number of transactions.
         times: usize,
     },
     /// A piece of work begins. [`Event::Ends`] follows on the same thread. The observer measures the
     /// duration, because the node has no clock.
-    Begins(Work),
-    Ends(Work),
+    Begins(TimedWork),
+    Ends(TimedWork),
     /// A round of applying committed transactions has finished. This event follows the end of
     /// [`TimedWork::Round`].
-    Round(Round),
+    Round(RoundStats),
     /// A leader that has no quorum yet is giving up, because a member that voted for it has started a new
     /// election.
     LeftByVoter,
@@ -137,7 +137,7 @@ pub enum Event<'a> {
         /// The session id.
         id: SessionId,
         /// What happened.
-        what: SessionEvent,
+        event: SessionEvent,
         /// The connection that holds the session or asked for it.
         conn: Option<&'a Conn>,
     },
@@ -206,7 +206,7 @@ pub struct SessionEnded<'a> {
 
 /// Statistics about an applied transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Applied {
+pub struct AppliedStats {
     /// The role of this server.
     pub role: ServerRole,
     /// Whether a client of this server sent the request.
@@ -221,13 +221,13 @@ pub struct Applied {
     /// The number of znode changes that admission no longer has to keep.
     pub changes: usize,
     /// The state of the session's queue, if this server is a learner and one of its clients sent the request.
-    pub queue: Option<SessionQueue>,
+    pub queue: Option<SessionQueueStats>,
 }
 
 /// Statistics about a session's request queue on a learner, taken when the first write in the queue is
 /// committed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SessionQueue {
+pub struct SessionQueueStats {
     /// The number of requests in the queue, including the write.
     pub requests: usize,
     /// The number of sessions that have a queue.
@@ -238,7 +238,7 @@ pub struct SessionQueue {
 
 /// Work whose duration is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Work {
+pub enum TimedWork {
     /// Applying committed transactions and answering the clients that are waiting for them.
     Round,
     /// Building the transaction that closes a session.
@@ -251,7 +251,7 @@ pub enum Work {
 
 /// Statistics about a round, which is a step of the applier that has committed transactions to apply.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Round {
+pub struct RoundStats {
     /// The role of this server.
     pub role: ServerRole,
     /// The number of transactions in the pipeline when the round began.
@@ -306,9 +306,9 @@ pub trait Observe: Send + Sync {
 
 /// An observer that ignores every event.
 #[derive(Debug)]
-pub struct Silent;
+pub struct NoopObserver;
 
-impl Observe for Silent {
+impl Observe for NoopObserver {
     fn note(&self, _: &Event<'_>) {}
 }
 

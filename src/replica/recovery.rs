@@ -13,8 +13,8 @@
 //! the whole tree, so a mismatch at the trailer is withdrawn if the tree matches a later transaction's
 //! digest.
 
-use super::digest_check::{DigestCheck, Verdict};
-use super::input::Recovered;
+use super::digest_check::{DigestCheck, DigestVerdict};
+use super::input::RecoveredDatabase;
 use crate::tree::{Changes, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record, Txn};
@@ -44,7 +44,7 @@ pub struct Rebuild {
     check: DigestCheck,
     differences: Vec<DigestDifference>,
     /// Whether the only mismatch so far is the one at the trailer, which a later match withdraws.
-    doubted: bool,
+    only_trailer_differs: bool,
     transactions: u64,
 }
 
@@ -59,7 +59,7 @@ impl Rebuild {
             trailer: None,
             check: DigestCheck::default(),
             differences: Vec::new(),
-            doubted: false,
+            only_trailer_differs: false,
             transactions: 0,
         }
     }
@@ -143,14 +143,14 @@ impl Rebuild {
         let compared = recorded.map(|d| (d.digest, self.check.compare(record, d.digest, tree)));
         self.compare_trailer(zxid, computed);
         match compared {
-            Some((recorded, Verdict::Different)) => {
-                self.differ(zxid, recorded, computed);
-                self.doubted = false;
+            Some((recorded, DigestVerdict::Different)) => {
+                self.record_difference(zxid, recorded, computed);
+                self.only_trailer_differs = false;
             }
             // The whole tree matches, so the mismatch at the trailer was a false alarm.
-            Some((_, Verdict::Equal)) if self.doubted => {
+            Some((_, DigestVerdict::Equal)) if self.only_trailer_differs => {
                 self.differences.clear();
-                self.doubted = false;
+                self.only_trailer_differs = false;
             }
             _ => {}
         }
@@ -163,13 +163,13 @@ impl Rebuild {
         if let Some((at, recorded)) = self.trailer.filter(|(at, _)| zxid >= *at) {
             self.trailer = None;
             if self.config.digest && zxid == at && recorded != computed {
-                self.differ(zxid, recorded, computed);
-                self.doubted = true;
+                self.record_difference(zxid, recorded, computed);
+                self.only_trailer_differs = true;
             }
         }
     }
 
-    fn differ(&mut self, zxid: Zxid, recorded: i64, computed: i64) {
+    fn record_difference(&mut self, zxid: Zxid, recorded: i64, computed: i64) {
         // A tree that has diverged mismatches every later digest. The first few are enough to show where it
         // began.
         if self.differences.len() < 16 {
@@ -193,9 +193,9 @@ impl Rebuild {
     }
 
     /// Returns the rebuilt state.
-    pub fn finish(self) -> Recovered {
+    pub fn finish(self) -> RecoveredDatabase {
         let tree = self.tree.unwrap_or_else(|| Tree::new(self.config));
-        Recovered { tree, sessions: self.sessions }
+        RecoveredDatabase { tree, sessions: self.sessions }
     }
 }
 
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trailer_that_does_not_fit_counts_unless_a_later_digest_fits() {
+    fn a_trailer_mismatch_is_reported_unless_a_later_digest_matches() {
         let right = Some(Tree::new(TreeConfig::default()).digest());
         assert_eq!(differences(&[None]), [7]);
         assert_eq!(differences(&[None, None]), [7]);

@@ -1,11 +1,11 @@
 //! The forms that a client's request takes inside the node: first a [`Request`], and then, for a write, a
 //! pending transaction.
 
-use super::audited_write::Asked;
-use super::conn::{Conn, Phase};
+use super::audited_write::AuditedWrite;
+use super::conn::{Conn, ConnPhase};
 use super::observe::Event;
-use super::read::ask::{Ask, Holder};
-use super::read::set_watches::UnsetWatches;
+use super::read::ask::{IdentitySource, ReadRequest};
+use super::read::set_watches::RemainingWatches;
 use super::shared::Shared;
 use super::store::Store;
 use crate::auth::{AclChecks, Identities};
@@ -34,7 +34,7 @@ pub struct Request {
     /// the error is sent in order with the other replies.
     pub(super) refusal: Option<Code>,
     /// For `setWatches`: the paths that are not registered yet.
-    pub(super) watches: Option<Box<UnsetWatches>>,
+    pub(super) watches: Option<Box<RemainingWatches>>,
 }
 
 impl Request {
@@ -65,13 +65,13 @@ impl Request {
 
     /// Borrows the request in the form that the `read` module takes. Permissions are checked against the
     /// identities that the connection had when the request arrived.
-    pub(super) fn ask<'a>(&'a self, op: OpCode, checks: &'a AclChecks) -> Ask<'a> {
-        Ask {
+    pub(super) fn ask<'a>(&'a self, op: OpCode, checks: &'a AclChecks) -> ReadRequest<'a> {
+        ReadRequest {
             conn: &self.conn,
             xid: self.xid,
             op,
             record: &self.record,
-            holder: Holder::Held(&self.identities),
+            identity_source: IdentitySource::Captured(&self.identities),
             checks,
             received: self.received,
         }
@@ -82,7 +82,7 @@ impl Request {
     #[inline]
     pub(super) fn set_watches(&mut self, shared: &Shared, store: &Store) -> Option<u64> {
         let watches = self.watches.as_mut().filter(|watches| !watches.is_empty())?;
-        Some(watches.set_portion(shared, store, &self.conn) as u64)
+        Some(watches.set_next_batch(shared, store, &self.conn) as u64)
     }
 
     /// Queues a reply that has only a header.
@@ -95,7 +95,7 @@ impl Request {
         });
         let Some(bytes) = queued else { return };
         let op = self.op.unwrap_or(OpCode::Ping);
-        conn.book_reply(op, self.xid, zxid, self.received, now);
+        conn.record_reply(op, self.xid, zxid, self.received, now);
         let stages = StageTimes { received: self.received, replied: now, ..Default::default() };
         shared.note(&Event::Answered { conn, op, path: "", code, stages, bytes });
     }
@@ -108,7 +108,7 @@ pub(super) struct Origin {
     pub xid: i32,
     pub op: OpCode,
     /// What the audit trail needs to know about the request. `None` if auditing is disabled.
-    pub asked: Option<Box<Asked>>,
+    pub audited: Option<Box<AuditedWrite>>,
     /// On a learner: the positions of the parts of a multi that the client sent as `create2`. The leader's
     /// transaction contains them as `create`, but their results must include the stat.
     pub create2_parts: Box<[usize]>,
@@ -119,16 +119,16 @@ pub(super) struct Origin {
 
 impl Origin {
     pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
-        Origin { conn, xid, op, asked: None, create2_parts: Box::default(), request: None }
+        Origin { conn, xid, op, audited: None, create2_parts: Box::default(), request: None }
     }
 
     /// Converts a write request into the origin of its transaction.
     #[inline]
     pub fn of_write(shared: &Shared, op: OpCode, request: Request) -> Origin {
         let Request { conn, xid, record, identities, .. } = request;
-        let asked = Asked::new(shared, &conn, op, xid, &record, &identities);
+        let asked = AuditedWrite::new(shared, &conn, op, xid, &record, &identities);
         let request = shared.is_member().then_some((record, identities));
-        Origin { conn, xid, op, asked, create2_parts: Box::default(), request }
+        Origin { conn, xid, op, audited: asked, create2_parts: Box::default(), request }
     }
 
     /// Rebuilds the request so that it can be resubmitted. The caller must be certain that the first
@@ -136,10 +136,10 @@ impl Origin {
     ///
     /// If the request's body was not kept, the connection is returned as the error.
     pub fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
-        let Origin { conn, xid, op, asked, request, .. } = self;
+        let Origin { conn, xid, op, audited: asked, request, .. } = self;
         // The resubmitted request is audited instead of this one. A request on a closed connection is not
         // resubmitted, so it is still reported as unconfirmed.
-        if let Some(asked) = asked.filter(|_| conn.phase() != Phase::Closed) {
+        if let Some(asked) = asked.filter(|_| conn.phase() != ConnPhase::Closed) {
             asked.set_result_recorded();
         }
         let Some((record, identities)) = request else { return Err(conn) };
@@ -149,43 +149,43 @@ impl Origin {
 
 /// Who asked for a transaction.
 #[derive(Debug)]
-pub(super) enum Source {
+pub(super) enum TxnSource {
     /// A client of this member.
     Client(Origin),
     /// This member itself, for example to end an expired session or to delete an empty container.
     Own,
     /// Another member or one of its clients.
-    Elsewhere,
+    Remote,
     /// A client of this learner. Its [`Origin`] stays in the session's queue until the transaction is
     /// applied.
     Queued,
     /// This leader, which is recording that a client has resumed its session here. The leader answers the
     /// connect request when the transaction is applied.
-    Resumes(Arc<Conn>, Arc<Session>),
+    SessionResume(Arc<Conn>, Arc<Session>),
 }
 
-impl Source {
+impl TxnSource {
     /// Returns the connection whose in-flight count includes this transaction's request, unless the request
     /// is still in a session's queue.
     pub fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
-            Source::Client(origin) => Some(origin.conn),
-            Source::Own | Source::Elsewhere | Source::Queued | Source::Resumes(..) => None,
+            TxnSource::Client(origin) => Some(origin.conn),
+            TxnSource::Own | TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => None,
         }
     }
 }
 
 /// A transaction that has been proposed but not yet applied.
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingTxn {
     pub record: Record,
     /// On a learner: the parts of a long multi that have not been decoded into `record` yet.
     pub unread: Option<Box<UnreadParts>>,
-    pub source: Source,
+    pub source: TxnSource,
     pub stages: StageTimes,
 }
 
-impl Pending {
+impl PendingTxn {
     /// Returns the number of parts of a multi, or 0 for any other transaction.
     #[inline]
     pub fn parts(&self) -> usize {
@@ -208,7 +208,7 @@ impl Pending {
     /// Changes parts of a multi back to `create2` where the client sent that type: see
     /// [`Origin::create2_parts`].
     pub fn restore_create2_parts(&mut self) {
-        if let Source::Client(origin) = &self.source {
+        if let TxnSource::Client(origin) = &self.source {
             self.record.txn.retype_creates(&origin.create2_parts, kind::CREATE2);
         }
     }
@@ -216,14 +216,14 @@ impl Pending {
     /// Returns the request that is waiting for this transaction, if it came from a client of this member.
     pub fn origin(&self) -> Option<&Origin> {
         match &self.source {
-            Source::Client(origin) => Some(origin),
+            TxnSource::Client(origin) => Some(origin),
             _ => None,
         }
     }
 
     /// Detaches and returns the source. The transaction is then applied without a reply, as if another member
     /// had asked for it.
-    pub fn take_source(&mut self) -> Source {
-        std::mem::replace(&mut self.source, Source::Elsewhere)
+    pub fn take_source(&mut self) -> TxnSource {
+        std::mem::replace(&mut self.source, TxnSource::Remote)
     }
 }

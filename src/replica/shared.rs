@@ -26,10 +26,10 @@ use super::observe::{Event, Observe};
 use super::store::Store;
 use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WATCHES_SWEPT_AT_ONCE};
 use crate::proto::OpCode;
-use crate::session::Tracker;
+use crate::session::SessionTracker;
 use crate::types::decision::Decision;
 use crate::types::{ConnId, Instant, mutant};
-use crate::watch::{Listed, Listing, WatchSummary, Watches};
+use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -49,7 +49,7 @@ pub struct Shared {
     /// Ensures that only one thread at a time lists the watches by connection. Must be locked before
     /// `watches`.
     listing: Mutex<()>,
-    pub(super) sessions: Mutex<Tracker>,
+    pub(super) sessions: Mutex<SessionTracker>,
     pub(super) lease: Lease,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
@@ -75,7 +75,7 @@ impl Shared {
     pub(super) fn new(
         config: ReplicaConfig,
         store: Store,
-        sessions: Tracker,
+        sessions: SessionTracker,
         observer: Arc<dyn Observe>,
         is_member: bool,
     ) -> Shared {
@@ -134,7 +134,7 @@ impl Shared {
     #[inline]
     pub(super) fn store_for_clients(&self) -> Option<RwLockReadGuard<'_, Store>> {
         let store = self.store.read();
-        let whole = store.tree.is_whole() || mutant::on("multi-read-midway");
+        let whole = store.tree.is_at_txn_boundary() || mutant::on("multi-read-midway");
         (whole && !self.delivering.load(Ordering::Acquire)).then_some(store)
     }
 
@@ -163,7 +163,7 @@ impl Shared {
     }
 
     /// Calls `look` with the session tracker locked.
-    pub fn with_sessions<R>(&self, look: impl FnOnce(&Tracker) -> R) -> R {
+    pub fn with_sessions<R>(&self, look: impl FnOnce(&SessionTracker) -> R) -> R {
         look(&self.sessions.lock())
     }
 
@@ -202,8 +202,8 @@ impl Shared {
     }
 
     /// Counts a request of size `bytes` as in flight before it is passed to the core.
-    pub(super) fn begin_flight(&self, conn: &Conn, bytes: usize) {
-        conn.begin_flight();
+    pub(super) fn begin_request(&self, conn: &Conn, bytes: usize) {
+        conn.begin_request();
         self.outstanding.fetch_add(1, Ordering::Relaxed);
         if bytes >= LARGE_REQUEST {
             self.outstanding_bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -213,8 +213,8 @@ impl Shared {
 
     /// Removes a request from its connection's in-flight count and from the byte total. The caller must also
     /// call [`Shared::subtract_outstanding`], which is separate so that one call can cover many requests.
-    pub(super) fn end_flight(&self, conn: &Conn) {
-        match conn.end_flight() {
+    pub(super) fn end_request(&self, conn: &Conn) {
+        match conn.end_request() {
             0 => {}
             bytes => _ = self.outstanding_bytes.fetch_sub(bytes, Ordering::Relaxed),
         }
@@ -257,17 +257,17 @@ impl Shared {
 
     /// Calls `visit` for each data watch, grouped by path, until it returns `Break`. The table is locked for
     /// one batch at a time, and never while `visit` runs.
-    pub fn watches_by_path(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+    pub fn watches_by_path(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
         self.list_watches(Listing::by_path(), visit);
     }
 
     /// Like [`Shared::watches_by_path`], but grouped by connection.
-    pub fn watches_by_connection(&self, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+    pub fn watches_by_connection(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
         let _one_at_a_time = self.listing.lock();
         self.list_watches(Listing::by_connection(), visit);
     }
 
-    fn list_watches(&self, mut listing: Listing, visit: &mut dyn FnMut(Listed) -> ControlFlow<()>) {
+    fn list_watches(&self, mut listing: Listing, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
         let mut portion = Vec::new();
         let mut more = true;
         while more {

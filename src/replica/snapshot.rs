@@ -51,7 +51,7 @@ impl Shared {
     /// partly applied; the caller should try again.
     pub fn begin_snapshot(&self) -> Option<SnapshotTask> {
         let mut store = self.store_mut();
-        if !store.tree.is_whole() {
+        if !store.tree.is_at_txn_boundary() {
             return None;
         }
         // The sessions are copied under the same lock, so that they belong to the same zxid as the tree.

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::config::fair_share::{Limit, Subject};
+use crate::config::fair_share::{Limit, LimitSubject};
 use crate::tree::{QuotaExceeded, QuotaKind, Tree};
 use crate::types::path::{self, is_at_or_below};
 use crate::types::{Usage, Zxid};
@@ -47,8 +47,8 @@ impl SubtreeLimits {
     /// Replaces the limits. Those that do not restrict the size of a subtree are ignored.
     pub fn set(&self, limits: &[Limit]) {
         let mut subtrees = BTreeMap::<Arc<str>, Capacity>::new();
-        for Limit { subject, figures, .. } in limits {
-            if let Subject::Path(root) = subject
+        for Limit { subject, allowances: figures, .. } in limits {
+            if let LimitSubject::Path(root) = subject
                 && figures.znodes.or(figures.stored).is_some()
             {
                 let capacity = subtrees.entry(root.as_str().into()).or_default();
@@ -127,13 +127,13 @@ impl Growth {
 #[derive(Debug, Default)]
 pub(super) struct PendingGrowth {
     /// One entry for each transaction and subtree, oldest first.
-    entries: VecDeque<Entry>,
+    entries: VecDeque<GrowthEntry>,
     /// The subtrees that have entries.
     subtrees: BTreeMap<Arc<str>, PendingSubtree>,
 }
 
 #[derive(Debug)]
-struct Entry {
+struct GrowthEntry {
     zxid: Zxid,
     root: Arc<str>,
     growth: Growth,
@@ -155,7 +155,7 @@ impl PendingGrowth {
         let applied = || tree.usage(root).unwrap_or_default();
         match self.subtrees.get(root) {
             None => applied(),
-            Some(pending) if tree.is_whole() => pending.total.applied_to(applied()),
+            Some(pending) if tree.is_at_txn_boundary() => pending.total.applied_to(applied()),
             // A long multi is partly applied. Its applied parts are counted both in the tree and in `total`,
             // so the sum would count them twice.
             Some(pending) => pending.last_usage,
@@ -173,7 +173,7 @@ impl PendingGrowth {
             entry.growth.add(growth);
         } else {
             subtree.entries += 1;
-            self.entries.push_back(Entry { zxid, root: Arc::clone(root), growth });
+            self.entries.push_back(GrowthEntry { zxid, root: Arc::clone(root), growth });
         }
     }
 
@@ -198,7 +198,7 @@ impl PendingGrowth {
     }
 
     /// Subtracts an entry from the total of its subtree. Returns the subtree if it still has other entries.
-    fn subtract(&mut self, entry: &Entry) -> Option<&mut PendingSubtree> {
+    fn subtract(&mut self, entry: &GrowthEntry) -> Option<&mut PendingSubtree> {
         let subtree = self.subtrees.get_mut(&entry.root).expect("every entry belongs to a subtree");
         subtree.total.add(entry.growth.reversed());
         subtree.entries -= 1;
@@ -212,14 +212,18 @@ impl PendingGrowth {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::fair_share::Figures;
+    use crate::config::fair_share::LimitAllowances;
     use crate::tree::TreeConfig;
 
     const ONE_ZNODE: Growth = Growth { znodes: 1, bytes: 0 };
 
     fn znodes(root: &str, znodes: u64) -> Limit {
-        let figures = Figures { znodes: Some(znodes), ..Figures::default() };
-        Limit { name: format!("at-most-{znodes}"), subject: Subject::Path(root.to_owned()), figures }
+        let figures = LimitAllowances { znodes: Some(znodes), ..LimitAllowances::default() };
+        Limit {
+            name: format!("at-most-{znodes}"),
+            subject: LimitSubject::Path(root.to_owned()),
+            allowances: figures,
+        }
     }
 
     #[test]

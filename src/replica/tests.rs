@@ -30,8 +30,8 @@ use crate::error::Code;
 use crate::jute::{Reader, Writer, records};
 use crate::peer::Touch;
 use crate::proto::{
-    AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Proof, ReplyHeader, Request,
-    RequestHeader, WatcherEvent, xid,
+    AddWatchMode, AuthSecret, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, ReplyHeader,
+    Request, RequestHeader, WatcherEvent, xid,
 };
 use crate::tree::Tree;
 use crate::types::{Acl, ConnId, Id, Instant, LinkId, Now, ServerId, Zxid, perms};
@@ -46,8 +46,8 @@ impl Wake for NoWake {
 
 /// An observer that records digest mismatches, dropped connections and authentication failures.
 #[derive(Default)]
-struct Notes(Mutex<Vec<String>>);
-impl Observe for Notes {
+struct RecordingObserver(Mutex<Vec<String>>);
+impl Observe for RecordingObserver {
     fn note(&self, event: &Event<'_>) {
         match event {
             Event::DigestMismatch { .. } | Event::Dropped { .. } => self.0.lock().push(format!("{event:?}")),
@@ -60,37 +60,37 @@ impl Observe for Notes {
 }
 
 /// A node with a simulated clock and disk.
-struct World {
+struct NodeHarness {
     node: Node,
     shared: Arc<Shared>,
     now: Now,
     next_conn: u64,
     unsynced: Option<Zxid>,
-    notes: Arc<Notes>,
+    notes: Arc<RecordingObserver>,
     /// The xid and token of the last SASL request.
     token: Option<(i32, Option<Vec<u8>>)>,
 }
 
-impl World {
-    fn new(adjust: impl FnOnce(&mut ReplicaConfig)) -> World {
-        World::made(ReplicaConfig::standalone, Node::new, adjust)
+impl NodeHarness {
+    fn new(adjust: impl FnOnce(&mut ReplicaConfig)) -> NodeHarness {
+        NodeHarness::build(ReplicaConfig::standalone, Node::new, adjust)
     }
 
     /// Creates a member of an ensemble that has no leader yet.
-    fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> World {
+    fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> NodeHarness {
         // These nodes run without the replication protocol, so nothing would confirm a leader's syncs.
         let config = |s: &Settings, seed| ReplicaConfig {
             linearizable_sync: false,
             ..ReplicaConfig::member(s, ServerId(id), seed)
         };
-        World::made(config, Node::member, adjust)
+        NodeHarness::build(config, Node::member, adjust)
     }
 
-    fn made(
+    fn build(
         config: impl FnOnce(&Settings, u64) -> ReplicaConfig,
-        node: impl FnOnce(ReplicaConfig, Recovered, Now, Arc<dyn Observe>) -> Node,
+        node: impl FnOnce(ReplicaConfig, RecoveredDatabase, Now, Arc<dyn Observe>) -> Node,
         adjust: impl FnOnce(&mut ReplicaConfig),
-    ) -> World {
+    ) -> NodeHarness {
         let mut settings = Settings::default();
         settings.session.tick_time = 1000;
         settings.session.min_session_timeout = 2000;
@@ -100,15 +100,15 @@ impl World {
         adjust(&mut config);
         let tree = Tree::new(config.tree);
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
-        let notes = Arc::new(Notes::default());
-        let recovered = Recovered { tree, sessions: HashMap::new() };
+        let notes = Arc::new(RecordingObserver::default());
+        let recovered = RecoveredDatabase { tree, sessions: HashMap::new() };
         let node = node(config, recovered, now, notes.clone());
         let shared = node.shared();
-        World { node, shared, now, next_conn: 0, unsynced: None, notes, token: None }
+        NodeHarness { node, shared, now, next_conn: 0, unsynced: None, notes, token: None }
     }
 
-    fn plain() -> World {
-        World::new(|_| {})
+    fn plain() -> NodeHarness {
+        NodeHarness::new(|_| {})
     }
 
     fn dial(&mut self) -> Arc<Conn> {
@@ -129,7 +129,7 @@ impl World {
                 self.token = Some((xid, token));
                 true
             }
-            Accepted::Close(_) | Accepted::Finish => false,
+            Accepted::Close(_) | Accepted::FlushAndClose => false,
         }
     }
 
@@ -147,7 +147,7 @@ impl World {
 
     /// Alternates between syncing and running turns until the node has no work left. Returns the number of
     /// turns.
-    fn work_off(&mut self) -> usize {
+    fn run_until_idle(&mut self) -> usize {
         let step = |_: &usize| {
             self.sync();
             let busy = self.node.is_behind() || self.node.is_admitting();
@@ -168,7 +168,7 @@ impl World {
     }
 
     /// Sends a connect request.
-    fn ask_session(&mut self, session_id: i64, password: Vec<u8>, read_only: bool) -> Arc<Conn> {
+    fn send_connect(&mut self, session_id: i64, password: Vec<u8>, read_only: bool) -> Arc<Conn> {
         let conn = self.dial();
         let request = ConnectRequest {
             protocol_version: 0,
@@ -189,7 +189,7 @@ impl World {
     }
 
     fn connect_as(&mut self, session_id: i64, password: Vec<u8>) -> (Arc<Conn>, Option<ConnectResponse>) {
-        let conn = self.ask_session(session_id, password, false);
+        let conn = self.send_connect(session_id, password, false);
         self.sync();
         let response = self.response(&conn);
         (conn, response)
@@ -227,7 +227,7 @@ impl World {
     /// before the reply are discarded.
     fn ask(&mut self, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (ReplyHeader, Vec<u8>) {
         self.send(conn, 7, op, request);
-        self.work_off();
+        self.run_until_idle();
         let frame = self.frames(conn).pop().expect("a reply");
         let mut r = Reader::new(&frame);
         let header = ReplyHeader::decode(&mut r).unwrap();

@@ -4,15 +4,15 @@ use crate::error::ExitCode;
 
 /// The reason why a server could not start or had to stop.
 #[derive(Debug, Clone)]
-pub struct Failure {
+pub struct ServerFailure {
     /// The exit code of the process. The values are the same as ZooKeeper's.
     pub code: ExitCode,
     /// A one-sentence message that tells the operator what happened and what to do about it.
     pub text: String,
 }
 
-impl Failure {
-    pub(super) fn new(code: ExitCode, text: impl Into<String>) -> Failure {
-        Failure { code, text: text.into() }
+impl ServerFailure {
+    pub(super) fn new(code: ExitCode, text: impl Into<String>) -> ServerFailure {
+        ServerFailure { code, text: text.into() }
     }
 }

@@ -36,10 +36,10 @@ use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::os::notify::Notify;
 use crate::os::rlimit;
-use crate::os::signal::{Ending, SignalRequest, Signals};
+use crate::os::signal::{ShutdownSignal, SignalRequest, Signals};
 use crate::tls::fips;
-pub use failure::Failure;
-use lifecycle::reload::Fresh;
+pub use failure::ServerFailure;
+use lifecycle::reload::ReloadedConfig;
 use lifecycle::{reload, systemd, warnings};
 use runtime::{start, stop};
 
@@ -48,40 +48,42 @@ use runtime::{start, stop};
 /// # Errors
 ///
 /// Returns an error if the server cannot start, or if its storage fails while it is running.
-pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(), Failure> {
-    ensemble::setup::recall(&mut settings)?;
-    start::refuse(&settings)?;
+pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> ReloadedConfig) -> Result<(), ServerFailure> {
+    ensemble::setup::load_fallback_config(&mut settings)?;
+    start::validate(&settings)?;
     let notify = Notify::from_environment().map(Arc::new);
-    let manager = Manager { notify, with_quorum: settings.safety.ready_with_quorum };
+    let manager = ServiceManager { notify, ready_with_quorum: settings.safety.ready_with_quorum };
     if fips::FIPS {
         info!("{}", fips::NOTE);
     }
-    warnings::protect(&settings);
-    let system = |e: std::io::Error| Failure::new(ExitCode::Unexpected, format!("cannot start: {e}"));
+    warnings::protect_secrets(&settings);
+    let system = |e: std::io::Error| ServerFailure::new(ExitCode::Unexpected, format!("cannot start: {e}"));
     let open_files = rlimit::raise_open_files();
     let runtime = start::runtime().map_err(system)?;
     let inside = runtime.enter();
     let mut signals = Signals::new().map_err(system)?;
     let (failed, mut failures) = mpsc::unbounded_channel();
     let mut starting = start::Starting::listen(settings, open_files, failed)?;
-    if manager.notify.as_ref().is_some_and(|notify| !starting.front.watchdog.feed(notify)) {
-        warn!("the systemd watchdog interval is too short and may expire while the server is idle: set \
-             WatchdogSec=10 or more");
+    if manager.notify.as_ref().is_some_and(|notify| !starting.front.watchdog.enable(notify)) {
+        warn!(
+            "the systemd watchdog interval is too short and may expire while the server is idle: set \
+             WatchdogSec=10 or more"
+        );
     }
     // Prepare the audit record of a failed start now, because `serve` consumes `starting`.
-    let failed_start = starting.failed();
-    let recovery = starting.recovery();
+    let failed_start = starting.failure_auditor();
+    let recovery = starting.recover();
     // Recovering a large database takes a while, and a signal must be able to interrupt it.
     let recovered = runtime.block_on(async {
         tokio::select! {
             biased;
-            signal = signals.ending() => Err(signal),
+            signal = signals.next_shutdown() => Err(signal),
             recovered = recovery => Ok(recovered),
         }
     });
     let recovered = match recovered {
         Ok(Ok(recovered)) => recovered,
-        Ok(Err(panicked)) => Err(Failure::new(ExitCode::Unexpected, panicked.to_string())),
+        Ok(Err(panicked)) => Err(ServerFailure::new(ExitCode::Unexpected, panicked.to_string())),
         Err(signal) => {
             info!("received {signal} during startup; exiting before any client was served");
             runtime.shutdown_background();
@@ -95,32 +97,33 @@ pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> Fresh) -> Result<(
             return Err(failure);
         }
     };
-    let outcome = until_the_end(&runtime, &mut running, &mut signals, &mut failures, &manager, again);
+    let outcome = serve_until_shutdown(&runtime, &mut running, &mut signals, &mut failures, &manager, again);
     drop(inside);
-    conclude(outcome, running, runtime, manager.notify.as_deref())
+    shut_down(outcome, running, runtime, manager.notify.as_deref())
 }
 
 /// The connection to the service manager (systemd), if there is one.
-struct Manager {
+struct ServiceManager {
     notify: Option<Arc<Notify>>,
     /// Whether readiness is reported only once clients are being served (`systemd.readyWhen=quorum`).
-    with_quorum: bool,
+    ready_with_quorum: bool,
 }
 
 /// Serves clients until a termination signal arrives or the server fails. SIGHUP triggers a reload, after
 /// which serving continues.
 ///
 /// `Err(None)` means that every sender of `failures` was dropped without reporting a failure, which is a bug.
-fn until_the_end(
+fn serve_until_shutdown(
     runtime: &tokio::runtime::Runtime,
-    running: &mut stop::Running,
+    running: &mut stop::RunningServer,
     signals: &mut Signals,
-    failures: &mut mpsc::UnboundedReceiver<Failure>,
-    manager: &Manager,
-    again: &mut dyn FnMut() -> Fresh,
-) -> Result<Ending, Option<Failure>> {
+    failures: &mut mpsc::UnboundedReceiver<ServerFailure>,
+    manager: &ServiceManager,
+    again: &mut dyn FnMut() -> ReloadedConfig,
+) -> Result<ShutdownSignal, Option<ServerFailure>> {
     if let Some(notify) = &manager.notify {
-        let told = systemd::tell(Arc::clone(&running.front), Arc::clone(notify), manager.with_quorum);
+        let told =
+            systemd::report_status(Arc::clone(&running.front), Arc::clone(notify), manager.ready_with_quorum);
         running.tasks.push(tokio::spawn(told));
     }
     loop {
@@ -132,18 +135,22 @@ fn until_the_end(
         });
         match asked? {
             SignalRequest::Reload => reload(running, manager, again),
-            SignalRequest::End(signal) => return Ok(signal),
+            SignalRequest::Shutdown(signal) => return Ok(signal),
         }
     }
 }
 
 /// Reloads keys and the settings that can change at runtime. This blocks on file I/O, so it runs on the main
 /// thread, which serves no clients.
-fn reload(running: &stop::Running, manager: &Manager, again: &mut dyn FnMut() -> Fresh) {
+fn reload(
+    running: &stop::RunningServer,
+    manager: &ServiceManager,
+    again: &mut dyn FnMut() -> ReloadedConfig,
+) {
     info!("received SIGHUP: reloading TLS keys, keytab and configuration");
     // The notification that ends a reload also declares the service ready. Skip both notifications if
     // readiness requires a quorum and the server is not serving.
-    let was_ready = !manager.with_quorum || running.front.serving().is_some();
+    let was_ready = !manager.ready_with_quorum || running.front.serving().is_some();
     let notify = manager.notify.as_deref().filter(|_| was_ready);
     if let Some(notify) = notify {
         notify.reloading();
@@ -155,20 +162,23 @@ fn reload(running: &stop::Running, manager: &Manager, again: &mut dyn FnMut() ->
 }
 
 /// Stops the server and logs the reason, which is either a signal or a failure.
-fn conclude(
-    outcome: Result<Ending, Option<Failure>>,
-    running: stop::Running,
+fn shut_down(
+    outcome: Result<ShutdownSignal, Option<ServerFailure>>,
+    running: stop::RunningServer,
     runtime: tokio::runtime::Runtime,
     notify: Option<&Notify>,
-) -> Result<(), Failure> {
+) -> Result<(), ServerFailure> {
     let result = match outcome {
         Ok(signal) => {
             info!("received {signal}: shutting down after the requests in flight have finished");
             Ok(())
         }
-        Err(failure) => {
-            Err(failure.unwrap_or_else(|| Failure::new(ExitCode::Unexpected, "bug: all server tasks exited without reporting a failure")))
-        }
+        Err(failure) => Err(failure.unwrap_or_else(|| {
+            ServerFailure::new(
+                ExitCode::Unexpected,
+                "bug: all server tasks exited without reporting a failure",
+            )
+        })),
     };
     if let Some(notify) = notify {
         notify.stopping(match &result {

@@ -10,17 +10,17 @@ use crate::types::SessionId;
 /// Generates session ids. The first id has the server id in the top byte and the server's start time below
 /// it. Later ids count up from there.
 #[derive(Clone, Debug)]
-pub struct IdSource {
+pub struct SessionIdGenerator {
     next: i64,
 }
 
-impl IdSource {
+impl SessionIdGenerator {
     /// `start_ms` is the wall-clock time at which the server started. It must differ from that of every
     /// earlier run, so that ids are not reused.
-    pub fn new(server: u8, start_ms: i64) -> IdSource {
+    pub fn new(server: u8, start_ms: i64) -> SessionIdGenerator {
         // The low 40 bits of the time go into bits 16 to 55, which leaves the low 16 bits for counting.
         let time = ((start_ms as u64) << 24) >> 8;
-        IdSource { next: (u64::from(server) << 56 | time) as i64 }
+        SessionIdGenerator { next: (u64::from(server) << 56 | time) as i64 }
     }
 
     /// Returns the next id. It is never 0, which means "no session".
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_password_is_javas() {
+    fn the_password_matches_zookeepers() {
         let want =
             [0xc6, 0x66, 0x87, 0x16, 0xdb, 0xd7, 0x19, 0x7d, 0x14, 0x76, 0xd4, 0x0b, 0x1c, 0x87, 0x9e, 0xb3];
         assert_eq!(password(SessionId(0x100000ea9fc0000)), want);
@@ -74,12 +74,12 @@ mod tests {
 
     #[test]
     fn ids_count_up_below_the_server_byte() {
-        let mut ids = IdSource::new(1, 1_700_000_000_000);
+        let mut ids = SessionIdGenerator::new(1, 1_700_000_000_000);
         let (a, b) = (ids.next_id(), ids.next_id());
         assert_eq!(b.0, a.0 + 1);
         assert_eq!(a.0 >> 56, 1);
-        let later = IdSource::new(1, 1_700_000_000_001).next_id();
+        let later = SessionIdGenerator::new(1, 1_700_000_000_001).next_id();
         assert!(later > a);
-        assert_eq!(IdSource::new(0, 0).next_id(), SessionId(1));
+        assert_eq!(SessionIdGenerator::new(0, 0).next_id(), SessionId(1));
     }
 }

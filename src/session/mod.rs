@@ -15,7 +15,7 @@ mod reports;
 mod silence;
 mod tracker;
 
-pub use id::{IdSource, password};
-pub use reports::{Report, Reports};
-pub use silence::Silence;
-pub use tracker::{EXPIRED, ExpirySets, Session, SessionStatus, Tracker};
+pub use id::{SessionIdGenerator, password};
+pub use reports::{LearnerReport, LearnerReports};
+pub use silence::SessionSilence;
+pub use tracker::{EXPIRED_TIMEOUT, ExpirySets, Session, SessionStatus, SessionTracker};

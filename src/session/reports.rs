@@ -24,7 +24,7 @@ const INTERRUPTIONS_KEPT: usize = 16;
 
 /// What one reply from a learner shows about its sessions. Both times are on the leader's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Report {
+pub struct LearnerReport {
     /// The learner has reported every session that was active before this time. `None` if the learner has
     /// just joined.
     pub complete_until: Option<Instant>,
@@ -34,16 +34,16 @@ pub struct Report {
 
 /// The latest report of each learner, including the learners that are no longer connected.
 #[derive(Debug, Default)]
-pub struct Reports {
-    learners: BTreeMap<ServerId, Report>,
+pub struct LearnerReports {
+    learners: BTreeMap<ServerId, LearnerReport>,
     /// The last reports that learners made before they rejoined, oldest first. A learner that has restarted
     /// never reports the activity that it saw just before the restart, so its later reports do not fill that
     /// gap.
-    interrupted: VecDeque<Report>,
+    interrupted: VecDeque<LearnerReport>,
 }
 
-impl Reports {
-    pub fn record(&mut self, learner: ServerId, report: Report) {
+impl LearnerReports {
+    pub fn record(&mut self, learner: ServerId, report: LearnerReport) {
         let known = self.learners.entry(learner).or_insert(report);
         // The learner has reported before and is now joining again, so keep its last report as the start of a
         // gap.
@@ -97,9 +97,9 @@ mod tests {
 
     /// Returns when the timeout starts for a session that was last active at 10 s, given these reports.
     fn start(reports: &[(i64, Option<u64>, u64)]) -> u64 {
-        let mut all = Reports::default();
+        let mut all = LearnerReports::default();
         for &(learner, complete_until, answered) in reports {
-            let report = Report { complete_until: complete_until.map(at), answered: at(answered) };
+            let report = LearnerReport { complete_until: complete_until.map(at), answered: at(answered) };
             all.record(ServerId(learner), report);
         }
         all.timeout_start(at(10_000), TIMEOUT).millis()

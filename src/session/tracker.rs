@@ -17,7 +17,7 @@
 //!   its actual deadline. The stale entries of closed or moved sessions are dropped when their bucket becomes
 //!   due.
 
-use super::{Report, Reports, Silence};
+use super::{LearnerReport, LearnerReports, SessionSilence};
 use crate::types::{Instant, ServerId, SessionId, mutant};
 use hashbrown::{HashMap, HashSet};
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ use std::time::Duration;
 
 /// The timeout stored for a session whose removal has started. Such a session cannot be renewed, and expires
 /// at the next tick. Only leaders of earlier Oxkeeper releases log this value.
-pub const EXPIRED: i32 = 0;
+pub const EXPIRED_TIMEOUT: i32 = 0;
 
 /// A live session. It is shared between the tracker and the client's connection.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub struct Session {
 impl Session {
     /// Creates a session that is not in any local tracker, because the leader tracks its timeout. The
     /// connection on a learner uses it to record when the client was last active.
-    pub fn held(id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
+    pub fn untracked(id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         Arc::new(Session::new(id, timeout_ms, false, now))
     }
 
@@ -123,12 +123,12 @@ type Timeouts = std::collections::HashMap<i64, i32>;
 
 /// The sessions that a new leader has inherited and has not yet inserted into the tracker's tables.
 #[derive(Debug, Default)]
-struct Inherited {
+struct InheritedSessions {
     timeouts: Timeouts,
     /// When the sessions were inherited.
     since: Instant,
     /// How long they had already been silent, if this member also led the previous epoch.
-    silence: Option<Box<Silence>>,
+    silence: Option<Box<SessionSilence>>,
 }
 
 /// Session ids, grouped by the time at which their bucket is due, in milliseconds on the monotonic clock.
@@ -136,7 +136,7 @@ pub type ExpirySets = Vec<(u64, Vec<SessionId>)>;
 
 /// The sessions whose timeouts this server tracks.
 #[derive(Debug)]
-pub struct Tracker {
+pub struct SessionTracker {
     tick_ms: u64,
     sessions: HashMap<SessionId, Arc<Session>>,
     /// The local sessions. A session is removed from this set when the transaction that makes it global is
@@ -144,33 +144,33 @@ pub struct Tracker {
     locals: HashSet<SessionId>,
     /// Session ids by the time at which their bucket is due, in milliseconds.
     buckets: BTreeMap<u64, Vec<SessionId>>,
-    inherited: Inherited,
-    reports: Reports,
+    inherited: InheritedSessions,
+    reports: LearnerReports,
     /// The end of this server's last pause. No timeout starts earlier than this.
     resumed: Instant,
     /// When `expire` was last called.
-    last_look: Instant,
+    last_check: Instant,
 }
 
-impl Tracker {
+impl SessionTracker {
     /// Creates an empty tracker. `tick` is `tickTime`, which is the width of a bucket.
-    pub fn new(tick: Duration, now: Instant) -> Tracker {
+    pub fn new(tick: Duration, now: Instant) -> SessionTracker {
         let tick_ms = u64::try_from(tick.as_millis()).unwrap_or(u64::MAX).max(1);
-        Tracker {
+        SessionTracker {
             tick_ms,
             sessions: HashMap::new(),
             locals: HashSet::new(),
             buckets: BTreeMap::new(),
-            inherited: Inherited::default(),
-            reports: Reports::default(),
+            inherited: InheritedSessions::default(),
+            reports: LearnerReports::default(),
             resumed: Instant::default(),
-            last_look: now,
+            last_check: now,
         }
     }
 
     /// Takes over the committed sessions when this server becomes the leader. Each session gets a full
     /// timeout from `now`, minus the time for which `silence` shows that it has already been silent.
-    pub fn inherit(&mut self, timeouts: Timeouts, silence: Option<Silence>, now: Instant) {
+    pub fn inherit(&mut self, timeouts: Timeouts, silence: Option<SessionSilence>, now: Instant) {
         assert!(self.is_empty(), "sessions are inherited at the start of a role");
         self.sessions.reserve(timeouts.len());
         // All sessions go into a bucket that is due immediately. `expire` then moves them to their real
@@ -178,35 +178,35 @@ impl Tracker {
         if !timeouts.is_empty() {
             self.buckets.insert(now.millis(), timeouts.keys().copied().map(SessionId).collect());
         }
-        self.inherited = Inherited { timeouts, since: now, silence: silence.map(Box::new) };
+        self.inherited = InheritedSessions { timeouts, since: now, silence: silence.map(Box::new) };
     }
 
     /// Returns the `silence` that was passed to [`SessionTracker::inherit`], once all inherited sessions have
     /// been inserted. It can be large, so the caller frees it outside the tracker.
-    pub fn take_unused_silence(&mut self) -> Option<Silence> {
+    pub fn take_unused_silence(&mut self) -> Option<SessionSilence> {
         let inherited = self.inherited.timeouts.is_empty().then(|| std::mem::take(&mut self.inherited))?;
         inherited.silence.map(|silence| *silence)
     }
 
     fn inherited_status(&self, id: SessionId) -> Option<SessionStatus> {
-        let Inherited { timeouts, since, silence } = &self.inherited;
+        let InheritedSessions { timeouts, since, silence } = &self.inherited;
         let timeout_ms = u32::try_from(*timeouts.get(&id.0)?).unwrap_or(0);
-        let silent = silence.as_ref().map_or(0, |silence| silence.of(id).as_millis() as u64);
+        let silent = silence.as_ref().map_or(0, |silence| silence.silent_for(id).as_millis() as u64);
         // Backdating the last activity makes the silence from the previous term count towards the timeout.
         let heard = Instant::from_millis(since.millis().saturating_sub(silent)).max(self.resumed);
         Some(SessionStatus { timeout_ms, heard, is_closing: false, is_local: false })
     }
 
-    fn enter_if_inherited(&mut self, id: SessionId) {
+    fn insert_if_inherited(&mut self, id: SessionId) {
         if let Some(status) = self.inherited_status(id) {
             self.inherited.timeouts.remove(&id.0);
-            self.enter(Session::new(id, status.timeout_ms, false, status.heard));
+            self.insert(Session::new(id, status.timeout_ms, false, status.heard));
         }
     }
 
-    fn enter(&mut self, session: Session) -> Arc<Session> {
+    fn insert(&mut self, session: Session) -> Arc<Session> {
         let session = Arc::new(session);
-        self.put(&session, self.bucket(self.status(&session)));
+        self.move_to_bucket(&session, self.expiry_bucket(self.status(&session)));
         self.sessions.insert(session.id, session.clone());
         session
     }
@@ -214,22 +214,22 @@ impl Tracker {
     /// Starts tracking a session, with a full timeout from `now`. If the session is already tracked, it is
     /// touched instead.
     pub fn track(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
-        self.begin(id, timeout_ms, false, now)
+        self.track_or_touch(id, timeout_ms, false, now)
     }
 
     /// Like [`SessionTracker::track`], for a local session.
     pub fn track_local(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         self.locals.insert(id);
-        self.begin(id, timeout_ms, true, now)
+        self.track_or_touch(id, timeout_ms, true, now)
     }
 
-    fn begin(&mut self, id: SessionId, timeout_ms: u32, local: bool, now: Instant) -> Arc<Session> {
-        self.enter_if_inherited(id);
+    fn track_or_touch(&mut self, id: SessionId, timeout_ms: u32, local: bool, now: Instant) -> Arc<Session> {
+        self.insert_if_inherited(id);
         if let Some(known) = self.sessions.get(&id) {
             known.touch(now);
             return known.clone();
         }
-        self.enter(Session::new(id, timeout_ms, local, now))
+        self.insert(Session::new(id, timeout_ms, local, now))
     }
 
     /// Tracks the session of a connection that stayed open through an election. The connection records
@@ -243,25 +243,25 @@ impl Tracker {
         // The stored bucket refers to a previous tracker. Reset it so that an entry is always added to this
         // one.
         session.bucket_ms.store(0, Ordering::Relaxed);
-        self.put(session, self.bucket(self.status(session)));
+        self.move_to_bucket(session, self.expiry_bucket(self.status(session)));
         self.sessions.insert(session.id, session.clone());
     }
 
     /// Touches a session and sets its timeout, which may differ from the previous one. Returns `None` if the
     /// session is unknown, closing or expired.
-    pub fn retime(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
-        self.enter_if_inherited(id);
+    pub fn renew(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
+        self.insert_if_inherited(id);
         let session = self
             .sessions
             .get(&id)
-            .filter(|s| !s.is_closing() && s.timeout_ms() != EXPIRED.unsigned_abs())?
+            .filter(|s| !s.is_closing() && s.timeout_ms() != EXPIRED_TIMEOUT.unsigned_abs())?
             .clone();
         let before = session.timeout_ms.swap(timeout_ms, Ordering::Relaxed);
         session.touch(now);
         // A shorter timeout may need an earlier bucket, so the session is moved now. With a longer timeout,
         // it is moved when its current bucket becomes due.
         if timeout_ms < before {
-            self.put(&session, self.bucket(self.status(&session)));
+            self.move_to_bucket(&session, self.expiry_bucket(self.status(&session)));
         }
         Some(session)
     }
@@ -281,7 +281,7 @@ impl Tracker {
     }
 
     /// On a leader, records a reply from a learner.
-    pub fn record_report(&mut self, learner: ServerId, report: Report) {
+    pub fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
         self.reports.record(learner, report);
     }
 
@@ -297,7 +297,7 @@ impl Tracker {
 
     /// Marks a session as closing. From now on, every check of the session fails.
     pub fn set_closing(&mut self, id: SessionId) {
-        self.enter_if_inherited(id);
+        self.insert_if_inherited(id);
         if let Some(s) = self.sessions.get(&id) {
             s.closing.store(true, Ordering::Release);
         }
@@ -306,7 +306,7 @@ impl Tracker {
     /// Stops tracking a session, because its close was committed or because another server now tracks its
     /// timeout.
     pub fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
-        self.enter_if_inherited(id);
+        self.insert_if_inherited(id);
         self.locals.remove(&id);
         self.sessions.remove(&id)
     }
@@ -320,7 +320,7 @@ impl Tracker {
     }
 
     /// Returns the number of local sessions.
-    pub fn locals(&self) -> usize {
+    pub fn local_count(&self) -> usize {
         self.locals.len()
     }
 
@@ -335,22 +335,22 @@ impl Tracker {
 
     /// Returns when [`SessionTracker::expire`] must be called next. This is when the next bucket is due, but
     /// at most one tick after the last call, so that a pause of the server can be detected.
-    pub fn next_look(&self) -> Instant {
-        let tick = self.last_look.millis().saturating_add(self.tick_ms);
+    pub fn next_check(&self) -> Instant {
+        let tick = self.last_check.millis().saturating_add(self.tick_ms);
         let bucket = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
-        Instant::from_millis(tick.min(bucket.max(self.last_look.millis())))
+        Instant::from_millis(tick.min(bucket.max(self.last_check.millis())))
     }
 
     /// Returns when [`SessionTracker::expire`] was last called. The server is known to have been running at
     /// that time.
-    pub fn last_look(&self) -> Instant {
-        self.last_look
+    pub fn last_check(&self) -> Instant {
+        self.last_check
     }
 
     /// Returns one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot close
     /// any sessions must call it again by then, or the delay may be mistaken for a pause.
     pub fn next_tick(&self) -> Instant {
-        Instant::from_millis(self.last_look.millis().saturating_add(self.tick_ms))
+        Instant::from_millis(self.last_check.millis().saturating_add(self.tick_ms))
     }
 
     /// Marks the sessions whose timeout has elapsed as closing, and returns them.
@@ -363,9 +363,9 @@ impl Tracker {
         // If the previous call left due entries behind because of `limit`, the next call was due immediately.
         // That must not make this call look late, so the delay is measured from the regular tick instead.
         let first = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
-        let due = if first <= self.last_look.millis() { self.next_tick() } else { self.next_look() };
+        let due = if first <= self.last_check.millis() { self.next_tick() } else { self.next_check() };
         let late = now.millis().saturating_sub(due.millis());
-        self.last_look = now;
+        self.last_check = now;
         if late > self.tick_ms && !mutant::on("pause-expires") {
             // Setting `resumed` restarts all timeouts at once, without visiting the sessions (see `status`).
             self.resumed = now;
@@ -395,7 +395,7 @@ impl Tracker {
     /// Handles the entry for `id` in the due bucket `entry_of`. The session is either added to `gone` or
     /// moved to a later bucket.
     fn expire_one(&mut self, id: SessionId, entry_of: u64, now: Instant, gone: &mut Vec<SessionId>) {
-        self.enter_if_inherited(id);
+        self.insert_if_inherited(id);
         let Some(session) = self.sessions.get(&id) else { return };
         // The entry is stale, because the session has since been moved to another bucket.
         if session.bucket_ms.load(Ordering::Relaxed) != entry_of {
@@ -403,24 +403,24 @@ impl Tracker {
         }
         let status = self.status(session);
         // Touching a session does not move it, so its deadline may now be later than this bucket.
-        let mut bucket = self.bucket(status);
+        let mut bucket = self.expiry_bucket(status);
         if bucket <= now.millis() {
             // The timeout has elapsed since the last known activity, but it may be extended because a
             // learner's report is missing. That report can arrive at any time and end the extension, so the
             // session is checked again at every tick.
-            let extended = self.bucket(SessionStatus { heard: self.timeout_start(status), ..status });
+            let extended = self.expiry_bucket(SessionStatus { heard: self.timeout_start(status), ..status });
             bucket = extended.min((now.millis() / self.tick_ms + 1) * self.tick_ms);
         }
         if bucket > now.millis() {
             let session = session.clone();
-            self.put(&session, bucket);
+            self.move_to_bucket(&session, bucket);
         } else if !session.closing.swap(true, Ordering::AcqRel) {
             // A session that was already closing is not reported again.
             gone.push(id);
         }
     }
 
-    fn put(&mut self, session: &Session, bucket: u64) {
+    fn move_to_bucket(&mut self, session: &Session, bucket: u64) {
         // The old entry stays where it is, and is recognized as stale when its bucket becomes due.
         if session.bucket_ms.swap(bucket, Ordering::Relaxed) != bucket {
             self.buckets.entry(bucket).or_default().push(session.id);
@@ -435,7 +435,7 @@ impl Tracker {
         let inherited = self.inherited.timeouts.keys().copied().map(SessionId);
         let inherited = inherited.filter_map(|id| Some((id, self.inherited_status(id)?)));
         for (id, status) in entered.chain(inherited).filter(|(_, status)| !status.is_closing) {
-            sets.entry(self.bucket(status)).or_default().push(id);
+            sets.entry(self.expiry_bucket(status)).or_default().push(id);
         }
         sets.into_iter()
             .map(|(at, mut ids)| {
@@ -447,7 +447,7 @@ impl Tracker {
 
     /// Returns the bucket for the session's deadline, which is the first multiple of the tick after that
     /// deadline.
-    fn bucket(&self, session: SessionStatus) -> u64 {
+    fn expiry_bucket(&self, session: SessionStatus) -> u64 {
         let deadline_ms = session.heard.millis().saturating_add(session.timeout_ms.into());
         (deadline_ms / self.tick_ms + 1).saturating_mul(self.tick_ms)
     }
@@ -464,16 +464,16 @@ mod tests {
         Instant::from_millis(ms)
     }
 
-    fn tracker() -> Tracker {
-        Tracker::new(Duration::from_millis(TICK), at(0))
+    fn tracker() -> SessionTracker {
+        SessionTracker::new(Duration::from_millis(TICK), at(0))
     }
 
     /// Advances the clock to `end` as the core loop does, calling `expire` whenever it is due. Returns each
     /// expired session with its time of expiry.
-    fn run_to(t: &mut Tracker, end: u64) -> Vec<(u64, SessionId)> {
+    fn run_to(t: &mut SessionTracker, end: u64) -> Vec<(u64, SessionId)> {
         let mut out = Vec::new();
         loop {
-            let look = t.next_look().millis();
+            let look = t.next_check().millis();
             if look > end {
                 return out;
             }
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_of_the_server_expires_nobody() {
+    fn a_pause_of_the_server_expires_no_session() {
         let mut t = tracker();
         t.track(SessionId(1), 4000, at(0));
         run_to(&mut t, 1000);
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_expires_in_portions_that_follow_each_other_at_once() {
+    fn many_sessions_expire_in_consecutive_batches() {
         let mut t = tracker();
         let ids: Vec<_> = (1..=10).map(SessionId).collect();
         ids.iter().for_each(|id| _ = t.track(*id, 4000, at(0)));
@@ -522,7 +522,7 @@ mod tests {
         let mut t = tracker();
         ids.iter().for_each(|id| _ = t.track(*id, 4000, at(0)));
         run_to(&mut t, 4000);
-        assert_eq!((t.expire(at(5000), 4).len(), t.next_look()), (4, at(5000)));
+        assert_eq!((t.expire(at(5000), 4).len(), t.next_check()), (4, at(5000)));
         assert_eq!((t.expire(at(5000), 0).len(), t.next_tick()), (0, at(6000)));
     }
 
@@ -530,16 +530,16 @@ mod tests {
     fn a_shorter_timeout_takes_effect_at_once() {
         let mut t = tracker();
         t.track(SessionId(1), 40_000, at(0));
-        assert!(t.retime(SessionId(1), 4000, at(0)).is_some());
+        assert!(t.renew(SessionId(1), 4000, at(0)).is_some());
         assert_eq!(run_to(&mut t, 60_000), vec![(5000, SessionId(1))]);
-        assert!(t.retime(SessionId(1), 4000, at(60_000)).is_none(), "a closing session never revives");
+        assert!(t.renew(SessionId(1), 4000, at(60_000)).is_none(), "a closing session never revives");
     }
 
     /// Returns a tracker with a session that was last active at 0, and a learner that last replied at 2 s.
-    fn with_a_silent_learner() -> Tracker {
+    fn with_a_silent_learner() -> SessionTracker {
         let mut t = tracker();
         t.track(SessionId(1), 6000, at(0));
-        t.record_report(ServerId(2), Report { complete_until: Some(at(1900)), answered: at(2000) });
+        t.record_report(ServerId(2), LearnerReport { complete_until: Some(at(1900)), answered: at(2000) });
         t
     }
 
@@ -554,7 +554,7 @@ mod tests {
     fn a_session_expires_in_the_tick_after_the_missing_report() {
         let mut t = with_a_silent_learner();
         assert_eq!(run_to(&mut t, 7500), vec![]);
-        t.record_report(ServerId(2), Report { complete_until: Some(at(7400)), answered: at(7500) });
+        t.record_report(ServerId(2), LearnerReport { complete_until: Some(at(7400)), answered: at(7500) });
         assert_eq!(run_to(&mut t, 60_000), vec![(8000, SessionId(1))]);
     }
 
@@ -562,32 +562,35 @@ mod tests {
     fn the_next_term_counts_silence_from_the_last_answer_of_a_silent_learner() {
         let mut t = with_a_silent_learner();
         run_to(&mut t, 6000);
-        assert_eq!(Silence::new(1, t, std::iter::empty()).of(SessionId(1)), Duration::from_secs(4));
+        assert_eq!(
+            SessionSilence::new(1, t, std::iter::empty()).silent_for(SessionId(1)),
+            Duration::from_secs(4)
+        );
     }
 
-    fn inheriting(sessions: i64, silence: Option<Silence>, now: Instant) -> Tracker {
-        let mut t = Tracker::new(Duration::from_millis(TICK), now);
+    fn inheriting(sessions: i64, silence: Option<SessionSilence>, now: Instant) -> SessionTracker {
+        let mut t = SessionTracker::new(Duration::from_millis(TICK), now);
         t.inherit((1..=sessions).map(|id| (id, 6000)).collect(), silence, now);
         t
     }
 
     #[test]
-    fn inherited_sessions_count_at_once_and_are_entered_in_portions() {
+    fn inherited_sessions_are_counted_immediately_and_inserted_in_batches() {
         let mut t = inheriting(10, None, at(500));
         for entered in [0, 4, 8] {
-            assert_eq!((t.sessions.len(), t.len(), t.next_look()), (entered, 10, at(500)));
+            assert_eq!((t.sessions.len(), t.len(), t.next_check()), (entered, 10, at(500)));
             assert_eq!(t.expire(at(500), 4), vec![]);
         }
-        assert_eq!((t.sessions.len(), t.next_look()), (10, at(1500)));
+        assert_eq!((t.sessions.len(), t.next_check()), (10, at(1500)));
     }
 
     #[test]
-    fn silence_outlasts_a_role_that_ended_before_its_sessions_were_entered() {
+    fn silence_is_carried_through_a_term_that_ended_before_its_sessions_were_inserted() {
         let mut first = inheriting(1, None, at(0));
         run_to(&mut first, 5000);
-        let mut second = inheriting(1, Some(Silence::new(1, first, std::iter::empty())), at(20_000));
+        let mut second = inheriting(1, Some(SessionSilence::new(1, first, std::iter::empty())), at(20_000));
         assert!(second.take_unused_silence().is_none());
-        let mut third = inheriting(1, Some(Silence::new(2, second, std::iter::empty())), at(30_000));
+        let mut third = inheriting(1, Some(SessionSilence::new(2, second, std::iter::empty())), at(30_000));
         assert_eq!(run_to(&mut third, 60_000), vec![(32_000, SessionId(1))]);
         assert!(third.take_unused_silence().is_some());
     }
@@ -605,7 +608,7 @@ mod tests {
                 let [seen, expected] = [&mut lazy, &mut eager].map(|t| {
                     match step {
                         0 => _ = t.track(id, timeout, at(100)),
-                        1 => _ = t.retime(id, timeout, at(100)),
+                        1 => _ = t.renew(id, timeout, at(100)),
                         2 => t.set_closing(id),
                         3 => _ = t.remove(id),
                         _ => _ = t.expire(at(100), 2),

@@ -22,7 +22,7 @@ fn encode(zxid: Zxid) -> String {
 
 /// Returns the recorded zxid, or `None` if the file is missing, unreadable or corrupt.
 pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
-    let bytes = disk.read_small(&dirs.own().join(NAME), SMALL_FILE_BYTES).ok()?;
+    let bytes = disk.read_small(&dirs.oxkeeper().join(NAME), SMALL_FILE_BYTES).ok()?;
     let text = std::str::from_utf8(&bytes).ok()?;
     let zxid = Zxid(i64::from_str_radix(text.get(..16)?, 16).ok()?);
     // Encoding the value again verifies both the format and the checksum.
@@ -31,23 +31,23 @@ pub(super) fn read<D: Disk>(disk: &D, dirs: &Dirs) -> Option<Zxid> {
 
 /// Records `zxid`. The write is synced only if it creates the file.
 pub(super) fn write<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> io::Result<()> {
-    let path = dirs.own().join(NAME);
+    let path = dirs.oxkeeper().join(NAME);
     let text = encode(zxid);
     if disk.exists(&path)? {
         // The text has a fixed length, so it overwrites the previous value completely.
         disk.open_write(&path)?.write_all_at(text.as_bytes(), 0)
     } else {
-        disk.create_dir_all(&dirs.own())?;
+        disk.create_dir_all(&dirs.oxkeeper())?;
         disk.replace(&path, text.as_bytes()).map(drop)
     }
 }
 
 /// Durably removes the file if the recorded zxid is greater than `end`.
-pub(super) fn forget_after<D: Disk>(disk: &D, dirs: &Dirs, end: Zxid) -> Result<()> {
+pub(super) fn remove_if_after<D: Disk>(disk: &D, dirs: &Dirs, end: Zxid) -> Result<()> {
     if read(disk, dirs).is_none_or(|zxid| zxid <= end) {
         return Ok(());
     }
-    let path = dirs.own().join(NAME);
-    let removed = disk.remove(&path).and_then(|()| disk.sync_dir(&dirs.own()));
+    let path = dirs.oxkeeper().join(NAME);
+    let removed = disk.remove(&path).and_then(|()| disk.sync_dir(&dirs.oxkeeper()));
     removed.map(drop).map_err(|e| StorageError::io("cannot remove", &path, &e))
 }

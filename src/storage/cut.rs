@@ -24,7 +24,7 @@ const DAMAGED: &str = "damaged.";
 
 /// Returns the directory that holds the copies.
 pub fn directory(dirs: &Dirs) -> PathBuf {
-    dirs.own().join("cut")
+    dirs.oxkeeper().join("cut")
 }
 
 /// Returns the number of `damaged.<zxid>` files, or 0 if the directory cannot be listed.
@@ -33,7 +33,7 @@ pub fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
 }
 
 /// Saves `entries` as a log file and returns its path. Entries beyond the size limit are omitted.
-pub(super) fn keep_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries: &[E]) -> Result<PathBuf> {
+pub(super) fn save_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries: &[E]) -> Result<PathBuf> {
     let mut bytes = format::header().to_vec();
     for entry in entries {
         if bytes.len() + entry.bytes().len() + format::FRAME > CUT_FILE_BYTES {
@@ -41,12 +41,12 @@ pub(super) fn keep_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries
         }
         format::frame(entry.bytes(), &mut bytes);
     }
-    keep(disk, dirs, REPLACED, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
+    save(disk, dirs, REPLACED, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
 }
 
 /// Saves the bytes of `segment` from `offset` onwards. `last` is the zxid of the last valid record before
 /// them.
-pub(super) fn keep_damaged<D: Disk>(
+pub(super) fn save_damaged<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     segment: &Path,
@@ -60,19 +60,19 @@ pub(super) fn keep_damaged<D: Disk>(
     file.read_at(&mut bytes, offset).map_err(unreadable)?;
     // Trailing zeros are preallocated space and not worth saving.
     bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
-    keep(disk, dirs, DAMAGED, last, &bytes)
+    save(disk, dirs, DAMAGED, last, &bytes)
 }
 
 /// Durably writes `bytes` to `<prefix><zxid>`, and removes the files with the lowest zxids if there are too
 /// many.
-fn keep<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
+fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
     let dir = directory(dirs);
     let path = dir.join(format!("{prefix}{:x}", zxid.0));
     // Every attempt uses the same temporary name, so that failed attempts cannot pile up.
     let incoming = dir.join("incoming");
     let write = || -> io::Result<()> {
         disk.create_dir_all(&dir)?;
-        let _directory = disk.sync_dir(&dirs.own())?;
+        let _directory = disk.sync_dir(&dirs.oxkeeper())?;
         let _contents = disk.replace(&incoming, bytes)?;
         // Old copies are removed only now that the new one is on disk, so a failed write does not cost any of
         // them.
@@ -110,7 +110,7 @@ mod tests {
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
         for zxid in 1..=20 {
-            keep(&disk, &dirs, DAMAGED, Zxid(zxid), b"tail").unwrap();
+            save(&disk, &dirs, DAMAGED, Zxid(zxid), b"tail").unwrap();
         }
         let kept = list(&disk, &directory(&dirs), DAMAGED).unwrap();
         assert_eq!((kept.len(), kept[0].0), (CUT_FILES, 13));

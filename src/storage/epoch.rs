@@ -25,7 +25,7 @@ use std::path::PathBuf;
 
 /// The current and the accepted epoch of this server, backed by their files.
 pub struct Epochs<D: Disk> {
-    files: Files<D>,
+    files: EpochFiles<D>,
     current: Durable<u32>,
     accepted: Durable<u32>,
 }
@@ -39,12 +39,12 @@ impl<D: Disk> Epochs<D> {
     /// The member's real epochs are unknown. This function does not access the disk, and the epochs must not
     /// be changed until [`Epochs::recreate`] has been called.
     pub fn unknown(disk: &D, dirs: &Dirs, evidence: &Synced) -> Epochs<D> {
-        let files = Files { disk: disk.clone(), dirs: dirs.clone() };
+        let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
         Epochs { files, current: Durable::new(0, evidence), accepted: Durable::new(0, evidence) }
     }
 
     /// Creates new epoch files with epoch 0. Call this after the damaged files have been set aside.
-    pub fn renew(&mut self) -> Result<()> {
+    pub fn recreate(&mut self) -> Result<()> {
         *self = Epochs::load(&self.files.disk, &self.files.dirs, Zxid::ZERO)?;
         Ok(())
     }
@@ -60,7 +60,7 @@ impl<D: Disk> Epochs<D> {
         // A negative zxid can only come from a malformed file. Clamp it, or this function would write an
         // epoch that it cannot read back.
         let of_zxid = last.max(Zxid::ZERO).epoch();
-        let files = Files { disk: disk.clone(), dirs: dirs.clone() };
+        let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
         let accepted = files.read(ACCEPTED)?;
         let current = files.read(CURRENT)?;
         let mut known = current.unwrap_or(of_zxid);
@@ -80,8 +80,10 @@ impl<D: Disk> Epochs<D> {
             (known, write_current) = (adopted, true);
         } else if of_zxid > known && !interrupted {
             return Err(StorageError::epochs(
-                format!("currentEpoch is {known}, but the last transaction {last} belongs to the later \
-                     epoch {of_zxid}"),
+                format!(
+                    "currentEpoch is {known}, but the last transaction {last} belongs to the later \
+                     epoch {of_zxid}"
+                ),
                 "the snapshots or logs come from another server or are newer than the epoch files: \
                  restore the whole data directory from a single source, or empty it so that this member \
                  fetches all data from the leader",
@@ -114,7 +116,7 @@ impl<D: Disk> Epochs<D> {
     }
 
     /// Returns the current and the accepted epoch, in that order, with proof that they are durable.
-    pub fn promised(&self) -> (Durable<u32>, Durable<u32>) {
+    pub fn durable(&self) -> (Durable<u32>, Durable<u32>) {
         (self.current, self.accepted)
     }
 
@@ -144,12 +146,12 @@ impl<D: Disk> Epochs<D> {
 }
 
 /// Reads and writes the epoch files, which are in the snapshot directory.
-struct Files<D: Disk> {
+struct EpochFiles<D: Disk> {
     disk: D,
     dirs: Dirs,
 }
 
-impl<D: Disk> Files<D> {
+impl<D: Disk> EpochFiles<D> {
     fn path(&self, name: &str) -> PathBuf {
         self.dirs.snap().join(name)
     }
@@ -167,7 +169,9 @@ impl<D: Disk> Files<D> {
             std::str::from_utf8(line).ok().and_then(|t| t.trim_end_matches('\r').parse::<u32>().ok());
         // The epoch is the upper half of a zxid, so an epoch above `i32::MAX` would produce negative zxids.
         let number = number.filter(|epoch| i32::try_from(*epoch).is_ok());
-        number.map(Some).ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not contain a valid epoch"))
+        number
+            .map(Some)
+            .ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not contain a valid epoch"))
     }
 
     fn write(&self, name: &str, epoch: u32) -> Result<Durable<u32>> {
@@ -232,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_of_zookeeper_hold() {
+    fn epochs_are_checked_against_the_log_as_in_zookeeper() {
         assert_eq!(load(&[("currentEpoch", "3"), ("acceptedEpoch", "5")], Zxid::new(3, 1)), Ok((3, 5)));
         assert!(load(&[("currentEpoch", "3"), ("acceptedEpoch", "2")], Zxid::new(3, 1)).is_err());
         assert!(load(&[("currentEpoch", "3"), ("acceptedEpoch", "3")], Zxid::new(4, 1)).is_err());
@@ -246,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_never_go_back_and_order_is_kept() {
+    fn epochs_never_decrease_and_current_never_exceeds_accepted() {
         let (disk, dirs) = with(&[]);
         let mut e = Epochs::load(&disk, &dirs, Zxid(0)).unwrap();
         assert!(e.set_current(1).is_err(), "not accepted yet");

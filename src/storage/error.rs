@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// The location of damage in a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct DamageLocation {
     pub file: PathBuf,
     /// Offset of the first invalid byte or record.
     pub offset: u64,
@@ -23,7 +23,7 @@ pub struct Place {
 
 /// The category of a [`StorageError`], for callers that handle errors differently depending on their cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Trouble {
+pub enum StorageErrorKind {
     /// The disk is full or a quota is exceeded. Nothing was acknowledged, and a retry may succeed.
     Full,
     /// An I/O operation failed. The storage rejects all further writes.
@@ -46,13 +46,13 @@ pub enum Trouble {
 /// operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StorageError {
-    pub trouble: Trouble,
+    pub kind: StorageErrorKind,
     /// A description of what happened.
-    pub what: String,
+    pub message: String,
     /// What the operator can do about it.
-    pub cure: String,
+    pub remedy: String,
     /// The location of the damage, if the error is about a file's contents.
-    pub place: Option<Place>,
+    pub location: Option<DamageLocation>,
 }
 
 /// The result of a storage operation.
@@ -67,54 +67,71 @@ impl StorageError {
         let what =
             if named { format!("{doing}: {text}") } else { format!("{doing} {}: {text}", path.display()) };
         let (trouble, cure) = match e.kind() {
-            _ if is_full(e) => (Trouble::Full, "free some disk space; the server then resumes automatically"),
-            io::ErrorKind::PermissionDenied => {
-                (Trouble::Directory, "give the user that runs the server access to the data directories")
+            _ if is_full(e) => {
+                (StorageErrorKind::Full, "free some disk space; the server then resumes automatically")
             }
-            io::ErrorKind::NotFound => {
-                (Trouble::Directory, "check that the path exists and that dataDir and dataLogDir are correct")
-            }
-            _ => (Trouble::Failed, "check the disk and its file system (see dmesg), then restart the server"),
+            io::ErrorKind::PermissionDenied => (
+                StorageErrorKind::Directory,
+                "give the user that runs the server access to the data directories",
+            ),
+            io::ErrorKind::NotFound => (
+                StorageErrorKind::Directory,
+                "check that the path exists and that dataDir and dataLogDir are correct",
+            ),
+            _ => (
+                StorageErrorKind::Failed,
+                "check the disk and its file system (see dmesg), then restart the server",
+            ),
         };
-        StorageError { trouble, what, cure: cure.into(), place: None }
+        StorageError { kind: trouble, message: what, remedy: cure.into(), location: None }
     }
 
     /// Creates an error for corrupt or missing data at `offset` in `file`.
     pub fn damage(file: &Path, offset: u64, zxid: Option<Zxid>, what: impl Into<String>) -> StorageError {
         StorageError {
-            trouble: Trouble::Damage,
-            what: what.into(),
-            cure: DAMAGE_CURE.into(),
-            place: Some(Place { file: file.to_owned(), offset, zxid }),
+            kind: StorageErrorKind::Damage,
+            message: what.into(),
+            remedy: DAMAGE_REMEDY.into(),
+            location: Some(DamageLocation { file: file.to_owned(), offset, zxid }),
         }
     }
 
     /// Creates an error for a data directory that cannot be used.
     pub fn directory(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
-        StorageError { trouble: Trouble::Directory, what: what.into(), cure: cure.into(), place: None }
+        StorageError {
+            kind: StorageErrorKind::Directory,
+            message: what.into(),
+            remedy: cure.into(),
+            location: None,
+        }
     }
 
     /// Creates an error for epoch files that contradict the log or each other.
     pub fn epochs(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
-        StorageError { trouble: Trouble::Epochs, ..StorageError::directory(what, cure) }
+        StorageError { kind: StorageErrorKind::Epochs, ..StorageError::directory(what, cure) }
     }
 
     /// Creates an error for a request that needs history that this server does not have.
     pub fn unavailable(what: impl Into<String>) -> StorageError {
         let cure = "synchronize from a snapshot of the leader".into();
-        StorageError { trouble: Trouble::Unavailable, what: what.into(), cure, place: None }
+        StorageError {
+            kind: StorageErrorKind::Unavailable,
+            message: what.into(),
+            remedy: cure,
+            location: None,
+        }
     }
 
     /// Creates an error for a violated internal invariant.
     pub fn bug(what: impl Into<String>) -> StorageError {
         let cure = "report this as a bug and include the server log; nothing was written".into();
-        StorageError { trouble: Trouble::Bug, what: what.into(), cure, place: None }
+        StorageError { kind: StorageErrorKind::Bug, message: what.into(), remedy: cure, location: None }
     }
 
     /// Appends a file offset to the message.
-    pub fn at(mut self, offset: u64) -> StorageError {
+    pub fn at_offset(mut self, offset: u64) -> StorageError {
         use std::fmt::Write;
-        let _ = write!(self.what, " (at offset {offset})");
+        let _ = write!(self.message, " (at offset {offset})");
         self
     }
 
@@ -122,60 +139,60 @@ impl StorageError {
     ///
     /// This is needed after a failed sync: the kernel may have dropped the unwritten data, so a retry could
     /// succeed without making that data durable.
-    pub fn final_even_if_full(mut self) -> StorageError {
-        self.trouble = Trouble::Failed;
+    pub fn into_fatal(mut self) -> StorageError {
+        self.kind = StorageErrorKind::Failed;
         self
     }
 
     /// Replaces the default remedy.
-    pub fn cured_by(mut self, cure: impl Into<String>) -> StorageError {
-        self.cure = cure.into();
+    pub fn with_remedy(mut self, cure: impl Into<String>) -> StorageError {
+        self.remedy = cure.into();
         self
     }
 
     /// Returns where the fault lies, which determines the prefix of the message.
     pub fn culprit(&self) -> Culprit {
-        match self.trouble {
-            Trouble::Full | Trouble::Failed | Trouble::Damage => Culprit::Disk,
-            Trouble::Directory | Trouble::Epochs => Culprit::Config,
-            Trouble::Unavailable => Culprit::Refused,
-            Trouble::Bug => Culprit::Bug,
+        match self.kind {
+            StorageErrorKind::Full | StorageErrorKind::Failed | StorageErrorKind::Damage => Culprit::Disk,
+            StorageErrorKind::Directory | StorageErrorKind::Epochs => Culprit::Config,
+            StorageErrorKind::Unavailable => Culprit::Refused,
+            StorageErrorKind::Bug => Culprit::Bug,
         }
     }
 
     /// Returns the exit code for a server that fails to start with this error.
     pub fn exit_code(&self) -> ExitCode {
-        match self.trouble {
-            Trouble::Directory | Trouble::Epochs => ExitCode::DataDir,
+        match self.kind {
+            StorageErrorKind::Directory | StorageErrorKind::Epochs => ExitCode::DataDir,
             _ => ExitCode::Unexpected,
         }
     }
 
     /// Returns whether the files are damaged or inconsistent while the disk itself works.
     pub fn is_damage(&self) -> bool {
-        matches!(self.trouble, Trouble::Damage | Trouble::Epochs)
+        matches!(self.kind, StorageErrorKind::Damage | StorageErrorKind::Epochs)
     }
 
     /// Returns whether the disk is full, in which case the operation may be retried.
     pub fn is_full(&self) -> bool {
-        self.trouble == Trouble::Full
+        self.kind == StorageErrorKind::Full
     }
 }
 
-const DAMAGE_CURE: &str = "restore the data directory from another member or a backup, or run `oxkeeper fsck` to see which \
+const DAMAGE_REMEDY: &str = "restore the data directory from another member or a backup, or run `oxkeeper fsck` to see which \
      data is still intact; nothing was changed";
 
 impl fmt::Display for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.culprit(), self.what)?;
-        if let Some(p) = &self.place {
+        write!(f, "{}: {}", self.culprit(), self.message)?;
+        if let Some(p) = &self.location {
             write!(f, " ({}, offset {}", p.file.display(), p.offset)?;
             if let Some(z) = p.zxid {
                 write!(f, ", zxid {z}")?;
             }
             f.write_str(")")?;
         }
-        write!(f, ". Remedy: {}", self.cure)
+        write!(f, ". Remedy: {}", self.remedy)
     }
 }
 

@@ -11,7 +11,7 @@
 //! * No log record of the old history is ever replayed on top of the new snapshot.
 
 use super::error::{Result, StorageError};
-use super::mark::Marks;
+use super::mark::MarkFiles;
 use super::names::{self, Dirs};
 use super::snapshot::{SnapshotWriter, ZxidDigest};
 use super::{committed, log_witness, set_aside};
@@ -20,7 +20,7 @@ use crate::types::Zxid;
 
 /// The optional trailers at the end of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Tail {
+pub struct SnapshotTrailers {
     /// The digest of the tree. Present if `digest.enabled` is set.
     pub digest: Option<ZxidDigest>,
     /// The last processed zxid. Present if `serializeLastProcessedZxid.enabled` is set.
@@ -31,13 +31,13 @@ pub struct Tail {
 pub(super) fn install<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    marks: &mut Marks<D>,
+    marks: &mut MarkFiles<D>,
     writer: SnapshotWriter<D>,
-    tail: Tail,
+    tail: SnapshotTrailers,
 ) -> Result<Durable<Zxid>> {
     let zxid = writer.zxid();
     // The recorded commit point describes the old history, so it must not survive the switch.
-    committed::forget_after(disk, dirs, Zxid::ZERO)?;
+    committed::remove_if_after(disk, dirs, Zxid::ZERO)?;
     // Record the intent in the marks. Recovery discards the old history only if it finds both this record and
     // a snapshot with this zxid, so a crash before the rename below leaves the old history in effect. The
     // marks are written twice to update both copies, because recovery falls back to the older copy if the
@@ -48,7 +48,7 @@ pub(super) fn install<D: Disk>(
     // This syncs and renames the snapshot, which is the commit point of the installation. After a crash
     // between here and the next update of the marks, recovery removes the old files itself.
     let durable = writer.finish(tail.digest, tail.last_zxid)?;
-    discard(disk, dirs, zxid)?;
+    remove_replaced_history(disk, dirs, zxid)?;
     // The old files are durably gone. Clear the intent before anything is appended, or the next recovery
     // would discard the new log segments as well.
     marks.change(|m| {
@@ -60,7 +60,7 @@ pub(super) fn install<D: Disk>(
     marks.write(true)?;
     log_witness::record(disk, dirs, marks)?;
     // If this member was repairing itself after damage, it now has a database again.
-    set_aside::learned(disk, dirs)?;
+    set_aside::remove_marker(disk, dirs)?;
     Ok(durable.map(|_| zxid))
 }
 
@@ -68,7 +68,7 @@ pub(super) fn install<D: Disk>(
 ///
 /// The removals may reach the disk in any order. Recovery calls this function again if an installation was
 /// interrupted.
-pub(super) fn discard<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
+pub(super) fn remove_replaced_history<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
     let (snap, log) = (dirs.snap(), dirs.log());
     for s in names::snapshots(disk, &snap)?.iter().filter(|s| s.zxid > zxid) {
         remove(disk, &s.path)?;

@@ -48,25 +48,25 @@ pub struct SegmentMark {
 
 /// The result of comparing a mark with its segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Judgement {
+pub enum MarkVerdict {
     /// The segment contains all the data that the mark covers.
-    Holds,
+    Intact,
     /// Another server has truncated the file at a record boundary or recreated it, so the mark no longer
     /// applies.
     Foreign,
     /// Data that the mark covers is missing or corrupt.
-    Broken,
+    Damaged,
 }
 
 /// The result of reading a segment to its end, for comparison with its mark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reading {
+pub struct SegmentScan {
     /// Length of the file, including preallocated space.
     pub len: u64,
     /// Offset of the end of the last valid record.
     pub end: u64,
     /// Whether reading stopped at zero padding or at the end of the file, rather than at invalid data.
-    pub regular: bool,
+    pub clean_end: bool,
     /// Checksum of the first valid record.
     pub first: Option<u32>,
     /// Adler-32 checksum of the bytes that the mark covers, or `None` if no record ends exactly at the marked
@@ -76,26 +76,26 @@ pub struct Reading {
 
 impl SegmentMark {
     /// Compares this mark with the contents of its segment.
-    pub fn judge(&self, r: &Reading) -> Judgement {
+    pub fn check(&self, r: &SegmentScan) -> MarkVerdict {
         // The segment was written without syncs, so the mark guarantees nothing.
         if self.size == 0 {
-            return Judgement::Holds;
+            return MarkVerdict::Intact;
         }
         // The records have valid checksums but are not the ones that were marked. Damage would have
         // invalidated them, so another server must have written them.
         let renewed = self.first != 0 && r.first.is_some_and(|f| f != self.first);
         if renewed || r.sum_at_mark.is_some_and(|s| s != self.sum) {
-            return Judgement::Foreign;
+            return MarkVerdict::Foreign;
         }
         if r.end >= self.size {
             // The valid records reach the marked offset. If none of them ends exactly there, they are not the
             // records that were synced.
-            return if r.sum_at_mark.is_some() { Judgement::Holds } else { Judgement::Foreign };
+            return if r.sum_at_mark.is_some() { MarkVerdict::Intact } else { MarkVerdict::Foreign };
         }
         // The valid records end before the marked offset. ZooKeeper's truncation leaves a file that ends
         // exactly at the end of a record, without padding. Anything else is treated as damage.
-        let cut = r.regular && r.len == r.end && r.end > HEADER as u64;
-        if cut { Judgement::Foreign } else { Judgement::Broken }
+        let cut = r.clean_end && r.len == r.end && r.end > HEADER as u64;
+        if cut { MarkVerdict::Foreign } else { MarkVerdict::Damaged }
     }
 }
 
@@ -121,7 +121,7 @@ pub struct MarkSet {
 
 impl MarkSet {
     /// Returns the mark of the segment whose file name contains the zxid `name`.
-    pub fn of(&self, name: Zxid) -> Option<&SegmentMark> {
+    pub fn get(&self, name: Zxid) -> Option<&SegmentMark> {
         self.segments.iter().find(|s| s.name == name)
     }
 
@@ -207,7 +207,7 @@ fn segment(line: &str) -> Option<SegmentMark> {
 }
 
 /// The two mark files, together with the in-memory marks that are written to them.
-pub struct Marks<D: Disk> {
+pub struct MarkFiles<D: Disk> {
     disk: D,
     dirs: Dirs,
     set: MarkSet,
@@ -215,10 +215,10 @@ pub struct Marks<D: Disk> {
     /// Whether the last write was not synced.
     unsynced: bool,
     /// Whether `set` has changed since it was last written.
-    stale: bool,
+    dirty: bool,
 }
 
-impl<D: Disk> Marks<D> {
+impl<D: Disk> MarkFiles<D> {
     /// Reads both files and returns the newer valid copy. A copy that is unreadable or corrupt is ignored.
     pub fn load(disk: &D, dirs: &Dirs) -> Option<MarkSet> {
         paths(dirs)
@@ -228,8 +228,8 @@ impl<D: Disk> Marks<D> {
     }
 
     /// Creates a writer that continues from `set`. The files are opened on the first write.
-    pub fn new(disk: D, dirs: Dirs, set: MarkSet) -> Marks<D> {
-        Marks { disk, dirs, set, files: None, unsynced: false, stale: true }
+    pub fn new(disk: D, dirs: Dirs, set: MarkSet) -> MarkFiles<D> {
+        MarkFiles { disk, dirs, set, files: None, unsynced: false, dirty: true }
     }
 
     /// Returns the in-memory marks, including changes that have not been written yet.
@@ -240,7 +240,7 @@ impl<D: Disk> Marks<D> {
     /// Changes the marks in memory. Call [`MarkFiles::write`] to store them.
     pub fn change(&mut self, edit: impl FnOnce(&mut MarkSet)) {
         edit(&mut self.set);
-        self.stale = true;
+        self.dirty = true;
     }
 
     /// Writes the marks over the older of the two copies. If `sync` is set, that copy is durable on return.
@@ -258,18 +258,18 @@ impl<D: Disk> Marks<D> {
             let _synced = file.sync().map_err(|e| io(&e))?;
         }
         self.unsynced = !sync;
-        self.stale = false;
+        self.dirty = false;
         Ok(())
     }
 
     /// Writes the marks if they have changed, without a sync.
     pub fn refresh(&mut self) -> Result<()> {
-        if self.stale { self.write(false) } else { Ok(()) }
+        if self.dirty { self.write(false) } else { Ok(()) }
     }
 
     /// Writes and syncs both copies, unless the latest marks have already been synced.
-    pub fn settle(&mut self) -> Result<()> {
-        if self.stale || self.unsynced {
+    pub fn sync(&mut self) -> Result<()> {
+        if self.dirty || self.unsynced {
             self.write(true)?;
             self.write(true)?;
         }
@@ -291,7 +291,7 @@ impl<D: Disk> Marks<D> {
     /// Opens both files, creating them and their directory if necessary. Their directory entries are durable
     /// on return.
     fn open(&self) -> Result<[D::File; 2]> {
-        let own = self.dirs.own();
+        let own = self.dirs.oxkeeper();
         let folder = |e: std::io::Error| StorageError::io("cannot create", &own, &e);
         if !self.disk.exists(&own).map_err(folder)? {
             self.disk.create_dir_all(&own).map_err(folder)?;
@@ -316,7 +316,7 @@ impl<D: Disk> Marks<D> {
 }
 
 fn paths(dirs: &Dirs) -> [PathBuf; 2] {
-    [dirs.own().join("mark.0"), dirs.own().join("mark.1")]
+    [dirs.oxkeeper().join("mark.0"), dirs.oxkeeper().join("mark.1")]
 }
 
 #[cfg(test)]
@@ -328,13 +328,13 @@ mod tests {
         SegmentMark { name: Zxid(name), size, sum: 7, first: 9, last: Zxid(name + 5) }
     }
 
-    fn reading(len: u64, end: u64) -> Reading {
+    fn reading(len: u64, end: u64) -> SegmentScan {
         let sum_at_mark = (end >= 500).then_some(7);
-        Reading { len, end, regular: true, first: Some(9), sum_at_mark }
+        SegmentScan { len, end, clean_end: true, first: Some(9), sum_at_mark }
     }
 
     #[test]
-    fn a_set_comes_back_and_no_flip_goes_unseen() {
+    fn marks_round_trip_and_every_bit_flip_is_detected() {
         let installing = Some(Zxid(0xabc));
         let mut set = MarkSet { number: 3, installing, doubtful: true, ..MarkSet::default() };
         (1..40).for_each(|i| set.put(mark(i * 10, 100)));
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_we_would_not_write_is_no_mark() {
+    fn out_of_range_values_are_rejected() {
         let text = |number: u64, floor: &str| {
             let body = format!("oxkeeper-mark 1\nnumber {number}\nfloor {floor}\n");
             format!("{body}sum {:08x}\n", crc32fast::hash(body.as_bytes()))
@@ -367,29 +367,32 @@ mod tests {
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/z")).unwrap();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
-        assert_eq!(Marks::load(&disk, &dirs), None);
-        let mut marks = Marks::new(disk.clone(), dirs.clone(), MarkSet::default());
+        assert_eq!(MarkFiles::load(&disk, &dirs), None);
+        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), MarkSet::default());
         for size in [100, 200] {
             marks.change(|s| s.put(mark(1, size)));
             marks.write(true).unwrap();
         }
-        let size = |d: &MemDisk| Marks::load(d, &dirs).unwrap().segments[0].size;
+        let size = |d: &MemDisk| MarkFiles::load(d, &dirs).unwrap().segments[0].size;
         assert_eq!(size(&disk), 200);
         disk.damage(Path::new("/z/oxkeeper/mark.0"), |f| f[20] ^= 0xff);
         assert_eq!(size(&disk), 100);
     }
 
     #[test]
-    fn only_a_cut_behind_a_record_is_taken_for_zookeepers() {
+    fn a_truncation_by_zookeeper_is_distinguished_from_damage() {
         let m = mark(1, 500);
-        assert_eq!(m.judge(&reading(1000, 500)), Judgement::Holds);
-        assert_eq!(m.judge(&reading(1000, 700)), Judgement::Holds);
-        assert_eq!(m.judge(&reading(300, 300)), Judgement::Foreign, "cut");
-        assert_eq!(m.judge(&reading(1000, 300)), Judgement::Broken, "zeros where records were");
-        assert_eq!(m.judge(&Reading { regular: false, ..reading(300, 300) }), Judgement::Broken);
-        assert_eq!(m.judge(&Reading { first: Some(1), ..reading(300, 200) }), Judgement::Foreign);
-        assert_eq!(m.judge(&Reading { sum_at_mark: Some(1), ..reading(1000, 600) }), Judgement::Foreign);
-        assert_eq!(m.judge(&Reading { sum_at_mark: None, ..reading(1000, 600) }), Judgement::Foreign);
-        assert_eq!(m.judge(&Reading { first: None, ..reading(16, 16) }), Judgement::Broken);
+        assert_eq!(m.check(&reading(1000, 500)), MarkVerdict::Intact);
+        assert_eq!(m.check(&reading(1000, 700)), MarkVerdict::Intact);
+        assert_eq!(m.check(&reading(300, 300)), MarkVerdict::Foreign, "cut");
+        assert_eq!(m.check(&reading(1000, 300)), MarkVerdict::Damaged, "zeros where records were");
+        assert_eq!(m.check(&SegmentScan { clean_end: false, ..reading(300, 300) }), MarkVerdict::Damaged);
+        assert_eq!(m.check(&SegmentScan { first: Some(1), ..reading(300, 200) }), MarkVerdict::Foreign);
+        assert_eq!(
+            m.check(&SegmentScan { sum_at_mark: Some(1), ..reading(1000, 600) }),
+            MarkVerdict::Foreign
+        );
+        assert_eq!(m.check(&SegmentScan { sum_at_mark: None, ..reading(1000, 600) }), MarkVerdict::Foreign);
+        assert_eq!(m.check(&SegmentScan { first: None, ..reading(16, 16) }), MarkVerdict::Damaged);
     }
 }

@@ -42,12 +42,12 @@ pub mod verify;
 mod tests;
 
 pub use epoch::Epochs;
-pub use error::{Notice, Place, Result, StorageError, Trouble};
-pub use install::Tail;
+pub use error::{DamageLocation, Notice, Result, StorageError, StorageErrorKind};
+pub use install::SnapshotTrailers;
 pub use log::iter::LogReader;
 pub use log::write::{Appended, LogEntry, LogRules};
 pub use names::{Dirs, SnapshotFile};
-pub use recover::{Fresh, Loader, Recovered, Rules, recover};
+pub use recover::{DatabaseLoader, EmptySnapshot, RecoveredStorage, StorageRules, recover};
 pub use snapshot::{SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest};
-pub use space::{Health, Room};
+pub use space::{DiskHealth, SpaceThresholds};
 pub use store::{Database, Storage};

@@ -37,7 +37,7 @@ impl Dirs {
     }
 
     /// Returns the directory that holds Oxkeeper's own files, such as the durable marks and the reserve file.
-    pub fn own(&self) -> PathBuf {
+    pub fn oxkeeper(&self) -> PathBuf {
         self.data_log.join("oxkeeper")
     }
 
@@ -79,7 +79,7 @@ pub fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
 }
 
 /// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
-pub const UNDER_CONSTRUCTION: &str = "tmp.oxkeeper.";
+pub const TEMP_PREFIX: &str = "tmp.oxkeeper.";
 
 /// Parses the zxid from the file name of a log segment. Returns `None` for any other name.
 pub fn log_zxid(name: &str) -> Option<Zxid> {
@@ -120,7 +120,7 @@ pub struct SnapshotFile {
 
 /// A log segment in the log directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LogFile {
+pub struct SegmentFile {
     /// The zxid in the file name, which is that of the segment's first record.
     pub first: Zxid,
     pub path: PathBuf,
@@ -128,7 +128,7 @@ pub struct LogFile {
 
 /// Lists the snapshots in `dir`, newest first. If two have the same zxid, the uncompressed one comes first.
 pub fn snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>> {
-    let mut found: Vec<SnapshotFile> = names(disk, dir)?
+    let mut found: Vec<SnapshotFile> = file_names(disk, dir)?
         .into_iter()
         .filter_map(|n| {
             let (zxid, compression) = snapshot_zxid(&n)?;
@@ -140,10 +140,10 @@ pub fn snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SnapshotFile>> {
 }
 
 /// Lists the log segments in `dir`, oldest first.
-pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<LogFile>> {
-    let mut found: Vec<LogFile> = names(disk, dir)?
+pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SegmentFile>> {
+    let mut found: Vec<SegmentFile> = file_names(disk, dir)?
         .into_iter()
-        .filter_map(|n| Some(LogFile { first: log_zxid(&n)?, path: dir.join(n) }))
+        .filter_map(|n| Some(SegmentFile { first: log_zxid(&n)?, path: dir.join(n) }))
         .collect();
     found.sort_by_key(|l| l.first);
     Ok(found)
@@ -152,13 +152,13 @@ pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<LogFile>> {
 /// Returns the segments that may contain transactions after `zxid` (`FileTxnLog.getLogFiles`).
 ///
 /// These are the newest segment that starts at or before `zxid`, and all later ones.
-pub fn logs_after(logs: &[LogFile], zxid: Zxid) -> &[LogFile] {
+pub fn logs_after(logs: &[SegmentFile], zxid: Zxid) -> &[SegmentFile] {
     let older = logs.iter().take_while(|l| l.first <= zxid).count();
     logs.get(older.saturating_sub(1)..).unwrap_or(&[])
 }
 
 /// Lists the names of the files in `dir`, without subdirectories.
-pub fn names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
+pub fn file_names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
     let entries = disk.list(dir).map_err(|e| StorageError::io("cannot list", dir, &e))?;
     Ok(entries.into_iter().filter(|e| !e.is_dir).map(|e| e.name).collect())
 }
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_not_ours() {
+    fn unrelated_file_names_are_ignored() {
         for name in ["snapshot.5.tmp", "snapshot.", "snapshot.-1", "snapshot.5.gz.x", "snapshots.5", "myid"] {
             assert_eq!(snapshot_zxid(name), None, "{name}");
         }
@@ -188,8 +188,8 @@ mod tests {
 
     #[test]
     fn the_logs_after_a_snapshot_begin_with_the_one_that_may_reach_beyond_it() {
-        let logs: Vec<LogFile> =
-            [1, 10, 20].iter().map(|z| LogFile { first: Zxid(*z), path: PathBuf::new() }).collect();
+        let logs: Vec<SegmentFile> =
+            [1, 10, 20].iter().map(|z| SegmentFile { first: Zxid(*z), path: PathBuf::new() }).collect();
         let firsts = |z: i64| logs_after(&logs, Zxid(z)).iter().map(|l| l.first.0).collect::<Vec<_>>();
         assert_eq!(firsts(0), [1, 10, 20]);
         assert_eq!(firsts(10), [10, 20]);

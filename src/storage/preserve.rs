@@ -96,7 +96,7 @@ fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     }
     let folder = Dirs::new(root, root).snap();
     if disk.exists(&folder)? {
-        empty(disk, &folder)?;
+        remove_files_in(disk, &folder)?;
         let _emptied = disk.sync_dir(&folder)?;
         disk.remove_dir(&folder)?;
         let _removed = disk.sync_dir(root)?;
@@ -119,11 +119,11 @@ fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result
     let logs = snapshot.as_ref().map_or(&logs[..], |snapshot| names::logs_after(&logs, snapshot.zxid));
     let mut files = snapshot.iter().map(|snapshot| &snapshot.path).chain(logs.iter().map(|log| &log.path));
     // Discard any files from an interrupted attempt.
-    disk.create_dir_all(&folder).and_then(|()| empty(disk, &folder)).map_err(failed)?;
+    disk.create_dir_all(&folder).and_then(|()| remove_files_in(disk, &folder)).map_err(failed)?;
     if let Err(e) = files.try_for_each(|file| copy(disk, file, &folder)) {
         // A partial copy would keep the disk full. If this cleanup fails too, the original error is still the
         // one to report.
-        let _ = empty(disk, &folder);
+        let _ = remove_files_in(disk, &folder);
         return Err(failed(e));
     }
     // The file contents are already synced. Sync the directory entries as well before the README declares the
@@ -135,7 +135,7 @@ fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result
     Ok(root)
 }
 
-fn empty<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
+fn remove_files_in<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
     disk.list(folder)?.iter().try_for_each(|entry| disk.remove(&folder.join(&entry.name)))
 }
 

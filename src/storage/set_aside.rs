@@ -26,17 +26,17 @@ pub const KEPT: u32 = 3;
 pub(super) const MARKER: &str = "relearn";
 const REASON: &str = "reason.txt";
 /// The files in the `oxkeeper` directory that describe the history and are meaningless without it.
-pub(super) const OURS: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
+pub(super) const HISTORY_METADATA: [&str; 4] = ["mark.0", "mark.1", "exact-from", super::committed::NAME];
 
 /// The contents of the marker file `relearn`.
-struct Relearn {
+struct RelearnMarker {
     set: u32,
     /// Whether all files have been moved into the set's directories.
     moved: bool,
     reason: String,
 }
 
-impl Relearn {
+impl RelearnMarker {
     fn encode(&self) -> Vec<u8> {
         let state = if self.moved { "moved" } else { "moving" };
         let mut text = format!("{state} {}\n{}\n", self.set, self.reason);
@@ -47,7 +47,7 @@ impl Relearn {
         text.into_bytes()
     }
 
-    fn decode(bytes: &[u8]) -> Option<Relearn> {
+    fn decode(bytes: &[u8]) -> Option<RelearnMarker> {
         let text = String::from_utf8_lossy(bytes);
         let (first, reason) = text.split_once('\n')?;
         let (state, set) = first.split_once(' ')?;
@@ -57,23 +57,24 @@ impl Relearn {
             _ => return None,
         };
         let set = set.parse().ok().filter(|set| (1..=KEPT).contains(set))?;
-        Some(Relearn { set, moved, reason: reason.trim_end().to_owned() })
+        Some(RelearnMarker { set, moved, reason: reason.trim_end().to_owned() })
     }
 
-    fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<Relearn>> {
-        let path = dirs.own().join(MARKER);
+    fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<RelearnMarker>> {
+        let path = dirs.oxkeeper().join(MARKER);
         let io = |e: std::io::Error| StorageError::io("cannot read", &path, &e);
         if !disk.exists(&path).map_err(io)? {
             return Ok(None);
         }
         let bytes = disk.read_small(&path, MARK_FILE_BYTES).map_err(io)?;
-        let said = Relearn::decode(&bytes);
-        said.map(Some)
-            .ok_or_else(|| StorageError::damage(&path, 0, None, "the file does not name a valid set of damaged files"))
+        let said = RelearnMarker::decode(&bytes);
+        said.map(Some).ok_or_else(|| {
+            StorageError::damage(&path, 0, None, "the file does not name a valid set of damaged files")
+        })
     }
 
     fn write<D: Disk>(&self, disk: &D, dirs: &Dirs) -> Result<()> {
-        let path = dirs.own().join(MARKER);
+        let path = dirs.oxkeeper().join(MARKER);
         let written = disk.replace(&path, &self.encode());
         written.map(drop).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
@@ -82,7 +83,7 @@ impl Relearn {
     ///
     /// Every step can be repeated, so recovery calls this again after a crash at any point.
     fn complete<D: Disk>(&mut self, disk: &D, dirs: &Dirs) -> Result<()> {
-        let [snap, log] = folders(dirs, self.set);
+        let [snap, log] = set_directories(dirs, self.set);
         for (folder, parent) in [(&snap, dirs.data()), (&log, dirs.data_log())] {
             let io = |e: std::io::Error| StorageError::io("cannot create", folder, &e);
             disk.create_dir_all(folder).map_err(io)?;
@@ -91,7 +92,7 @@ impl Relearn {
         let path = snap.join(REASON);
         let told = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
         let _told = told.map_err(|e| StorageError::io("cannot write", &path, &e))?;
-        move_files(disk, &dirs.own(), &log, |name| OURS.contains(&name))?;
+        move_files(disk, &dirs.oxkeeper(), &log, |name| HISTORY_METADATA.contains(&name))?;
         move_files(disk, &dirs.log(), &log, |_| true)?;
         move_files(disk, &dirs.snap(), &snap, |_| true)?;
         // This must be durable before new files are created in `version-2`. Otherwise the next recovery would
@@ -102,7 +103,7 @@ impl Relearn {
 }
 
 /// Returns the two directories of a set: the one for snapshots and the one for logs.
-fn folders(dirs: &Dirs, set: u32) -> [PathBuf; 2] {
+fn set_directories(dirs: &Dirs, set: u32) -> [PathBuf; 2] {
     let name = format!("version-2.damaged-{set}");
     [dirs.data().join(&name), dirs.data_log().join(&name)]
 }
@@ -124,20 +125,21 @@ fn move_files<D: Disk>(disk: &D, from: &Path, to: &Path, which: impl Fn(&str) ->
 
 /// Returns the number of sets that exist.
 pub fn count<D: Disk>(disk: &D, dirs: &Dirs) -> u32 {
-    let there = |set: &u32| folders(dirs, *set).iter().any(|f| disk.exists(f).unwrap_or(true));
+    let there = |set: &u32| set_directories(dirs, *set).iter().any(|f| disk.exists(f).unwrap_or(true));
     (1..=KEPT).filter(there).count() as u32
 }
 
 /// Returns an unused set number, or `None` if there are already [`KEPT`] sets.
-pub(super) fn free<D: Disk>(disk: &D, dirs: &Dirs) -> Option<u32> {
-    (1..=KEPT).find(|set| folders(dirs, *set).iter().all(|f| disk.exists(f).is_ok_and(|there| !there)))
+pub(super) fn unused_set<D: Disk>(disk: &D, dirs: &Dirs) -> Option<u32> {
+    (1..=KEPT)
+        .find(|set| set_directories(dirs, *set).iter().all(|f| disk.exists(f).is_ok_and(|there| !there)))
 }
 
 /// Moves the logs, snapshots, epoch files and marks into the given set, and records `reason` there.
 ///
 /// The call may be repeated if it fails because the disk is full.
 pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, set: u32, reason: &str) -> Result<()> {
-    let mut relearn = Relearn { set, moved: false, reason: reason.to_owned() };
+    let mut relearn = RelearnMarker { set, moved: false, reason: reason.to_owned() };
     relearn.write(disk, dirs)?;
     relearn.complete(disk, dirs)
 }
@@ -146,7 +148,7 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, set: u32, reason: &str) 
 ///
 /// Returns whether the marker exists, in which case an empty database must not be trusted.
 pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
-    let Some(mut relearn) = Relearn::load(disk, dirs)? else { return Ok(false) };
+    let Some(mut relearn) = RelearnMarker::load(disk, dirs)? else { return Ok(false) };
     if !relearn.moved {
         relearn.complete(disk, dirs)?;
     }
@@ -155,12 +157,12 @@ pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
 
 /// Removes the marker. Call this once a leader's snapshot has been installed and the member has a database
 /// again.
-pub(super) fn learned<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
-    let path = dirs.own().join(MARKER);
+pub(super) fn remove_marker<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
+    let path = dirs.oxkeeper().join(MARKER);
     let io = |e: std::io::Error| StorageError::io("cannot remove", &path, &e);
     if disk.exists(&path).map_err(io)? {
         disk.remove(&path).map_err(io)?;
-        let _name = disk.sync_dir(&dirs.own()).map_err(io)?;
+        let _name = disk.sync_dir(&dirs.oxkeeper()).map_err(io)?;
     }
     Ok(())
 }

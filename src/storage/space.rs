@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 /// The state of the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Health {
+pub enum DiskHealth {
     /// All writes are accepted.
     #[default]
     Good,
@@ -28,7 +28,7 @@ pub enum Health {
 
 /// Free-space thresholds and the size of the reserve file, in bytes. Production uses the defaults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Room {
+pub struct SpaceThresholds {
     /// The disk counts as full when less than this is free.
     pub full_below: u64,
     /// A full disk counts as healthy again when at least this much is free.
@@ -37,17 +37,17 @@ pub struct Room {
     pub reserve: u64,
 }
 
-impl Default for Room {
-    fn default() -> Room {
-        Room { full_below: DISK_FULL_BELOW, good_from: DISK_GOOD_FROM, reserve: DISK_RESERVE }
+impl Default for SpaceThresholds {
+    fn default() -> SpaceThresholds {
+        SpaceThresholds { full_below: DISK_FULL_BELOW, good_from: DISK_GOOD_FROM, reserve: DISK_RESERVE }
     }
 }
 
 /// Monitors free space on the file systems of the log and snapshot directories.
-pub struct Space<D: Disk> {
+pub struct SpaceMonitor<D: Disk> {
     disk: D,
     dirs: Dirs,
-    room: Room,
+    thresholds: SpaceThresholds,
     full: bool,
     /// Whether a log write has failed for lack of space, and free space has not recovered since.
     exhausted: bool,
@@ -55,11 +55,11 @@ pub struct Space<D: Disk> {
     reserve: bool,
 }
 
-impl<D: Disk> Space<D> {
+impl<D: Disk> SpaceMonitor<D> {
     /// Creates a monitor that assumes there is enough space until the first call to [`SpaceMonitor::check`].
-    pub fn new(disk: D, dirs: Dirs, room: Room) -> Space<D> {
-        let reserve = disk.exists(&dirs.own().join(RESERVE)).unwrap_or(false);
-        Space { disk, dirs, room, full: false, exhausted: false, reserve }
+    pub fn new(disk: D, dirs: Dirs, room: SpaceThresholds) -> SpaceMonitor<D> {
+        let reserve = disk.exists(&dirs.oxkeeper().join(RESERVE)).unwrap_or(false);
+        SpaceMonitor { disk, dirs, thresholds: room, full: false, exhausted: false, reserve }
     }
 
     /// Returns whether writes that would grow the database should be refused.
@@ -83,7 +83,7 @@ impl<D: Disk> Space<D> {
         if log.is_none() && self.exhausted {
             // The file system does not report its size, so the only way to find out whether space has been
             // freed is to try to recreate the reserve file.
-            self.reserve = self.reserve || self.make_reserve().is_ok();
+            self.reserve = self.reserve || self.create_reserve().is_ok();
             if !self.reserve {
                 return;
             }
@@ -91,15 +91,15 @@ impl<D: Disk> Space<D> {
         let free = log.into_iter().chain(snap).map(|space| space.free).min().unwrap_or(u64::MAX);
         // While the reserve file is missing, the space that it needs does not count as free. Otherwise
         // removing the file would look like a recovery, and recreating it could fill the disk again.
-        let kept = if self.reserve { 0 } else { self.room.reserve };
+        let kept = if self.reserve { 0 } else { self.thresholds.reserve };
         if self.full {
-            self.full = free < self.room.good_from + kept;
+            self.full = free < self.thresholds.good_from + kept;
         } else {
-            self.full = free < self.room.full_below;
+            self.full = free < self.thresholds.full_below;
         }
-        self.exhausted &= free < self.room.full_below + kept;
-        if !self.full && !self.reserve && free >= self.room.good_from + kept {
-            self.reserve = self.make_reserve().is_ok();
+        self.exhausted &= free < self.thresholds.full_below + kept;
+        if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
+            self.reserve = self.create_reserve().is_ok();
         }
     }
 
@@ -107,12 +107,12 @@ impl<D: Disk> Space<D> {
     /// allocated. Returns `true` if its size is unknown.
     pub fn has_room_for(&self, bytes: u64) -> bool {
         let free = self.disk.space(&self.dirs.log()).ok().flatten().map_or(u64::MAX, |s| s.free);
-        free >= bytes.saturating_add(self.room.good_from)
+        free >= bytes.saturating_add(self.thresholds.good_from)
     }
 
     /// Records that the log has run out of space, and removes the reserve file. Returns whether a reserve
     /// file was removed.
-    pub fn give_up_reserve(&mut self) -> bool {
+    pub fn release_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
         let had = self.reserve && self.disk.remove(&self.path()).is_ok();
         self.reserve = false;
@@ -120,18 +120,19 @@ impl<D: Disk> Space<D> {
     }
 
     fn path(&self) -> PathBuf {
-        self.dirs.own().join(RESERVE)
+        self.dirs.oxkeeper().join(RESERVE)
     }
 
-    fn make_reserve(&self) -> std::io::Result<()> {
-        if self.room.reserve == 0 {
+    fn create_reserve(&self) -> std::io::Result<()> {
+        if self.thresholds.reserve == 0 {
             return Ok(());
         }
-        let own = self.dirs.own();
+        let own = self.dirs.oxkeeper();
         if !self.disk.exists(&own)? {
             self.disk.create_dir_all(&own)?;
         }
-        let made = self.disk.create_new(&self.path()).and_then(|mut f| f.preallocate(self.room.reserve));
+        let made =
+            self.disk.create_new(&self.path()).and_then(|mut f| f.preallocate(self.thresholds.reserve));
         if made.is_err() {
             let _ = self.disk.remove(&self.path());
         }
@@ -147,18 +148,18 @@ mod tests {
     use crate::disk::mem::MemDisk;
     use std::path::Path;
 
-    const ROOM: Room = Room { full_below: 100, good_from: 200, reserve: 50 };
+    const ROOM: SpaceThresholds = SpaceThresholds { full_below: 100, good_from: 200, reserve: 50 };
 
     #[test]
     fn a_file_system_without_a_size_is_full_only_after_a_failed_write() {
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/z/version-2")).unwrap();
         disk.hide_size(Path::new("/z"));
-        let mut space = Space::new(disk.clone(), Dirs::new(Path::new("/z"), Path::new("/z")), ROOM);
+        let mut space = SpaceMonitor::new(disk.clone(), Dirs::new(Path::new("/z"), Path::new("/z")), ROOM);
         space.check();
         assert!(!space.is_full() && space.has_room_for(1 << 30));
 
-        assert!(space.give_up_reserve());
+        assert!(space.release_reserve());
         disk.set_capacity(Some(ROOM.reserve - 1));
         space.check();
         assert!(space.is_full() && space.is_exhausted());
@@ -174,18 +175,18 @@ mod tests {
             let disk = MemDisk::new();
             disk.hide_size(Path::new(hidden));
             disk.set_capacity(Some(ROOM.full_below - 1));
-            let mut space = Space::new(disk, Dirs::new(Path::new("/a"), Path::new("/b")), ROOM);
+            let mut space = SpaceMonitor::new(disk, Dirs::new(Path::new("/a"), Path::new("/b")), ROOM);
             space.check();
             assert!(space.is_full(), "{hidden}");
         }
     }
 
     #[test]
-    fn the_state_has_a_distance_and_the_reserve_comes_back() {
+    fn the_full_state_has_hysteresis_and_the_reserve_is_recreated() {
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/z/version-2")).unwrap();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
-        let mut space = Space::new(disk.clone(), dirs, ROOM);
+        let mut space = SpaceMonitor::new(disk.clone(), dirs, ROOM);
         let mut at = |capacity: u64| {
             disk.set_capacity(Some(capacity));
             space.check();
@@ -196,8 +197,8 @@ mod tests {
         assert_eq!(at(99 + 50), (true, true));
         assert_eq!(at(199 + 50), (true, true), "and stays full");
         assert_eq!(at(200 + 50), (false, true));
-        assert!(!space.is_exhausted() && space.give_up_reserve() && space.is_exhausted());
-        assert!(!space.give_up_reserve());
+        assert!(!space.is_exhausted() && space.release_reserve() && space.is_exhausted());
+        assert!(!space.release_reserve());
         for (capacity, exhausted) in [(149, true), (150, false), (249, false)] {
             disk.set_capacity(Some(capacity));
             space.check();

@@ -9,16 +9,16 @@
 //! * A truncation or a snapshot installation durably updates the marks before it removes data that they
 //!   cover.
 
-use super::error::{Notice, Result, StorageError, Trouble};
+use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::log::index::LogIndex;
 use super::log::iter::{LogIter, LogReader};
 use super::log::position::LogPosition;
 use super::log::write::{Appended, LogEntry, LogWriter};
 use super::mark::{MarkSet, SegmentMark};
 use super::names::{self, Dirs};
-use super::recover::{Examined, Loader, Rules, examine_and_index};
+use super::recover::{DatabaseLoader, Examined, StorageRules, examine_and_index};
 use super::snapshot::SnapshotWriter;
-use super::space::{Health, Space};
+use super::space::{DiskHealth, SpaceMonitor};
 use super::{committed, cut, install, preserve, purge, set_aside, truncate};
 use crate::disk::{Disk, Durable, Synced};
 use crate::types::{Generation, Zxid, mutant};
@@ -40,20 +40,20 @@ pub enum Database {
 pub struct Storage<D: Disk> {
     disk: D,
     dirs: Dirs,
-    rules: Rules,
+    rules: StorageRules,
     log: LogWriter<D>,
     index: LogIndex,
-    space: Space<D>,
+    space: SpaceMonitor<D>,
     /// The first fatal error. Once it is set, every later operation on the log returns it.
-    latched: Option<StorageError>,
+    fatal_error: Option<StorageError>,
     /// Bytes appended since free space was last checked.
     since_check: u64,
-    damaged: Option<Damaged>,
+    damaged: Option<DamagedFiles>,
     database: Database,
 }
 
 /// Damaged files, which stay untouched until a leader is available to replace them.
-struct Damaged {
+struct DamagedFiles {
     /// The number of the set that the files will be moved to (see [`set_aside`]).
     set: u32,
     /// Whether the files have been moved.
@@ -66,14 +66,14 @@ impl<D: Disk> Storage<D> {
     pub(super) fn new(
         disk: D,
         dirs: Dirs,
-        rules: Rules,
+        rules: StorageRules,
         marks: MarkSet,
         index: LogIndex,
         last: Zxid,
         database: Database,
     ) -> Storage<D> {
         let log = LogWriter::new(disk.clone(), dirs.clone(), rules.log, marks, index.clone(), last);
-        let space = Space::new(disk.clone(), dirs.clone(), rules.room);
+        let space = SpaceMonitor::new(disk.clone(), dirs.clone(), rules.room);
         Storage {
             disk,
             dirs,
@@ -81,7 +81,7 @@ impl<D: Disk> Storage<D> {
             log,
             index,
             space,
-            latched: None,
+            fatal_error: None,
             since_check: 0,
             damaged: None,
             database,
@@ -97,19 +97,19 @@ impl<D: Disk> Storage<D> {
     ///
     /// Returns `reason` with a different remedy if the maximum number of sets of damaged files has been
     /// reached.
-    pub fn beside_damage(
+    pub fn with_damaged_files(
         disk: &D,
         dirs: &Dirs,
-        rules: &Rules,
+        rules: &StorageRules,
         reason: StorageError,
     ) -> Result<(Storage<D>, Synced)> {
-        let Some(set) = set_aside::free(disk, dirs) else {
+        let Some(set) = set_aside::unused_set(disk, dirs) else {
             let cure = format!(
                 "{} sets of damaged files already exist, which is the maximum: check the disk, remove \
                  the directories version-2.damaged-*, and restart the server; nothing was changed",
                 set_aside::KEPT
             );
-            return Err(reason.cured_by(cure));
+            return Err(reason.with_remedy(cure));
         };
         let evidence =
             disk.sync_dir(&dirs.log()).map_err(|e| StorageError::io("cannot sync", &dirs.log(), &e))?;
@@ -117,7 +117,7 @@ impl<D: Disk> Storage<D> {
         let database = if mutant::on("damaged-member-votes") { Database::Present } else { Database::Missing };
         let storage =
             Storage::new(disk.clone(), dirs.clone(), rules.clone(), marks, index, Zxid::ZERO, database);
-        Ok((Storage { damaged: Some(Damaged { set, moved: false, reason }), ..storage }, evidence))
+        Ok((Storage { damaged: Some(DamagedFiles { set, moved: false, reason }), ..storage }, evidence))
     }
 
     /// Returns the error that describes the damaged files, as long as they have not been set aside.
@@ -161,16 +161,16 @@ impl<D: Disk> Storage<D> {
         &self.dirs
     }
 
-    pub fn rules(&self) -> &Rules {
+    pub fn rules(&self) -> &StorageRules {
         &self.rules
     }
 
     /// Returns the state of the disk.
-    pub fn health(&self) -> Health {
-        match (&self.latched, self.space.is_full()) {
-            (Some(_), _) => Health::Failed,
-            (None, true) => Health::Full,
-            (None, false) => Health::Good,
+    pub fn health(&self) -> DiskHealth {
+        match (&self.fatal_error, self.space.is_full()) {
+            (Some(_), _) => DiskHealth::Failed,
+            (None, true) => DiskHealth::Full,
+            (None, false) => DiskHealth::Good,
         }
     }
 
@@ -183,27 +183,26 @@ impl<D: Disk> Storage<D> {
     /// Atomically writes `text` to the file `name` in the `oxkeeper` directory and returns its path.
     ///
     /// A failure is not fatal, because no acknowledgement depends on the file.
-    pub fn keep(&self, name: &str, text: &str) -> Result<PathBuf> {
-        let path = self.dirs.own().join(name);
+    pub fn write_text_file(&self, name: &str, text: &str) -> Result<PathBuf> {
+        let path = self.dirs.oxkeeper().join(name);
         let kept = self.disk.replace(&path, text.as_bytes());
         kept.map(|_| path.clone()).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
 
     /// Copies the history to `before-promotion-<generation>`, unless that copy exists, and returns its path.
-    pub fn preserve(&self, generation: Generation) -> Result<PathBuf> {
-        preserve::before_promotion(&self.disk, &self.dirs, generation)
-            .map_err(StorageError::final_even_if_full)
+    pub fn preserve_before_promotion(&self, generation: Generation) -> Result<PathBuf> {
+        preserve::before_promotion(&self.disk, &self.dirs, generation).map_err(StorageError::into_fatal)
     }
 
     /// Copies the history, which ends at `last`, to `before-resync-<last>`, unless that copy exists, and
     /// returns its path.
-    pub fn copy(&self, last: Zxid) -> Result<PathBuf> {
-        preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::final_even_if_full)
+    pub fn preserve_before_resync(&self, last: Zxid) -> Result<PathBuf> {
+        preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::into_fatal)
     }
 
     /// Saves a copy of transactions that are about to be removed from the log. A failure is not fatal.
-    pub fn keep_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
-        cut::keep_replaced(&self.disk, &self.dirs, entries)
+    pub fn save_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
+        cut::save_replaced(&self.disk, &self.dirs, entries)
     }
 
     /// Returns the zxid up to which the log is recorded as committed, or zero if there is no record or it
@@ -229,18 +228,18 @@ impl<D: Disk> Storage<D> {
             // A quorum can commit a transaction before the local log has it, so cap the value at the end of
             // the local log.
             committed::write(&s.disk, &s.dirs, zxid.min(s.last()))
-                .map_err(|e| StorageError::io("cannot write", &s.dirs.own().join(committed::NAME), &e))
+                .map_err(|e| StorageError::io("cannot write", &s.dirs.oxkeeper().join(committed::NAME), &e))
         })
     }
 
     /// Returns the fatal error, if one has occurred.
     pub fn failure(&self) -> Option<&StorageError> {
-        self.latched.as_ref()
+        self.fatal_error.as_ref()
     }
 
     /// Checks free disk space and returns the new state. Call this periodically, in particular while the disk
     /// is full.
-    pub fn check_space(&mut self) -> Health {
+    pub fn check_space(&mut self) -> DiskHealth {
         self.space.check();
         self.since_check = 0;
         self.health()
@@ -248,7 +247,7 @@ impl<D: Disk> Storage<D> {
 
     /// Runs `work` unless a fatal error has occurred, and stores its error if that is fatal.
     fn guarded<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        if let Some(e) = &self.latched {
+        if let Some(e) = &self.fatal_error {
             return Err(e.clone());
         }
         if self.damaged.is_some() {
@@ -258,9 +257,9 @@ impl<D: Disk> Storage<D> {
         // A full disk and a request for missing history leave the storage usable. After any other error the
         // state of the files is uncertain, so nothing more may be acknowledged.
         if let Err(e) = &result
-            && !matches!(e.trouble, Trouble::Full | Trouble::Unavailable)
+            && !matches!(e.kind, StorageErrorKind::Full | StorageErrorKind::Unavailable)
         {
-            self.latched = Some(e.clone());
+            self.fatal_error = Some(e.clone());
         }
         result
     }
@@ -284,8 +283,8 @@ impl<D: Disk> Storage<D> {
     /// the file so that recovery cannot find them.
     ///
     /// The call may be repeated if it also fails for lack of space.
-    pub fn give_up(&mut self) -> Result<()> {
-        self.guarded(|s| s.log.cut_rest())
+    pub fn discard_partial_write(&mut self) -> Result<()> {
+        self.guarded(|s| s.log.discard_partial_write())
     }
 
     /// Closes the live segment, so that the next append starts a new one.
@@ -295,11 +294,11 @@ impl<D: Disk> Storage<D> {
 
     /// Brings the durable marks up to date and syncs them. Called on a clean shutdown and when the log has
     /// been idle.
-    pub fn settle(&mut self) -> Result<()> {
+    pub fn sync_marks(&mut self) -> Result<()> {
         if !self.rules.log.force_sync || self.damaged.is_some() {
             return Ok(());
         }
-        self.guarded(|s| s.log.marks().settle())
+        self.guarded(|s| s.log.marks().sync())
     }
 
     /// Starts a snapshot of the state whose last transaction is `zxid`. `head` holds the encoded sessions and
@@ -337,7 +336,7 @@ impl<D: Disk> Storage<D> {
 
     /// Loads the database into `loader` again after a truncation. This reads the files as recovery does, but
     /// does not change them.
-    pub fn reload<L: Loader>(&mut self, loader: &mut L) -> Result<Examined> {
+    pub fn reload<L: DatabaseLoader>(&mut self, loader: &mut L) -> Result<Examined> {
         self.guarded(|s| examine_and_index(&s.disk, &s.dirs, &s.rules, loader, &s.index))
     }
 
@@ -362,7 +361,11 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Finishes a snapshot that was received from the leader, and makes it replace the existing history.
-    pub fn install(&mut self, writer: SnapshotWriter<D>, tail: install::Tail) -> Result<Durable<Zxid>> {
+    pub fn install(
+        &mut self,
+        writer: SnapshotWriter<D>,
+        tail: install::SnapshotTrailers,
+    ) -> Result<Durable<Zxid>> {
         self.guarded(|s| {
             s.log.roll();
             let durable = install::install(&s.disk, &s.dirs, s.log.marks(), writer, tail)?;
@@ -377,13 +380,13 @@ impl<D: Disk> Storage<D> {
     ///
     /// Call this after adopting a leader's epoch. The member then holds that leader's history, so it no
     /// longer matters whether recovery cut acknowledged transactions off the old log.
-    pub fn adopted(&mut self) -> Result<()> {
+    pub fn clear_doubtful(&mut self) -> Result<()> {
         if !self.log.marks_set().doubtful {
             return Ok(());
         }
         self.guarded(|s| {
             s.log.marks().change(|m| m.doubtful = false);
-            s.log.marks().settle()
+            s.log.marks().sync()
         })
     }
 

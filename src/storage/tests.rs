@@ -7,7 +7,7 @@ mod repeats;
 
 use super::log::read::tests::entry;
 use super::*;
-use crate::disk::mem::{Fault, MemDisk};
+use crate::disk::mem::{InjectedIoError, MemDisk};
 use crate::disk::{Disk, DiskFile};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
@@ -33,7 +33,7 @@ impl SnapshotVisitor for List {
     }
 }
 
-impl Loader for List {
+impl DatabaseLoader for List {
     fn begin(&mut self, _: &SnapshotFile) {
         *self = List::default();
     }
@@ -41,9 +41,9 @@ impl Loader for List {
         self.base = Some(info.zxid);
         Ok(())
     }
-    fn fresh(&mut self) -> Fresh {
+    fn fresh(&mut self) -> EmptySnapshot {
         self.fresh = true;
-        Fresh { head: head(), nodes: nodes(&[]), digest: None }
+        EmptySnapshot { head: head(), nodes: nodes(&[]), digest: None }
     }
     fn txn(&mut self, record: Record) -> std::result::Result<(), String> {
         self.zxids.push(record.header.zxid.0);
@@ -72,13 +72,13 @@ fn dirs() -> Dirs {
     Dirs::new(Path::new("/z"), Path::new("/z"))
 }
 
-fn rules() -> Rules {
-    let room = Room { full_below: 0, good_from: 0, reserve: 0 };
+fn rules() -> StorageRules {
+    let room = SpaceThresholds { full_below: 0, good_from: 0, reserve: 0 };
     let log = LogRules { pre_alloc_size: 8192, size_limit: None, force_sync: true };
-    Rules { log, room, ..Rules::default() }
+    StorageRules { log, room, ..StorageRules::default() }
 }
 
-fn open(disk: &MemDisk) -> Result<(List, Recovered<MemDisk>)> {
+fn open(disk: &MemDisk) -> Result<(List, RecoveredStorage<MemDisk>)> {
     let mut list = List::default();
     let r = recover(disk, &dirs(), &rules(), &mut list)?;
     assert_eq!(list.zxids.last().copied().unwrap_or(0), r.last.0);
@@ -103,7 +103,7 @@ fn snapshot(storage: &Storage<MemDisk>, upto: i64) {
 }
 
 fn version_2(disk: &MemDisk) -> Vec<String> {
-    let mut n = names::names(disk, &dirs().log()).unwrap();
+    let mut n = names::file_names(disk, &dirs().log()).unwrap();
     n.sort();
     n
 }
@@ -136,13 +136,13 @@ fn a_new_epoch_starts_at_one_and_gaps_are_refused() {
     let second = Zxid::new(3, 1).0;
     append(&mut r.storage, [second, second + 1]);
     let e = r.storage.append(&batch([second + 3])).unwrap_err();
-    assert_eq!(e.trouble, Trouble::Bug);
-    assert_eq!(r.storage.health(), Health::Failed);
+    assert_eq!(e.kind, StorageErrorKind::Bug);
+    assert_eq!(r.storage.health(), DiskHealth::Failed);
     assert_eq!(open(&disk).unwrap().0.zxids, [1, 2, second, second + 1]);
 }
 
 #[test]
-fn snapshots_shorten_the_replay_and_old_ones_step_in() {
+fn recovery_starts_at_the_newest_snapshot_and_falls_back_to_older_ones() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=10);
@@ -158,11 +158,11 @@ fn snapshots_shorten_the_replay_and_old_ones_step_in() {
     assert_eq!((list.base, list.zxids.len(), r.replayed), (Some(Zxid(0)), 12, 12));
     disk.remove(&at("log.1")).unwrap();
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert_eq!(e.trouble, Trouble::Damage, "{e}");
+    assert_eq!(e.kind, StorageErrorKind::Damage, "{e}");
 }
 
 #[test]
-fn every_form_of_snapshot_comes_back() {
+fn snapshots_round_trip_with_every_compression_method() {
     use crate::config::settings::Compression::{Gzip, None, Snappy};
     for compression in [None, Gzip, Snappy] {
         let disk = MemDisk::new();
@@ -183,7 +183,7 @@ fn a_torn_tail_is_cut_and_damage_below_the_mark_is_refused() {
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=4);
     let end = r.storage.live_file_size();
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     // Garbage after the marked offset looks like a write that a crash interrupted.
     disk.damage(&at("log.1"), |f| f[16 + 4 * 49 + 3] = 9);
     let (list, r) = open(&disk).unwrap();
@@ -192,7 +192,7 @@ fn a_torn_tail_is_cut_and_damage_below_the_mark_is_refused() {
     // An invalid record before the marked offset is damage, even if it is the last record.
     disk.damage(&at("log.1"), |f| f[16 + 3 * 49 + 20] ^= 1);
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert_eq!(e.place.as_ref().map(|p| (p.offset, p.zxid)), Some((16 + 3 * 49, Some(Zxid(4)))), "{e}");
+    assert_eq!(e.location.as_ref().map(|p| (p.offset, p.zxid)), Some((16 + 3 * 49, Some(Zxid(4)))), "{e}");
     assert!(e.to_string().contains("log.1"), "{e}");
 }
 
@@ -202,14 +202,14 @@ fn without_marks_only_a_last_record_can_be_torn() {
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=4);
     for m in ["mark.0", "mark.1"] {
-        disk.remove(&dirs().own().join(m)).unwrap();
+        disk.remove(&dirs().oxkeeper().join(m)).unwrap();
     }
     let java = MemDisk::with(disk.state());
     java.damage(&at("log.1"), |f| f[16 + 3 * 49 + 20] ^= 1);
     assert_eq!(open(&java).unwrap().0.zxids, [1, 2, 3]);
     disk.damage(&at("log.1"), |f| f[16 + 49 + 20] ^= 1);
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert_eq!(e.place.as_ref().map(|p| (p.offset, p.zxid)), Some((65, Some(Zxid(2)))), "{e}");
+    assert_eq!(e.location.as_ref().map(|p| (p.offset, p.zxid)), Some((65, Some(Zxid(2)))), "{e}");
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn an_interrupted_group_commit_with_a_hole_is_cut_where_the_segment_is_ours() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     append(&mut r.storage, 3..=6);
     disk.damage(&at("log.1"), |f| f[16 + 3 * 49..16 + 4 * 49].fill(0));
     assert_eq!(open(&disk).unwrap().0.zxids, [1, 2, 3]);
@@ -228,11 +228,11 @@ fn a_missing_log_is_noticed_and_an_emptied_folder_is_not() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     let empty = MemDisk::with(disk.state());
     disk.remove(&at("log.1")).unwrap();
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert!(e.cure.contains("--accept-older --data-dir /z "), "{e}");
+    assert!(e.remedy.contains("--accept-older --data-dir /z "), "{e}");
     for n in version_2(&empty) {
         empty.remove(&at(&n)).unwrap();
     }
@@ -244,14 +244,14 @@ fn what_zookeeper_cut_or_wrote_overrides_the_marks() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=4);
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     disk.damage(&at("log.1"), |f| f.truncate(16 + 2 * 49));
     assert_eq!(open(&disk).unwrap().0.zxids, [1, 2]);
 }
 
 #[test]
-fn an_empty_database_is_trusted_by_rule_only() {
-    let no = Rules { db_autocreate: false, ..rules() };
+fn an_empty_database_needs_autocreate_or_the_initialize_file() {
+    let no = StorageRules { db_autocreate: false, ..rules() };
     let disk = MemDisk::new();
     let r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
     assert_eq!((r.storage.database(), version_2(&disk).len()), (super::Database::Missing, 0));
@@ -261,26 +261,31 @@ fn an_empty_database_is_trusted_by_rule_only() {
     assert_eq!(r.storage.database(), super::Database::Present);
     assert!(!disk.exists(&dirs().initialize()).unwrap());
     let disk = MemDisk::new();
-    let e = recover(&disk, &dirs(), &Rules { datadir_autocreate: false, ..rules() }, &mut List::default());
+    let e =
+        recover(&disk, &dirs(), &StorageRules { datadir_autocreate: false, ..rules() }, &mut List::default());
     assert_eq!(e.map(|_| ()).unwrap_err().exit_code().number(), 3);
 }
 
 #[test]
-fn logs_without_a_snapshot_need_the_operators_word() {
+fn logs_without_a_snapshot_need_snapshot_trust_empty() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
     disk.remove(&at("snapshot.0")).unwrap();
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert!(e.cure.contains("snapshot.trust.empty"), "{e}");
+    assert!(e.remedy.contains("snapshot.trust.empty"), "{e}");
     let mut list = List::default();
-    recover(&disk, &dirs(), &Rules { trust_empty_snapshot: true, ..rules() }, &mut list).unwrap();
+    recover(&disk, &dirs(), &StorageRules { trust_empty_snapshot: true, ..rules() }, &mut list).unwrap();
     assert_eq!(list.zxids, [1, 2]);
-    assert_eq!(open(&disk).unwrap().0.zxids, [1, 2], "snapshot.trust.empty is needed for the first start only");
+    assert_eq!(
+        open(&disk).unwrap().0.zxids,
+        [1, 2],
+        "snapshot.trust.empty is needed for the first start only"
+    );
 }
 
 #[test]
-fn separate_directories_hold_only_their_own() {
+fn logs_and_snapshots_must_be_in_their_own_directories() {
     let disk = MemDisk::new();
     let dirs = Dirs::new(Path::new("/data"), Path::new("/log"));
     let mut r = recover(&disk, &dirs, &rules(), &mut List::default()).unwrap();
@@ -289,34 +294,37 @@ fn separate_directories_hold_only_their_own() {
     assert!(disk.exists(Path::new("/data/version-2/snapshot.0")).unwrap());
     disk.create_new(Path::new("/data/version-2/log.5")).unwrap();
     let e = recover(&disk, &dirs, &rules(), &mut List::default()).map(|_| ()).unwrap_err();
-    assert_eq!((e.trouble, e.exit_code().number()), (Trouble::Directory, 3));
+    assert_eq!((e.kind, e.exit_code().number()), (StorageErrorKind::Directory, 3));
 }
 
 #[test]
-fn a_failed_sync_latches_and_the_record_is_never_promised() {
+fn a_failed_sync_is_fatal_and_its_record_is_never_acknowledged() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, [1]);
-    disk.fail_at(disk.ops() + 2, Fault::Io, false);
-    assert_eq!(r.storage.append(&batch([2])).unwrap_err().trouble, Trouble::Failed);
-    assert_eq!(r.storage.health(), Health::Failed);
-    assert!(r.storage.append(&batch([2])).is_err(), "the failure is permanent even though the disk works again");
+    disk.fail_at(disk.ops() + 2, InjectedIoError::Io, false);
+    assert_eq!(r.storage.append(&batch([2])).unwrap_err().kind, StorageErrorKind::Failed);
+    assert_eq!(r.storage.health(), DiskHealth::Failed);
+    assert!(
+        r.storage.append(&batch([2])).is_err(),
+        "the failure is permanent even though the disk works again"
+    );
     assert_eq!(r.storage.last(), Zxid(1));
 }
 
 /// The server restarts without a reboot after a failed sync. The page cache still shows the record, but the
 /// record is not on disk.
 #[test]
-fn what_a_failed_sync_left_is_written_again_before_it_is_promised() {
+fn recovery_rewrites_records_whose_sync_failed() {
     for marks_are_there in [true, false] {
         let disk = MemDisk::new();
         let (_, mut r) = open(&disk).unwrap();
         append(&mut r.storage, [1]);
-        disk.fail_at(disk.ops() + 2, Fault::Io, false);
+        disk.fail_at(disk.ops() + 2, InjectedIoError::Io, false);
         assert!(r.storage.append(&batch([2])).is_err());
         drop(r);
         if !marks_are_there {
-            for mark in ["mark.0", "mark.1"].map(|m| dirs().own().join(m)) {
+            for mark in ["mark.0", "mark.1"].map(|m| dirs().oxkeeper().join(m)) {
                 disk.remove(&mark).unwrap();
             }
         }
@@ -332,10 +340,10 @@ fn what_a_failed_sync_left_is_written_again_before_it_is_promised() {
 fn a_full_disk_stalls_an_append_and_takes_it_later() {
     let disk = MemDisk::new();
     let mut list = List::default();
-    let room = Room { full_below: 3000, good_from: 6000, reserve: 2000 };
-    let mut r = recover(&disk, &dirs(), &Rules { room, ..rules() }, &mut list).unwrap();
+    let room = SpaceThresholds { full_below: 3000, good_from: 6000, reserve: 2000 };
+    let mut r = recover(&disk, &dirs(), &StorageRules { room, ..rules() }, &mut list).unwrap();
     disk.set_capacity(Some(40_000));
-    assert_eq!(r.storage.check_space(), Health::Good);
+    assert_eq!(r.storage.check_space(), DiskHealth::Good);
     let mut next = 1;
     let stalled = loop {
         match r.storage.append(&batch(next..next + 5)) {
@@ -344,15 +352,15 @@ fn a_full_disk_stalls_an_append_and_takes_it_later() {
         }
     };
     assert!(stalled.is_full() && next > 300, "{next} {stalled}");
-    assert_eq!(r.storage.health(), Health::Full);
+    assert_eq!(r.storage.health(), DiskHealth::Full);
     disk.set_capacity(Some(100_000));
-    assert_eq!(r.storage.check_space(), Health::Good);
+    assert_eq!(r.storage.check_space(), DiskHealth::Good);
     append(&mut r.storage, next..next + 5);
     assert_eq!(open(&disk.crash_losing_all()).unwrap().1.last, Zxid(next + 4));
 }
 
 #[test]
-fn truncation_is_exact_and_takes_later_snapshots_along() {
+fn truncation_is_exact_and_removes_later_snapshots() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     for round in 0..4 {
@@ -373,7 +381,7 @@ fn an_installed_snapshot_replaces_logs_of_another_history() {
     append(&mut r.storage, 1..=20);
     let mut w = r.storage.begin_snapshot(Zxid(9), &head()).unwrap();
     w.chunk(&nodes(&(1..=9).collect::<Vec<_>>())).unwrap();
-    assert_eq!(*r.storage.install(w, Tail::default()).unwrap().get(), Zxid(9));
+    assert_eq!(*r.storage.install(w, SnapshotTrailers::default()).unwrap().get(), Zxid(9));
     append(&mut r.storage, 10..=11);
     let (list, _) = open(&disk.crash_losing_all()).unwrap();
     assert_eq!(list.zxids, (1..=11).collect::<Vec<_>>());
@@ -414,7 +422,7 @@ fn history_is_read_back_without_holes_or_not_at_all() {
     assert!(read(&r.storage, 9).unwrap().is_empty());
     disk.remove(&at("log.1")).unwrap();
     assert_eq!(read(&r.storage, 5).unwrap(), [6, 7, 8, 9]);
-    assert_eq!(read(&r.storage, 3).unwrap_err().trouble, Trouble::Unavailable);
+    assert_eq!(read(&r.storage, 3).unwrap_err().kind, StorageErrorKind::Unavailable);
 }
 
 #[test]
@@ -451,7 +459,7 @@ fn without_force_sync_an_interrupted_write_is_cut_as_well() {
 #[test]
 fn an_empty_database_that_is_not_trusted_takes_its_first_transaction() {
     let disk = MemDisk::new();
-    let no = Rules { db_autocreate: false, ..rules() };
+    let no = StorageRules { db_autocreate: false, ..rules() };
     let mut r = recover(&disk, &dirs(), &no, &mut List::default()).unwrap();
     assert_eq!((r.storage.database(), r.storage.last()), (super::Database::Missing, Zxid(0)));
     append(&mut r.storage, [1]);

@@ -12,17 +12,17 @@ use super::error::{Result, StorageError};
 use super::log::follows;
 use super::log::format::HEADER;
 use super::log::iter::LogReader;
-use super::mark::{Marks, SegmentMark};
-use super::names::{self, LogFile};
+use super::mark::{MarkFiles, SegmentMark};
+use super::names::{self, SegmentFile};
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::limits::SNAPSHOT_CANDIDATES;
 use crate::types::{Zxid, mutant};
 
 /// The point at which the log will end after the truncation.
-struct Cut {
+struct TruncationPoint {
     /// The segment that holds the last record to keep.
-    log: LogFile,
+    log: SegmentFile,
     /// The mark of that segment after the truncation. Its `size` is the new length of the file.
     mark: SegmentMark,
 }
@@ -30,7 +30,7 @@ struct Cut {
 /// Removes all transactions and snapshots after `to`, and returns the zxid at which the history then ends.
 pub(super) fn truncate<D: Disk>(
     reader: &LogReader<D>,
-    marks: &mut Marks<D>,
+    marks: &mut MarkFiles<D>,
     to: Zxid,
 ) -> Result<Durable<Zxid>> {
     let (disk, dirs) = (&reader.disk, &reader.dirs);
@@ -38,17 +38,19 @@ pub(super) fn truncate<D: Disk>(
     // Applied transactions cannot be undone, so the tree has to be rebuilt from a snapshot at or before `to`.
     let base = find_valid(disk, &dirs.snap(), SNAPSHOT_CANDIDATES)?.into_iter().find(|s| s.zxid <= to);
     let Some(base) = base else {
-        return Err(StorageError::unavailable(format!("there is no snapshot at or before {to} from which the database could be rebuilt")));
+        return Err(StorageError::unavailable(format!(
+            "there is no snapshot at or before {to} from which the database could be rebuilt"
+        )));
     };
     let logs = names::logs(disk, &dirs.log())?;
-    let cut = find_cut(reader, &logs, to)?;
-    check_reach(reader, &logs, base.zxid, cut.as_ref(), to)?;
+    let cut = find_truncation_point(reader, &logs, to)?;
+    check_logs_cover(reader, &logs, base.zxid, cut.as_ref(), to)?;
     // The snapshot may be newer than the last remaining log record.
     let last = cut.as_ref().map_or(base.zxid, |c| c.mark.last.max(base.zxid));
     // Lower the recorded commit point and the marks before removing any data. A crash after this step leaves
     // more data than the marks cover, which is harmless. In the opposite order it would leave less, which
     // recovery reports as damage.
-    super::committed::forget_after(disk, dirs, last)?;
+    super::committed::remove_if_after(disk, dirs, last)?;
     lower_marks(marks, cut.as_ref(), last)?;
     // Snapshots after `to` contain the effects of the transactions being removed, so they have to go too.
     // They are removed first, so that a crash never leaves one without the logs that lead up to it.
@@ -79,11 +81,11 @@ pub(super) fn truncate<D: Disk>(
 /// A snapshot received from a leader can contain transactions that were never in the local log. So if any
 /// snapshot has to be removed, the logs must lead without a gap from the snapshot `base` to a transaction
 /// after `to`.
-fn check_reach<D: Disk>(
+fn check_logs_cover<D: Disk>(
     reader: &LogReader<D>,
-    logs: &[LogFile],
+    logs: &[SegmentFile],
     base: Zxid,
-    cut: Option<&Cut>,
+    cut: Option<&TruncationPoint>,
     to: Zxid,
 ) -> Result<()> {
     if names::snapshots(&reader.disk, &reader.dirs.snap())?.iter().all(|s| s.zxid <= to) {
@@ -114,7 +116,11 @@ fn check_reach<D: Disk>(
 
 /// Finds the segment that holds the last record at or before `to`, and the offset at which that record ends.
 /// Returns `None` if there is no such record.
-fn find_cut<D: Disk>(reader: &LogReader<D>, logs: &[LogFile], to: Zxid) -> Result<Option<Cut>> {
+fn find_truncation_point<D: Disk>(
+    reader: &LogReader<D>,
+    logs: &[SegmentFile],
+    to: Zxid,
+) -> Result<Option<TruncationPoint>> {
     for log in logs.iter().rev().filter(|l| l.first <= to) {
         let mut segment = reader.open(log, to)?;
         let mut mark =
@@ -142,14 +148,14 @@ fn find_cut<D: Disk>(reader: &LogReader<D>, logs: &[LogFile], to: Zxid) -> Resul
         }
         // If this segment has no record to keep, try the previous one.
         if mark.first != 0 {
-            return Ok(Some(Cut { log: log.clone(), mark }));
+            return Ok(Some(TruncationPoint { log: log.clone(), mark }));
         }
     }
     Ok(None)
 }
 
 /// Durably changes the marks to describe the history as it will be after the truncation.
-fn lower_marks<D: Disk>(marks: &mut Marks<D>, cut: Option<&Cut>, last: Zxid) -> Result<()> {
+fn lower_marks<D: Disk>(marks: &mut MarkFiles<D>, cut: Option<&TruncationPoint>, last: Zxid) -> Result<()> {
     marks.change(|m| {
         m.segments.retain(|s| cut.is_some_and(|c| s.name < c.log.first));
         if let Some(c) = cut {
@@ -168,7 +174,7 @@ fn remove<D: Disk>(disk: &D, path: &std::path::Path, dir: &std::path::Path) -> R
     disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))
 }
 
-fn shorten<D: Disk>(disk: &D, cut: &Cut) -> Result<Synced> {
+fn shorten<D: Disk>(disk: &D, cut: &TruncationPoint) -> Result<Synced> {
     let path = &cut.log.path;
     let mut file = disk.open_write(path).map_err(|e| StorageError::io("cannot open", path, &e))?;
     file.set_len(cut.mark.size).map_err(|e| StorageError::io("cannot truncate", path, &e))?;

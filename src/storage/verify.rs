@@ -6,8 +6,8 @@
 use super::error::{Result, StorageError};
 use super::log::follows;
 use super::log::format::HEADER;
-use super::log::read::{End, HeaderState, SegmentReader};
-use super::log::tail::look_behind;
+use super::log::read::{HeaderState, SegmentEnd, SegmentReader};
+use super::log::tail::scan_tail;
 use super::names::SnapshotFile;
 use super::snapshot::{SnapshotInfo, SnapshotVisitor, looks_valid, read_snapshot};
 use crate::disk::Disk;
@@ -17,9 +17,9 @@ use std::path::Path;
 
 /// The result of verifying one file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Finding {
+pub enum FileCondition {
     /// The file is intact.
-    Whole,
+    Intact,
     /// A write to the file was interrupted, which recovery tolerates. The string describes what was found.
     Interrupted(String),
     /// The file is corrupt or lacks transactions.
@@ -43,7 +43,7 @@ pub struct LogReport {
     pub hidden: Option<Zxid>,
     /// The last gap in the file that a snapshot covers, given as the zxids before and after the gap.
     pub bridged: Option<(Zxid, Zxid)>,
-    pub finding: Finding,
+    pub finding: FileCondition,
 }
 
 /// The result of verifying a snapshot.
@@ -51,7 +51,7 @@ pub struct LogReport {
 pub struct SnapshotReport {
     /// A summary of the snapshot, if it is intact.
     pub info: Option<SnapshotInfo>,
-    pub finding: Finding,
+    pub finding: FileCondition,
 }
 
 /// Verifies a log segment, and calls `progress` periodically with the current offset.
@@ -74,7 +74,7 @@ pub fn verify_log<D: Disk>(
         len: reader.len(),
         hidden: None,
         bridged: None,
-        finding: Finding::Whole,
+        finding: FileCondition::Intact,
     };
     let bridges = |last: Zxid, next: Zxid| {
         next > last && snapshots.iter().any(|s| *s >= last && (*s >= next || follows(*s, next)))
@@ -86,14 +86,14 @@ pub fn verify_log<D: Disk>(
             if !bridges(last, entry.zxid) {
                 let what = format!("transactions are missing after {last}");
                 report.finding =
-                    Finding::Damaged(StorageError::damage(path, entry.offset, Some(entry.zxid), what));
+                    FileCondition::Damaged(StorageError::damage(path, entry.offset, Some(entry.zxid), what));
                 return Ok(report);
             }
             report.bridged = Some((last, entry.zxid));
         }
         if let Err(e) = txn::decode(entry.bytes) {
             let e = StorageError::damage(path, entry.offset, Some(entry.zxid), e.to_string());
-            report.finding = Finding::Damaged(e);
+            report.finding = FileCondition::Damaged(e);
             return Ok(report);
         }
         report.first.get_or_insert(entry.zxid);
@@ -104,22 +104,22 @@ pub fn verify_log<D: Disk>(
             progress(report.used);
         }
     }
-    judge_end(&reader, path, &mut report)?;
+    classify_end(&reader, path, &mut report)?;
     progress(report.len);
     Ok(report)
 }
 
 /// Classifies the file by its header and by the bytes after its last valid record.
-fn judge_end<F: crate::disk::DiskFile>(
+fn classify_end<F: crate::disk::DiskFile>(
     reader: &SegmentReader<F>,
     path: &Path,
     report: &mut LogReport,
 ) -> Result<()> {
-    let end = reader.end().unwrap_or(End { offset: 0, flaw: None });
+    let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
     let last = report.last.unwrap_or(Zxid::ZERO);
-    let behind = look_behind(reader, end.offset.max(HEADER as u64), last)?;
+    let behind = scan_tail(reader, end.offset.max(HEADER as u64), last)?;
     let next = report.last.and_then(Zxid::next);
-    let damaged = |what: String| Finding::Damaged(StorageError::damage(path, end.offset, next, what));
+    let damaged = |what: String| FileCondition::Damaged(StorageError::damage(path, end.offset, next, what));
     report.hidden = behind.first.map(|h| h.zxid);
     report.finding = match (reader.header(), end.flaw, behind.first) {
         (HeaderState::Foreign, ..) => damaged("the file is not a transaction log: wrong magic number".into()),
@@ -127,12 +127,13 @@ fn judge_end<F: crate::disk::DiskFile>(
             let why = flaw.map_or("found zeros instead of a record", |f| f.text());
             damaged(format!("{why}, but the valid transaction {} follows at offset {}", h.zxid, h.offset))
         }
-        (HeaderState::Empty, ..) => Finding::Interrupted("the file is empty".into()),
-        (HeaderState::Torn, ..) => Finding::Interrupted("the file header is incomplete".into()),
-        (HeaderState::Good, None, None) if !behind.dirty => Finding::Whole,
-        (HeaderState::Good, ..) => {
-            Finding::Interrupted(format!("the data after offset {} is left over from an interrupted write", end.offset))
-        }
+        (HeaderState::Empty, ..) => FileCondition::Interrupted("the file is empty".into()),
+        (HeaderState::Torn, ..) => FileCondition::Interrupted("the file header is incomplete".into()),
+        (HeaderState::Good, None, None) if !behind.dirty => FileCondition::Intact,
+        (HeaderState::Good, ..) => FileCondition::Interrupted(format!(
+            "the data after offset {} is left over from an interrupted write",
+            end.offset
+        )),
     };
     Ok(())
 }
@@ -144,11 +145,11 @@ pub fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
     visitor: &mut V,
 ) -> Result<SnapshotReport> {
     if !looks_valid(disk, &snapshot.path, snapshot.compression)? {
-        let finding = Finding::Interrupted("the file is incomplete".into());
+        let finding = FileCondition::Interrupted("the file is incomplete".into());
         return Ok(SnapshotReport { info: None, finding });
     }
     Ok(match read_snapshot(disk, snapshot, visitor) {
-        Ok(info) => SnapshotReport { info: Some(info), finding: Finding::Whole },
-        Err(e) => SnapshotReport { info: None, finding: Finding::Damaged(e) },
+        Ok(info) => SnapshotReport { info: Some(info), finding: FileCondition::Intact },
+        Err(e) => SnapshotReport { info: None, finding: FileCondition::Damaged(e) },
     })
 }

@@ -12,7 +12,7 @@
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
-use super::name::{BadName, rfc2253};
+use super::name::{InvalidSubject, rfc2253};
 use crate::types::der::{
     BOOLEAN, Der, Element, GENERALIZED_TIME, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE, SET, UTC_TIME,
 };
@@ -32,7 +32,7 @@ const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
 /// The tags of the string types that are decoded as UTF-8: `UTF8String`, `PrintableString`, `T61String` and
 /// `IA5String`.
-const STRINGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
+const STRING_TAGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 
 /// An X.509 extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,11 +62,11 @@ pub struct Certificate<'a> {
     /// The end of the validity period (inclusive), in seconds since the Unix epoch.
     pub not_after: i64,
     /// The OID of the signature algorithm, without tag and length.
-    pub signed_with: &'a [u8],
+    pub signature_algorithm: &'a [u8],
     /// The complete DER encoding of the `SubjectPublicKeyInfo`.
     pub public_key: &'a [u8],
     /// The complete DER encoding of the `TBSCertificate`, which is the part that the issuer signed.
-    pub signed: &'a [u8],
+    pub tbs_certificate: &'a [u8],
     extensions: Der<'a>,
 }
 
@@ -78,22 +78,24 @@ impl<'a> Certificate<'a> {
     /// Returns [`Malformed`] if `der` is not a certificate or has trailing bytes.
     pub fn read(der: &'a [u8]) -> Result<Certificate<'a>, Malformed> {
         let mut outer = Der(der);
-        let mut certificate = outer.expect(SEQUENCE)?.inside();
+        let mut certificate = outer.expect(SEQUENCE)?.children();
         if !outer.is_empty() {
             return Err(Malformed);
         }
         let covered = certificate.expect(SEQUENCE)?;
-        let mut signed = covered.inside();
+        let mut signed = covered.children();
         let version = match signed.optional(0xa0) {
             // The encoded value is the version minus 1. A v1 certificate omits the field.
-            Some(number) => number.inside().expect(INTEGER)?.value.last().map_or(1, |n| n.saturating_add(1)),
+            Some(number) => {
+                number.children().expect(INTEGER)?.value.last().map_or(1, |n| n.saturating_add(1))
+            }
             None => 1,
         };
         let serial = signed.expect(INTEGER)?.value;
-        let signed_with = signed.expect(SEQUENCE)?.inside().expect(OID)?.value;
+        let signed_with = signed.expect(SEQUENCE)?.children().expect(OID)?.value;
         let issuer = signed.expect(SEQUENCE)?.value;
-        let mut validity = signed.expect(SEQUENCE)?.inside();
-        let (not_before, not_after) = (time(validity.element()?)?, time(validity.element()?)?);
+        let mut validity = signed.expect(SEQUENCE)?.children();
+        let (not_before, not_after) = (parse_time(validity.element()?)?, parse_time(validity.element()?)?);
         let subject = signed.expect(SEQUENCE)?.value;
         let public_key = signed.expect(SEQUENCE)?.whole;
         // Skip the optional `issuerUniqueID` and `subjectUniqueID`, which precede the extensions.
@@ -101,7 +103,7 @@ impl<'a> Certificate<'a> {
             signed.optional(unique_id);
         }
         let extensions = match signed.optional(0xa3) {
-            Some(list) => list.inside().expect(SEQUENCE)?.inside(),
+            Some(list) => list.children().expect(SEQUENCE)?.children(),
             None => Der(&[]),
         };
         Ok(Certificate {
@@ -111,9 +113,9 @@ impl<'a> Certificate<'a> {
             serial,
             not_before,
             not_after,
-            signed_with,
+            signature_algorithm: signed_with,
             public_key,
-            signed: covered.whole,
+            tbs_certificate: covered.whole,
             extensions,
         })
     }
@@ -122,7 +124,7 @@ impl<'a> Certificate<'a> {
     pub fn extensions(&self) -> impl Iterator<Item = Extension<'a>> + use<'a> {
         let mut list = self.extensions;
         std::iter::from_fn(move || {
-            let mut extension = list.expect(SEQUENCE).ok()?.inside();
+            let mut extension = list.expect(SEQUENCE).ok()?.children();
             let id = extension.expect(OID).ok()?.value;
             let critical = extension.optional(BOOLEAN).map(|flag| flag.value);
             Some(Extension { id, critical, value: extension.expect(OCTET_STRING).ok()?.value })
@@ -130,13 +132,13 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns whether the `basicConstraints` extension marks this as a CA certificate.
-    pub fn is_authority(&self) -> bool {
+    pub fn is_ca(&self) -> bool {
         let constraints = self.extensions().find(|extension| extension.id == BASIC_CONSTRAINTS);
         let read = |constraints: Extension<'_>| {
             Der(constraints.value)
                 .expect(SEQUENCE)
                 .ok()?
-                .inside()
+                .children()
                 .optional(BOOLEAN)
                 .map(|flag| flag.value != [0])
         };
@@ -158,14 +160,14 @@ impl<'a> Certificate<'a> {
     pub fn hosts(&self) -> Result<Vec<String>, Malformed> {
         let mut hosts = Vec::new();
         if let Some(names) = self.extensions().find(|extension| extension.id == ALTERNATIVE_NAMES) {
-            let mut names = Der(names.value).expect(SEQUENCE)?.inside();
+            let mut names = Der(names.value).expect(SEQUENCE)?.children();
             while !names.is_empty() {
                 let name = names.element()?;
                 match name.tag {
                     DNS_NAME => {
                         hosts.push(std::str::from_utf8(name.value).map_err(|_| Malformed)?.to_owned())
                     }
-                    IP_ADDRESS => hosts.push(address(name.value)?.to_string()),
+                    IP_ADDRESS => hosts.push(parse_ip_address(name.value)?.to_string()),
                     _ => {}
                 }
             }
@@ -180,20 +182,22 @@ impl<'a> Certificate<'a> {
     pub fn common_name(&self) -> Option<&'a str> {
         let (mut names, mut found) = (Der(self.subject), None);
         while let Ok(relative) = names.expect(SET) {
-            let mut attributes = relative.inside();
+            let mut attributes = relative.children();
             while let Ok(attribute) = attributes.expect(SEQUENCE) {
-                let mut attribute = attribute.inside();
+                let mut attribute = attribute.children();
                 if attribute.expect(OID).is_ok_and(|id| id.value == COMMON_NAME) {
                     found = attribute.element().ok();
                 }
             }
         }
-        found.filter(|text| STRINGS.contains(&text.tag)).and_then(|text| std::str::from_utf8(text.value).ok())
+        found
+            .filter(|text| STRING_TAGS.contains(&text.tag))
+            .and_then(|text| std::str::from_utf8(text.value).ok())
     }
 
     /// Returns a name for the certificate in messages: its subject, or its serial number if the subject
     /// cannot be formatted.
-    pub fn title(&self) -> String {
+    pub fn display_name(&self) -> String {
         self.name().unwrap_or_else(|_| format!("serial number {}", self.serial_text()))
     }
 
@@ -202,7 +206,7 @@ impl<'a> Certificate<'a> {
     /// # Errors
     ///
     /// Returns an error if the subject cannot be used as an identity.
-    pub fn name(&self) -> Result<String, BadName> {
+    pub fn name(&self) -> Result<String, InvalidSubject> {
         rfc2253(self.subject)
     }
 
@@ -227,39 +231,39 @@ impl<'a> Certificate<'a> {
 }
 
 /// Parses an `iPAddress` alternative name, which has 4 bytes for IPv4 and 16 for IPv6.
-fn address(bytes: &[u8]) -> Result<IpAddr, Malformed> {
+fn parse_ip_address(bytes: &[u8]) -> Result<IpAddr, Malformed> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).map_err(|_| Malformed)
 }
 
 /// Parses a `UTCTime` or `GeneralizedTime` into seconds since the Unix epoch. Only the formats that RFC 5280
 /// allows are accepted.
-fn time(element: Element<'_>) -> Result<i64, Malformed> {
+fn parse_time(element: Element<'_>) -> Result<i64, Malformed> {
     let digits = element.value.strip_suffix(b"Z").ok_or(Malformed)?;
     let (year, rest) = match element.tag {
         UTC_TIME => {
-            let (year, rest) = number(digits, 2)?;
+            let (year, rest) = parse_digits(digits, 2)?;
             // RFC 5280 maps two-digit years to the range 1950 to 2049.
             (if year < 50 { 2000 + year } else { 1900 + year }, rest)
         }
-        GENERALIZED_TIME => number(digits, 4)?,
+        GENERALIZED_TIME => parse_digits(digits, 4)?,
         _ => return Err(Malformed),
     };
-    let (month, rest) = number(rest, 2)?;
-    let (day, rest) = number(rest, 2)?;
-    let (hour, rest) = number(rest, 2)?;
-    let (minute, rest) = number(rest, 2)?;
-    let (second, rest) = number(rest, 2)?;
+    let (month, rest) = parse_digits(rest, 2)?;
+    let (day, rest) = parse_digits(rest, 2)?;
+    let (hour, rest) = parse_digits(rest, 2)?;
+    let (minute, rest) = parse_digits(rest, 2)?;
+    let (second, rest) = parse_digits(rest, 2)?;
     let in_range =
         (1..=12).contains(&month) && (1..=31).contains(&day) && hour < 24 && minute < 60 && second < 61;
     if !rest.is_empty() || !in_range {
         return Err(Malformed);
     }
-    Ok(days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
+    Ok(days_since_epoch(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
 /// Parses the first `n` bytes as a decimal number, and returns it with the remaining bytes.
-fn number(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
+fn parse_digits(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
     let (digits, rest) = digits.split_at_checked(n).ok_or(Malformed)?;
     let value =
         digits.iter().try_fold(0i64, |sum, d| d.is_ascii_digit().then(|| sum * 10 + i64::from(d - b'0')));
@@ -267,7 +271,7 @@ fn number(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
 }
 
 /// Returns the number of days from 1970-01-01 to the given date in the Gregorian calendar.
-fn days(year: i64, month: i64, day: i64) -> i64 {
+fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     // Years are counted from March, so that the leap day is the last day of a year. An era is the 400-year
     // cycle of the calendar, which has 146,097 days.
     let year = if month <= 2 { year - 1 } else { year };
@@ -282,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_tells_its_name_validity_and_serial() {
+    fn subject_validity_and_serial_are_parsed() {
         let mut params = rcgen::CertificateParams::new(vec!["zk1.example".to_owned()]).unwrap();
         params.distinguished_name.push(rcgen::DnType::CommonName, "client");
         params.not_before = rcgen::date_time_ymd(2024, 2, 29);
@@ -302,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_are_the_alternative_names_and_else_the_common_name() {
+    fn hosts_are_the_alternative_names_or_else_the_common_name() {
         let hosts = |names: &[&str], common: &[&str], other: Option<rcgen::SanType>| {
             let names: Vec<String> = names.iter().map(|n| (*n).to_owned()).collect();
             let mut params = rcgen::CertificateParams::new(names).unwrap();
@@ -324,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_tells_its_version() {
+    fn the_version_is_parsed() {
         let key = rcgen::KeyPair::generate().unwrap();
         let made = rcgen::CertificateParams::default().self_signed(&key).unwrap();
         let mut der = made.der().to_vec();
@@ -342,10 +346,10 @@ mod tests {
 
     #[test]
     fn dates_are_counted_by_the_gregorian_calendar() {
-        assert_eq!(days(1970, 1, 1), 0);
-        assert_eq!(days(2000, 3, 1), 11_017);
-        assert_eq!(days(1900, 3, 1) - days(1900, 2, 28), 1);
-        let at = |tag, value| time(Element { tag, value, whole: value });
+        assert_eq!(days_since_epoch(1970, 1, 1), 0);
+        assert_eq!(days_since_epoch(2000, 3, 1), 11_017);
+        assert_eq!(days_since_epoch(1900, 3, 1) - days_since_epoch(1900, 2, 28), 1);
+        let at = |tag, value| parse_time(Element { tag, value, whole: value });
         assert_eq!(at(UTC_TIME, b"700101000000Z"), Ok(0));
         assert_eq!(at(GENERALIZED_TIME, b"19700101000001Z"), Ok(1));
         for bad in

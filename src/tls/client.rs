@@ -21,23 +21,23 @@ use super::error::TlsError;
 use super::fips::FIPS;
 use super::hosts::server_name;
 use super::material::{Material, files};
-use super::peers::Servers;
+use super::peers::ServerVerifier;
 use super::refusal;
-use super::server::{Polled, Role};
+use super::server::{ReloadOutcome, TlsRole};
 use super::trust::Trust;
-use super::watch::Look;
+use super::watch::FileStamps;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::TlsSide;
 use crate::limits::TLS_HANDSHAKE_MS;
 
 /// A TLS connector whose key and trust stores can be reloaded.
 pub struct ClientTls {
     side: TlsSide,
-    role: Role,
+    role: TlsRole,
     current: ArcSwap<ClientConfig>,
     /// The state of the files at the last attempt to load them.
-    looked: Mutex<Look>,
+    file_stamps: Mutex<FileStamps>,
 }
 
 impl std::fmt::Debug for ClientTls {
@@ -52,31 +52,32 @@ impl ClientTls {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub fn new(side: &TlsSide, role: &Role) -> Result<(ClientTls, Vec<String>), TlsError> {
+    pub fn new(side: &TlsSide, role: &TlsRole) -> Result<(ClientTls, Vec<String>), TlsError> {
         // Record the state of the files before reading them, so that the next poll notices a change made
         // while they are being read.
-        let looked = Look::at(&files(side));
+        let looked = FileStamps::read(&files(side));
         let material = Material::load(side, role.prefix())?;
         let current = ArcSwap::from_pointee(configure(side, role, &material)?);
-        let tls = ClientTls { side: side.clone(), role: role.clone(), current, looked: Mutex::new(looked) };
+        let tls =
+            ClientTls { side: side.clone(), role: role.clone(), current, file_stamps: Mutex::new(looked) };
         Ok((tls, material.notices))
     }
 
     /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub fn poll(&self) -> Polled {
-        let look = Look::at(&files(&self.side));
+    pub fn poll(&self) -> ReloadOutcome {
+        let look = FileStamps::read(&files(&self.side));
         // The new state is stored even if the reload fails, so that a broken file is reported only once.
-        if std::mem::replace(&mut *self.looked.lock(), look.clone()) == look {
-            return Polled::Unchanged;
+        if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
+            return ReloadOutcome::Unchanged;
         }
         let loaded = Material::load(&self.side, self.role.prefix())
             .and_then(|material| Ok((configure(&self.side, &self.role, &material)?, material.notices)));
         match loaded {
             Ok((config, notices)) => {
                 self.current.store(Arc::new(config));
-                Polled::Reloaded(notices)
+                ReloadOutcome::Reloaded(notices)
             }
-            Err(e) => Polled::Kept(e),
+            Err(e) => ReloadOutcome::Failed(e),
         }
     }
 
@@ -86,12 +87,12 @@ impl ClientTls {
     /// # Errors
     ///
     /// Returns an error if the handshake fails or times out, including when either end rejects the other.
-    pub async fn connect<S>(&self, stream: S, host: &str) -> Result<TlsStream<S>, Refusal>
+    pub async fn connect<S>(&self, stream: S, host: &str) -> Result<TlsStream<S>, AuthRefusal>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let name = server_name(host).ok_or_else(|| {
-            Refusal::new(
+            AuthRefusal::new(
                 Reason::TlsHost,
                 format!("{} is neither a DNS name nor an IP address", host.escape_debug()),
             )
@@ -100,26 +101,31 @@ impl ClientTls {
         let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
         match tokio::time::timeout(limit, connector.connect(name, stream)).await {
             Ok(Ok(stream)) => Ok(stream),
-            Ok(Err(e)) => Err(refusal::of_io(&e)),
-            Err(_) => Err(refusal::of_io(&io::ErrorKind::TimedOut.into())),
+            Ok(Err(e)) => Err(refusal::from_io_error(&e)),
+            Err(_) => Err(refusal::from_io_error(&io::ErrorKind::TimedOut.into())),
         }
     }
 }
 
-fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<ClientConfig, TlsError> {
+fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<ClientConfig, TlsError> {
     let prefix = role.prefix();
     if material.roots.is_empty() {
         let what = format!("{prefix}trustStore.location is not set");
-        return Err(TlsError::config(what, "set it to a file with the CA certificate that signed the servers' certificates"));
+        return Err(TlsError::config(
+            what,
+            "set it to a file with the CA certificate that signed the servers' certificates",
+        ));
     }
     let builder = ClientConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
-        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites"))?;
+        .map_err(|e| {
+            TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites")
+        })?;
     let verifier =
-        Servers::new(Trust::new(material)?, side.hostname_verification, role.members(side, material)?);
+        ServerVerifier::new(Trust::new(material)?, side.hostname_verification, role.members(side, material)?);
     // rustls marks every custom verifier as `dangerous`. This one performs full chain verification.
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    let mut config = match material.own.clone() {
+    let mut config = match material.certified_key.clone() {
         Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
         None => builder.with_no_client_auth(),
     };

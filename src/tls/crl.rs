@@ -24,15 +24,19 @@ pub fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer<'stati
         let bytes = read_bounded(file, TLS_CRL_BYTES)?;
         let found = parse(&bytes);
         if found.is_empty() {
-            if let Some(bad) = pem::no_text(&bytes) {
-                return Err(bad.at(file));
+            if let Some(bad) = pem::diagnose_empty_or_utf16(&bytes) {
+                return Err(bad.with_file(file));
             }
             let cure = "the file must be in DER format or contain a -----BEGIN X509 CRL----- section";
             return Err(TlsError::file(file, "has no revocation list", cure));
         }
         lists.extend(found);
         if lists.len() > TLS_CRLS {
-            return Err(TlsError::file(file, format!("brings the total to more than {TLS_CRLS} revocation lists"), "configure fewer lists in crlPath"));
+            return Err(TlsError::file(
+                file,
+                format!("brings the total to more than {TLS_CRLS} revocation lists"),
+                "configure fewer lists in crlPath",
+            ));
         }
     }
     Ok(lists)
@@ -44,7 +48,7 @@ pub fn parse(bytes: &[u8]) -> Vec<CertificateRevocationListDer<'static>> {
     if bytes.first() == Some(&crate::types::der::SEQUENCE) {
         return vec![CertificateRevocationListDer::from(bytes.to_vec())];
     }
-    let Ok(text) = pem::plain(bytes) else { return Vec::new() };
+    let Ok(text) = pem::normalize(bytes) else { return Vec::new() };
     // Read one list more than the limit, so that the caller can detect that it was exceeded.
     let sections = CertificateRevocationListDer::pem_slice_iter(&text).take(TLS_CRLS + 1);
     sections.collect::<Result<_, _>>().unwrap_or_default()
@@ -55,14 +59,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_a_list_is_told_by_what_it_is() {
+    fn the_error_for_a_file_without_a_list_describes_its_contents() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let wide: Vec<u8> = "-----BEGIN X509 CRL-----".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let text = b"-----BEGIN CERTIFICATE-----".to_vec();
         for (bytes, what) in [(Vec::new(), "is empty"), (wide, "UTF-16"), (text, "has no revocation list")] {
             std::fs::write(file.path(), bytes).unwrap();
             let told = load(&[file.path().to_path_buf()]).unwrap_err();
-            assert!(told.file.as_deref() == Some(file.path()) && told.what.contains(what), "{told}");
+            assert!(told.file.as_deref() == Some(file.path()) && told.problem.contains(what), "{told}");
         }
     }
 }

@@ -62,9 +62,10 @@ impl Engine {
             return Err(TlsError::config(what, cure));
         }
         if FIPS && !provider.fips() {
-            let what =
-                format!("{prefix}ciphersuites includes a suite that is not FIPS-certified, and this is the \
-                     FIPS build");
+            let what = format!(
+                "{prefix}ciphersuites includes a suite that is not FIPS-certified, and this is the \
+                     FIPS build"
+            );
             return Err(TlsError::config(what, "list only AES-GCM suites, or remove the setting"));
         }
         Ok(Engine { provider: Arc::new(provider), versions })
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_listed_is_offered_in_that_order() {
+    fn configured_suites_are_offered_in_the_configured_order() {
         let both = Engine::of(&side("", ""), "ssl.").unwrap();
         assert_eq!(both.versions.len(), 2);
         let listed = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384";
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_left_is_refused_with_the_key() {
+    fn the_error_names_the_setting_if_no_version_or_suite_remains() {
         let why = |protocols: &str, suites: &str| {
             Engine::of(&side(protocols, suites), "ssl.").unwrap_err().to_string()
         };

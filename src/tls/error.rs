@@ -13,28 +13,28 @@ pub struct TlsError {
     pub file: Option<PathBuf>,
     /// A description of the problem. If there is a file, the text follows its path, as in "has no private
     /// key".
-    pub what: String,
+    pub problem: String,
     /// What the operator should do about it.
-    pub cure: String,
+    pub remedy: String,
 }
 
 impl TlsError {
     /// Creates an error caused by a setting.
     pub fn config(what: impl Into<String>, cure: impl Into<String>) -> TlsError {
-        TlsError { file: None, what: what.into(), cure: cure.into() }
+        TlsError { file: None, problem: what.into(), remedy: cure.into() }
     }
 
     /// Creates an error caused by a file.
     pub fn file(file: &Path, what: impl Into<String>, cure: impl Into<String>) -> TlsError {
-        TlsError { file: Some(file.to_owned()), what: what.into(), cure: cure.into() }
+        TlsError { file: Some(file.to_owned()), problem: what.into(), remedy: cure.into() }
     }
 }
 
 impl fmt::Display for TlsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.file {
-            Some(file) => write!(f, "tls: {}: {}: {}", file.display(), self.what, self.cure),
-            None => write!(f, "config: {}: {}", self.what, self.cure),
+            Some(file) => write!(f, "tls: {}: {}: {}", file.display(), self.problem, self.remedy),
+            None => write!(f, "config: {}: {}", self.problem, self.remedy),
         }
     }
 }

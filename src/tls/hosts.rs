@@ -19,11 +19,11 @@ use super::error::TlsError;
 use super::policies::readable;
 use super::trust::Trust;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 
 /// The hosts for which the certificate of a connecting peer must be valid.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Hosts {
+pub enum AllowedHosts {
     /// The host is not checked.
     #[default]
     Any,
@@ -32,25 +32,32 @@ pub enum Hosts {
         /// The allowed DNS names and IP addresses.
         names: Vec<ServerName<'static>>,
         /// Whether a certificate for the address that the peer connects from is also accepted.
-        own_address: bool,
+        allow_peer_address: bool,
     },
 }
 
-impl Hosts {
+impl AllowedHosts {
     /// Checks that the first certificate in `chain` is valid for an allowed host. The chain must already have
     /// been verified. `from` is the peer's address.
     ///
     /// # Errors
     ///
     /// Returns a refusal with [`Reason::TlsHost`] if no allowed host matches.
-    pub fn check(&self, chain: &[CertificateDer<'_>], from: IpAddr, trust: &Trust) -> Result<(), Refusal> {
-        let (Hosts::Listed { names, own_address }, [own, issuers @ ..]) = (self, chain) else {
+    pub fn check(
+        &self,
+        chain: &[CertificateDer<'_>],
+        from: IpAddr,
+        trust: &Trust,
+    ) -> Result<(), AuthRefusal> {
+        let (AllowedHosts::Listed { names, allow_peer_address: own_address }, [own, issuers @ ..]) =
+            (self, chain)
+        else {
             return Ok(());
         };
         // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses, but certificates contain the
         // plain IPv4 address.
         let address = own_address.then(|| ServerName::IpAddress(from.to_canonical().into()));
-        if address.iter().chain(names).any(|name| trust.is_for(own, issuers, name)) {
+        if address.iter().chain(names).any(|name| trust.is_valid_for_host(own, issuers, name)) {
             return Ok(());
         }
         let listed = names.len();
@@ -59,12 +66,15 @@ impl Hosts {
             (true, _) => format!("the peer's address {from} or any of the {listed} allowed names"),
             (false, _) => format!("any of the {listed} allowed names"),
         };
-        Err(Refusal::new(Reason::TlsHost, format!("the certificate is for {}, not for {wanted}", shown(own))))
+        Err(AuthRefusal::new(
+            Reason::TlsHost,
+            format!("the certificate is for {}, not for {wanted}", describe_hosts(own)),
+        ))
     }
 }
 
 /// Formats the hosts of a certificate as a comma-separated list, for use in messages.
-pub fn shown(certificate: &CertificateDer<'_>) -> String {
+pub fn describe_hosts(certificate: &CertificateDer<'_>) -> String {
     let hosts = Certificate::read(certificate).and_then(|certificate| certificate.hosts());
     match hosts {
         Ok(hosts) if !hosts.is_empty() => hosts.join(", "),
@@ -77,7 +87,7 @@ pub fn shown(certificate: &CertificateDer<'_>) -> String {
 /// # Errors
 ///
 /// Returns an error for the first entry that is neither a DNS name nor an IP address.
-pub fn listed(names: &[String], key: &str) -> Result<Vec<ServerName<'static>>, TlsError> {
+pub fn parse_server_names(names: &[String], key: &str) -> Result<Vec<ServerName<'static>>, TlsError> {
     let name = |text: &String| {
         server_name(text).ok_or_else(|| {
             let what = format!("{key}: {} is neither a DNS name nor an IP address", text.escape_debug());
@@ -96,7 +106,7 @@ pub fn server_name(host: &str) -> Option<ServerName<'static>> {
 
 /// Returns whether the certificate is valid for `host`. The fallback to the common name is used only if
 /// `common_name` is true.
-pub fn is_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_name: bool) -> bool {
+pub fn is_valid_for_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_name: bool) -> bool {
     let read = readable(certificate);
     let Ok(parsed) = webpki::EndEntityCert::try_from(&read) else { return false };
     if parsed.verify_is_valid_for_subject_name(host).is_ok() {
@@ -106,12 +116,12 @@ pub fn is_for(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_na
     let Some(name) = certificate.common_name().filter(|_| common_name) else { return false };
     // `hosts` returns the common name only if there are no DNS or IP alternative names, which take precedence
     // over it.
-    certificate.hosts().is_ok_and(|hosts| hosts == [name]) && matches(name, host)
+    certificate.hosts().is_ok_and(|hosts| hosts == [name]) && common_name_matches(name, host)
 }
 
 /// Returns whether the common name `name` matches `host`. A leading `*.` matches exactly one label, and must
 /// be followed by at least two more.
-fn matches(name: &str, host: &ServerName<'_>) -> bool {
+fn common_name_matches(name: &str, host: &ServerName<'_>) -> bool {
     let host = host.to_str();
     let host = host.strip_suffix('.').unwrap_or(&host);
     match name.strip_prefix("*.") {
@@ -153,17 +163,20 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_list_and_the_own_address_are_for_this_host() {
+    fn listed_names_and_the_peer_address_are_accepted() {
         let (from, trust): (IpAddr, _) = ("10.0.0.7".parse().unwrap(), trust());
         let hosts = |names: &[&str], own_address| {
             let names: Vec<String> = names.iter().map(|n| (*n).to_owned()).collect();
-            Hosts::Listed { names: listed(&names, "ssl.allowedNames").unwrap(), own_address }
+            AllowedHosts::Listed {
+                names: parse_server_names(&names, "ssl.allowedNames").unwrap(),
+                allow_peer_address: own_address,
+            }
         };
-        let check = |hosts: Hosts, shown: &CertificateDer<'static>, from: IpAddr| {
+        let check = |hosts: AllowedHosts, shown: &CertificateDer<'static>, from: IpAddr| {
             hosts.check(std::slice::from_ref(shown), from, &trust)
         };
         let (by_name, by_address) = (certificate(&["ZK1.example"], "x"), certificate(&["10.0.0.7"], "x"));
-        assert!(check(Hosts::Any, &certificate(&[], "x"), from).is_ok());
+        assert!(check(AllowedHosts::Any, &certificate(&[], "x"), from).is_ok());
         assert!(check(hosts(&["zk1.EXAMPLE"], false), &by_name, from).is_ok());
         assert!(check(hosts(&[], true), &by_address, from).is_ok());
         assert!(check(hosts(&[], true), &by_address, "::ffff:10.0.0.7".parse().unwrap()).is_ok());
@@ -177,13 +190,13 @@ mod tests {
         }
         assert!(check(hosts(&["10.0.0.7"], false), &by_address, "10.0.0.9".parse().unwrap()).is_ok());
         assert!(check(hosts(&["[::1]"], false), &certificate(&["::1"], "x"), from).is_ok());
-        assert!(listed(&["a b".to_owned()], "ssl.allowedNames").is_err());
+        assert!(parse_server_names(&["a b".to_owned()], "ssl.allowedNames").is_err());
     }
 
     #[test]
     fn a_common_name_is_a_host_only_without_alternative_names() {
         let fits = |names: &[&str], common_name: &str, host: &str| {
-            is_for(&certificate(names, common_name), &server_name(host).unwrap(), true)
+            is_valid_for_host(&certificate(names, common_name), &server_name(host).unwrap(), true)
         };
         for (common_name, host, fit) in [
             ("zk1.example", "ZK1.example", true),
@@ -203,6 +216,6 @@ mod tests {
             "alternative names take precedence over the common name"
         );
         let shown = certificate(&[], "zk1.example");
-        assert!(!is_for(&shown, &server_name("zk1.example").unwrap(), false));
+        assert!(!is_valid_for_host(&shown, &server_name("zk1.example").unwrap(), false));
     }
 }

@@ -18,14 +18,14 @@ use super::error::TlsError;
 use super::policies::readable;
 use super::store::{self, KeyEntry};
 use super::weak;
-use crate::config::settings::{Store, TlsSide};
+use crate::config::settings::{TlsSide, TlsStoreSettings};
 
 /// The key, trusted certificates and revocation lists for one group of TLS settings.
 pub struct Material {
     /// The enabled cipher suites and protocol versions.
     pub engine: Engine,
     /// The local private key and its certificate chain, if a key store is configured.
-    pub own: Option<Arc<CertifiedKey>>,
+    pub certified_key: Option<Arc<CertifiedKey>>,
     /// The trusted certificates, as trust anchors for chain verification.
     pub roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
@@ -46,7 +46,7 @@ impl Material {
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn load(side: &TlsSide, prefix: &str) -> Result<Material, TlsError> {
-        refuse(side, prefix)?;
+        check_revocation_settings(side, prefix)?;
         let mut notices = Vec::new();
         let engine = Engine::of(side, prefix)?;
         let (mut own, mut own_not_after) = (None, None);
@@ -54,24 +54,33 @@ impl Material {
             let entries = store::load(&side.key_store, file)?;
             if entries.keys.len() > 1 {
                 let count = entries.keys.len();
-                notices.push(format!("{}: the key store contains {count} private keys; only the first is used", file.display()));
+                notices.push(format!(
+                    "{}: the key store contains {count} private keys; only the first is used",
+                    file.display()
+                ));
             }
-            let no_key = || TlsError::file(file, "has no private key", "set keyStore.location to a key store, not a trust store");
+            let no_key = || {
+                TlsError::file(
+                    file,
+                    "has no private key",
+                    "set keyStore.location to a key store, not a trust store",
+                )
+            };
             let entry = entries.keys.into_iter().next().ok_or_else(no_key)?;
             own_not_after = entry.chain.first().and_then(|der| Some(Certificate::read(der).ok()?.not_after));
             // A weak signature on the local chain is only a warning, because it is the peer that decides
             // whether to accept it.
             let chain = entry.chain.iter().filter_map(|der| Certificate::read(der).ok());
-            notices.extend(chain.filter_map(|certificate| weak::signature(&certificate)).map(|weak| {
+            notices.extend(chain.filter_map(|certificate| weak::check_signature(&certificate)).map(|weak| {
                 format!("{}: {weak}, which is insecure; have it reissued with SHA-256", file.display())
             }));
-            own = Some(certified(&entry, file)?);
+            own = Some(to_certified_key(&entry, file)?);
         }
-        let (roots, trusted) = trust(&side.trust_store, &mut notices)?;
+        let (roots, trusted) = load_trust_store(&side.trust_store, &mut notices)?;
         let crls = crl::load(&side.crl_path)?;
         Ok(Material {
             engine,
-            own,
+            certified_key: own,
             roots: Arc::new(roots),
             trusted: Arc::new(trusted),
             crls,
@@ -88,27 +97,32 @@ impl Material {
 
 /// Rejects revocation settings that cannot be honoured. Ignoring them would silently disable a check that the
 /// operator asked for.
-fn refuse(side: &TlsSide, prefix: &str) -> Result<(), TlsError> {
+fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsError> {
     if side.ocsp {
         let what = format!("{prefix}ocsp=true, but OCSP is not supported");
         let cure = format!("remove the setting and list revocation list files in {prefix}crlPath instead");
         return Err(TlsError::config(what, cure));
     }
     if side.crl && side.crl_path.is_empty() {
-        let what = format!("{prefix}crl=true, but no revocation list file is configured, and lists are not downloaded");
-        return Err(TlsError::config(what, format!("list the files in {prefix}crlPath, or remove {prefix}crl")));
+        let what = format!(
+            "{prefix}crl=true, but no revocation list file is configured, and lists are not downloaded"
+        );
+        return Err(TlsError::config(
+            what,
+            format!("list the files in {prefix}crlPath, or remove {prefix}crl"),
+        ));
     }
     Ok(())
 }
 
 /// Converts a key store entry into a rustls key, after checking that the key is usable and matches its
 /// certificate. `file` is used in error messages.
-fn certified(entry: &KeyEntry, file: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
+fn to_certified_key(entry: &KeyEntry, file: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
     let bad = |what: String| {
         TlsError::file(file, what, "use an RSA key of 2048 bits or more, an EC key (P-256, P-384) or Ed25519")
     };
     let own = entry.chain.first().and_then(|der| Certificate::read(der).ok());
-    if let Some(short) = own.as_ref().and_then(weak::key) {
+    if let Some(short) = own.as_ref().and_then(weak::check_key) {
         // The crypto library would reject a short key without saying why, so check for it first.
         return Err(TlsError::file(
             file,
@@ -149,21 +163,23 @@ fn certified(entry: &KeyEntry, file: &Path) -> Result<Arc<CertifiedKey>, TlsErro
 
 /// Loads the trust store, and returns its certificates both as trust anchors and as DER. Both are empty if no
 /// trust store is configured. Warnings are appended to `notices`.
-fn trust(store: &Store, notices: &mut Vec<String>) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
+fn load_trust_store(
+    store: &TlsStoreSettings,
+    notices: &mut Vec<String>,
+) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
     let mut roots = RootCertStore::empty();
     let Some(file) = &store.location else { return Ok((roots, Vec::new())) };
     let trusted = store::load(store, file)?.trusted;
     for der in &trusted {
-        if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::key(&certificate)) {
+        if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))
+        {
             let cure = "certificates signed with this key are rejected; reissue them from a CA with an EC key \
                  or an RSA key of at least 2048 bits";
             notices.push(format!("{}: {weak}: {cure}", file.display()));
         }
         if let Err(e) = roots.add(CertificateDer::from(der.clone())) {
-            notices.push(format!(
-                "{}: ignoring a certificate that cannot be used as a CA: {e}",
-                file.display()
-            ));
+            notices
+                .push(format!("{}: ignoring a certificate that cannot be used as a CA: {e}", file.display()));
         }
     }
     if roots.is_empty() {
@@ -175,7 +191,7 @@ fn trust(store: &Store, notices: &mut Vec<String>) -> Result<(RootCertStore, Vec
 
 /// Returns the paths of all files that `side` refers to: stores, password files and revocation lists.
 pub fn files(side: &TlsSide) -> Vec<PathBuf> {
-    let of_store = |s: &Store| [s.location.clone(), s.password_path.clone()];
+    let of_store = |s: &TlsStoreSettings| [s.location.clone(), s.password_path.clone()];
     let stores = of_store(&side.key_store).into_iter().chain(of_store(&side.trust_store)).flatten();
     stores.chain(side.crl_path.iter().cloned()).collect()
 }
@@ -186,16 +202,16 @@ mod tests {
     use zeroize::Zeroizing;
 
     #[test]
-    fn a_certificate_of_version_1_is_refused_with_its_cure() {
+    fn a_version_1_certificate_is_rejected_with_a_remedy() {
         let key = rcgen::KeyPair::generate().unwrap();
         let made = rcgen::CertificateParams::default().self_signed(&key).unwrap();
         let mut der = made.der().to_vec();
         let mut entry = KeyEntry { key: Zeroizing::new(key.serialize_der()), chain: vec![der.clone()] };
-        assert!(certified(&entry, Path::new("server.pem")).is_ok());
+        assert!(to_certified_key(&entry, Path::new("server.pem")).is_ok());
         let at = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
         der[at + 4] = 0;
         entry.chain = vec![der];
-        let why = certified(&entry, Path::new("server.pem")).unwrap_err().to_string();
+        let why = to_certified_key(&entry, Path::new("server.pem")).unwrap_err().to_string();
         assert!(why.contains("server.pem") && why.contains("version 1") && why.contains("-extfile"), "{why}");
     }
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::certificate::Certificate;
 use super::error::TlsError;
-use super::hosts::{self, server_name, shown};
+use super::hosts::{self, describe_hosts, server_name};
 use super::material::Material;
 use super::refusal;
 use super::trust::{Purpose, Trust};
@@ -25,14 +25,18 @@ use crate::os::clock;
 /// # Errors
 ///
 /// Returns an error if a setting is invalid or a file cannot be used.
-pub fn doubts(ensemble: &Ensemble, me: Option<u64>, side: &TlsSide) -> Result<Vec<String>, TlsError> {
+pub fn certificate_warnings(
+    ensemble: &Ensemble,
+    me: Option<u64>,
+    side: &TlsSide,
+) -> Result<Vec<String>, TlsError> {
     let material = Material::load(side, "ssl.quorum.")?;
-    let Some(own) = material.own.as_ref().filter(|_| !material.roots.is_empty()) else {
+    let Some(own) = material.certified_key.as_ref().filter(|_| !material.roots.is_empty()) else {
         return Ok(Vec::new());
     };
     let trust = Trust::new(&material)?;
     let file = side.key_store.location.as_ref().map_or_else(String::new, |file| file.display().to_string());
-    if let Some(why) = untrusted(&own.cert, &trust) {
+    if let Some(why) = rejection_reason(&own.cert, &trust) {
         return Ok(vec![format!(
             "{file}: {why}: members that use the same trust store will reject this server's \
              certificate, so no quorum can form"
@@ -41,14 +45,14 @@ pub fn doubts(ensemble: &Ensemble, me: Option<u64>, side: &TlsSide) -> Result<Ve
     if !side.hostname_verification {
         return Ok(Vec::new());
     }
-    let allowed = hosts::listed(&side.allowed_names, "ssl.quorum.allowedNames")?;
-    let members = Lines { ensemble, me, allowed, trust: &trust };
-    Ok(members.misnamed(&own.cert, &material).into_iter().collect())
+    let allowed = hosts::parse_server_names(&side.allowed_names, "ssl.quorum.allowedNames")?;
+    let members = HostCheck { ensemble, me, allowed, trust: &trust };
+    Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
 }
 
 /// Returns the reason why a member with the same trust store would reject `chain`, or `None` if it would
 /// accept it.
-fn untrusted(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
+fn rejection_reason(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
     let [own, issuers @ ..] = chain else { return None };
     let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall_ms().unsigned_abs()));
     // A member both accepts and opens connections, so its certificate must be valid for both purposes.
@@ -56,41 +60,42 @@ fn untrusted(chain: &[CertificateDer<'_>], trust: &Trust) -> Option<String> {
         .into_iter()
         .map(|purpose| trust.verify(own, issuers, now, purpose));
     verdicts.find_map(Result::err).map(|error| {
-        let refusal = refusal::of_tls(&error);
+        let refusal = refusal::from_tls_error(&error);
         format!("{} ({})", refusal.detail, refusal.reason)
     })
 }
 
 /// Checks certificates against the hosts of the `server.N` lines and `ssl.quorum.allowedNames`.
-struct Lines<'a> {
+struct HostCheck<'a> {
     ensemble: &'a Ensemble,
     me: Option<u64>,
     allowed: Vec<ServerName<'static>>,
     trust: &'a Trust,
 }
 
-impl Lines<'_> {
+impl HostCheck<'_> {
     /// Returns a warning if the certificate of this server or of another member matches no expected host.
     /// Where possible, the warning ends with an `ssl.quorum.allowedNames` line that would fix the problem.
-    fn misnamed(&self, own: &[CertificateDer<'_>], material: &Material) -> Option<String> {
+    fn mismatch_warning(&self, own: &[CertificateDer<'_>], material: &Material) -> Option<String> {
         let [shown_own, issuers @ ..] = own else { return None };
         let only_ours = material.trusted.iter().all(|der| der.as_slice() == shown_own.as_ref());
         if only_ours {
             return None; // All members share this certificate, so its host names are not checked.
         }
-        let own_fits = self.fits(shown_own, issuers, self.me);
-        let others = self.others(shown_own, material);
+        let own_fits = self.matches_member(shown_own, issuers, self.me);
+        let others = self.other_member_certificates(shown_own, material);
         let mut wrong: Vec<&CertificateDer<'_>> = Some(shown_own).filter(|_| !own_fits).into_iter().collect();
-        wrong.extend(others.iter().filter(|der| !self.fits(der, &[], None)));
+        wrong.extend(others.iter().filter(|der| !self.matches_member(der, &[], None)));
         let first = wrong.first()?;
-        let host = self.hosts(self.me).next().filter(|_| !own_fits).unwrap_or("any host in the server.N lines");
-        let names: Vec<String> = wrong.iter().flat_map(|der| names(der)).collect();
+        let host =
+            self.hosts(self.me).next().filter(|_| !own_fits).unwrap_or("any host in the server.N lines");
+        let names: Vec<String> = wrong.iter().flat_map(|der| listable_name(der)).collect();
         let what = format!(
             "ssl.quorum: the certificate of {} is for {}, not for {host}, so members that do not share \
              its key will reject it",
             Certificate::read(first)
-                .map_or_else(|_| "a member".to_owned(), |certificate| certificate.title()),
-            shown(first),
+                .map_or_else(|_| "a member".to_owned(), |certificate| certificate.display_name()),
+            describe_hosts(first),
         );
         if names.is_empty() {
             return Some(format!("{what}; reissue it with a subject alternative name for {host}"));
@@ -103,8 +108,12 @@ impl Lines<'_> {
                 listed.push(name);
             }
         }
-        let unseen = if others.is_empty() { ", and add the names in the other members' certificates" } else { "" };
-        Some(format!("{what}; set this on every server{unseen}: ssl.quorum.allowedNames={}", listed.join(",")))
+        let unseen =
+            if others.is_empty() { ", and add the names in the other members' certificates" } else { "" };
+        Some(format!(
+            "{what}; set this on every server{unseen}: ssl.quorum.allowedNames={}",
+            listed.join(",")
+        ))
     }
 
     /// Returns the other members' certificates if the trust store contains exactly one non-CA certificate per
@@ -112,9 +121,12 @@ impl Lines<'_> {
     ///
     /// Otherwise returns nothing. A larger trust store may contain client certificates, and the warning must
     /// not suggest allowing those as members.
-    fn others<'a>(&self, own: &CertificateDer<'_>, material: &'a Material) -> Vec<CertificateDer<'a>> {
-        let is_single =
-            |der: &Vec<u8>| Certificate::read(der).is_ok_and(|certificate| !certificate.is_authority());
+    fn other_member_certificates<'a>(
+        &self,
+        own: &CertificateDer<'_>,
+        material: &'a Material,
+    ) -> Vec<CertificateDer<'a>> {
+        let is_single = |der: &Vec<u8>| Certificate::read(der).is_ok_and(|certificate| !certificate.is_ca());
         if material.trusted.len() != self.ensemble.members.len() || !material.trusted.iter().all(is_single) {
             return Vec::new();
         }
@@ -124,8 +136,13 @@ impl Lines<'_> {
 
     /// Returns whether the certificate is valid for an allowed name or for all addresses of `member`. If
     /// `member` is `None`, one address of any member is enough.
-    fn fits(&self, der: &CertificateDer<'_>, issuers: &[CertificateDer<'_>], member: Option<u64>) -> bool {
-        let is_for = |name: &ServerName<'_>| self.trust.is_for(der, issuers, name);
+    fn matches_member(
+        &self,
+        der: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        member: Option<u64>,
+    ) -> bool {
+        let is_for = |name: &ServerName<'_>| self.trust.is_valid_for_host(der, issuers, name);
         let mut hosts = self.hosts(member).filter_map(server_name);
         let by_host = match member {
             Some(_) => hosts.all(|host| is_for(&host)),
@@ -143,7 +160,7 @@ impl Lines<'_> {
 
 /// Returns the first host in the certificate that would be valid in `ssl.quorum.allowedNames`. The result has
 /// at most one element.
-fn names(der: &CertificateDer<'_>) -> Vec<String> {
+fn listable_name(der: &CertificateDer<'_>) -> Vec<String> {
     let hosts = Certificate::read(der).and_then(|certificate| certificate.hosts()).unwrap_or_default();
     hosts.into_iter().filter(|host| server_name(host).is_some()).take(1).collect()
 }
@@ -152,14 +169,14 @@ fn names(der: &CertificateDer<'_>) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::config::Settings;
-    use crate::config::quorum::{Member, MemberAddress, MemberKind};
+    use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
     use rcgen::{
         BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     };
 
     /// Returns the warnings for server 1 of a three-member ensemble. `host` is the host in its `server.N`
     /// line, `change` customizes its CA-signed certificate, and `allowed` is `ssl.quorum.allowedNames`.
-    fn told(host: &str, change: impl Fn(&mut CertificateParams), allowed: &[&str]) -> Vec<String> {
+    fn warnings_for(host: &str, change: impl Fn(&mut CertificateParams), allowed: &[&str]) -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();
         let mut authority = CertificateParams::new(Vec::new()).unwrap();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -175,14 +192,15 @@ mod tests {
         side.key_store.location = Some(dir.path().join("own.pem"));
         side.trust_store.location = Some(dir.path().join("ca.pem"));
         side.allowed_names = allowed.iter().map(|name| (*name).to_owned()).collect();
-        doubts(&ensemble(&[host, "zk2.example", "zk3.example"]), Some(1), &side).unwrap()
+        certificate_warnings(&ensemble(&[host, "zk2.example", "zk3.example"]), Some(1), &side).unwrap()
     }
 
     fn ensemble(hosts: &[&str]) -> Ensemble {
         let mut ensemble = Settings::default().quorum.ensemble;
         for (id, host) in (1..).zip(hosts) {
             let address = MemberAddress { host: (*host).to_owned(), quorum_port: 1, election_port: 2 };
-            let member = Member { addresses: vec![address], role: MemberKind::Participant, client: None };
+            let member =
+                ConfiguredMember { addresses: vec![address], role: MemberKind::Participant, client: None };
             ensemble.members.insert(id, member);
         }
         ensemble
@@ -193,33 +211,33 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_for_another_host_is_told_with_the_line_that_lets_it_in() {
-        assert_eq!(told("zk1.example", named("zk1.example"), &[]), Vec::<String>::new());
-        assert_eq!(told("zk1", named("cluster"), &["cluster"]), Vec::<String>::new());
-        let warned = told("10.0.0.1", named("zk1.example"), &["zk9"]);
+    fn a_host_mismatch_warning_suggests_an_allowed_names_line() {
+        assert_eq!(warnings_for("zk1.example", named("zk1.example"), &[]), Vec::<String>::new());
+        assert_eq!(warnings_for("zk1", named("cluster"), &["cluster"]), Vec::<String>::new());
+        let warned = warnings_for("10.0.0.1", named("zk1.example"), &["zk9"]);
         assert!(warned[0].contains("not for 10.0.0.1"), "{warned:?}");
         assert!(warned[0].ends_with("ssl.quorum.allowedNames=zk9,zk1.example"), "{warned:?}");
-        let warned = told("zk1.example", named("The ZooKeeper"), &[]);
+        let warned = warnings_for("zk1.example", named("The ZooKeeper"), &[]);
         assert!(warned[0].ends_with("subject alternative name zk1.example"), "{warned:?}");
     }
 
     #[test]
-    fn a_certificate_that_members_refuse_is_told_with_the_reason() {
+    fn a_certificate_that_members_would_reject_is_reported_with_the_reason() {
         let server_only = |params: &mut CertificateParams| {
             named("zk1.example")(params);
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         };
-        let warned = told("zk1.example", server_only, &[]);
+        let warned = warnings_for("zk1.example", server_only, &[]);
         assert!(warned.len() == 1 && warned[0].contains("no quorum forms"), "{warned:?}");
         let past = |params: &mut CertificateParams| {
             named("zk1.example")(params);
             params.not_after = rcgen::date_time_ymd(2024, 1, 1);
         };
-        assert!(told("zk1.example", past, &[])[0].contains("TLS_EXPIRED"));
+        assert!(warnings_for("zk1.example", past, &[])[0].contains("TLS_EXPIRED"));
     }
 
     #[test]
-    fn certificates_of_other_members_are_looked_at_where_each_is_trusted_by_itself() {
+    fn individually_trusted_certificates_of_other_members_are_checked() {
         let dir = tempfile::tempdir().unwrap();
         let (mut trusted, mut own) = (String::new(), String::new());
         for name in ["zk1.example", "zk2.example", "zk3.example"] {
@@ -235,7 +253,7 @@ mod tests {
         let mut side = Settings::default().tls.quorum;
         side.key_store.location = Some(dir.path().join("own.pem"));
         side.trust_store.location = Some(dir.path().join("all.pem"));
-        let told = |hosts: &[&str]| doubts(&ensemble(hosts), Some(3), &side).unwrap();
+        let told = |hosts: &[&str]| certificate_warnings(&ensemble(hosts), Some(3), &side).unwrap();
         assert_eq!(told(&["zk1.example", "zk2.example", "zk3.example"]), Vec::<String>::new());
         let warned = told(&["zk1", "zk2", "zk3"]);
         let line = "ssl.quorum.allowedNames=zk3.example,zk1.example,zk2.example";

@@ -57,4 +57,4 @@ pub mod weak;
 
 pub use client::ClientTls;
 pub use error::TlsError;
-pub use server::{Polled, Role, ServerTls, X509Identity};
+pub use server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};

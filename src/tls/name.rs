@@ -32,7 +32,7 @@ const TEXT_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
 /// The reason why a certificate's subject cannot be used as an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BadName {
+pub enum InvalidSubject {
     /// The bytes are not a DER-encoded name.
     Malformed,
     /// The name has no attributes.
@@ -43,19 +43,19 @@ pub enum BadName {
     Ambiguous,
 }
 
-impl From<Malformed> for BadName {
-    fn from(_: Malformed) -> BadName {
-        BadName::Malformed
+impl From<Malformed> for InvalidSubject {
+    fn from(_: Malformed) -> InvalidSubject {
+        InvalidSubject::Malformed
     }
 }
 
-impl fmt::Display for BadName {
+impl fmt::Display for InvalidSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            BadName::Malformed => "the subject is malformed",
-            BadName::Empty => "the subject is empty",
-            BadName::TooLong => "the subject is too long",
-            BadName::Ambiguous => "the subject contains invalid UTF-8 or a NUL character",
+            InvalidSubject::Malformed => "the subject is malformed",
+            InvalidSubject::Empty => "the subject is empty",
+            InvalidSubject::TooLong => "the subject is too long",
+            InvalidSubject::Ambiguous => "the subject contains invalid UTF-8 or a NUL character",
         })
     }
 }
@@ -65,17 +65,17 @@ impl fmt::Display for BadName {
 /// # Errors
 ///
 /// Returns an error if the name cannot be used as an identity.
-pub fn rfc2253(contents: &[u8]) -> Result<String, BadName> {
+pub fn rfc2253(contents: &[u8]) -> Result<String, InvalidSubject> {
     if contents.len() > X509_NAME_BYTES {
-        return Err(BadName::TooLong);
+        return Err(InvalidSubject::TooLong);
     }
     let mut parts = Vec::new();
     let mut names = Der(contents);
     while !names.is_empty() {
-        parts.push(relative(names.expect(SET)?.inside())?);
+        parts.push(format_rdn(names.expect(SET)?.children())?);
     }
     if parts.is_empty() {
-        return Err(BadName::Empty);
+        return Err(InvalidSubject::Empty);
     }
     parts.reverse(); // RFC 2253 reverses the encoded order, which usually puts the common name first.
     Ok(parts.join(","))
@@ -83,14 +83,14 @@ pub fn rfc2253(contents: &[u8]) -> Result<String, BadName> {
 
 /// Formats one relative distinguished name. Its attributes are joined with `+` in the order in which they are
 /// encoded.
-fn relative(mut attributes: Der<'_>) -> Result<String, BadName> {
+fn format_rdn(mut attributes: Der<'_>) -> Result<String, InvalidSubject> {
     let mut text = String::new();
     while !attributes.is_empty() {
-        let mut attribute = attributes.expect(SEQUENCE)?.inside();
+        let mut attribute = attributes.expect(SEQUENCE)?.children();
         let oid = attribute.expect(OID)?.value;
         let value = attribute.element()?;
         if !attribute.is_empty() {
-            return Err(BadName::Malformed);
+            return Err(InvalidSubject::Malformed);
         }
         if !text.is_empty() {
             text.push('+');
@@ -100,28 +100,28 @@ fn relative(mut attributes: Der<'_>) -> Result<String, BadName> {
                 text.push_str(keyword);
                 text.push('=');
                 if TEXT_TAGS.contains(&value.tag) {
-                    escaped(value.value, &mut text)?;
+                    push_escaped(value.value, &mut text)?;
                 } else {
-                    hex(value.whole, &mut text);
+                    push_hex(value.whole, &mut text);
                 }
             }
             // RFC 2253 writes any other attribute as its numeric OID and the hexadecimal DER of its value.
             None => {
-                dotted(oid, &mut text)?;
+                push_dotted_oid(oid, &mut text)?;
                 text.push('=');
-                hex(value.whole, &mut text);
+                push_hex(value.whole, &mut text);
             }
         }
     }
-    if text.is_empty() { Err(BadName::Malformed) } else { Ok(text) }
+    if text.is_empty() { Err(InvalidSubject::Malformed) } else { Ok(text) }
 }
 
 /// Appends a string value, escaping special characters and any leading or trailing spaces. Like Java, this
 /// decodes every string type as UTF-8.
-fn escaped(bytes: &[u8], into: &mut String) -> Result<(), BadName> {
-    let value = std::str::from_utf8(bytes).map_err(|_| BadName::Ambiguous)?;
+fn push_escaped(bytes: &[u8], into: &mut String) -> Result<(), InvalidSubject> {
+    let value = std::str::from_utf8(bytes).map_err(|_| InvalidSubject::Ambiguous)?;
     if value.contains('\0') {
-        return Err(BadName::Ambiguous);
+        return Err(InvalidSubject::Ambiguous);
     }
     let space = |c: &char| matches!(c, ' ' | '\r');
     let lead = value.chars().take_while(space).count();
@@ -135,7 +135,7 @@ fn escaped(bytes: &[u8], into: &mut String) -> Result<(), BadName> {
     Ok(())
 }
 
-fn hex(bytes: &[u8], into: &mut String) {
+fn push_hex(bytes: &[u8], into: &mut String) {
     into.push('#');
     for byte in bytes {
         let _ = write!(into, "{byte:02x}"); // Writing to a `String` cannot fail.
@@ -143,19 +143,19 @@ fn hex(bytes: &[u8], into: &mut String) {
 }
 
 /// Appends an OID in dotted decimal notation.
-fn dotted(oid: &[u8], into: &mut String) -> Result<(), BadName> {
+fn push_dotted_oid(oid: &[u8], into: &mut String) -> Result<(), InvalidSubject> {
     // Each number is encoded in base 128, with the high bit set on all of its bytes but the last.
     if oid.last().is_none_or(|last| last & 0x80 != 0) {
-        return Err(BadName::Malformed);
+        return Err(InvalidSubject::Malformed);
     }
     let mut first = true;
     let mut arc: u64 = 0;
     for byte in oid {
         if arc == 0 && *byte == 0x80 {
-            return Err(BadName::Malformed); // DER does not allow leading zeros.
+            return Err(InvalidSubject::Malformed); // DER does not allow leading zeros.
         }
         if arc >> 56 != 0 {
-            return Err(BadName::TooLong);
+            return Err(InvalidSubject::TooLong);
         }
         arc = arc << 7 | u64::from(byte & 0x7f);
         if byte & 0x80 != 0 {
@@ -218,20 +218,23 @@ mod tests {
     }
 
     #[test]
-    fn what_could_be_two_names_is_refused() {
-        assert_eq!(rfc2253(&[]), Err(BadName::Empty));
+    fn ambiguous_and_malformed_names_are_rejected() {
+        assert_eq!(rfc2253(&[]), Err(InvalidSubject::Empty));
         for bytes in [&b"a\0b"[..], &[0xff], &[0, b'a']] {
-            assert_eq!(rfc2253(&name(&[&[attribute(CN, 0x1e, bytes)]])), Err(BadName::Ambiguous));
+            assert_eq!(rfc2253(&name(&[&[attribute(CN, 0x1e, bytes)]])), Err(InvalidSubject::Ambiguous));
         }
-        assert_eq!(rfc2253(&vec![0; X509_NAME_BYTES + 1]), Err(BadName::TooLong));
-        assert_eq!(rfc2253(&tlv(SET, &[])), Err(BadName::Malformed));
-        assert_eq!(rfc2253(&name(&[&[attribute(&[0x80], 0x0c, b"x")]])), Err(BadName::Malformed));
-        assert_eq!(rfc2253(&name(&[&[attribute(&[1, 0x80, 1], 0x0c, b"x")]])), Err(BadName::Malformed));
+        assert_eq!(rfc2253(&vec![0; X509_NAME_BYTES + 1]), Err(InvalidSubject::TooLong));
+        assert_eq!(rfc2253(&tlv(SET, &[])), Err(InvalidSubject::Malformed));
+        assert_eq!(rfc2253(&name(&[&[attribute(&[0x80], 0x0c, b"x")]])), Err(InvalidSubject::Malformed));
+        assert_eq!(
+            rfc2253(&name(&[&[attribute(&[1, 0x80, 1], 0x0c, b"x")]])),
+            Err(InvalidSubject::Malformed)
+        );
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_judged(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
             let _ = rfc2253(&bytes);
         }
 

@@ -51,7 +51,7 @@ macro_rules! signatures {
 /// Verifies the certificates of connecting peers.
 ///
 /// Host names are checked after the handshake, because rustls does not pass the peer's address to a verifier.
-pub struct Clients {
+pub struct ClientVerifier {
     trust: Arc<Trust>,
     mandatory: bool,
     /// The CA names that are sent to help the client choose a certificate. Empty if there are too many to
@@ -59,21 +59,21 @@ pub struct Clients {
     hints: Vec<DistinguishedName>,
 }
 
-impl Clients {
+impl ClientVerifier {
     /// Creates a verifier. If `optional` is true, a client may connect without a certificate.
-    pub fn new(trust: Arc<Trust>, optional: bool) -> Arc<Clients> {
+    pub fn new(trust: Arc<Trust>, optional: bool) -> Arc<ClientVerifier> {
         let hints = Some(trust.roots().subjects()).filter(|subjects| subjects.len() <= TLS_ISSUER_HINTS);
-        Arc::new(Clients { trust, mandatory: !optional, hints: hints.unwrap_or_default() })
+        Arc::new(ClientVerifier { trust, mandatory: !optional, hints: hints.unwrap_or_default() })
     }
 }
 
-impl fmt::Debug for Clients {
+impl fmt::Debug for ClientVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Clients")
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.mandatory
     }
@@ -97,43 +97,43 @@ impl ClientCertVerifier for Clients {
 
 /// Identifies the certificates that are accepted from an ensemble member even if they do not match its host.
 #[derive(Debug, Clone, Default)]
-pub struct Members {
+pub struct MemberIdentities {
     /// This server's own `SubjectPublicKeyInfo`. It is accepted because all members may share one key.
     pub own_key: Option<Vec<u8>>,
     /// The names in `ssl.quorum.allowedNames`.
     pub names: Vec<ServerName<'static>>,
 }
 
-impl Members {
+impl MemberIdentities {
     /// Returns whether the certificate contains this server's own public key.
-    pub fn is_own(&self, shown: &CertificateDer<'_>) -> bool {
+    pub fn has_own_key(&self, shown: &CertificateDer<'_>) -> bool {
         let own = self.own_key.as_deref();
         own.is_some_and(|own| Certificate::read(shown).is_ok_and(|certificate| certificate.public_key == own))
     }
 }
 
 /// Verifies the certificate of the server on an outgoing connection.
-pub struct Servers {
+pub struct ServerVerifier {
     trust: Arc<Trust>,
-    names: bool,
-    members: Members,
+    verify_hostname: bool,
+    members: MemberIdentities,
 }
 
-impl Servers {
+impl ServerVerifier {
     /// Creates a verifier. If `names` is true, the certificate must be valid for the requested host or match
     /// `members`.
-    pub fn new(trust: Arc<Trust>, names: bool, members: Members) -> Arc<Servers> {
-        Arc::new(Servers { trust, names, members })
+    pub fn new(trust: Arc<Trust>, names: bool, members: MemberIdentities) -> Arc<ServerVerifier> {
+        Arc::new(ServerVerifier { trust, verify_hostname: names, members })
     }
 }
 
-impl fmt::Debug for Servers {
+impl fmt::Debug for ServerVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Servers")
     }
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -143,10 +143,10 @@ impl ServerCertVerifier for Servers {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.trust.verify(end_entity, intermediates, now, Purpose::SERVER)?;
-        let is_for = |name: &ServerName<'_>| self.trust.is_for(end_entity, intermediates, name);
-        let expected = !self.names
+        let is_for = |name: &ServerName<'_>| self.trust.is_valid_for_host(end_entity, intermediates, name);
+        let expected = !self.verify_hostname
             || is_for(server_name)
-            || self.members.is_own(end_entity)
+            || self.members.has_own_key(end_entity)
             || self.members.names.iter().any(is_for);
         if expected {
             return Ok(ServerCertVerified::assertion());

@@ -33,21 +33,23 @@ const FALSE: u8 = 0;
 
 /// Returns whether the extension requires an explicit policy. To be safe, a malformed `policyConstraints`
 /// extension is assumed to require one.
-fn demands(extension: &Extension<'_>) -> bool {
+fn extension_requires_explicit_policy(extension: &Extension<'_>) -> bool {
     let constraints = Der(extension.value).expect(SEQUENCE);
     extension.id == CONSTRAINTS
-        && constraints.map_or(true, |constraints| constraints.inside().optional(EXPLICIT_POLICY).is_some())
+        && constraints.map_or(true, |constraints| constraints.children().optional(EXPLICIT_POLICY).is_some())
 }
 
 /// Returns whether this is a policy extension that can be ignored because it does not require an explicit
 /// policy.
-fn is_without_effect(extension: &Extension<'_>) -> bool {
-    POLICIES.contains(&extension.id) || extension.id == CONSTRAINTS && !demands(extension)
+fn is_ignorable_policy(extension: &Extension<'_>) -> bool {
+    POLICIES.contains(&extension.id)
+        || extension.id == CONSTRAINTS && !extension_requires_explicit_policy(extension)
 }
 
 /// Returns whether the certificate requires an explicit policy for its chain.
-pub fn are_decisive(shown: &CertificateDer<'_>) -> bool {
-    Certificate::read(shown).is_ok_and(|certificate| certificate.extensions().any(|e| demands(&e)))
+pub fn requires_explicit_policy(shown: &CertificateDer<'_>) -> bool {
+    Certificate::read(shown)
+        .is_ok_and(|certificate| certificate.extensions().any(|e| extension_requires_explicit_policy(&e)))
 }
 
 /// Returns a version of the certificate that rustls-webpki can parse.
@@ -57,7 +59,8 @@ pub fn are_decisive(shown: &CertificateDer<'_>) -> bool {
 pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
     let as_shown = CertificateDer::from(shown.as_ref());
     let Ok(certificate) = Certificate::read(shown) else { return as_shown };
-    let flags = certificate.extensions().filter(is_without_effect).filter_map(|extension| extension.critical);
+    let flags =
+        certificate.extensions().filter(is_ignorable_policy).filter_map(|extension| extension.critical);
     // Each flag is a slice of `shown`, so the difference between the addresses is its offset. Overwriting
     // that one byte leaves all DER lengths valid.
     let places: Vec<usize> = flags

@@ -31,10 +31,10 @@ use tokio_rustls::TlsStream;
 use super::client::ClientTls;
 use super::error::TlsError;
 use super::members;
-use super::server::{Polled, Role, ServerTls, X509Identity};
-use super::unify::{Speaks, detect_within};
+use super::server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};
+use super::unify::{DetectedProtocol, detect_within};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::Settings;
 
 /// The TLS acceptor and connector for connections between servers.
@@ -43,9 +43,9 @@ pub struct QuorumTls {
     acceptor: ServerTls,
     /// `None` if outgoing connections use plaintext.
     connector: Option<ClientTls>,
-    plain_too: bool,
+    accepts_plaintext: bool,
     /// How long to wait for the first byte before treating an incoming connection as plaintext.
-    detection: Duration,
+    detection_timeout: Duration,
 }
 
 impl QuorumTls {
@@ -62,18 +62,18 @@ impl QuorumTls {
         }
         let members = quorum.ensemble.members.values();
         let hosts = members.flat_map(|m| m.addresses.iter().map(|a| a.host.clone())).collect();
-        let role = Role::Quorum { hosts };
+        let role = TlsRole::Quorum { hosts };
         let connector = quorum.ssl_quorum.then(|| ClientTls::new(side, &role)).transpose()?;
         let (acceptor, mut notices) = ServerTls::new(side, role)?;
         if quorum.ssl_quorum {
-            notices.extend(members::doubts(&quorum.ensemble, quorum.my_id, side)?);
+            notices.extend(members::certificate_warnings(&quorum.ensemble, quorum.my_id, side)?);
         }
         // The connector's warnings are dropped because it reads the same files as the acceptor.
         let tls = QuorumTls {
             acceptor,
             connector: connector.map(|(connector, _)| connector),
-            plain_too: quorum.port_unification,
-            detection: Duration::from_millis(u64::from(side.handshake_detection_timeout_millis)),
+            accepts_plaintext: quorum.port_unification,
+            detection_timeout: Duration::from_millis(u64::from(side.handshake_detection_timeout_millis)),
         };
         Ok(Some((tls, notices)))
     }
@@ -88,15 +88,18 @@ impl QuorumTls {
         &self,
         stream: TcpStream,
         from: IpAddr,
-    ) -> Result<(PeerStream, Option<X509Identity>), Refusal> {
-        let closed = |e: std::io::Error| Refusal::new(Reason::TlsHandshake, e.to_string());
-        match detect_within(&stream, self.detection).await.map_err(closed)? {
-            Speaks::Tls => {
+    ) -> Result<(PeerStream, Option<X509Identity>), AuthRefusal> {
+        let closed = |e: std::io::Error| AuthRefusal::new(Reason::TlsHandshake, e.to_string());
+        match detect_within(&stream, self.detection_timeout).await.map_err(closed)? {
+            DetectedProtocol::Tls => {
                 let (stream, identity) = self.acceptor.accept(stream, from).await?;
                 Ok((PeerStream::Tls(Box::new(TlsStream::Server(stream))), identity))
             }
-            Speaks::Plain if self.plain_too => Ok((PeerStream::Plain(stream), None)),
-            Speaks::Plain => Err(Refusal::new(Reason::TlsPlaintext, "this port accepts only TLS because sslQuorum=true")),
+            DetectedProtocol::Plain if self.accepts_plaintext => Ok((PeerStream::Plain(stream), None)),
+            DetectedProtocol::Plain => Err(AuthRefusal::new(
+                Reason::TlsPlaintext,
+                "this port accepts only TLS because sslQuorum=true",
+            )),
         }
     }
 
@@ -106,7 +109,7 @@ impl QuorumTls {
     /// # Errors
     ///
     /// Returns an error if the handshake fails, including when either server rejects the other.
-    pub async fn connect(&self, stream: TcpStream, host: &str) -> Result<PeerStream, Refusal> {
+    pub async fn connect(&self, stream: TcpStream, host: &str) -> Result<PeerStream, AuthRefusal> {
         match &self.connector {
             Some(connector) => {
                 let stream = connector.connect(stream, host).await?;
@@ -133,8 +136,8 @@ impl QuorumTls {
 
     /// Reloads the files if they have changed, and returns the outcomes for the acceptor and the connector,
     /// in that order. Performs blocking I/O.
-    pub fn poll(&self) -> [Polled; 2] {
-        let connector = self.connector.as_ref().map_or(Polled::Unchanged, ClientTls::poll);
+    pub fn poll(&self) -> [ReloadOutcome; 2] {
+        let connector = self.connector.as_ref().map_or(ReloadOutcome::Unchanged, ClientTls::poll);
         [self.acceptor.poll(), connector]
     }
 }

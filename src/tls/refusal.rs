@@ -7,47 +7,47 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use super::weak::Weak;
+use super::weak::WeakCertificate;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 
 /// Converts the I/O error from a failed handshake into a refusal.
-pub fn of_io(error: &io::Error) -> Refusal {
+pub fn from_io_error(error: &io::Error) -> AuthRefusal {
     // tokio-rustls wraps TLS errors in an `io::Error`.
     if let Some(tls) = error.get_ref().and_then(|e| e.downcast_ref::<Error>()) {
-        return of_tls(tls);
+        return from_tls_error(tls);
     }
     match error.kind() {
-        io::ErrorKind::TimedOut => Refusal::new(Reason::TlsHandshake, "timed out waiting for the peer"),
+        io::ErrorKind::TimedOut => AuthRefusal::new(Reason::TlsHandshake, "timed out waiting for the peer"),
         io::ErrorKind::UnexpectedEof => {
-            Refusal::new(Reason::TlsHandshake, "the peer closed the connection during the handshake")
+            AuthRefusal::new(Reason::TlsHandshake, "the peer closed the connection during the handshake")
         }
-        _ => Refusal::new(Reason::TlsHandshake, error.to_string()),
+        _ => AuthRefusal::new(Reason::TlsHandshake, error.to_string()),
     }
 }
 
 /// Converts a rustls error into a refusal.
-pub fn of_tls(error: &Error) -> Refusal {
+pub fn from_tls_error(error: &Error) -> AuthRefusal {
     if let Error::InvalidCertificate(CertificateError::Other(other)) = error
-        && let Some(weak) = other.0.downcast_ref::<Weak>()
+        && let Some(weak) = other.0.downcast_ref::<WeakCertificate>()
     {
-        return Refusal::new(Reason::TlsWeak, weak.to_string());
+        return AuthRefusal::new(Reason::TlsWeak, weak.to_string());
     }
     let reason = match error {
-        Error::InvalidCertificate(certificate) => of_certificate(certificate),
+        Error::InvalidCertificate(certificate) => certificate_error_reason(certificate),
         Error::NoCertificatesPresented => Reason::TlsNoCertificate,
         // The first byte from the peer is not a TLS record type, so the peer is probably using plaintext.
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => Reason::TlsPlaintext,
         Error::PeerIncompatible(_) | Error::InvalidMessage(InvalidMessage::UnknownProtocolVersion) => {
             Reason::TlsProtocol
         }
-        Error::AlertReceived(alert) => of_alert(*alert),
+        Error::AlertReceived(alert) => alert_reason(*alert),
         _ => Reason::TlsHandshake,
     };
-    Refusal::new(reason, error.to_string())
+    AuthRefusal::new(reason, error.to_string())
 }
 
-fn of_certificate(error: &CertificateError) -> Reason {
+fn certificate_error_reason(error: &CertificateError) -> Reason {
     use CertificateError as E;
     match error {
         E::Expired | E::ExpiredContext { .. } | E::NotValidYet | E::NotValidYetContext { .. } => {
@@ -64,7 +64,7 @@ fn of_certificate(error: &CertificateError) -> Reason {
 }
 
 /// Returns the reason for an alert from the peer. In this case it is the peer that rejected the handshake.
-fn of_alert(alert: AlertDescription) -> Reason {
+fn alert_reason(alert: AlertDescription) -> Reason {
     match alert {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => Reason::TlsNoCertificate,
         AlertDescription::UnknownCA => Reason::TlsUnknownCa,
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn errors_have_their_reasons() {
-        let of = |e: Error| of_io(&io::Error::new(io::ErrorKind::InvalidData, e)).reason;
+        let of = |e: Error| from_io_error(&io::Error::new(io::ErrorKind::InvalidData, e)).reason;
         assert_eq!(of(Error::NoCertificatesPresented), Reason::TlsNoCertificate);
         assert_eq!(of(CertificateError::UnknownIssuer.into()), Reason::TlsUnknownCa);
         assert_eq!(of(CertificateError::Expired.into()), Reason::TlsExpired);
@@ -90,6 +90,6 @@ mod tests {
         assert_eq!(of(InvalidMessage::InvalidContentType.into()), Reason::TlsPlaintext);
         assert_eq!(of(Error::AlertReceived(AlertDescription::UnknownCA)), Reason::TlsUnknownCa);
         assert_eq!(of(Error::DecryptError), Reason::TlsHandshake);
-        assert_eq!(of_io(&io::ErrorKind::UnexpectedEof.into()).reason, Reason::TlsHandshake);
+        assert_eq!(from_io_error(&io::ErrorKind::UnexpectedEof.into()).reason, Reason::TlsHandshake);
     }
 }

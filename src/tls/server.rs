@@ -28,14 +28,14 @@ use tokio_rustls::server::TlsStream;
 use super::certificate::Certificate;
 use super::error::TlsError;
 use super::fips::FIPS;
-use super::hosts::{self, Hosts};
+use super::hosts::{self, AllowedHosts};
 use super::material::{Material, files};
-use super::peers::{Clients, Members};
+use super::peers::{ClientVerifier, MemberIdentities};
 use super::refusal;
 use super::trust::{Purpose, Trust};
-use super::watch::Look;
+use super::watch::FileStamps;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::{ClientAuth, TlsSide};
 use crate::limits::{TLS_HANDSHAKE_MS, TLS_HANDSHAKES, TLS_SESSIONS};
 use crate::os::clock;
@@ -43,7 +43,7 @@ use crate::os::clock;
 /// The kind of traffic on a TLS connection. It determines which settings apply and how host names are
 /// checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Role {
+pub enum TlsRole {
     /// Connections from ZooKeeper clients, configured by `ssl.*`.
     Client,
     /// Connections between servers, configured by `ssl.quorum.*`. A peer's certificate must be valid for one
@@ -60,45 +60,50 @@ pub enum Role {
     },
 }
 
-impl Role {
+impl TlsRole {
     pub(super) fn prefix(&self) -> &'static str {
         match self {
-            Role::Client => "ssl.",
-            Role::Quorum { .. } => "ssl.quorum.",
-            Role::Http { prefix } => prefix,
+            TlsRole::Client => "ssl.",
+            TlsRole::Quorum { .. } => "ssl.quorum.",
+            TlsRole::Http { prefix } => prefix,
         }
     }
 
     /// Returns the hosts for which a connecting peer's certificate must be valid. They are checked only if
     /// both `hostnameVerification` and `clientHostnameVerification` are enabled.
-    fn hosts(&self, side: &TlsSide) -> Result<Hosts, TlsError> {
+    fn hosts(&self, side: &TlsSide) -> Result<AllowedHosts, TlsError> {
         let key = format!("{}allowedNames", self.prefix());
         let checked = side.hostname_verification && side.client_hostname_verification;
         match self {
-            _ if !checked => Ok(Hosts::Any),
+            _ if !checked => Ok(AllowedHosts::Any),
             // An HTTP client is identified by its subject. It is not a member, so the members' host names do
             // not apply to it.
-            Role::Http { .. } => Ok(Hosts::Any),
-            Role::Client => {
-                Ok(Hosts::Listed { names: hosts::listed(&side.allowed_names, &key)?, own_address: true })
-            }
-            Role::Quorum { hosts } => {
+            TlsRole::Http { .. } => Ok(AllowedHosts::Any),
+            TlsRole::Client => Ok(AllowedHosts::Listed {
+                names: hosts::parse_server_names(&side.allowed_names, &key)?,
+                allow_peer_address: true,
+            }),
+            TlsRole::Quorum { hosts } => {
                 let names: Vec<String> = hosts.iter().chain(&side.allowed_names).cloned().collect();
-                Ok(Hosts::Listed { names: hosts::listed(&names, &key)?, own_address: false })
+                Ok(AllowedHosts::Listed {
+                    names: hosts::parse_server_names(&names, &key)?,
+                    allow_peer_address: false,
+                })
             }
         }
     }
 
     /// Returns the key and names that identify an ensemble member regardless of its host. The result is empty
     /// for roles other than `Quorum`.
-    pub(super) fn members(&self, side: &TlsSide, material: &Material) -> Result<Members, TlsError> {
-        if !matches!(self, Role::Quorum { .. }) {
-            return Ok(Members::default());
+    pub(super) fn members(&self, side: &TlsSide, material: &Material) -> Result<MemberIdentities, TlsError> {
+        if !matches!(self, TlsRole::Quorum { .. }) {
+            return Ok(MemberIdentities::default());
         }
-        let own = material.own.as_ref().and_then(|own| own.cert.first());
+        let own = material.certified_key.as_ref().and_then(|own| own.cert.first());
         let own_key = own.and_then(|der| Some(Certificate::read(der).ok()?.public_key.to_vec()));
-        let names = hosts::listed(&side.allowed_names, &format!("{}allowedNames", self.prefix()))?;
-        Ok(Members { own_key, names })
+        let names =
+            hosts::parse_server_names(&side.allowed_names, &format!("{}allowedNames", self.prefix()))?;
+        Ok(MemberIdentities { own_key, names })
     }
 }
 
@@ -115,32 +120,32 @@ pub struct X509Identity {
 
 /// The outcome of checking the TLS files for changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Polled {
+pub enum ReloadOutcome {
     /// No file has changed.
     Unchanged,
     /// The changed files were loaded and are now in use. Contains warnings for the operator.
     Reloaded(Vec<String>),
     /// The changed files could not be loaded. The previous keys and certificates remain in use.
-    Kept(TlsError),
+    Failed(TlsError),
 }
 
 /// The state that is built from the files, and replaced as a whole on reload.
-struct Current {
+struct LoadedTlsConfig {
     config: Arc<ServerConfig>,
     /// `None` if client certificates are not requested (`clientAuth=none`).
     trust: Option<Arc<Trust>>,
-    members: Members,
+    members: MemberIdentities,
 }
 
 /// A TLS acceptor that is shared by all connections on a port. Its key and trust stores can be reloaded.
 pub struct ServerTls {
     side: TlsSide,
-    role: Role,
-    hosts: ArcSwap<Hosts>,
-    current: ArcSwap<Current>,
+    role: TlsRole,
+    hosts: ArcSwap<AllowedHosts>,
+    current: ArcSwap<LoadedTlsConfig>,
     own_not_after: Mutex<Option<i64>>,
     /// The state of the files at the last attempt to load them.
-    looked: Mutex<Look>,
+    file_stamps: Mutex<FileStamps>,
     /// Each handshake in progress holds one of `limit` permits.
     permits: Semaphore,
     limit: usize,
@@ -158,10 +163,10 @@ impl ServerTls {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub fn new(side: &TlsSide, role: Role) -> Result<(ServerTls, Vec<String>), TlsError> {
+    pub fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<String>), TlsError> {
         // Record the state of the files before reading them, so that the next poll notices a change made
         // while they are being read.
-        let looked = Look::at(&files(side));
+        let looked = FileStamps::read(&files(side));
         let hosts = ArcSwap::from_pointee(role.hosts(side)?);
         let material = Material::load(side, role.prefix())?;
         let config = configure(side, &role, &material)?;
@@ -171,7 +176,7 @@ impl ServerTls {
             hosts,
             current: ArcSwap::from_pointee(config),
             own_not_after: Mutex::new(material.own_not_after),
-            looked: Mutex::new(looked),
+            file_stamps: Mutex::new(looked),
             permits: Semaphore::new(TLS_HANDSHAKES),
             limit: TLS_HANDSHAKES,
         };
@@ -179,7 +184,7 @@ impl ServerTls {
     }
 
     /// Sets the maximum number of concurrent handshakes (`netty.server.outstandingHandshake.limit`).
-    pub fn with_handshakes(self, limit: usize) -> ServerTls {
+    pub fn with_handshake_limit(self, limit: usize) -> ServerTls {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
         ServerTls { permits: Semaphore::new(limit), limit, ..self }
     }
@@ -191,7 +196,7 @@ impl ServerTls {
     ///
     /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
     pub fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
-        let hosts = Role::Quorum { hosts }.hosts(&self.side)?;
+        let hosts = TlsRole::Quorum { hosts }.hosts(&self.side)?;
         self.hosts.store(Arc::new(hosts));
         Ok(())
     }
@@ -221,15 +226,15 @@ impl ServerTls {
     }
 
     /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub fn poll(&self) -> Polled {
-        let look = Look::at(&files(&self.side));
+    pub fn poll(&self) -> ReloadOutcome {
+        let look = FileStamps::read(&files(&self.side));
         // The new state is stored even if the reload fails, so that a broken file is reported only once.
-        if std::mem::replace(&mut *self.looked.lock(), look.clone()) == look {
-            return Polled::Unchanged;
+        if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
+            return ReloadOutcome::Unchanged;
         }
         match self.reload() {
-            Ok(notices) => Polled::Reloaded(notices),
-            Err(e) => Polled::Kept(e),
+            Ok(notices) => ReloadOutcome::Reloaded(notices),
+            Err(e) => ReloadOutcome::Failed(e),
         }
     }
 
@@ -244,12 +249,15 @@ impl ServerTls {
         &self,
         stream: S,
         from: IpAddr,
-    ) -> Result<(TlsStream<S>, Option<X509Identity>), Refusal>
+    ) -> Result<(TlsStream<S>, Option<X509Identity>), AuthRefusal>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Ok(_permit) = self.permits.try_acquire() else {
-            return Err(Refusal::new(Reason::TlsBusy, format!("the limit of {} concurrent handshakes has been reached", self.limit)));
+            return Err(AuthRefusal::new(
+                Reason::TlsBusy,
+                format!("the limit of {} concurrent handshakes has been reached", self.limit),
+            ));
         };
         // Use one configuration for both the handshake and the checks after it, even if a reload happens in
         // between.
@@ -258,9 +266,9 @@ impl ServerTls {
         let limit = Duration::from_millis(TLS_HANDSHAKE_MS);
         let stream = match tokio::time::timeout(limit, acceptor.accept(stream)).await {
             Ok(Ok(stream)) => stream,
-            Ok(Err(e)) => return Err(refusal::of_io(&e)),
+            Ok(Err(e)) => return Err(refusal::from_io_error(&e)),
             Err(_) => {
-                return Err(Refusal::new(
+                return Err(AuthRefusal::new(
                     Reason::TlsHandshake,
                     format!("the handshake did not complete within {TLS_HANDSHAKE_MS} ms"),
                 ));
@@ -276,20 +284,20 @@ impl ServerTls {
     /// session.
     fn identity(
         &self,
-        current: &Current,
+        current: &LoadedTlsConfig,
         connection: &ServerConnection,
         from: IpAddr,
-    ) -> Result<Option<X509Identity>, Refusal> {
+    ) -> Result<Option<X509Identity>, AuthRefusal> {
         let (Some(chain), Some(trust)) = (connection.peer_certificates(), &current.trust) else {
             return Ok(None);
         };
         let [own, ..] = chain else { return Ok(None) };
-        still_valid(chain, trust)?;
+        check_not_expired(chain, trust)?;
         let identity = identity_of(own)?;
         // A peer with this server's own key is an ensemble member, whichever host the certificate names.
-        if !current.members.is_own(own) {
+        if !current.members.has_own_key(own) {
             let checked = self.hosts.load().check(chain, from, trust);
-            checked.map_err(|refusal| refusal.of(identity.name.clone()))?;
+            checked.map_err(|refusal| refusal.with_peer_name(identity.name.clone()))?;
         }
         Ok(Some(identity))
     }
@@ -299,12 +307,12 @@ impl ServerTls {
 ///
 /// A peer may send expired certificates that are not needed to build a valid chain. An expired certificate
 /// therefore causes the chain to be verified again instead of being rejected outright.
-fn still_valid(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), Refusal> {
+fn check_not_expired(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), AuthRefusal> {
     let now = clock::wall_ms().div_euclid(1000);
     let expired = chain.iter().any(|der| Certificate::read(der).is_ok_and(|c| now > c.not_after));
     let ([own, issuers @ ..], true) = (chain, expired) else { return Ok(()) };
     let now = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
-    trust.verify(own, issuers, now, Purpose::CLIENT).map_err(|error| refusal::of_tls(&error))
+    trust.verify(own, issuers, now, Purpose::CLIENT).map_err(|error| refusal::from_tls_error(&error))
 }
 
 /// Extracts the identity from a verified certificate.
@@ -312,16 +320,16 @@ fn still_valid(chain: &[CertificateDer<'_>], trust: &Trust) -> Result<(), Refusa
 /// # Errors
 ///
 /// Returns a refusal with [`Reason::TlsIdentity`] if the subject cannot be used as an identity.
-pub fn identity_of(der: &CertificateDer<'_>) -> Result<X509Identity, Refusal> {
-    let refuse = |what: String| Refusal::new(Reason::TlsIdentity, what);
+pub fn identity_of(der: &CertificateDer<'_>) -> Result<X509Identity, AuthRefusal> {
+    let refuse = |what: String| AuthRefusal::new(Reason::TlsIdentity, what);
     let certificate = Certificate::read(der).map_err(|e| refuse(e.to_string()))?;
     let name = certificate.name().map_err(|e| refuse(e.to_string()))?;
     Ok(X509Identity { name, serial: certificate.serial_text(), not_after: certificate.not_after })
 }
 
-fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current, TlsError> {
+fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<LoadedTlsConfig, TlsError> {
     let prefix = role.prefix();
-    let own = material.own.clone().ok_or_else(|| {
+    let own = material.certified_key.clone().ok_or_else(|| {
         TlsError::config(
             format!("{prefix}keyStore.location is not set"),
             "set it to the file with the server's private key and certificate",
@@ -329,7 +337,9 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
     })?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
-        .map_err(|e| TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites"))?;
+        .map_err(|e| {
+            TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites")
+        })?;
     let (verifier, trust) = match side.client_auth {
         ClientAuth::None => (WebPkiClientVerifier::no_client_auth(), None),
         asked if material.roots.is_empty() => {
@@ -342,7 +352,7 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
         asked => {
             let trust = Trust::new(material)?;
             let clients: Arc<dyn ClientCertVerifier> =
-                Clients::new(Arc::clone(&trust), asked == ClientAuth::Want);
+                ClientVerifier::new(Arc::clone(&trust), asked == ClientAuth::Want);
             (clients, Some(trust))
         }
     };
@@ -355,9 +365,9 @@ fn configure(side: &TlsSide, role: &Role, material: &Material) -> Result<Current
     // Each configuration gets a new session cache, so a reload invalidates all resumable sessions.
     // Connections between servers are never resumed.
     config.session_storage = match role {
-        Role::Client | Role::Http { .. } => ServerSessionMemoryCache::new(TLS_SESSIONS),
-        Role::Quorum { .. } => Arc::new(NoServerSessionStorage {}),
+        TlsRole::Client | TlsRole::Http { .. } => ServerSessionMemoryCache::new(TLS_SESSIONS),
+        TlsRole::Quorum { .. } => Arc::new(NoServerSessionStorage {}),
     };
-    config.send_tls13_tickets = if matches!(role, Role::Quorum { .. }) { 0 } else { 1 };
-    Ok(Current { config: Arc::new(config), trust, members: role.members(side, material)? })
+    config.send_tls13_tickets = if matches!(role, TlsRole::Quorum { .. }) { 0 } else { 1 };
+    Ok(LoadedTlsConfig { config: Arc::new(config), trust, members: role.members(side, material)? })
 }

@@ -22,28 +22,28 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::settings::{ClientAuth, TlsSide};
 
 const LOOPBACK: &str = "127.0.0.1";
 
-struct Authority {
+struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
-fn authority(name: &str) -> Authority {
+fn authority(name: &str) -> TestCa {
     let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let key = KeyPair::generate().unwrap();
     let pem = params.self_signed(&key).unwrap().pem();
-    Authority { issuer: Issuer::new(params, key), pem }
+    TestCa { issuer: Issuer::new(params, key), pem }
 }
 
-impl Authority {
+impl TestCa {
     /// Issues a certificate, and returns it together with its private key as PEM.
     fn issue(&self, name: &str, hosts: &[&str], change: impl FnOnce(&mut CertificateParams)) -> String {
         let hosts: Vec<String> = hosts.iter().map(|h| (*h).to_owned()).collect();
@@ -75,14 +75,14 @@ impl Authority {
 }
 
 /// A temporary directory with a CA. Key and certificate files are created in it on demand.
-struct Bench {
+struct TlsFixture {
     dir: tempfile::TempDir,
-    ca: Authority,
+    ca: TestCa,
 }
 
-impl Bench {
-    fn new() -> Bench {
-        let bench = Bench { dir: tempfile::tempdir().unwrap(), ca: authority("the authority") };
+impl TlsFixture {
+    fn new() -> TlsFixture {
+        let bench = TlsFixture { dir: tempfile::tempdir().unwrap(), ca: authority("the authority") };
         bench.write("ca.pem", &bench.ca.pem);
         bench
     }
@@ -121,20 +121,20 @@ impl Bench {
     }
 }
 
-fn from() -> IpAddr {
+fn peer_address() -> IpAddr {
     LOOPBACK.parse().unwrap()
 }
 
 /// The results of a connection attempt on the server and on the client, in that order.
-type Met = (Result<Option<X509Identity>, Refusal>, Result<(), Refusal>);
+type HandshakeResults = (Result<Option<X509Identity>, AuthRefusal>, Result<(), AuthRefusal>);
 
 /// Performs a handshake in which the client expects `host`, then exchanges four bytes in each direction.
-async fn meet_at(server: &ServerTls, client: &ClientTls, host: &str) -> Met {
+async fn handshake_with_host(server: &ServerTls, client: &ClientTls, host: &str) -> HandshakeResults {
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let accept = async {
-        let (mut stream, identity) = server.accept(ours, from()).await?;
+        let (mut stream, identity) = server.accept(ours, peer_address()).await?;
         let mut four = [0; 4];
-        stream.read_exact(&mut four).await.map_err(|e| refusal::of_io(&e))?;
+        stream.read_exact(&mut four).await.map_err(|e| refusal::from_io_error(&e))?;
         stream.write_all(&four).await.unwrap();
         stream.flush().await.unwrap();
         Ok(identity)
@@ -146,102 +146,104 @@ async fn meet_at(server: &ServerTls, client: &ClientTls, host: &str) -> Met {
             stream.flush().await?;
             stream.read_exact(&mut [0; 4]).await.map(|_| ())
         };
-        talk.await.map_err(|e| refusal::of_io(&e))
+        talk.await.map_err(|e| refusal::from_io_error(&e))
     };
     tokio::join!(accept, connect)
 }
 
-async fn meet(server: &TlsSide, client: &TlsSide) -> Met {
-    let server = ServerTls::new(server, Role::Client).unwrap().0;
-    let client = ClientTls::new(client, &Role::Client).unwrap().0;
-    meet_at(&server, &client, "localhost").await
+async fn handshake(server: &TlsSide, client: &TlsSide) -> HandshakeResults {
+    let server = ServerTls::new(server, TlsRole::Client).unwrap().0;
+    let client = ClientTls::new(client, &TlsRole::Client).unwrap().0;
+    handshake_with_host(&server, &client, "localhost").await
 }
 
-fn reason<T: std::fmt::Debug>(result: Result<T, Refusal>) -> Reason {
+fn reason<T: std::fmt::Debug>(result: Result<T, AuthRefusal>) -> Reason {
     result.unwrap_err().reason
 }
 
 #[tokio::test]
-async fn both_sides_know_each_other() {
-    let bench = Bench::new();
-    let (identity, talk) = meet(&bench.server(), &bench.client()).await;
+async fn mutual_authentication_yields_the_client_identity() {
+    let bench = TlsFixture::new();
+    let (identity, talk) = handshake(&bench.server(), &bench.client()).await;
     let identity = identity.unwrap().unwrap();
     assert_eq!((identity.name.as_str(), identity.serial.as_str()), ("CN=client", "07"));
     talk.unwrap();
 }
 
 #[tokio::test]
-async fn exactly_the_listed_versions_meet() {
-    let bench = Bench::new();
+async fn only_the_listed_versions_are_negotiated() {
+    let bench = TlsFixture::new();
     let (server, client) = (bench.server(), bench.client());
     let with = |side: &TlsSide, versions: &[&str]| {
         let enabled_protocols = versions.iter().map(|v| (*v).to_owned()).collect();
         TlsSide { enabled_protocols, ..side.clone() }
     };
     for version in ["TLSv1.2", "TLSv1.3"] {
-        assert!(meet(&server, &with(&client, &[version])).await.1.is_ok(), "{version}");
-        assert!(meet(&with(&server, &[version]), &client).await.1.is_ok(), "{version}");
+        assert!(handshake(&server, &with(&client, &[version])).await.1.is_ok(), "{version}");
+        assert!(handshake(&with(&server, &[version]), &client).await.1.is_ok(), "{version}");
     }
-    let (there, here) = meet(&with(&server, &["TLSv1.2"]), &with(&client, &["TLSv1.3"])).await;
+    let (there, here) = handshake(&with(&server, &["TLSv1.2"]), &with(&client, &["TLSv1.3"])).await;
     assert_eq!((reason(there), reason(here)), (Reason::TlsProtocol, Reason::TlsProtocol));
 }
 
 #[tokio::test]
 async fn the_order_of_the_servers_list_chooses_the_suite() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     let suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"].map(str::to_owned);
     let server = TlsSide { ciphersuites: suites.to_vec(), ..bench.server() };
     let client = TlsSide { ciphersuites: suites.into_iter().rev().collect(), ..bench.client() };
-    let server = ServerTls::new(&server, Role::Client).unwrap().0;
-    let client = ClientTls::new(&client, &Role::Client).unwrap().0;
+    let server = ServerTls::new(&server, TlsRole::Client).unwrap().0;
+    let client = ClientTls::new(&client, &TlsRole::Client).unwrap().0;
     let (ours, theirs) = tokio::io::duplex(64 << 10);
-    let (accepted, _client) = tokio::join!(server.accept(ours, from()), client.connect(theirs, "localhost"));
+    let (accepted, _client) =
+        tokio::join!(server.accept(ours, peer_address()), client.connect(theirs, "localhost"));
     let suite = accepted.unwrap().0.get_ref().1.negotiated_cipher_suite().unwrap();
     assert_eq!(suite.suite(), rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
 }
 
 #[tokio::test]
-async fn client_auth_is_needed_wanted_or_left_out() {
-    let bench = Bench::new();
+async fn client_auth_can_be_need_want_or_none() {
+    let bench = TlsFixture::new();
     let nobody = TlsSide { key_store: Default::default(), ..bench.client() };
     let auth = |client_auth| TlsSide { client_auth, ..bench.server() };
-    let (there, here) = meet(&auth(ClientAuth::Need), &nobody).await;
+    let (there, here) = handshake(&auth(ClientAuth::Need), &nobody).await;
     assert_eq!((reason(there), reason(here)), (Reason::TlsNoCertificate, Reason::TlsNoCertificate));
-    assert_eq!(meet(&auth(ClientAuth::Want), &nobody).await.0.unwrap(), None);
-    assert!(meet(&auth(ClientAuth::Want), &bench.client()).await.0.unwrap().is_some());
-    assert_eq!(meet(&auth(ClientAuth::None), &bench.client()).await.0.unwrap(), None);
+    assert_eq!(handshake(&auth(ClientAuth::Want), &nobody).await.0.unwrap(), None);
+    assert!(handshake(&auth(ClientAuth::Want), &bench.client()).await.0.unwrap().is_some());
+    assert_eq!(handshake(&auth(ClientAuth::None), &bench.client()).await.0.unwrap(), None);
 }
 
 #[tokio::test]
 async fn refusals_have_their_reasons() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     let server = bench.server();
-    let issue = |file: &str, ca: &Authority, change: &dyn Fn(&mut CertificateParams)| {
+    let issue = |file: &str, ca: &TestCa, change: &dyn Fn(&mut CertificateParams)| {
         bench.write(file, &ca.issue("client", &[LOOPBACK], |p| change(p)));
         bench.side(file)
     };
     let stranger = issue("stranger.pem", &authority("another authority"), &|_| ());
-    assert_eq!(reason(meet(&server, &stranger).await.0), Reason::TlsUnknownCa);
+    assert_eq!(reason(handshake(&server, &stranger).await.0), Reason::TlsUnknownCa);
     let past = issue("past.pem", &bench.ca, &|p| p.not_after = date_time_ymd(2024, 1, 1));
-    assert_eq!(reason(meet(&server, &past).await.0), Reason::TlsExpired);
+    assert_eq!(reason(handshake(&server, &past).await.0), Reason::TlsExpired);
     let nameless = issue("nameless.pem", &bench.ca, &|p| p.distinguished_name = Default::default());
-    assert_eq!(reason(meet(&server, &nameless).await.0), Reason::TlsIdentity);
-    let acceptor = ServerTls::new(&server, Role::Client).unwrap().0;
+    assert_eq!(reason(handshake(&server, &nameless).await.0), Reason::TlsIdentity);
+    let acceptor = ServerTls::new(&server, TlsRole::Client).unwrap().0;
     let (ours, mut theirs) = tokio::io::duplex(1024);
     theirs.write_all(&[0, 0, 0, 45, 0, 0, 0, 0]).await.unwrap();
-    assert_eq!(reason(acceptor.accept(ours, from()).await.map(|_| ())), Reason::TlsPlaintext);
-    let elsewhere = ClientTls::new(&bench.client(), &Role::Client).unwrap().0;
-    let (_, here) = meet_at(&acceptor, &elsewhere, "zk9.example").await;
+    assert_eq!(reason(acceptor.accept(ours, peer_address()).await.map(|_| ())), Reason::TlsPlaintext);
+    let elsewhere = ClientTls::new(&bench.client(), &TlsRole::Client).unwrap().0;
+    let (_, here) = handshake_with_host(&acceptor, &elsewhere, "zk9.example").await;
     assert_eq!(reason(here), Reason::TlsHost);
-    let any =
-        ClientTls::new(&TlsSide { hostname_verification: false, ..bench.client() }, &Role::Client).unwrap().0;
-    assert!(meet_at(&acceptor, &any, "zk9.example").await.1.is_ok());
+    let any = ClientTls::new(&TlsSide { hostname_verification: false, ..bench.client() }, &TlsRole::Client)
+        .unwrap()
+        .0;
+    assert!(handshake_with_host(&acceptor, &any, "zk9.example").await.1.is_ok());
 }
 
 /// Issues a certificate for `name` from the fixture's CA. Uses OpenSSL so that tests can choose a weak hash
 /// or a short key.
-fn by_openssl(
-    bench: &Bench,
+fn issue_with_openssl(
+    bench: &TlsFixture,
     name: &str,
     key: &PKey<Private>,
     hash: MessageDigest,
@@ -266,37 +268,41 @@ fn by_openssl(
 }
 
 #[test]
-fn a_short_key_of_our_own_is_named_with_its_cure() {
-    let bench = Bench::new();
+fn a_short_local_key_is_reported_with_a_remedy() {
+    let bench = TlsFixture::new();
     let key = PKey::from_rsa(Rsa::generate(1024).unwrap()).unwrap();
-    let certificate = X509::from_der(&by_openssl(&bench, "zk1", &key, MessageDigest::sha256())).unwrap();
+    let certificate =
+        X509::from_der(&issue_with_openssl(&bench, "zk1", &key, MessageDigest::sha256())).unwrap();
     let pem = [certificate.to_pem().unwrap(), key.private_key_to_pem_pkcs8().unwrap()].concat();
     let file = bench.write("short.pem", &String::from_utf8(pem).unwrap());
     let told = material::Material::load(&bench.side("short.pem"), "ssl.").err().unwrap();
     assert_eq!(told.file, Some(file));
-    assert!(told.what.contains("CN=zk1 has an RSA key of 1024 bits, which is too short"), "{told}");
-    assert!(told.cure.contains("rsa_keygen_bits:3072"), "{told}");
+    assert!(told.problem.contains("CN=zk1 has an RSA key of 1024 bits, which is too short"), "{told}");
+    assert!(told.remedy.contains("rsa_keygen_bits:3072"), "{told}");
 }
 
 #[test]
-fn weak_certificates_are_refused_by_their_name() {
-    let bench = Bench::new();
+fn the_refusal_of_a_weak_certificate_names_it() {
+    let bench = TlsFixture::new();
     let side = bench.client();
     let material = material::Material::load(&side, "ssl.").unwrap();
     let trust = trust::Trust::new(&material).unwrap();
     let key = |bits| PKey::from_rsa(Rsa::generate(bits).unwrap()).unwrap();
     let refused = |shown: &CertificateDer<'_>| {
         let purpose = trust::Purpose::CLIENT;
-        refusal::of_tls(&trust.verify(shown, &[], UnixTime::now(), purpose).unwrap_err())
+        refusal::from_tls_error(&trust.verify(shown, &[], UnixTime::now(), purpose).unwrap_err())
     };
-    let old = refused(&by_openssl(&bench, "old", &key(2048), MessageDigest::sha1()));
+    let old = refused(&issue_with_openssl(&bench, "old", &key(2048), MessageDigest::sha1()));
     assert_eq!(old.reason, Reason::TlsWeak);
     assert_eq!(old.detail, "the certificate CN=old is signed with SHA-1");
     assert!(material.notices.is_empty(), "{:?}", material.notices);
     // The chain itself is valid. A short key only causes an error when the handshake signature is verified.
-    let short = by_openssl(&bench, "short", &key(1024), MessageDigest::sha256());
+    let short = issue_with_openssl(&bench, "short", &key(1024), MessageDigest::sha256());
     let error = trust.explain(rustls::CertificateError::BadSignature.into(), &short, &[]);
-    assert_eq!(refusal::of_tls(&error).detail, "the certificate CN=short has an RSA key of 1024 bits");
+    assert_eq!(
+        refusal::from_tls_error(&error).detail,
+        "the certificate CN=short has an RSA key of 1024 bits"
+    );
     let stranger = authority("another authority").issue("old", &[], |_| ());
     let stranger = CertificateDer::from_pem_slice(stranger.as_bytes()).unwrap();
     assert_eq!(refused(&stranger).reason, Reason::TlsUnknownCa);
@@ -304,7 +310,7 @@ fn weak_certificates_are_refused_by_their_name() {
 
 #[tokio::test]
 async fn critical_policies_are_no_reason_to_refuse() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     let with = |changed: bool| {
         move |params: &mut CertificateParams| {
             let policy = vec![0x30, 6, 0x30, 4, 6, 2, 0x2a, 3];
@@ -318,7 +324,7 @@ async fn critical_policies_are_no_reason_to_refuse() {
         bench.write("client.pem", &bench.ca.issue("client", &[], with(critical)));
         for version in ["TLSv1.2", "TLSv1.3"] {
             let server = TlsSide { enabled_protocols: vec![version.to_owned()], ..bench.server() };
-            let (there, here) = meet(&server, &bench.client()).await;
+            let (there, here) = handshake(&server, &bench.client()).await;
             assert_eq!(there.unwrap().unwrap().name, "CN=client");
             here.unwrap();
         }
@@ -335,57 +341,57 @@ async fn critical_policies_are_no_reason_to_refuse() {
 
 #[tokio::test]
 async fn revoked_and_unlisted_certificates_are_refused() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     let client = bench.client();
     let lists =
         |file: &str, text: String| TlsSide { crl_path: vec![bench.write(file, &text)], ..bench.server() };
     let revoked = lists("revoked.pem", bench.ca.revoke(7, 2099));
-    assert_eq!(reason(meet(&revoked, &client).await.0), Reason::TlsRevoked);
+    assert_eq!(reason(handshake(&revoked, &client).await.0), Reason::TlsRevoked);
     let other = lists("other.pem", bench.ca.revoke(8, 2099));
-    assert!(meet(&other, &client).await.0.is_ok());
+    assert!(handshake(&other, &client).await.0.is_ok());
     let outdated = lists("outdated.pem", bench.ca.revoke(8, 2026));
-    assert_eq!(reason(meet(&outdated, &client).await.0), Reason::TlsRevoked);
+    assert_eq!(reason(handshake(&outdated, &client).await.0), Reason::TlsRevoked);
     let unknown = lists("unknown.pem", authority("another authority").revoke(8, 2099));
-    assert_eq!(reason(meet(&unknown, &client).await.0), Reason::TlsRevoked);
-    assert!(ServerTls::new(&TlsSide { crl: true, ..bench.server() }, Role::Client).is_err());
-    assert!(ServerTls::new(&TlsSide { ocsp: true, ..bench.server() }, Role::Client).is_err());
+    assert_eq!(reason(handshake(&unknown, &client).await.0), Reason::TlsRevoked);
+    assert!(ServerTls::new(&TlsSide { crl: true, ..bench.server() }, TlsRole::Client).is_err());
+    assert!(ServerTls::new(&TlsSide { ocsp: true, ..bench.server() }, TlsRole::Client).is_err());
 }
 
 #[tokio::test]
-async fn the_host_of_a_client_is_checked_where_that_is_on() {
-    let bench = Bench::new();
+async fn the_host_of_a_client_is_checked_if_enabled() {
+    let bench = TlsFixture::new();
     bench.write("elsewhere.pem", &bench.ca.issue("client", &["10.9.8.7", "app.example"], |_| ()));
     let elsewhere = bench.side("elsewhere.pem");
     let on = TlsSide { client_hostname_verification: true, ..bench.server() };
-    assert!(meet(&on, &bench.client()).await.0.is_ok());
-    assert_eq!(reason(meet(&on, &elsewhere).await.0), Reason::TlsHost);
+    assert!(handshake(&on, &bench.client()).await.0.is_ok());
+    assert_eq!(reason(handshake(&on, &elsewhere).await.0), Reason::TlsHost);
     let named = TlsSide { allowed_names: vec!["app.example".to_owned()], ..on.clone() };
-    assert!(meet(&named, &elsewhere).await.0.is_ok());
+    assert!(handshake(&named, &elsewhere).await.0.is_ok());
     let off = TlsSide { hostname_verification: false, ..on };
-    assert!(meet(&off, &elsewhere).await.0.is_ok());
+    assert!(handshake(&off, &elsewhere).await.0.is_ok());
 }
 
 #[tokio::test]
 async fn servers_are_bound_to_the_hosts_of_the_ensemble() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     bench.write("zk2.pem", &bench.ca.issue("anything", &["zk2.example"], |_| ()));
     let side = |key: &str| TlsSide { client_hostname_verification: true, ..bench.side(key) };
     bench.server();
-    let role = || Role::Quorum { hosts: vec!["zk1.example".to_owned(), "zk2.example".to_owned()] };
+    let role = || TlsRole::Quorum { hosts: vec!["zk1.example".to_owned(), "zk2.example".to_owned()] };
     let acceptor = ServerTls::new(&side("server.pem"), role()).unwrap().0;
     let member = ClientTls::new(&side("zk2.pem"), &role()).unwrap().0;
-    assert!(meet_at(&acceptor, &member, "localhost").await.0.is_ok());
+    assert!(handshake_with_host(&acceptor, &member, "localhost").await.0.is_ok());
     bench.client();
     let intruder = ClientTls::new(&side("client.pem"), &role()).unwrap().0;
-    assert_eq!(reason(meet_at(&acceptor, &intruder, "localhost").await.0), Reason::TlsHost);
+    assert_eq!(reason(handshake_with_host(&acceptor, &intruder, "localhost").await.0), Reason::TlsHost);
     let allowed = TlsSide { allowed_names: vec![LOOPBACK.to_owned()], ..side("server.pem") };
     let acceptor = ServerTls::new(&allowed, role()).unwrap().0;
-    assert!(meet_at(&acceptor, &intruder, "localhost").await.0.is_ok());
+    assert!(handshake_with_host(&acceptor, &intruder, "localhost").await.0.is_ok());
 }
 
 #[tokio::test]
 async fn a_self_signed_authority_in_the_trust_store_may_be_the_peer_itself() {
-    let bench = Bench::new();
+    let bench = TlsFixture::new();
     let alone = |not_after: i32| {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, "alone");
@@ -400,7 +406,7 @@ async fn a_self_signed_authority_in_the_trust_store_may_be_the_peer_itself() {
         bench.write("alone.pem", &with_key);
         bench.write("ca.pem", &shown);
         let side = bench.side("alone.pem");
-        let (there, here) = meet(&side, &side).await;
+        let (there, here) = handshake(&side, &side).await;
         if fine {
             assert_eq!(there.unwrap().unwrap().name, "CN=alone");
             here.unwrap();
@@ -411,28 +417,31 @@ async fn a_self_signed_authority_in_the_trust_store_may_be_the_peer_itself() {
 }
 
 #[tokio::test]
-async fn changed_files_are_taken_and_broken_ones_are_not() {
-    let bench = Bench::new();
-    let client = ClientTls::new(&bench.client(), &Role::Client).unwrap().0;
-    let server = ServerTls::new(&bench.server(), Role::Client).unwrap().0;
-    assert_eq!(server.poll(), Polled::Unchanged);
+async fn changed_files_are_reloaded_unless_they_are_broken() {
+    let bench = TlsFixture::new();
+    let client = ClientTls::new(&bench.client(), &TlsRole::Client).unwrap().0;
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
+    assert_eq!(server.poll(), ReloadOutcome::Unchanged);
     bench.write("server.pem", "no PEM at all");
-    let Polled::Kept(why) = server.poll() else { panic!("a broken file was not rejected") };
+    let ReloadOutcome::Failed(why) = server.poll() else { panic!("a broken file was not rejected") };
     assert!(why.to_string().contains("server.pem"), "{why}");
-    assert_eq!(server.poll(), Polled::Unchanged);
-    assert!(meet_at(&server, &client, "localhost").await.1.is_ok(), "the old key stays in use");
+    assert_eq!(server.poll(), ReloadOutcome::Unchanged);
+    assert!(handshake_with_host(&server, &client, "localhost").await.1.is_ok(), "the old key stays in use");
     bench.write("server.pem", &bench.ca.issue("server", &["new.example"], |_| ()));
-    assert_eq!(server.poll(), Polled::Reloaded(Vec::new()));
-    assert_eq!(reason(meet_at(&server, &client, "localhost").await.1), Reason::TlsHost);
-    assert!(meet_at(&server, &client, "new.example").await.1.is_ok());
+    assert_eq!(server.poll(), ReloadOutcome::Reloaded(Vec::new()));
+    assert_eq!(reason(handshake_with_host(&server, &client, "localhost").await.1), Reason::TlsHost);
+    assert!(handshake_with_host(&server, &client, "new.example").await.1.is_ok());
     assert!(Path::new(&bench.path("server.pem")).exists());
 }
 
 /// Returns a connector that resumes TLS sessions, as the Java client and kazoo do. If `shown` is given, it is
 /// presented instead of the chain in the key store.
-fn resuming(side: &TlsSide, shown: Option<Vec<CertificateDer<'static>>>) -> tokio_rustls::TlsConnector {
+fn resuming_connector(
+    side: &TlsSide,
+    shown: Option<Vec<CertificateDer<'static>>>,
+) -> tokio_rustls::TlsConnector {
     let material = material::Material::load(side, "ssl.").unwrap();
-    let mut own = CertifiedKey::clone(material.own.as_ref().unwrap());
+    let mut own = CertifiedKey::clone(material.certified_key.as_ref().unwrap());
     own.cert = shown.unwrap_or(own.cert);
     let config = rustls::ClientConfig::builder_with_provider(Arc::clone(&material.engine.provider))
         .with_protocol_versions(&material.engine.versions)
@@ -443,15 +452,16 @@ fn resuming(side: &TlsSide, shown: Option<Vec<CertificateDer<'static>>>) -> toki
 }
 
 #[tokio::test]
-async fn sessions_are_resumed_with_their_identity_until_trust_is_exchanged() {
-    let bench = Bench::new();
-    let server = ServerTls::new(&bench.server(), Role::Client).unwrap().0;
+async fn sessions_are_resumed_with_their_identity_until_a_reload() {
+    let bench = TlsFixture::new();
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
     // Many old key stores have an unrelated, long-expired certificate in their chain.
     let mut past = CertificateParams::new(Vec::new()).unwrap();
     past.not_after = date_time_ymd(2020, 1, 1);
     let past = past.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
-    let own = material::Material::load(&bench.client(), "ssl.").unwrap().own.unwrap().cert[0].clone();
-    let connector = resuming(&bench.client(), Some(vec![own, past]));
+    let own =
+        material::Material::load(&bench.client(), "ssl.").unwrap().certified_key.unwrap().cert[0].clone();
+    let connector = resuming_connector(&bench.client(), Some(vec![own, past]));
     let mut kinds = Vec::new();
     for round in 0..3 {
         if round == 2 {
@@ -459,7 +469,7 @@ async fn sessions_are_resumed_with_their_identity_until_trust_is_exchanged() {
         }
         let (ours, theirs) = tokio::io::duplex(64 << 10);
         let accept = async {
-            let (mut stream, identity) = server.accept(ours, from()).await.unwrap();
+            let (mut stream, identity) = server.accept(ours, peer_address()).await.unwrap();
             stream.write_all(b"x").await.unwrap();
             stream.flush().await.unwrap();
             assert_eq!(identity.unwrap().name, "CN=client");
@@ -477,21 +487,21 @@ async fn sessions_are_resumed_with_their_identity_until_trust_is_exchanged() {
 
 #[tokio::test]
 async fn silent_peers_and_too_many_of_them_are_refused() {
-    let bench = Bench::new();
-    let server = ServerTls::new(&bench.server(), Role::Client).unwrap().0.with_handshakes(1);
+    let bench = TlsFixture::new();
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0.with_handshake_limit(1);
     let (ours, silent) = tokio::io::duplex(1024);
-    let mut first = Box::pin(server.accept(ours, from()));
-    assert!(futures_poll(&mut first).is_none());
+    let mut first = Box::pin(server.accept(ours, peer_address()));
+    assert!(poll_once(&mut first).is_none());
     assert_eq!(server.handshakes(), 1);
     let (ours, _) = tokio::io::duplex(1024);
-    assert_eq!(reason(server.accept(ours, from()).await.map(|_| ())), Reason::TlsBusy);
+    assert_eq!(reason(server.accept(ours, peer_address()).await.map(|_| ())), Reason::TlsBusy);
     drop(silent);
     assert_eq!(reason(first.await.map(|_| ())), Reason::TlsHandshake);
     assert_eq!(server.handshakes(), 0);
 }
 
 /// Polls the future once, and returns its output if it is ready.
-fn futures_poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
+fn poll_once<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
     match std::pin::Pin::new(future).poll(&mut cx) {
         std::task::Poll::Ready(output) => Some(output),
@@ -500,16 +510,16 @@ fn futures_poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
 }
 
 #[test]
-fn what_cannot_work_is_refused_with_its_key_or_file() {
-    let bench = Bench::new();
+fn configuration_errors_name_the_setting_or_file() {
+    let bench = TlsFixture::new();
     let server = bench.server();
-    let why = |side: &TlsSide| ServerTls::new(side, Role::Client).unwrap_err().to_string();
+    let why = |side: &TlsSide| ServerTls::new(side, TlsRole::Client).unwrap_err().to_string();
     let without_key = TlsSide { key_store: Default::default(), ..server.clone() };
     assert!(why(&without_key).contains("ssl.keyStore.location"));
     let without_trust = TlsSide { trust_store: Default::default(), ..server.clone() };
     assert!(why(&without_trust).contains("ssl.trustStore.location"));
     assert!(
-        ServerTls::new(&TlsSide { client_auth: ClientAuth::None, ..without_trust }, Role::Client).is_ok()
+        ServerTls::new(&TlsSide { client_auth: ClientAuth::None, ..without_trust }, TlsRole::Client).is_ok()
     );
     let two = bench.ca.issue("one", &[], |_| ());
     let other = bench.ca.issue("two", &[], |_| ());

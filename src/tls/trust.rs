@@ -66,15 +66,15 @@ pub struct Trust {
     roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
     trusted: Arc<Vec<Vec<u8>>>,
-    lists: Vec<CertRevocationList<'static>>,
+    crls: Vec<CertRevocationList<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
     /// Whether any certificate in the trust store has name constraints.
-    constrained: bool,
+    has_name_constraints: bool,
 }
 
 impl std::fmt::Debug for Trust {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Trust({} certificates, {} lists)", self.trusted.len(), self.lists.len())
+        write!(f, "Trust({} certificates, {} lists)", self.trusted.len(), self.crls.len())
     }
 }
 
@@ -99,9 +99,9 @@ impl Trust {
         Ok(Arc::new(Trust {
             roots: Arc::clone(&material.roots),
             trusted: Arc::clone(&material.trusted),
-            lists: lists.collect::<Result<_, _>>().map_err(|why| cannot(&why))?,
+            crls: lists.collect::<Result<_, _>>().map_err(|why| cannot(&why))?,
             algorithms: material.engine.provider.signature_verification_algorithms,
-            constrained: material.trusted.iter().any(limited),
+            has_name_constraints: material.trusted.iter().any(limited),
         }))
     }
 
@@ -129,7 +129,7 @@ impl Trust {
         purpose: Purpose,
     ) -> Result<(), Error> {
         if self.is_pinned(shown) {
-            return in_time(shown, now);
+            return check_validity_period(shown, now);
         }
         let chain = || once(shown).chain(issuers);
         let read: Vec<CertificateDer<'_>> = chain().map(readable).collect();
@@ -137,20 +137,23 @@ impl Trust {
         // Verify the original certificates if none had to be modified, or if the chain requires an explicit
         // policy and its policies therefore cannot be ignored. Otherwise verify the modified copies, with
         // algorithms that check each signature against the original bytes. See the `policies` module.
-        let verdict = if as_shown || chain().any(policies::are_decisive) {
-            self.path(shown, issuers, self.algorithms.all, now, purpose)
+        let verdict = if as_shown || chain().any(policies::requires_explicit_policy) {
+            self.verify_chain(shown, issuers, self.algorithms.all, now, purpose)
         } else {
-            let signed: Vec<(&[u8], &[u8])> =
-                read.iter().zip(chain()).map(|(read, shown)| (covered(read), covered(shown))).collect();
+            let signed: Vec<(&[u8], &[u8])> = read
+                .iter()
+                .zip(chain())
+                .map(|(read, shown)| (tbs_certificate(read), tbs_certificate(shown)))
+                .collect();
             let all = self.algorithms.all.iter();
             let all: Vec<AsSigned<'_>> =
                 all.map(|algorithm| AsSigned { algorithm: *algorithm, signed: &signed }).collect();
             let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
                 all.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm).collect();
             let (shown, issuers) = read.split_first().ok_or(CertificateError::BadEncoding)?;
-            self.path(shown, issuers, &algorithms, now, purpose)
+            self.verify_chain(shown, issuers, &algorithms, now, purpose)
         };
-        verdict.map_err(|error| self.explain(of_webpki(error), shown, issuers))
+        verdict.map_err(|error| self.explain(to_rustls_error(error), shown, issuers))
     }
 
     /// If a weak signature or key caused `error`, replaces it with an error that names the weak certificate.
@@ -159,7 +162,7 @@ impl Trust {
     }
 
     /// Returns whether the certificate `shown`, which must already have been verified, is valid for `host`.
-    pub fn is_for(
+    pub fn is_valid_for_host(
         &self,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
@@ -169,18 +172,19 @@ impl Trust {
             |der: &CertificateDer<'_>| Certificate::read(der).is_ok_and(|c| c.has_name_constraints());
         // Name constraints are not enforced for the common name, so it is ignored whenever a CA might have
         // them. A pinned certificate does not depend on a CA.
-        let common_name = self.is_pinned(shown) || !(self.constrained || issuers.iter().any(limited));
-        hosts::is_for(shown, host, common_name)
+        let common_name =
+            self.is_pinned(shown) || !(self.has_name_constraints || issuers.iter().any(limited));
+        hosts::is_valid_for_host(shown, host, common_name)
     }
 
     /// Returns whether the certificate is itself in the trust store. Always false if there are revocation
     /// lists, because a pinned certificate is not checked against them.
     fn is_pinned(&self, shown: &CertificateDer<'_>) -> bool {
-        self.lists.is_empty() && self.trusted.iter().any(|der| der.as_slice() == shown.as_ref())
+        self.crls.is_empty() && self.trusted.iter().any(|der| der.as_slice() == shown.as_ref())
     }
 
     /// Builds and verifies a chain from `shown` to a trust anchor, including the revocation check.
-    fn path(
+    fn verify_chain(
         &self,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
@@ -188,7 +192,7 @@ impl Trust {
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), webpki::Error> {
-        let lists: Vec<&CertRevocationList<'_>> = self.lists.iter().collect();
+        let lists: Vec<&CertRevocationList<'_>> = self.crls.iter().collect();
         // The builder fails if there are no lists, which leaves revocation checking disabled.
         let revocation = RevocationOptionsBuilder::new(&lists)
             .ok()
@@ -201,12 +205,12 @@ impl Trust {
 }
 
 /// Returns the signed part of a certificate, or an empty slice if it cannot be parsed.
-fn covered<'a>(der: &'a CertificateDer<'_>) -> &'a [u8] {
-    Certificate::read(der).map_or(&[], |certificate| certificate.signed)
+fn tbs_certificate<'a>(der: &'a CertificateDer<'_>) -> &'a [u8] {
+    Certificate::read(der).map_or(&[], |certificate| certificate.tbs_certificate)
 }
 
 /// Checks that a pinned certificate is within its validity period.
-fn in_time(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+fn check_validity_period(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let certificate = Certificate::read(shown).map_err(|_| CertificateError::BadEncoding)?;
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     match () {
@@ -218,7 +222,7 @@ fn in_time(shown: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
 
 /// Converts a rustls-webpki error into the equivalent rustls error, which determines the TLS alert that is
 /// sent to the peer.
-fn of_webpki(error: webpki::Error) -> Error {
+fn to_rustls_error(error: webpki::Error) -> Error {
     use webpki::Error as W;
     let error = match error {
         W::BadDer | W::BadDerTime | W::TrailingData(_) => CertificateError::BadEncoding,

@@ -16,7 +16,7 @@ pub const HANDSHAKE: u8 = 22;
 
 /// The protocol that an incoming connection uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Speaks {
+pub enum DetectedProtocol {
     Tls,
     /// Anything other than TLS.
     Plain,
@@ -27,12 +27,12 @@ pub enum Speaks {
 /// # Errors
 ///
 /// Returns an error if the socket fails or is closed before a byte arrives.
-pub async fn detect(stream: &TcpStream) -> io::Result<Speaks> {
+pub async fn detect(stream: &TcpStream) -> io::Result<DetectedProtocol> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        _ if first == [HANDSHAKE] => Ok(Speaks::Tls),
-        _ => Ok(Speaks::Plain),
+        _ if first == [HANDSHAKE] => Ok(DetectedProtocol::Tls),
+        _ => Ok(DetectedProtocol::Plain),
     }
 }
 
@@ -44,6 +44,6 @@ pub async fn detect(stream: &TcpStream) -> io::Result<Speaks> {
 /// # Errors
 ///
 /// The same as for [`detect`].
-pub async fn detect_within(stream: &TcpStream, limit: Duration) -> io::Result<Speaks> {
-    tokio::time::timeout(limit, detect(stream)).await.unwrap_or(Ok(Speaks::Plain))
+pub async fn detect_within(stream: &TcpStream, limit: Duration) -> io::Result<DetectedProtocol> {
+    tokio::time::timeout(limit, detect(stream)).await.unwrap_or(Ok(DetectedProtocol::Plain))
 }

@@ -10,18 +10,18 @@ use std::path::PathBuf;
 /// The device, inode, size and timestamps of a set of files at one moment. Two values differ if a file
 /// changed between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Look(Vec<Option<[i64; 7]>>);
+pub struct FileStamps(Vec<Option<[i64; 7]>>);
 
-impl Look {
+impl FileStamps {
     /// Reads the metadata of `files`. A file whose metadata cannot be read is recorded as missing.
-    pub fn at(files: &[PathBuf]) -> Look {
+    pub fn read(files: &[PathBuf]) -> FileStamps {
         let one = |file: &PathBuf| {
             let meta = std::fs::metadata(file).ok()?;
             let (device, inode) = (meta.dev().cast_signed(), meta.ino().cast_signed());
             let size = meta.size().cast_signed();
             Some([device, inode, size, meta.mtime(), meta.mtime_nsec(), meta.ctime(), meta.ctime_nsec()])
         };
-        Look(files.iter().map(one).collect())
+        FileStamps(files.iter().map(one).collect())
     }
 }
 
@@ -34,16 +34,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a");
         let files = [file.clone()];
-        let none = Look::at(&files);
+        let none = FileStamps::read(&files);
         std::fs::write(&file, "one").unwrap();
-        let first = Look::at(&files);
+        let first = FileStamps::read(&files);
         assert_ne!(none, first);
-        assert_eq!(first, Look::at(&files));
+        assert_eq!(first, FileStamps::read(&files));
         let other = dir.path().join("b");
         std::fs::write(&other, "two").unwrap();
         std::fs::rename(&other, &file).unwrap();
-        assert_ne!(first, Look::at(&files));
+        assert_ne!(first, FileStamps::read(&files));
         std::fs::write(&file, "longer").unwrap();
-        assert_ne!(first, Look::at(&files));
+        assert_ne!(first, FileStamps::read(&files));
     }
 }

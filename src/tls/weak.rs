@@ -20,11 +20,11 @@ use super::certificate::Certificate;
 use crate::types::der::{Der, INTEGER, OID, SEQUENCE};
 
 /// The minimum length of an RSA key, in bits.
-const RSA_BITS: usize = 2048;
+const MIN_RSA_BITS: usize = 2048;
 /// The OID of `rsaEncryption`.
 const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
 /// The OIDs of signature algorithms that use a broken hash function, each with the name of the hash.
-const SIGNATURES: [(&[u8], &str); 6] = [
+const WEAK_SIGNATURES: [(&[u8], &str); 6] = [
     (&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 5], "SHA-1"),
     (&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 1], "SHA-1"),
     (&[0x2a, 0x86, 0x48, 0xce, 0x38, 4, 3], "SHA-1"),
@@ -35,39 +35,43 @@ const SIGNATURES: [(&[u8], &str); 6] = [
 
 /// A message that names a weak certificate and its weakness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Weak(pub String);
+pub struct WeakCertificate(pub String);
 
-impl fmt::Display for Weak {
+impl fmt::Display for WeakCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Weak {}
+impl std::error::Error for WeakCertificate {}
 
 /// Returns a description if the certificate is signed with a broken hash function. Returns `None` for a
 /// self-issued certificate, whose signature is irrelevant to trust.
-pub fn signature(certificate: &Certificate<'_>) -> Option<Weak> {
-    let (_, hash) = SIGNATURES.iter().find(|(id, _)| *id == certificate.signed_with)?;
-    let title = certificate.title();
-    (!certificate.is_self_issued()).then(|| Weak(format!("the certificate {title} is signed with {hash}")))
+pub fn check_signature(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
+    let (_, hash) = WEAK_SIGNATURES.iter().find(|(id, _)| *id == certificate.signature_algorithm)?;
+    let title = certificate.display_name();
+    (!certificate.is_self_issued())
+        .then(|| WeakCertificate(format!("the certificate {title} is signed with {hash}")))
 }
 
 /// Returns a description if the certificate has an RSA key that is too short.
-pub fn key(certificate: &Certificate<'_>) -> Option<Weak> {
-    let bits = rsa_bits(certificate.public_key).filter(|bits| *bits < RSA_BITS)?;
-    Some(Weak(format!("the certificate {} has an RSA key of {bits} bits", certificate.title())))
+pub fn check_key(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
+    let bits = rsa_bits(certificate.public_key).filter(|bits| *bits < MIN_RSA_BITS)?;
+    Some(WeakCertificate(format!(
+        "the certificate {} has an RSA key of {bits} bits",
+        certificate.display_name()
+    )))
 }
 
 /// Returns the length of an RSA public key in bits, or `None` for any other type of key.
 fn rsa_bits(public_key: &[u8]) -> Option<usize> {
-    let mut info = Der(public_key).expect(SEQUENCE).ok()?.inside();
-    if info.expect(SEQUENCE).ok()?.inside().expect(OID).ok()?.value != RSA {
+    let mut info = Der(public_key).expect(SEQUENCE).ok()?.children();
+    if info.expect(SEQUENCE).ok()?.children().expect(OID).ok()?.value != RSA {
         return None;
     }
     // The key is a `BIT STRING` (tag 3), whose first byte is the number of unused bits.
     let key = info.expect(0x03).ok()?.value.get(1..)?;
-    let modulus = Der(key).expect(SEQUENCE).ok()?.inside().expect(INTEGER).ok()?.value;
+    let modulus = Der(key).expect(SEQUENCE).ok()?.children().expect(INTEGER).ok()?.value;
     let digits: Vec<u8> = modulus.iter().copied().skip_while(|b| *b == 0).collect();
     Some(digits.len() * 8 - digits.first().map_or(0, |b| b.leading_zeros() as usize))
 }
@@ -97,8 +101,8 @@ pub fn explain<'a>(
     let chain = shown.clone().filter(|der| !trusted.iter().any(|known| known == der)).filter_map(read);
     let issues = |c: &Certificate<'_>| shown.clone().filter_map(read).any(|s| s.issuer == c.subject);
     let authorities = trusted.iter().filter_map(|der| read(der)).filter(issues);
-    let weak = chain.clone().find_map(|c| signature(&c));
-    match weak.or_else(|| chain.chain(authorities).find_map(|c| key(&c))) {
+    let weak = chain.clone().find_map(|c| check_signature(&c));
+    match weak.or_else(|| chain.chain(authorities).find_map(|c| check_key(&c))) {
         Some(weak) => E::Other(OtherError(Arc::new(weak))).into(),
         None => error,
     }

@@ -35,21 +35,21 @@ const CHUNK: usize = 128;
 
 /// The ID and ACL stored in each slot. Cloning is cheap, because the chunks are copy-on-write.
 #[derive(Clone, Debug, Default)]
-pub(super) struct AclSlots(Vec<Arc<[Option<Entry>; CHUNK]>>);
+pub(super) struct AclSlots(Vec<Arc<[Option<AclEntry>; CHUNK]>>);
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct AclEntry {
     id: i64,
     list: AclList,
 }
 
 impl AclSlots {
     #[inline]
-    fn get(&self, slot: u32) -> Option<&Entry> {
+    fn get(&self, slot: u32) -> Option<&AclEntry> {
         self.0.get(slot as usize / CHUNK)?[slot as usize % CHUNK].as_ref()
     }
 
-    fn replace(&mut self, slot: u32, entry: Option<Entry>) -> Option<Entry> {
+    fn replace(&mut self, slot: u32, entry: Option<AclEntry>) -> Option<AclEntry> {
         let (chunk, at) = (slot as usize / CHUNK, slot as usize % CHUNK);
         if chunk == self.0.len() {
             self.0.push(Arc::new([const { None }; CHUNK]));
@@ -69,14 +69,14 @@ impl AclSlots {
 
 /// The reference count of one slot.
 #[derive(Debug, Default)]
-struct Uses {
+struct RefCount {
     nodes: u64,
     /// Whether the ACL in this slot is world-writable.
-    open: bool,
+    world_writable: bool,
 }
 
 /// Returns whether the ACL grants `world:anyone` any permission other than READ.
-fn is_open(list: &[Acl]) -> bool {
+fn is_world_writable(list: &[Acl]) -> bool {
     let changes = perms::ALL & !perms::READ;
     list.iter().any(|acl| acl.id.scheme == "world" && acl.id.id == "anyone" && acl.perms & changes != 0)
 }
@@ -84,7 +84,7 @@ fn is_open(list: &[Acl]) -> bool {
 #[derive(Debug)]
 pub(super) struct AclTable {
     slots: AclSlots,
-    uses: Chunked<Uses>,
+    uses: Chunked<RefCount>,
     free: Vec<u32>,
     by_list: Index,
     by_id: Index,
@@ -95,13 +95,13 @@ pub(super) struct AclTable {
     recent: u32,
     /// The built-in open ACL, which is not stored in `slots`.
     open: AclList,
-    open_uses: u64,
+    world_writable_refs: u64,
 }
 
 impl AclTable {
     pub(super) fn new(seed: u64) -> AclTable {
         let mut uses = Chunked::new();
-        uses.push(Uses { nodes: 0, open: true });
+        uses.push(RefCount { nodes: 0, world_writable: true });
         AclTable {
             slots: AclSlots::default(),
             uses,
@@ -111,7 +111,7 @@ impl AclTable {
             last_id: 0,
             recent: OPEN_SLOT,
             open: Arc::from([Acl::open()]),
-            open_uses: 0,
+            world_writable_refs: 0,
         }
     }
 
@@ -137,7 +137,7 @@ impl AclTable {
             }
         };
         self.recent = slot;
-        self.hold(slot);
+        self.retain(slot);
         slot
     }
 
@@ -151,8 +151,8 @@ impl AclTable {
     }
 
     fn add(&mut self, id: i64, list: AclList) -> u32 {
-        let slot = self.free.pop().unwrap_or_else(|| self.uses.push(Uses::default()));
-        self.uses[slot] = Uses { nodes: 0, open: is_open(&list) };
+        let slot = self.free.pop().unwrap_or_else(|| self.uses.push(RefCount::default()));
+        self.uses[slot] = RefCount { nodes: 0, world_writable: is_world_writable(&list) };
         let hash = self.by_list.hash_of(&*list);
         // A snapshot may contain the same ACL under two IDs. A lookup by ACL then finds the one that was
         // added last.
@@ -161,21 +161,21 @@ impl AclTable {
         }
         self.by_list.insert(hash, slot);
         self.by_id.insert(self.by_id.hash_of(id), slot);
-        self.slots.replace(slot, Some(Entry { id, list }));
+        self.slots.replace(slot, Some(AclEntry { id, list }));
         slot
     }
 
     /// Increments the reference count of `slot`.
-    pub(super) fn hold(&mut self, slot: u32) {
+    pub(super) fn retain(&mut self, slot: u32) {
         let uses = &mut self.uses[slot];
         uses.nodes += 1;
-        self.open_uses += u64::from(uses.open);
+        self.world_writable_refs += u64::from(uses.world_writable);
     }
 
     /// Decrements the reference count of `slot`, and removes the entry when the count reaches zero.
     pub(super) fn release(&mut self, slot: u32) {
         let uses = &mut self.uses[slot];
-        self.open_uses -= u64::from(uses.open && uses.nodes > 0);
+        self.world_writable_refs -= u64::from(uses.world_writable && uses.nodes > 0);
         uses.nodes = uses.nodes.saturating_sub(1);
         if uses.nodes == 0 && slot != OPEN_SLOT {
             self.remove(slot);
@@ -185,7 +185,7 @@ impl AclTable {
     fn remove(&mut self, slot: u32) {
         let Some(entry) = self.slots.replace(slot, None) else { return };
         let uses = std::mem::take(&mut self.uses[slot]);
-        self.open_uses -= if uses.open { uses.nodes } else { 0 };
+        self.world_writable_refs -= if uses.world_writable { uses.nodes } else { 0 };
         self.by_list.remove(self.by_list.hash_of(&*entry.list), slot);
         self.by_id.remove(self.by_id.hash_of(entry.id), slot);
         self.free.push(slot);
@@ -206,9 +206,9 @@ impl AclTable {
 
     /// Returns the slot for an ACL ID read from a snapshot and increments its reference count. Returns `None`
     /// if the table has no such ID.
-    pub(super) fn hold_id(&mut self, id: i64) -> Option<u32> {
+    pub(super) fn retain_by_id(&mut self, id: i64) -> Option<u32> {
         let slot = if id == OPEN_ACL_ID { OPEN_SLOT } else { self.slot_of_id(id)? };
-        self.hold(slot);
+        self.retain(slot);
         Some(slot)
     }
 
@@ -222,13 +222,13 @@ impl AclTable {
     }
 
     /// Returns the number of nodes with a world-writable ACL.
-    pub(super) fn open_uses(&self) -> u64 {
-        self.open_uses
+    pub(super) fn world_writable_refs(&self) -> u64 {
+        self.world_writable_refs
     }
 
     /// Computes [`AclTable::world_writable_refs`] from scratch by scanning every slot.
-    pub(super) fn count_open_uses(&self) -> u64 {
-        (0..self.uses.len()).map(|slot| &self.uses[slot]).filter(|u| u.open).map(|u| u.nodes).sum()
+    pub(super) fn recount_world_writable_refs(&self) -> u64 {
+        (0..self.uses.len()).map(|slot| &self.uses[slot]).filter(|u| u.world_writable).map(|u| u.nodes).sum()
     }
 
     pub(super) fn slots(&self) -> &AclSlots {
@@ -275,19 +275,23 @@ mod tests {
     }
 
     #[test]
-    fn what_anybody_may_change_is_counted_as_it_comes_and_goes() {
+    fn world_writable_count_follows_retain_and_release() {
         let mut t = AclTable::new(0);
         let (read, all) = (t.intern(&list(perms::READ)), t.intern(&list(perms::ALL)));
-        t.hold(OPEN_SLOT);
-        t.hold(all);
-        assert_eq!((t.open_uses(), t.count_open_uses()), (3, 3));
+        t.retain(OPEN_SLOT);
+        t.retain(all);
+        assert_eq!((t.world_writable_refs(), t.recount_world_writable_refs()), (3, 3));
         t.release(all);
         t.release(read);
         t.release(OPEN_SLOT);
         t.release(OPEN_SLOT);
-        assert_eq!((t.open_uses(), t.count_open_uses()), (1, 1));
+        assert_eq!((t.world_writable_refs(), t.recount_world_writable_refs()), (1, 1));
         t.load(t.id(all), list(perms::WRITE));
-        assert_eq!((t.open_uses(), t.count_open_uses()), (0, 0), "loading another ACL under the same ID resets the count");
+        assert_eq!(
+            (t.world_writable_refs(), t.recount_world_writable_refs()),
+            (0, 0),
+            "loading another ACL under the same ID resets the count"
+        );
     }
 
     #[test]
@@ -314,13 +318,13 @@ mod tests {
     }
 
     #[test]
-    fn a_loaded_table_goes_on_after_its_highest_id_and_drops_what_nobody_uses() {
+    fn a_loaded_table_continues_after_its_highest_id_and_drops_unused_acls() {
         let mut t = AclTable::new(0);
         t.load(7, list(1));
         t.load(5, list(2));
         t.load(9, list(1));
-        assert!(t.hold_id(7).is_some() && t.hold_id(5).is_some());
-        assert_eq!(t.hold_id(8), None);
+        assert!(t.retain_by_id(7).is_some() && t.retain_by_id(5).is_some());
+        assert_eq!(t.retain_by_id(8), None);
         t.purge_unused();
         assert_eq!(t.slots().iter().map(|(id, _)| id).collect::<Vec<_>>(), vec![7, 5]);
         let new = t.intern(&list(4));

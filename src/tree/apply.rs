@@ -16,7 +16,7 @@
 use super::edit::NewNode;
 use super::{AclList, Tree};
 use crate::error::Code;
-use crate::limits::{BYTES_A_UNIT, PARTS_KEPT};
+use crate::limits::{BYTES_PER_UNIT, PARTS_KEPT};
 use crate::proto::EventKind;
 use crate::txn::{CreateTxn, SubTxn, Txn, TxnHeader, kind};
 use crate::types::mode::CONTAINER_OWNER;
@@ -26,24 +26,24 @@ use std::ops::Range;
 
 /// The result of applying a transaction (ZooKeeper's `ProcessTxnResult`).
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Applied {
+pub struct TxnResult {
     /// `Code::Ok`, or the reason why the transaction failed.
     pub code: Code,
     /// The stat to include in the reply, for operations whose reply has one.
     pub stat: Option<Stat>,
     /// For a multi, the opcode and result of each operation. If the multi failed, every opcode is -1.
-    pub parts: Vec<(i32, Applied)>,
+    pub parts: Vec<(i32, TxnResult)>,
 }
 
-impl Applied {
-    fn code(code: Code) -> Applied {
-        Applied { code, stat: None, parts: Vec::new() }
+impl TxnResult {
+    fn code(code: Code) -> TxnResult {
+        TxnResult { code, stat: None, parts: Vec::new() }
     }
 
-    fn stat(result: Result<Stat, Code>) -> Applied {
+    fn stat(result: Result<Stat, Code>) -> TxnResult {
         match result {
-            Ok(stat) => Applied { code: Code::Ok, stat: Some(stat), parts: Vec::new() },
-            Err(code) => Applied::code(code),
+            Ok(stat) => TxnResult { code: Code::Ok, stat: Some(stat), parts: Vec::new() },
+            Err(code) => TxnResult::code(code),
         }
     }
 }
@@ -58,7 +58,7 @@ pub(super) struct MultiProgress {
     failed: bool,
     /// Whether the first error has been processed.
     after_error: bool,
-    results: Applied,
+    results: TxnResult,
 }
 
 /// Progress of a partly applied session close.
@@ -71,7 +71,7 @@ pub(super) struct CloseProgress {
 
 /// The result of one call to [`Tree::apply_close_batch`].
 #[derive(Debug)]
-pub struct ClosePortion<'t> {
+pub struct CloseBatch<'t> {
     /// The paths from the transaction's list that this batch processed.
     pub listed: &'t [String],
     /// The sum of [`delete_cost`] over all paths that this batch processed, including those that the
@@ -84,12 +84,12 @@ pub struct ClosePortion<'t> {
 /// Returns the cost, in work units, of deleting one ephemeral node when its session closes. Long paths cost
 /// more, because no request size limits the total length of a session's ephemeral paths.
 pub fn delete_cost(path: &str) -> usize {
-    1 + path.len() / BYTES_A_UNIT
+    1 + path.len() / BYTES_PER_UNIT
 }
 
 /// A change to a znode that may trigger watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Change<'t> {
+pub struct NodeChange<'t> {
     /// The type of event. A deletion is a single change, although it triggers both data and child watches.
     pub kind: EventKind,
     /// The path of the affected node.
@@ -100,11 +100,11 @@ pub struct Change<'t> {
     pub zxid: Zxid,
 }
 
-impl Change<'_> {
+impl NodeChange<'_> {
     /// Returns a copy that does not borrow from the transaction.
-    pub fn to_static(&self) -> Change<'static> {
+    pub fn to_static(&self) -> NodeChange<'static> {
         let path = Cow::Owned(self.path.to_string());
-        Change { kind: self.kind, path, acl: self.acl.clone(), zxid: self.zxid }
+        NodeChange { kind: self.kind, path, acl: self.acl.clone(), zxid: self.zxid }
     }
 }
 
@@ -112,24 +112,24 @@ impl Change<'_> {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Changes<'t> {
     /// The changes, in the order in which they must trigger watches.
-    pub all: Vec<Change<'t>>,
-    unheard: bool,
+    pub all: Vec<NodeChange<'t>>,
+    discard: bool,
 }
 
 impl<'t> Changes<'t> {
     /// Creates a collector that discards all changes, for callers that have no watches to trigger.
-    pub fn unheard() -> Changes<'t> {
-        Changes { all: Vec::new(), unheard: true }
+    pub fn discarding() -> Changes<'t> {
+        Changes { all: Vec::new(), discard: true }
     }
 
     /// Returns whether changes are being recorded.
-    pub(super) fn heard(&self) -> bool {
-        !self.unheard
+    pub(super) fn is_recording(&self) -> bool {
+        !self.discard
     }
 
     pub(super) fn push(&mut self, kind: EventKind, path: Cow<'t, str>, acl: AclList, zxid: Zxid) {
-        if self.heard() {
-            self.all.push(Change { kind, path, acl, zxid });
+        if self.is_recording() {
+            self.all.push(NodeChange { kind, path, acl, zxid });
         }
     }
 }
@@ -137,19 +137,19 @@ impl<'t> Changes<'t> {
 impl Tree {
     /// Applies a transaction and appends the resulting changes to `changes`. If batches of this transaction
     /// have already been applied, this applies the remainder and completes it.
-    pub fn apply<'t>(&mut self, h: &TxnHeader, txn: &'t Txn, changes: &mut Changes<'t>) -> Applied {
+    pub fn apply<'t>(&mut self, h: &TxnHeader, txn: &'t Txn, changes: &mut Changes<'t>) -> TxnResult {
         // Spread the cleanup of finished snapshots over many transactions, so that no single write pays for
         // all of it.
-        self.free_rests();
+        self.clean_up_snapshots();
         let applied = match txn {
             Txn::Multi(parts) => self.apply_parts(h, parts, usize::MAX, changes).results,
             Txn::CloseSession { paths } if self.close.is_some() => {
-                self.apply_close_portion(h, paths.as_deref().unwrap_or_default(), usize::MAX, changes);
+                self.apply_close_batch(h, paths.as_deref().unwrap_or_default(), usize::MAX, changes);
                 self.close = None;
-                Applied::code(Code::Ok)
+                TxnResult::code(Code::Ok)
             }
             _ => {
-                assert!(self.is_whole(), "a transaction is applied in the middle of another one");
+                assert!(self.is_at_txn_boundary(), "a transaction is applied in the middle of another one");
                 self.apply_one(h, h.kind, txn, changes)
             }
         };
@@ -162,13 +162,13 @@ impl Tree {
 
     /// Applies the next batch of at most `most` operations of a multi, and returns their index range and
     /// their results. After the last batch, the caller must complete the transaction with [`Tree::apply`].
-    pub fn apply_portion<'t>(
+    pub fn apply_multi_batch<'t>(
         &mut self,
         h: &TxnHeader,
         parts: &'t [SubTxn],
         most: usize,
         changes: &mut Changes<'t>,
-    ) -> (Range<usize>, &[(i32, Applied)]) {
+    ) -> (Range<usize>, &[(i32, TxnResult)]) {
         let first = self.multi.as_ref().map_or(0, |multi| multi.done);
         let progress = self.apply_parts(h, parts, most, changes);
         let multi = self.multi.insert(progress);
@@ -178,13 +178,13 @@ impl Tree {
     /// Deletes ephemeral nodes of a closing session until their total cost reaches `most`. The paths listed
     /// in the transaction are deleted first, followed by any other ephemerals of the session. After the last
     /// batch, the caller must complete the transaction with [`Tree::apply`].
-    pub fn apply_close_portion<'t>(
+    pub fn apply_close_batch<'t>(
         &mut self,
         h: &TxnHeader,
         listed: &'t [String],
         most: usize,
         changes: &mut Changes<'t>,
-    ) -> ClosePortion<'t> {
+    ) -> CloseBatch<'t> {
         assert!(self.multi.is_none(), "a close is applied in the middle of a multi");
         let mut progress = self.close.take().unwrap_or(CloseProgress { zxid: h.zxid, listed: 0 });
         assert_eq!(progress.zxid, h.zxid, "a close is applied in the middle of another one");
@@ -209,19 +209,19 @@ impl Tree {
         let is_last = progress.listed == listed.len() && self.ephemerals_of(h.client_id) == 0;
         let listed = &listed[first..progress.listed];
         self.close = Some(progress);
-        ClosePortion { listed, cost, is_last }
+        CloseBatch { listed, cost, is_last }
     }
 
     /// Returns whether the tree is exactly the state after [`Tree::last_zxid`], with no later transaction
     /// partly applied.
     #[inline]
-    pub fn is_whole(&self) -> bool {
+    pub fn is_at_txn_boundary(&self) -> bool {
         self.multi.is_none() && self.close.is_none()
     }
 
     /// Takes a result that the caller no longer needs, so that its allocation can be reused for the next
     /// multi.
-    pub fn take_back(&mut self, applied: Applied) {
+    pub fn recycle_result(&mut self, applied: TxnResult) {
         let mut parts = applied.parts;
         if parts.capacity() <= PARTS_KEPT && parts.capacity() > self.spare_parts.capacity() {
             parts.clear();
@@ -229,31 +229,31 @@ impl Tree {
         }
     }
 
-    fn apply_one<'t>(&mut self, h: &TxnHeader, k: i32, txn: &'t Txn, changes: &mut Changes<'t>) -> Applied {
+    fn apply_one<'t>(&mut self, h: &TxnHeader, k: i32, txn: &'t Txn, changes: &mut Changes<'t>) -> TxnResult {
         match txn {
             Txn::Create(c) => {
                 let owner = if c.ephemeral { h.client_id } else { 0 };
                 let applied = self.apply_create(h, c, owner, changes);
                 // The reply to the original `create` opcode contains only the path, not the stat.
-                if k == kind::CREATE { Applied::code(applied.code) } else { applied }
+                if k == kind::CREATE { TxnResult::code(applied.code) } else { applied }
             }
             Txn::CreateTtl(c, ttl) => self.apply_create(h, c, Owner::encode_ttl(*ttl), changes),
             Txn::CreateContainer(c) => self.apply_create(h, c, CONTAINER_OWNER, changes),
             Txn::Delete { path } => {
                 let done = self.delete(Cow::Borrowed(path.as_str()), h.zxid, changes);
-                Applied::code(done.err().unwrap_or(Code::Ok))
+                TxnResult::code(done.err().unwrap_or(Code::Ok))
             }
             Txn::SetData { path, data, version } => {
-                Applied::stat(self.set_data(path, data.as_deref(), *version, h.zxid, h.time, Some(changes)))
+                TxnResult::stat(self.set_data(path, data.as_deref(), *version, h.zxid, h.time, Some(changes)))
             }
-            Txn::SetAcl { path, acl, version } => Applied::stat(self.set_acl(path, acl, *version)),
+            Txn::SetAcl { path, acl, version } => TxnResult::stat(self.set_acl(path, acl, *version)),
             Txn::CloseSession { paths } => {
                 let listed = paths.as_deref().unwrap_or_default();
                 self.kill_session(h.client_id, listed, h.zxid, changes);
-                Applied::code(Code::Ok)
+                TxnResult::code(Code::Ok)
             }
-            Txn::Error { err } => Applied::code(error_code(*err)),
-            Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Multi(_) => Applied::code(Code::Ok),
+            Txn::Error { err } => TxnResult::code(error_code(*err)),
+            Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Multi(_) => TxnResult::code(Code::Ok),
         }
     }
 
@@ -263,7 +263,7 @@ impl Tree {
         c: &'t CreateTxn,
         owner: i64,
         changes: &mut Changes<'t>,
-    ) -> Applied {
+    ) -> TxnResult {
         let new = NewNode {
             data: c.data.as_deref(),
             acl: &c.acl,
@@ -272,14 +272,14 @@ impl Tree {
             zxid: h.zxid,
             time: h.time,
         };
-        Applied::stat(self.create(&c.path, &new, changes))
+        TxnResult::stat(self.create(&c.path, &new, changes))
     }
 
     fn begin_multi(&mut self, h: &TxnHeader, parts: &[SubTxn]) -> MultiProgress {
         assert!(self.close.is_none(), "a multi is applied in the middle of a close");
         let failed = parts.iter().any(|p| p.kind == kind::ERROR);
         let mut results =
-            Applied { code: Code::Ok, stat: None, parts: std::mem::take(&mut self.spare_parts) };
+            TxnResult { code: Code::Ok, stat: None, parts: std::mem::take(&mut self.spare_parts) };
         results.parts.reserve(parts.len());
         MultiProgress { zxid: h.zxid, done: 0, failed, after_error: false, results }
     }
@@ -295,22 +295,24 @@ impl Tree {
         assert_eq!(multi.zxid, h.zxid, "a multi is applied in the middle of another one");
         let portion = &parts[multi.done..][..most.min(parts.len() - multi.done)];
         multi.done += portion.len();
-        if changes.heard() {
+        if changes.is_recording() {
             changes.all.reserve(portion.len());
         }
         for part in portion {
             let (k, one) = match &part.txn {
                 Txn::Error { err } => {
                     multi.after_error = true;
-                    (kind::ERROR, Applied::code(error_code(*err)))
+                    (kind::ERROR, TxnResult::code(error_code(*err)))
                 }
                 // As in ZooKeeper, the operations before the failed one report `Ok` and those after it report
                 // `RuntimeInconsistency`. None of them is applied.
                 _ if multi.failed => {
                     let code = if multi.after_error { Code::RuntimeInconsistency } else { Code::Ok };
-                    (kind::ERROR, Applied::code(code))
+                    (kind::ERROR, TxnResult::code(code))
                 }
-                txn if in_multi(part.kind) => (part.kind, self.apply_one(h, part.kind, txn, changes)),
+                txn if is_allowed_in_multi(part.kind) => {
+                    (part.kind, self.apply_one(h, part.kind, txn, changes))
+                }
                 // No leader puts any other operation into a multi. ZooKeeper also stops processing the multi
                 // at this point.
                 _ => {
@@ -328,7 +330,7 @@ impl Tree {
 }
 
 /// Returns whether a multi may contain an operation with opcode `k`.
-fn in_multi(k: i32) -> bool {
+fn is_allowed_in_multi(k: i32) -> bool {
     matches!(
         k,
         kind::CREATE

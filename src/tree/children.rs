@@ -13,7 +13,7 @@
 //! * The pieces of a parent are freed as soon as no reader holds its [`ChildNames`].
 
 use crate::jute::Writer;
-use crate::limits::NAMES_IN_A_PIECE;
+use crate::limits::NAMES_PER_PIECE;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -22,34 +22,34 @@ use std::sync::{Arc, Weak};
 /// The encoded child names of one parent, possibly still incomplete. Each reader that is listing the parent
 /// keeps this alive.
 #[derive(Debug, Default)]
-pub struct ChildNames(Mutex<Pieces>);
+pub struct ChildNames(Mutex<EncodedPieces>);
 
 #[derive(Debug, Default)]
-struct Pieces {
+struct EncodedPieces {
     /// `None` marks a piece that has not been encoded yet or has been invalidated.
     list: Vec<Option<Bytes>>,
     /// Number of pieces encoded since the listing was last complete.
-    made: usize,
+    encoded: usize,
 }
 
 impl ChildNames {
     /// Encodes missing pieces, normally at most `limit` of them. Returns all pieces if the listing is then
     /// complete, and `None` otherwise.
-    pub(super) fn make(
+    pub(super) fn encode_missing(
         &self,
         children: &[u32],
         limit: usize,
         encode: impl Fn(&[u32]) -> Bytes,
     ) -> Option<Vec<Bytes>> {
         let mut pieces = self.0.lock();
-        let Pieces { list, made } = &mut *pieces;
-        list.resize(children.len().div_ceil(NAMES_IN_A_PIECE), None);
+        let EncodedPieces { list, encoded: made } = &mut *pieces;
+        list.resize(children.len().div_ceil(NAMES_PER_PIECE), None);
         // Writes could invalidate pieces as fast as they are encoded. To guarantee that the listing
         // completes, double the limit each time a full listing's worth of pieces has been encoded without
         // finishing.
         let doublings = (*made / list.len().max(1)).min(16);
         let mut left = limit.saturating_mul(1 << doublings);
-        for (piece, children) in list.iter_mut().zip(children.chunks(NAMES_IN_A_PIECE)) {
+        for (piece, children) in list.iter_mut().zip(children.chunks(NAMES_PER_PIECE)) {
             if piece.is_none() {
                 left = left.checked_sub(1)?;
                 *piece = Some(encode(children));
@@ -61,8 +61,8 @@ impl ChildNames {
     }
 
     /// Discards the piece that covers `position`, because the child at that position has changed.
-    fn changed(&self, position: usize) {
-        if let Some(piece) = self.0.lock().list.get_mut(position / NAMES_IN_A_PIECE) {
+    fn invalidate(&self, position: usize) {
+        if let Some(piece) = self.0.lock().list.get_mut(position / NAMES_PER_PIECE) {
             *piece = None;
         }
     }
@@ -81,11 +81,11 @@ pub(super) fn encode_names<'n>(children: &[u32], name: impl Fn(u32) -> &'n [u8])
 
 /// The listings in progress, by the node ID of the parent.
 #[derive(Debug, Default)]
-pub(super) struct Listed(Mutex<HashMap<u32, Weak<ChildNames>>>);
+pub(super) struct ChildNameCache(Mutex<HashMap<u32, Weak<ChildNames>>>);
 
-impl Listed {
+impl ChildNameCache {
     /// Returns the encoded names that all readers of `parent` share, creating an empty set if there is none.
-    pub(super) fn of(&self, parent: u32) -> Arc<ChildNames> {
+    pub(super) fn get_or_create(&self, parent: u32) -> Arc<ChildNames> {
         let mut all = self.0.lock();
         if let Some(names) = all.get(&parent).and_then(Weak::upgrade) {
             return names;
@@ -99,12 +99,12 @@ impl Listed {
 
     /// Records that a child was added, removed or replaced at `position` in the child list of `parent`.
     #[inline]
-    pub(super) fn changed(&mut self, parent: u32, position: usize) {
+    pub(super) fn invalidate(&mut self, parent: u32, position: usize) {
         let all = self.0.get_mut();
         if !all.is_empty()
             && let Some(names) = all.get(&parent).and_then(Weak::upgrade)
         {
-            names.changed(position);
+            names.invalidate(position);
         }
     }
 }

@@ -14,24 +14,24 @@ use crate::types::StatPersisted;
 use crc32fast::Hasher;
 
 /// Length of an encoded stat in the digest's input, in bytes.
-const STAT: usize = 60;
+const STAT_BYTES: usize = 60;
 /// Inputs up to this many bytes are copied into a stack buffer and checksummed in one pass.
-const ROOM: usize = 256;
+const BUFFER_BYTES: usize = 256;
 /// Minimum input length, in bytes, for which `crc32fast` uses its SIMD implementation.
-const WIDE: usize = 128;
+const SIMD_MIN_BYTES: usize = 128;
 /// Block size of the SIMD implementation, in bytes. Input that does not fill a block is processed one byte at
 /// a time.
-const STEP: usize = 16;
+const SIMD_BLOCK_BYTES: usize = 16;
 /// The initial value that sets the CRC register to zero (`crc32fast` inverts it). Leading zero bytes do not
 /// change a register that is zero.
-const ZEROED: u32 = u32::MAX;
+const ZERO_REGISTER: u32 = u32::MAX;
 
 /// Returns the digest of a node. The path `/` is hashed as the empty path.
 pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     let path = if path == "/" { "" } else { path };
-    let (path, data, stat) = (path.as_bytes(), data.unwrap_or_default(), block(stat));
-    let len = path.len() + data.len() + STAT;
-    if len > ROOM {
+    let (path, data, stat) = (path.as_bytes(), data.unwrap_or_default(), encode_stat(stat));
+    let len = path.len() + data.len() + STAT_BYTES;
+    if len > BUFFER_BYTES {
         let mut crc = Hasher::new();
         [path, data, &stat].into_iter().for_each(|part| crc.update(part));
         return crc.finalize();
@@ -40,8 +40,8 @@ pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     // CRC-32 starts with a register of all ones, for which the padding would change the result. Starting from
     // a zero register and inverting the first four bytes of the real input gives the same checksum, and makes
     // leading zeros irrelevant.
-    let padded = len.next_multiple_of(STEP).max(WIDE);
-    let mut room = [0u8; ROOM];
+    let padded = len.next_multiple_of(SIMD_BLOCK_BYTES).max(SIMD_MIN_BYTES);
+    let mut room = [0u8; BUFFER_BYTES];
     let (message, _) = room.split_at_mut(padded);
     let (_, message) = message.split_at_mut(padded - len);
     let (to_path, rest) = message.split_at_mut(path.len());
@@ -57,10 +57,10 @@ pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
 ///
 /// CRC-32 is linear, so the new digest follows from the old one and the XOR of the two stats. The path and
 /// data do not have to be read again.
-pub fn moved(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
-    let mut difference = [0u8; STAT.next_multiple_of(STEP)];
-    let (_, bytes) = difference.split_at_mut(STAT.next_multiple_of(STEP) - STAT);
-    for ((byte, a), b) in bytes.iter_mut().zip(block(before)).zip(block(after)) {
+pub fn with_changed_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
+    let mut difference = [0u8; STAT_BYTES.next_multiple_of(SIMD_BLOCK_BYTES)];
+    let (_, bytes) = difference.split_at_mut(STAT_BYTES.next_multiple_of(SIMD_BLOCK_BYTES) - STAT_BYTES);
+    for ((byte, a), b) in bytes.iter_mut().zip(encode_stat(before)).zip(encode_stat(after)) {
         *byte = a ^ b;
     }
     digest ^ !sum_from_zero(&difference)
@@ -68,15 +68,15 @@ pub fn moved(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 
 
 /// Computes a CRC-32 starting from a zero register instead of the usual all-ones register.
 fn sum_from_zero(message: &[u8]) -> u32 {
-    let mut crc = Hasher::new_with_initial(ZEROED);
+    let mut crc = Hasher::new_with_initial(ZERO_REGISTER);
     crc.update(message);
     crc.finalize()
 }
 
 /// Encodes a stat in the field order of the digest. Here pzxid is the third field, whereas in a snapshot it
 /// is the last.
-fn block(s: &StatPersisted) -> [u8; STAT] {
-    let mut b = [0u8; STAT];
+fn encode_stat(s: &StatPersisted) -> [u8; STAT_BYTES] {
+    let mut b = [0u8; STAT_BYTES];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());
     b[8..16].copy_from_slice(&s.mzxid.to_be_bytes());
     b[16..24].copy_from_slice(&s.pzxid.to_be_bytes());
@@ -116,7 +116,7 @@ mod tests {
         for (stat, path) in stats().iter().zip(["", "/a", "/a/long/path/to/somewhere"]) {
             for len in 0..400usize {
                 let data: Vec<u8> = (0..len).map(|i| (i * 7) as u8).collect();
-                let whole = [path.as_bytes(), &data, &block(stat)].concat();
+                let whole = [path.as_bytes(), &data, &encode_stat(stat)].concat();
                 assert_eq!(of(path, Some(&data), stat), crc32fast::hash(&whole), "{path} and {len} bytes");
             }
             assert_eq!(of(path, None, stat), of(path, Some(b""), stat));
@@ -124,11 +124,11 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_stat_moves_it_to_where_it_would_be() {
+    fn updating_for_a_changed_stat_equals_recomputing() {
         for before in &stats() {
             for after in &stats() {
                 let (from, to) = (of("/a/b", Some(b"data"), before), of("/a/b", Some(b"data"), after));
-                assert_eq!(moved(from, before, after), to);
+                assert_eq!(with_changed_stat(from, before, after), to);
             }
         }
     }

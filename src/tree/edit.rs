@@ -37,14 +37,14 @@ pub(super) struct NewNode<'a> {
 
 impl Tree {
     /// Adds a node's digest to the tree digest.
-    pub(super) fn digest_in(&mut self, id: u32) {
+    pub(super) fn add_to_digest(&mut self, id: u32) {
         let node = self.store.node(id);
         if self.cfg.digest && !node.excluded {
             self.digest = self.digest.wrapping_add(i64::from(node.digest));
         }
     }
 
-    fn digest_out(&mut self, id: u32) {
+    fn subtract_from_digest(&mut self, id: u32) {
         let node = self.store.node(id);
         if self.cfg.digest && !node.excluded {
             self.digest = self.digest.wrapping_sub(i64::from(node.digest));
@@ -58,16 +58,16 @@ impl Tree {
 
     /// Modifies a node's stat or ACL and updates the digests. `change` must not modify the data.
     fn edit(&mut self, id: u32, change: impl FnOnce(&mut Node)) {
-        self.keep_image(id);
-        self.digest_out(id);
+        self.save_pre_image(id);
+        self.subtract_from_digest(id);
         let digests = self.cfg.digest;
         let node = self.store.node_mut(id);
         let before = node.stat();
         change(node);
         if digests && !node.excluded {
-            node.digest = digest::moved(node.digest, &before, &node.stat());
+            node.digest = digest::with_changed_stat(node.digest, &before, &node.stat());
         }
-        self.digest_in(id);
+        self.add_to_digest(id);
     }
 
     fn acl_of(&self, id: u32) -> AclList {
@@ -89,7 +89,7 @@ impl Tree {
     ) -> u32 {
         let node = self.with_digest(path, data, node);
         let id = self.store.attach(parent, name, data, node);
-        self.enter(id);
+        self.register_node(id);
         id
     }
 
@@ -101,15 +101,15 @@ impl Tree {
     }
 
     /// Adds a newly inserted node to the owner index and the tree digest.
-    pub(super) fn enter(&mut self, id: u32) {
+    pub(super) fn register_node(&mut self, id: u32) {
         self.owners.add(id, self.cfg.owner(self.store.node(id).owner));
-        self.digest_in(id);
+        self.add_to_digest(id);
     }
 
     /// Overwrites a node with the contents of a snapshot record. `new` supplies the owner and the ACL slot,
     /// which the caller must already have retained.
     pub(super) fn replace(&mut self, id: u32, record: &SnapshotNode<'_>, new: &Node) {
-        self.digest_out(id);
+        self.subtract_from_digest(id);
         let old = self.store.node(id);
         let (owner, slot) = (old.owner, old.acl);
         self.owners.remove(id, self.cfg.owner(owner));
@@ -120,12 +120,12 @@ impl Tree {
         node.set_stat(&record.stat);
         (node.digest, node.acl) = (digest, new.acl);
         self.owners.add(id, self.cfg.owner(new.owner));
-        self.digest_in(id);
+        self.add_to_digest(id);
     }
 
     /// Updates the parent after a create: sets its cversion to the value that the leader computed, and its
     /// pzxid to `zxid`. Does nothing unless that increases the cversion.
-    fn raise_parent(&mut self, parent: u32, parent_cversion: i32, zxid: Zxid) {
+    fn advance_parent(&mut self, parent: u32, parent_cversion: i32, zxid: Zxid) {
         let now = self.store.node(parent).cversion;
         let wanted = if parent_cversion == -1 { now.wrapping_add(1) } else { parent_cversion };
         if wanted > now {
@@ -158,7 +158,7 @@ impl Tree {
             }
             return Err(Code::NodeExists);
         }
-        self.raise_parent(parent, new.parent_cversion, new.zxid);
+        self.advance_parent(parent, new.parent_cversion, new.zxid);
         let stat = StatPersisted {
             czxid: new.zxid.0,
             mzxid: new.zxid.0,
@@ -176,7 +176,7 @@ impl Tree {
         let stat = self.client_stat(id);
         self.quota_created(parent_path, name);
         self.quota_changed(path, 1, bytes);
-        if changes.heard() {
+        if changes.is_recording() {
             changes.push(EventKind::Created, Cow::Borrowed(path), self.acl_of(id), new.zxid);
             changes.push(
                 EventKind::ChildrenChanged,
@@ -196,10 +196,10 @@ impl Tree {
     /// the `create` opcode. Oxkeeper does it for all create opcodes, because the digests in the log come from
     /// servers that applied these creates normally and so counted all of them.
     fn create_existing(&mut self, existing: u32, slot: u32, parent: u32, new: &NewNode<'_>) {
-        self.keep_image(existing);
+        self.save_pre_image(existing);
         let old = std::mem::replace(&mut self.store.node_mut(existing).acl, slot);
         self.acls.release(old);
-        self.raise_parent(parent, new.parent_cversion, new.zxid);
+        self.advance_parent(parent, new.parent_cversion, new.zxid);
     }
 
     /// Deletes a node. The parent's pzxid is advanced even if the node no longer exists, because a fuzzy
@@ -217,8 +217,8 @@ impl Tree {
         }
         let id = self.store.child(parent, name.as_bytes()).ok_or(Code::NoNode)?;
         // Get the ACLs first, because removing the node may remove its ACL from the table.
-        let acls = changes.heard().then(|| (self.acl_of(id), self.acl_of(parent)));
-        self.remove_below(id, &path);
+        let acls = changes.is_recording().then(|| (self.acl_of(id), self.acl_of(parent)));
+        self.remove_descendants(id, &path);
         self.remove_one(id, &path);
         if let Some((acl, parent_acl)) = acls {
             let parent_path = parent_of(&path);
@@ -233,7 +233,7 @@ impl Tree {
     /// A deleted node normally has no children. It can have some when a log is replayed over a fuzzy
     /// snapshot. They then belong to a later node with the same path, and later transactions in the log
     /// create them again.
-    fn remove_below(&mut self, top: u32, top_path: &str) {
+    fn remove_descendants(&mut self, top: u32, top_path: &str) {
         if self.store.children(top).is_empty() {
             return;
         }
@@ -258,7 +258,7 @@ impl Tree {
 
     /// Removes a childless node from the store, and updates the digest, owner index, quotas and ACL table.
     fn remove_one(&mut self, id: u32, path: &str) {
-        self.digest_out(id);
+        self.subtract_from_digest(id);
         let node = self.store.node(id);
         let (owner, slot) = (node.owner, node.acl);
         let bytes = node.data_len().unwrap_or(0) as i64;
@@ -284,8 +284,8 @@ impl Tree {
         time: i64,
         changes: Option<&mut Changes<'t>>,
     ) -> Result<Stat, Code> {
-        let id = self.store.find_near(path).ok_or(Code::NoNode)?;
-        self.keep_image(id);
+        let id = self.store.find_cached(path).ok_or(Code::NoNode)?;
+        self.save_pre_image(id);
         let old = self.store.set_data(id, data).unwrap_or(0) as i64;
         let digests = self.cfg.digest;
         let node = self.store.node_mut(id);
@@ -299,7 +299,7 @@ impl Tree {
         let grown = data.map_or(0, <[u8]>::len) as i64 - old;
         self.quota_changed(path, 0, grown);
         self.data_size += grown;
-        if let Some(changes) = changes.filter(|changes| changes.heard()) {
+        if let Some(changes) = changes.filter(|changes| changes.is_recording()) {
             changes.push(EventKind::DataChanged, Cow::Borrowed(path), self.acl_of(id), zxid);
         }
         Ok(stat)
@@ -308,7 +308,7 @@ impl Tree {
     /// Sets a node's ACL and returns its new stat.
     pub(super) fn set_acl(&mut self, path: &str, acl: &[Acl], version: i32) -> Result<Stat, Code> {
         let id = self.find_raw(path).ok_or(Code::NoNode)?;
-        self.keep_image(id);
+        self.save_pre_image(id);
         // Release the old ACL before interning the new one, as ZooKeeper does. The order affects the IDs in
         // snapshots: if the only node that uses an ACL sets the same ACL again, the ACL gets a new ID.
         self.acls.release(self.store.node(id).acl);

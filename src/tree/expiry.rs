@@ -44,9 +44,9 @@ impl Tree {
     ) -> bool {
         let start = scan.next;
         let stopped = if scan.containers_done {
-            self.visit(self.owners.ttls_from(start), nodes, wall_ms, never_used_ms, found)
+            self.collect_expired(self.owners.ttls_from(start), nodes, wall_ms, never_used_ms, found)
         } else {
-            self.visit(self.owners.containers_from(start), nodes, wall_ms, never_used_ms, found)
+            self.collect_expired(self.owners.containers_from(start), nodes, wall_ms, never_used_ms, found)
         };
         match stopped {
             Some(next) => scan.next = next,
@@ -58,7 +58,7 @@ impl Tree {
 
     /// Examines the first `nodes` entries of `ids`. Returns the first ID that was not examined, if there is
     /// one.
-    fn visit(
+    fn collect_expired(
         &self,
         mut ids: impl Iterator<Item = u32>,
         nodes: usize,

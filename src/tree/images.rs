@@ -12,45 +12,45 @@ use crate::types::StatPersisted;
 
 /// The saved state of a node that changed before a snapshot could write it.
 #[derive(Debug)]
-pub(super) struct Image {
+pub(super) struct PreImage {
     pub(super) stat: StatPersisted,
-    pub(super) data: Option<Place>,
+    pub(super) data: Option<ArenaRange>,
     pub(super) acl: u32,
 }
 
 /// The location of a pre-image's data in [`PreImageArena`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct ArenaRange {
     piece: usize,
     at: usize,
     len: usize,
 }
 
 #[derive(Debug, Default)]
-struct Piece {
+struct ArenaPiece {
     bytes: Vec<u8>,
     /// Number of pre-images in this piece that have not been released.
     images: usize,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ImageData {
-    pieces: Vec<Piece>,
+pub(super) struct PreImageArena {
+    pieces: Vec<ArenaPiece>,
     /// Index of the piece that new data is appended to.
     filling: usize,
     /// Indexes of pieces whose buffers have been freed, available for reuse.
     free: Vec<usize>,
 }
 
-impl ImageData {
+impl PreImageArena {
     /// Stores a copy of `data` and returns its location.
-    pub(super) fn put(&mut self, data: &[u8]) -> Place {
+    pub(super) fn put(&mut self, data: &[u8]) -> ArenaRange {
         let room = self.pieces.get(self.filling).map_or(0, |p| p.bytes.capacity() - p.bytes.len());
         if room < data.len() || self.pieces.is_empty() {
             self.begin_piece(data.len());
         }
         let piece = &mut self.pieces[self.filling];
-        let place = Place { piece: self.filling, at: piece.bytes.len(), len: data.len() };
+        let place = ArenaRange { piece: self.filling, at: piece.bytes.len(), len: data.len() };
         piece.bytes.extend_from_slice(data);
         piece.images += 1;
         place
@@ -59,7 +59,7 @@ impl ImageData {
     fn begin_piece(&mut self, len: usize) {
         let full = self.filling;
         self.filling = self.free.pop().unwrap_or_else(|| {
-            self.pieces.push(Piece::default());
+            self.pieces.push(ArenaPiece::default());
             self.pieces.len() - 1
         });
         self.pieces[self.filling].bytes = Vec::with_capacity(len.max(IMAGE_PIECE_BYTES));
@@ -74,12 +74,12 @@ impl ImageData {
         self.free.push(piece);
     }
 
-    pub(super) fn get(&self, place: Place) -> &[u8] {
+    pub(super) fn get(&self, place: ArenaRange) -> &[u8] {
         &self.pieces[place.piece].bytes[place.at..place.at + place.len]
     }
 
     /// Releases the data of a pre-image that no snapshot needs any more.
-    pub(super) fn release(&mut self, place: Place) {
+    pub(super) fn release(&mut self, place: ArenaRange) {
         let piece = &mut self.pieces[place.piece];
         assert!(piece.images > 0, "an image is released twice");
         piece.images -= 1;
@@ -103,11 +103,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_piece_goes_with_its_last_image_and_its_number_is_used_again() {
-        let mut data = ImageData::default();
+    fn a_piece_is_freed_with_its_last_image_and_its_index_is_reused() {
+        let mut data = PreImageArena::default();
         let half = vec![7; IMAGE_PIECE_BYTES / 2];
-        let places: Vec<Place> = (0..6).map(|_| data.put(&half)).collect();
-        let held = |data: &ImageData| data.pieces.iter().map(|p| p.bytes.capacity()).sum::<usize>();
+        let places: Vec<ArenaRange> = (0..6).map(|_| data.put(&half)).collect();
+        let held = |data: &PreImageArena| data.pieces.iter().map(|p| p.bytes.capacity()).sum::<usize>();
         let all = held(&data);
         assert!(all >= 6 * half.len());
         for place in &places[..4] {

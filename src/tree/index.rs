@@ -31,7 +31,7 @@ impl KeyHash {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct TaggedNumber {
     number: u32,
     tag: u32,
 }
@@ -44,7 +44,7 @@ fn spread(tag: u32) -> u64 {
 
 #[derive(Debug)]
 pub(super) struct Index {
-    shards: Vec<HashTable<Entry>>,
+    shards: Vec<HashTable<TaggedNumber>>,
     state: FixedState,
 }
 
@@ -76,7 +76,7 @@ impl Index {
 
     /// Inserts a number. The caller must ensure that its key is not in the index yet.
     pub(super) fn insert(&mut self, hash: KeyHash, number: u32) {
-        let entry = Entry { number, tag: hash.tag() };
+        let entry = TaggedNumber { number, tag: hash.tag() };
         self.shards[hash.shard()].insert_unique(spread(entry.tag), entry, |e| spread(e.tag));
     }
 

@@ -89,7 +89,7 @@ fn the_log_replayed_from_nothing_has_javas_digest_after_every_transaction() {
 }
 
 #[test]
-fn snapshots_of_a_start_have_the_digest_of_their_trailer() {
+fn snapshots_taken_at_startup_match_the_digest_in_their_trailer() {
     let records = log();
     for (zxid, bytes) in SNAPSHOTS.into_iter().filter(|(zxid, _)| [0x1a9, 0x35d].contains(zxid)) {
         let (tree, (at, digest), _) = load(zxid, bytes);
@@ -99,13 +99,13 @@ fn snapshots_of_a_start_have_the_digest_of_their_trailer() {
         replay(&mut replayed, &upto, 0);
         assert_eq!(dump(&tree), dump(&replayed), "usage texts and ACLs included");
         assert_eq!(tree.node_count(), replayed.node_count());
-        assert_eq!(tree.approximate_data_size() as i64, replayed.measure());
+        assert_eq!(tree.approximate_data_size() as i64, replayed.compute_data_size());
         tree.check_shape();
     }
 }
 
 #[test]
-fn snapshots_beside_traffic_lead_to_the_same_tree() {
+fn replaying_the_log_over_any_snapshot_gives_the_same_tree() {
     let records = log();
     let mut straight = Tree::new(CFG);
     replay(&mut straight, &records, 0);
@@ -117,7 +117,7 @@ fn snapshots_beside_traffic_lead_to_the_same_tree() {
 }
 
 #[test]
-fn what_we_write_of_it_is_what_java_wrote_but_for_the_order() {
+fn a_rewritten_snapshot_equals_javas_except_for_record_order() {
     for (zxid, bytes) in SNAPSHOTS {
         let (mut tree, _, javas) = load(zxid, bytes);
         let sessions = decode_head(&mut Reader::new(javas)).unwrap().sessions;

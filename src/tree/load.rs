@@ -23,7 +23,7 @@ pub enum LoadError {
     /// This path is not empty and does not start with a slash.
     NotAPath(String),
     /// This path appears more than once.
-    Twice(String),
+    DuplicatePath(String),
 }
 
 impl LoadError {
@@ -38,10 +38,14 @@ impl fmt::Display for LoadError {
         let (what, path) = match self {
             LoadError::ParentMissing(p) => ("a znode whose parent is missing", p),
             LoadError::NotAPath(p) => ("a znode with an invalid path", p),
-            LoadError::Twice(p) => ("a duplicate znode", p),
+            LoadError::DuplicatePath(p) => ("a duplicate znode", p),
         };
         let quoted: String = path.chars().take(QUOTED_INPUT).collect();
-        write!(f, "{}: the snapshot contains {what}: {quoted:?}; start from an older snapshot", self.culprit())
+        write!(
+            f,
+            "{}: the snapshot contains {what}: {quoted:?}; start from an older snapshot",
+            self.culprit()
+        )
     }
 }
 
@@ -61,7 +65,7 @@ pub struct TreeBuilder {
     /// The path of the most recently added node.
     path: String,
     /// The most recently added node and its ancestors, excluding the root, as (node ID, path length) pairs.
-    line: Vec<(u32, usize)>,
+    ancestors: Vec<(u32, usize)>,
     /// All nodes with an ID lower than this have been indexed.
     indexed: u32,
     unknown_acls: u64,
@@ -75,7 +79,7 @@ impl TreeBuilder {
             tree: Tree::bare(cfg),
             has_root: false,
             path: String::new(),
-            line: Vec::new(),
+            ancestors: Vec::new(),
             indexed: ROOT + 1,
             unknown_acls: 0,
             size: 0,
@@ -105,11 +109,11 @@ impl TreeBuilder {
         new.acl = self.slot(node.acl);
         let new = self.tree.with_digest(node.path, node.data, new);
         let id = self.tree.store.attach_unindexed(parent, name, node.data, new);
-        self.tree.enter(id);
-        if self.tree.store.numbers() - self.indexed >= INDEXED_AT_ONCE {
+        self.tree.register_node(id);
+        if self.tree.store.allocated_ids() - self.indexed >= INDEXED_AT_ONCE {
             self.index()?;
         }
-        self.line.push((id, node.path.len()));
+        self.ancestors.push((id, node.path.len()));
         self.path.clear();
         self.path.push_str(node.path);
         self.size += (java_length(node.path.as_bytes()) + node.data.map_or(0, <[u8]>::len)) as i64;
@@ -118,7 +122,7 @@ impl TreeBuilder {
 
     fn root(&mut self, node: &SnapshotNode<'_>) -> Result<(), LoadError> {
         if self.has_root {
-            return Err(LoadError::Twice("/".to_owned()));
+            return Err(LoadError::DuplicatePath("/".to_owned()));
         }
         self.has_root = true;
         let mut new = Node::new(&node.stat);
@@ -135,40 +139,40 @@ impl TreeBuilder {
             return Err(LoadError::ParentMissing(path.to_owned()));
         }
         if parent_path == "/" {
-            self.line.clear();
+            self.ancestors.clear();
             return Ok(ROOT);
         }
         // Fast path: in depth-first order, the parent is on the stack of ancestors.
-        while self.line.last().is_some_and(|(_, len)| *len > parent_path.len()) {
-            self.line.pop();
+        while self.ancestors.last().is_some_and(|(_, len)| *len > parent_path.len()) {
+            self.ancestors.pop();
         }
-        if let Some(&(id, len)) = self.line.last()
+        if let Some(&(id, len)) = self.ancestors.last()
             && self.path.get(..len) == Some(parent_path)
         {
             return Ok(id);
         }
         // The snapshot is not in depth-first order here. Bring the index up to date and look the parent up.
         self.index()?;
-        self.line.clear();
+        self.ancestors.clear();
         self.tree.find_raw(parent_path).ok_or_else(|| LoadError::ParentMissing(path.to_owned()))
     }
 
     /// Indexes the nodes added since the last call. This is also where duplicate paths are detected.
     fn index(&mut self) -> Result<(), LoadError> {
-        let from = std::mem::replace(&mut self.indexed, self.tree.store.numbers());
-        self.tree.store.index_from(from).map_err(|id| LoadError::Twice(self.tree.store.path(id)))
+        let from = std::mem::replace(&mut self.indexed, self.tree.store.allocated_ids());
+        self.tree.store.index_from(from).map_err(|id| LoadError::DuplicatePath(self.tree.store.path(id)))
     }
 
     /// Returns the slot for an ACL ID and retains it. An unknown ID gets a placeholder ACL that grants no
     /// permissions.
     fn slot(&mut self, id: i64) -> u32 {
-        if let Some(slot) = self.tree.acls.hold_id(id) {
+        if let Some(slot) = self.tree.acls.retain_by_id(id) {
             return slot;
         }
         self.unknown_acls += 1;
         let nobody = Acl { perms: 0, id: Id::new("world", "anyone") };
         self.tree.acls.load(id, vec![nobody]);
-        self.tree.acls.hold_id(id).unwrap_or(super::acl::OPEN_SLOT)
+        self.tree.acls.retain_by_id(id).unwrap_or(super::acl::OPEN_SLOT)
     }
 
     /// Returns the number of ACL IDs that nodes referred to but the snapshot's ACL table did not contain.
@@ -215,21 +219,21 @@ mod tests {
         assert_eq!(super::super::model::dump(&deep), super::super::model::dump(&wide));
         assert_eq!(deep.digest(), wide.digest());
         assert_eq!(deep.approximate_data_size(), wide.approximate_data_size());
-        assert_eq!(deep.approximate_data_size() as i64, deep.measure());
+        assert_eq!(deep.approximate_data_size() as i64, deep.compute_data_size());
         assert_eq!((deep.node_count(), deep.last_zxid()), (8, Zxid(5)));
         deep.check_shape();
         wide.check_shape();
     }
 
     #[test]
-    fn what_is_no_tree_is_named() {
+    fn load_errors_name_the_offending_path() {
         assert_eq!(load(&["", "/a/b"]).err(), Some(LoadError::ParentMissing("/a/b".into())));
         assert_eq!(load(&["", "/a", "/b", "/c/b"]).err(), Some(LoadError::ParentMissing("/c/b".into())));
         assert_eq!(load(&["/a"]).err(), Some(LoadError::ParentMissing("/a".into())));
         assert_eq!(load(&["", "a"]).err(), Some(LoadError::NotAPath("a".into())));
-        assert_eq!(load(&["", "/a", "/a/b", "/a"]).err(), Some(LoadError::Twice("/a".into())));
-        assert_eq!(load(&["", "/b", "/a", "/b/x", "/a"]).err(), Some(LoadError::Twice("/a".into())));
-        assert_eq!(load(&["", ""]).err(), Some(LoadError::Twice("/".into())));
+        assert_eq!(load(&["", "/a", "/a/b", "/a"]).err(), Some(LoadError::DuplicatePath("/a".into())));
+        assert_eq!(load(&["", "/b", "/a", "/b/x", "/a"]).err(), Some(LoadError::DuplicatePath("/a".into())));
+        assert_eq!(load(&["", ""]).err(), Some(LoadError::DuplicatePath("/".into())));
         let text = LoadError::ParentMissing("/c/b".into()).to_string();
         assert!(text.starts_with("disk: ") && text.contains("/c/b"), "{text}");
     }
@@ -245,7 +249,11 @@ mod tests {
         assert_eq!(builder.unknown_acls(), 1);
         let mut tree = builder.finish(Zxid(5)).unwrap();
         assert_eq!(tree.get("/b").unwrap().acl().iter().map(|a| a.perms).collect::<Vec<_>>(), [0]);
-        assert_eq!((tree.get("/b").unwrap().acl_id(), tree.acl_count()), (9, 2), "ACL 4 is unused and was dropped");
+        assert_eq!(
+            (tree.get("/b").unwrap().acl_id(), tree.acl_count()),
+            (9, 2),
+            "ACL 4 is unused and was dropped"
+        );
         tree.set_acl("/b", &[Acl::read_only()], 1).unwrap();
         assert_eq!((tree.get("/b").unwrap().acl_id(), tree.acl_count()), (10, 2));
     }

@@ -48,13 +48,13 @@ mod usage;
 mod view;
 
 pub use acl::{AclList, OPEN_ACL_ID};
-pub use apply::{Applied, Change, Changes, ClosePortion, delete_cost};
+pub use apply::{Changes, CloseBatch, NodeChange, TxnResult, delete_cost};
 pub use children::ChildNames;
 pub use expiry::ExpiryScan;
 pub use load::{LoadError, TreeBuilder};
 pub use node::NodeId;
 pub use quota::{QuotaExceeded, QuotaKind, QuotaSums};
-pub use snapshot::{Leftovers, SnapshotCursor};
+pub use snapshot::{SnapshotCursor, SnapshotGarbage};
 pub use usage::{SessionScan, UsageScan};
 pub use view::NodeView;
 
@@ -65,10 +65,10 @@ use apply::{CloseProgress, MultiProgress};
 use node::ROOT;
 use owners::Owners;
 use quota::QuotaPaths;
-use snapshot::Snapshots;
+use snapshot::SnapshotTracker;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use store::Store;
+use store::NodeStore;
 
 /// Path of the znode that holds the ensemble's configuration.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
@@ -103,20 +103,20 @@ impl TreeConfig {
 #[derive(Debug)]
 pub struct Tree {
     cfg: TreeConfig,
-    store: Store,
+    store: NodeStore,
     acls: AclTable,
     /// Number of entries that readers have traversed. See [`Tree::take_visited`].
     visited: AtomicU64,
     owners: Owners,
     quotas: QuotaPaths,
-    snapshots: Snapshots,
+    snapshots: SnapshotTracker,
     digest: i64,
     digest_log: VecDeque<(Zxid, i64)>,
     last_zxid: Zxid,
     data_size: i64,
     /// An empty vector whose allocation is reused for the results of the next multi. See
     /// [`Tree::recycle_result`].
-    spare_parts: Vec<(i32, Applied)>,
+    spare_parts: Vec<(i32, TxnResult)>,
     /// The multi that is partly applied, if any. See [`Tree::apply_multi_batch`].
     multi: Option<MultiProgress>,
     /// The session close that is partly applied, if any. See [`Tree::apply_close_batch`].
@@ -128,24 +128,24 @@ impl Tree {
     /// `/zookeeper/config`. Their stats are zeroed, as in ZooKeeper.
     pub fn new(cfg: TreeConfig) -> Tree {
         let mut tree = Tree::bare(cfg);
-        tree.add_first(ROOT, "zookeeper", "/zookeeper");
+        tree.add_builtin(ROOT, "zookeeper", "/zookeeper");
         if let Some(zookeeper) = tree.find_raw("/zookeeper") {
-            tree.add_first(zookeeper, "quota", quota::QUOTA_PATH);
+            tree.add_builtin(zookeeper, "quota", quota::QUOTA_PATH);
         }
         tree.ensure_config_node();
-        tree.data_size = tree.measure();
+        tree.data_size = tree.compute_data_size();
         tree
     }
 
     /// Creates a tree that contains only the root, with a zeroed stat.
     fn bare(cfg: TreeConfig) -> Tree {
         let mut tree = Tree {
-            store: Store::new(cfg.hash_seed),
+            store: NodeStore::new(cfg.hash_seed),
             acls: AclTable::new(cfg.hash_seed),
             visited: AtomicU64::new(0),
             owners: Owners::default(),
             quotas: QuotaPaths::default(),
-            snapshots: Snapshots::default(),
+            snapshots: SnapshotTracker::default(),
             digest: 0,
             digest_log: VecDeque::new(),
             last_zxid: Zxid::ZERO,
@@ -155,9 +155,9 @@ impl Tree {
             close: None,
             cfg,
         };
-        tree.acls.hold(acl::OPEN_SLOT);
+        tree.acls.retain(acl::OPEN_SLOT);
         tree.store.node_mut(ROOT).digest = digest::of("/", Some(b""), &Default::default());
-        tree.digest_in(ROOT);
+        tree.add_to_digest(ROOT);
         tree
     }
 
@@ -168,7 +168,7 @@ impl Tree {
     pub fn ensure_config_node(&mut self) {
         let Some(zookeeper) = self.find_raw("/zookeeper") else { return };
         if self.find_raw(CONFIG_PATH).is_none() {
-            let id = self.add_first(zookeeper, "config", CONFIG_PATH);
+            let id = self.add_builtin(zookeeper, "config", CONFIG_PATH);
             let slot = self.acls.intern(&[crate::types::Acl::read_only()]);
             let node = self.store.node_mut(id);
             node.aversion = -1;
@@ -190,8 +190,8 @@ impl Tree {
     }
 
     /// Adds one of the built-in nodes, with empty data, a zeroed stat and the open ACL.
-    fn add_first(&mut self, parent: u32, name: &str, path: &str) -> u32 {
-        self.acls.hold(acl::OPEN_SLOT);
+    fn add_builtin(&mut self, parent: u32, name: &str, path: &str) -> u32 {
+        self.acls.retain(acl::OPEN_SLOT);
         let node = node::Node::new(&Default::default());
         self.add_node(parent, name, path, Some(b""), node)
     }
@@ -266,9 +266,9 @@ impl Tree {
     pub fn world_writable(&self) -> u64 {
         if mutant::on("acls-counted-anew") {
             self.note_visited(self.acls.len());
-            return self.acls.count_open_uses();
+            return self.acls.recount_world_writable_refs();
         }
-        self.acls.open_uses()
+        self.acls.world_writable_refs()
     }
 
     /// Returns the number of entries that listings, scans and counts have traversed since the last call, and
@@ -341,13 +341,15 @@ impl Tree {
         if mutant::on("descendants-counted-anew") {
             let children = self.store.children(top);
             self.note_visited(children.len());
-            return Some(children.iter().map(|child| 1 + self.store.below(*child).znodes as usize).sum());
+            return Some(
+                children.iter().map(|child| 1 + self.store.descendant_usage(*child).znodes as usize).sum(),
+            );
         }
-        Some(self.store.below(top).znodes as usize)
+        Some(self.store.descendant_usage(top).znodes as usize)
     }
 
     /// Computes [`Tree::approximate_data_size`] from scratch by walking the whole tree.
-    fn measure(&self) -> i64 {
+    fn compute_data_size(&self) -> i64 {
         let mut open = vec![(ROOT, 0usize)];
         let mut size = 1; // ZooKeeper also stores the root as "/", which adds one character.
         while let Some((id, path_len)) = open.pop() {

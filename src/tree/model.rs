@@ -13,23 +13,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A node of the model. Nodes of a real tree are converted to this form for comparison.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Plain {
+pub(super) struct ModelNode {
     pub(super) data: Option<Vec<u8>>,
     pub(super) acl: Vec<Acl>,
     pub(super) stat: StatPersisted,
 }
 
 /// The event type, path and ACL of a change.
-pub(super) type Fired = (EventKind, String, Vec<Acl>);
+pub(super) type ModelEvent = (EventKind, String, Vec<Acl>);
 
 /// The result of a transaction: its code, its stat and, for a multi, the results of its operations.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Done(pub(super) Code, pub(super) Option<Stat>, pub(super) Vec<(i32, Done)>);
+pub(super) struct ModelResult(pub(super) Code, pub(super) Option<Stat>, pub(super) Vec<(i32, ModelResult)>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Model {
     /// The nodes by path. The root's path is the empty string.
-    pub(super) nodes: BTreeMap<String, Plain>,
+    pub(super) nodes: BTreeMap<String, ModelNode>,
     limits: BTreeSet<String>,
     size: i64,
     /// The ephemerals of the session that will be closed next, in the order in which they are to be deleted.
@@ -51,7 +51,8 @@ fn key(path: &str) -> &str {
 
 impl Model {
     pub(super) fn new() -> Model {
-        let open = || Plain { data: Some(vec![]), acl: vec![Acl::open()], stat: StatPersisted::default() };
+        let open =
+            || ModelNode { data: Some(vec![]), acl: vec![Acl::open()], stat: StatPersisted::default() };
         let mut nodes = BTreeMap::new();
         for path in ["", "/zookeeper", "/zookeeper/quota"] {
             nodes.insert(path.to_owned(), open());
@@ -105,15 +106,15 @@ impl Model {
         sum
     }
 
-    pub(super) fn apply(&mut self, h: &TxnHeader, txn: &Txn, fired: &mut Vec<Fired>) -> Done {
+    pub(super) fn apply(&mut self, h: &TxnHeader, txn: &Txn, fired: &mut Vec<ModelEvent>) -> ModelResult {
         let Txn::Multi(parts) = txn else { return self.one(h, h.kind, txn, fired) };
         let failed_at = parts.iter().position(|p| p.kind == kind::ERROR);
-        let mut done = Done(Code::Ok, None, vec![]);
+        let mut done = ModelResult(Code::Ok, None, vec![]);
         for (i, part) in parts.iter().enumerate() {
             let (k, one) = match (&part.txn, failed_at) {
                 (Txn::Error { .. }, _) => (-1, self.one(h, -1, &part.txn, fired)),
-                (_, Some(at)) if i < at => (-1, Done(Code::Ok, None, vec![])),
-                (_, Some(_)) => (-1, Done(Code::RuntimeInconsistency, None, vec![])),
+                (_, Some(at)) if i < at => (-1, ModelResult(Code::Ok, None, vec![])),
+                (_, Some(_)) => (-1, ModelResult(Code::RuntimeInconsistency, None, vec![])),
                 _ => (part.kind, self.one(h, part.kind, &part.txn, fired)),
             };
             if done.0 == Code::Ok {
@@ -124,7 +125,7 @@ impl Model {
         done
     }
 
-    fn one(&mut self, h: &TxnHeader, k: i32, txn: &Txn, fired: &mut Vec<Fired>) -> Done {
+    fn one(&mut self, h: &TxnHeader, k: i32, txn: &Txn, fired: &mut Vec<ModelEvent>) -> ModelResult {
         let (code, stat) = match txn {
             Txn::Create(c) => {
                 let (code, stat) = self.create(h, c, if c.ephemeral { h.client_id } else { 0 }, fired);
@@ -156,11 +157,11 @@ impl Model {
             Txn::Error { err } => (Code::from_number(*err).unwrap(), None),
             _ => (Code::Ok, None),
         };
-        Done(code, stat, vec![])
+        ModelResult(code, stat, vec![])
     }
 
     pub(super) fn ephemerals(&self, session: i64) -> Vec<String> {
-        let mine = |(_, n): &(&String, &Plain)| n.stat.ephemeral_owner == session;
+        let mine = |(_, n): &(&String, &ModelNode)| n.stat.ephemeral_owner == session;
         self.nodes.iter().filter(mine).map(|(p, _)| p.clone()).collect()
     }
 
@@ -169,7 +170,7 @@ impl Model {
         h: &TxnHeader,
         c: &CreateTxn,
         owner: i64,
-        fired: &mut Vec<Fired>,
+        fired: &mut Vec<ModelEvent>,
     ) -> (Code, Option<Stat>) {
         let zxid = h.zxid.0;
         let (parent, name) = cut(&c.path).unwrap();
@@ -198,7 +199,7 @@ impl Model {
         };
         let data = c.data.as_ref().map(|d| d.to_vec());
         let bytes = data.as_ref().map_or(0, Vec::len) as i64;
-        self.nodes.insert(c.path.clone(), Plain { data, acl: c.acl.clone(), stat });
+        self.nodes.insert(c.path.clone(), ModelNode { data, acl: c.acl.clone(), stat });
         self.size += c.path.chars().count() as i64 + bytes;
         let stat = self.stat(&c.path);
         self.quota_created(parent, name);
@@ -208,7 +209,7 @@ impl Model {
         (Code::Ok, Some(stat))
     }
 
-    fn delete(&mut self, h: &TxnHeader, path: &str, fired: &mut Vec<Fired>) -> Code {
+    fn delete(&mut self, h: &TxnHeader, path: &str, fired: &mut Vec<ModelEvent>) -> Code {
         let Some((parent, _)) = cut(path).filter(|_| path != "/") else { return Code::NoNode };
         let Some(p) = self.nodes.get_mut(parent) else { return Code::NoNode };
         p.stat.pzxid = p.stat.pzxid.max(h.zxid.0);
@@ -239,7 +240,7 @@ impl Model {
         path: &str,
         data: Option<&[u8]>,
         version: i32,
-        fired: &mut Vec<Fired>,
+        fired: &mut Vec<ModelEvent>,
     ) -> (Code, Option<Stat>) {
         let Some(node) = self.nodes.get_mut(key(path)) else { return (Code::NoNode, None) };
         let old = node.data.as_ref().map_or(0, |d| d.len() as i64);
@@ -315,14 +316,14 @@ impl Model {
 }
 
 /// Returns every node of `tree`, by path.
-pub(super) fn dump(tree: &Tree) -> BTreeMap<String, Plain> {
+pub(super) fn dump(tree: &Tree) -> BTreeMap<String, ModelNode> {
     let mut all = BTreeMap::new();
     let mut open = vec![String::new()];
     while let Some(path) = open.pop() {
         let view = tree.get(&path).unwrap();
         open.extend(view.children().map(|name| format!("{path}/{name}")));
         let data = view.data().map(Vec::from);
-        all.insert(path, Plain { data, acl: view.acl().to_vec(), stat: view.persisted() });
+        all.insert(path, ModelNode { data, acl: view.acl().to_vec(), stat: view.persisted() });
     }
     all
 }

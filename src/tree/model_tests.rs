@@ -1,7 +1,7 @@
 //! Property tests that apply random transactions to both the tree and the reference implementation in
 //! `model`.
 
-use super::model::{Done, Fired, Model, Plain, dump};
+use super::model::{Model, ModelEvent, ModelNode, ModelResult, dump};
 use super::quota::{LIMITS_NAME, QUOTA_PATH, STATS_NAME};
 use super::*;
 use crate::error::Code;
@@ -95,15 +95,15 @@ fn any_txn() -> impl Strategy<Value = (i32, Txn)> {
 
 /// A sequence of transactions, each with its session ID and its zxid increment. A negative increment
 /// simulates a replay.
-type History = Vec<((i32, Txn), i64, i64)>;
+type TxnSequence = Vec<((i32, Txn), i64, i64)>;
 
-fn any_history(n: usize) -> impl Strategy<Value = History> {
+fn any_history(n: usize) -> impl Strategy<Value = TxnSequence> {
     let step = prop_oneof![9 => Just(1i64), 1 => -5i64..3];
     vec((any_txn(), 1i64..4, step), 1..n)
 }
 
 /// Returns the transaction headers for `history`, in order.
-fn headers(history: &History) -> Vec<TxnHeader> {
+fn headers(history: &TxnSequence) -> Vec<TxnHeader> {
     let mut zxid = 9;
     let header = |((kind, _), session, step): &((i32, Txn), i64, i64)| {
         zxid = (zxid + step).max(1);
@@ -112,8 +112,8 @@ fn headers(history: &History) -> Vec<TxnHeader> {
     history.iter().map(header).collect()
 }
 
-fn done(a: &Applied) -> Done {
-    Done(a.code, a.stat, a.parts.iter().map(|(k, a)| (*k, done(a))).collect())
+fn done(a: &TxnResult) -> ModelResult {
+    ModelResult(a.code, a.stat, a.parts.iter().map(|(k, a)| (*k, done(a))).collect())
 }
 
 /// Applies a transaction to both the tree and the model, and compares the results and the changes.
@@ -123,16 +123,16 @@ fn step(tree: &mut Tree, model: &mut Model, h: &TxnHeader, txn: &Txn) {
     model.order = tree.ephemerals(h.client_id).collect();
     let mut changes = Changes::default();
     let applied = tree.apply(h, txn, &mut changes);
-    let mut fired: Vec<Fired> = Vec::new();
+    let mut fired: Vec<ModelEvent> = Vec::new();
     assert_eq!(done(&applied), model.apply(h, txn, &mut fired), "{txn:?}");
-    let ours: Vec<Fired> =
+    let ours: Vec<ModelEvent> =
         changes.all.iter().map(|c| (c.kind, c.path.clone().into_owned(), c.acl.to_vec())).collect();
     assert_eq!(ours, fired, "{txn:?}");
     assert!(changes.all.iter().all(|c| c.zxid == h.zxid));
 }
 
 /// A snapshot in progress: its cursor, its output so far, and the nodes and digest of the tree when it began.
-type Open = (SnapshotCursor, Vec<u8>, BTreeMap<String, Plain>, i64);
+type RunningSnapshot = (SnapshotCursor, Vec<u8>, BTreeMap<String, ModelNode>, i64);
 
 /// Loads the output of a snapshot into a new tree.
 pub(super) fn decode(cursor: &SnapshotCursor, bytes: &[u8]) -> Tree {
@@ -156,7 +156,7 @@ pub(super) fn decode(cursor: &SnapshotCursor, bytes: &[u8]) -> Tree {
 }
 
 /// Clears the data of quota usage nodes, because loading a snapshot recomputes it.
-fn without_usage(mut nodes: BTreeMap<String, Plain>) -> BTreeMap<String, Plain> {
+fn without_usage(mut nodes: BTreeMap<String, ModelNode>) -> BTreeMap<String, ModelNode> {
     for (path, node) in &mut nodes {
         if path.ends_with(STATS_NAME) {
             node.data = None;
@@ -186,7 +186,7 @@ proptest! {
         pace in 1usize..6,
     ) {
         let (mut tree, mut model) = (Tree::new(CFG), Model::new());
-        let mut open: Vec<Open> = Vec::new();
+        let mut open: Vec<RunningSnapshot> = Vec::new();
         let mut finished = Vec::new();
         for (i, (h, ((_, txn), _, _))) in headers(&history).iter().zip(&history).enumerate() {
             for _ in begins.iter().filter(|b| **b == i) {

@@ -6,7 +6,7 @@
 //!   allocator.
 //! * A node keeps its ID until it is deleted. The root has ID 0.
 
-use super::payload::Place;
+use super::payload::PayloadLocation;
 use crate::types::StatPersisted;
 
 /// Maximum size of a [`Node`], in bytes. A million nodes take 96 MB, not counting names and data.
@@ -104,13 +104,13 @@ impl Node {
         (self.version, self.cversion, self.aversion) = (s.version, s.cversion, s.aversion);
     }
 
-    pub(super) fn place(&self) -> Place {
-        Place { class: self.class, slot: self.slot }
+    pub(super) fn payload_location(&self) -> PayloadLocation {
+        PayloadLocation { class: self.class, slot: self.slot }
     }
 
     /// Records where the name and data are stored and how long they are. A `data_len` of `None` means null
     /// data.
-    pub(super) fn set_payload(&mut self, place: Place, name_len: usize, data_len: Option<usize>) {
+    pub(super) fn set_payload(&mut self, place: PayloadLocation, name_len: usize, data_len: Option<usize>) {
         (self.class, self.slot) = (place.class, place.slot);
         self.name_len = name_len as u32;
         self.data_len = data_len.map_or(NULL, |n| n as u32);

@@ -13,11 +13,11 @@
 /// Length of the longest payload that is stored in a slot, in bytes.
 pub(super) const SMALL_MAX: usize = 2048;
 /// The class of empty payloads, which need no storage.
-const NOTHING: u8 = 0;
+const EMPTY: u8 = 0;
 /// The class of payloads that have their own heap allocation.
 const BOXED: u8 = 255;
 /// The largest size class.
-const LAST: u8 = 112;
+const LARGEST_CLASS: u8 = 112;
 /// Maximum size of a chunk, in bytes. A chunk may be smaller, because its number of slots is a power of two.
 const CHUNK_BYTES: usize = 64 * 1024;
 /// Marks the end of a chunk's free list.
@@ -25,7 +25,7 @@ const NONE: u16 = u16::MAX;
 
 /// The location of a payload: its size class, and its slot number within that class.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Place {
+pub(super) struct PayloadLocation {
     pub(super) class: u8,
     pub(super) slot: u32,
 }
@@ -169,7 +169,7 @@ impl Class {
 #[derive(Debug)]
 pub(super) struct Payloads {
     /// One entry per size class. This is an array rather than a `Vec` to save an indirection on every read.
-    classes: [Class; LAST as usize + 1],
+    classes: [Class; LARGEST_CLASS as usize + 1],
     boxed: Vec<Box<[u8]>>,
     boxed_free: Vec<u32>,
 }
@@ -184,19 +184,19 @@ impl Payloads {
     }
 
     /// Stores the concatenation of `head` and `tail`, and returns its location.
-    pub(super) fn store(&mut self, head: &[u8], tail: &[u8]) -> Place {
+    pub(super) fn store(&mut self, head: &[u8], tail: &[u8]) -> PayloadLocation {
         let len = head.len() + tail.len();
         let class = class_of(len);
         if class == BOXED {
             let mut bytes = Vec::with_capacity(len);
             bytes.extend_from_slice(head);
             bytes.extend_from_slice(tail);
-            return Place { class, slot: self.store_boxed(bytes.into_boxed_slice()) };
+            return PayloadLocation { class, slot: self.store_boxed(bytes.into_boxed_slice()) };
         }
-        if class == NOTHING {
-            return Place { class, slot: 0 };
+        if class == EMPTY {
+            return PayloadLocation { class, slot: 0 };
         }
-        let place = Place { class, slot: self.classes[usize::from(class)].alloc() };
+        let place = PayloadLocation { class, slot: self.classes[usize::from(class)].alloc() };
         let bytes = self.get_mut(place, len);
         let (a, b) = bytes.split_at_mut(head.len());
         a.copy_from_slice(head);
@@ -225,9 +225,9 @@ impl Payloads {
 
     /// Returns the payload at `place`, whose length must be `len`.
     #[inline]
-    pub(super) fn get(&self, place: Place, len: usize) -> &[u8] {
+    pub(super) fn get(&self, place: PayloadLocation, len: usize) -> &[u8] {
         match place.class {
-            NOTHING => &[],
+            EMPTY => &[],
             BOXED => &self.boxed[place.slot as usize],
             class => {
                 let c = &self.classes[usize::from(class)];
@@ -237,9 +237,9 @@ impl Payloads {
         }
     }
 
-    pub(super) fn get_mut(&mut self, place: Place, len: usize) -> &mut [u8] {
+    pub(super) fn get_mut(&mut self, place: PayloadLocation, len: usize) -> &mut [u8] {
         match place.class {
-            NOTHING => &mut [],
+            EMPTY => &mut [],
             BOXED => &mut self.boxed[place.slot as usize],
             class => {
                 let c = &mut self.classes[usize::from(class)];
@@ -250,9 +250,9 @@ impl Payloads {
     }
 
     /// Frees the payload at `place`.
-    pub(super) fn free(&mut self, place: Place) {
+    pub(super) fn free(&mut self, place: PayloadLocation) {
         match place.class {
-            NOTHING => {}
+            EMPTY => {}
             BOXED => {
                 self.boxed[place.slot as usize] = Box::default();
                 self.boxed_free.push(place.slot);
@@ -280,14 +280,14 @@ mod tests {
             let size = size_of_class(class_of(len));
             assert!(size >= len && size - len < 64 && (size - len) * 8 <= len.max(64), "{len}: {size}");
         }
-        assert_eq!(class_of(SMALL_MAX), LAST);
+        assert_eq!(class_of(SMALL_MAX), LARGEST_CLASS);
         assert_eq!(class_of(SMALL_MAX + 1), BOXED);
     }
 
     #[test]
     fn memory_comes_back_when_all_is_freed() {
         let mut p = Payloads::new();
-        let places: Vec<Place> = (0..10_000).map(|_| p.store(b"name", &[7; 100])).collect();
+        let places: Vec<PayloadLocation> = (0..10_000).map(|_| p.store(b"name", &[7; 100])).collect();
         let full = p.held();
         assert!(full > 10_000 * 104 && full < 10_000 * 104 * 11 / 10, "{full}");
         for place in &places {
@@ -303,7 +303,7 @@ mod tests {
         #[test]
         fn strings_stay_what_they_were(ops in proptest::collection::vec((0usize..40, 0usize..3000, any::<u8>()), 1..200)) {
             let mut p = Payloads::new();
-            let mut model: Vec<Option<(Place, Vec<u8>)>> = vec![None; 40];
+            let mut model: Vec<Option<(PayloadLocation, Vec<u8>)>> = vec![None; 40];
             for (i, len, fill) in ops {
                 if let Some((place, _)) = model[i].take() {
                     p.free(place);

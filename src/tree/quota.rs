@@ -294,7 +294,7 @@ impl Tree {
     }
 
     fn set_usage(&mut self, id: u32, track: &StatsTrack) {
-        self.keep_image(id);
+        self.save_pre_image(id);
         self.store.set_data(id, Some(track.text().as_bytes()));
     }
 

@@ -22,9 +22,9 @@
 
 use super::Tree;
 use super::acl::{AclList, AclSlots};
-use super::images::{Image, ImageData};
+use super::images::{PreImage, PreImageArena};
 use super::node::ROOT;
-use super::store::{Store, text};
+use super::store::{NodeStore, text};
 use crate::jute::Sink;
 use crate::limits::SNAPSHOT_CHILDREN_AT_ONCE;
 use crate::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
@@ -44,11 +44,11 @@ const FREED_AT_ONCE: usize = 64;
 /// The snapshot thread sets bits while it holds only the tree's read lock, which is why they are atomic.
 /// Transactions test them under the write lock, so the lock provides all the ordering that is needed.
 #[derive(Debug)]
-struct Written(Vec<AtomicU64>);
+struct WrittenBitmap(Vec<AtomicU64>);
 
-impl Written {
-    fn new(nodes: u32) -> Written {
-        Written((0..nodes.div_ceil(64)).map(|_| AtomicU64::new(0)).collect())
+impl WrittenBitmap {
+    fn new(nodes: u32) -> WrittenBitmap {
+        WrittenBitmap((0..nodes.div_ceil(64)).map(|_| AtomicU64::new(0)).collect())
     }
 
     fn set(&self, id: u32) {
@@ -63,19 +63,19 @@ impl Written {
 /// The tree's state for one snapshot in progress. The maps are B-trees, because growing a hash table would
 /// move all its entries within a single transaction.
 #[derive(Debug)]
-struct Active {
+struct ActiveSnapshot {
     /// Identifies the matching [`SnapshotCursor`], by pointer equality.
     identity: Arc<()>,
     /// Nodes with this ID or a higher one were created after the snapshot began.
     barrier: u32,
-    written: Written,
+    written: WrittenBitmap,
     /// Pre-images by node ID. Snapshots that need the same state of a node share one pre-image.
-    images: Mutex<BTreeMap<u32, Arc<Image>>>,
+    images: Mutex<BTreeMap<u32, Arc<PreImage>>>,
     /// The IDs of deleted nodes that the snapshot still needed, by the ID of their parent.
     zombies: BTreeMap<u32, Vec<u32>>,
 }
 
-impl Active {
+impl ActiveSnapshot {
     /// Returns whether the node belongs to this snapshot and has not been written yet.
     fn needs(&self, id: u32) -> bool {
         id < self.barrier && !self.written.has(id)
@@ -84,21 +84,21 @@ impl Active {
 
 /// The zombies and pre-images of a snapshot that has ended, waiting to be freed.
 #[derive(Debug)]
-struct Rest {
+struct PendingCleanup {
     zombies: IntoIter<u32, Vec<u32>>,
     /// The zombies of one parent, which are being freed now.
-    some: Vec<u32>,
-    images: Option<IntoIter<u32, Arc<Image>>>,
+    current: Vec<u32>,
+    images: Option<IntoIter<u32, Arc<PreImage>>>,
 }
 
 /// The tree's state for all snapshots, both those in progress and those awaiting cleanup.
 #[derive(Debug, Default)]
-pub(super) struct Snapshots {
-    active: Vec<Active>,
-    data: Mutex<ImageData>,
+pub(super) struct SnapshotTracker {
+    active: Vec<ActiveSnapshot>,
+    data: Mutex<PreImageArena>,
     /// Reference counts of the zombies that more than one snapshot holds.
     shared: BTreeMap<u32, usize>,
-    rests: Vec<Rest>,
+    cleanups: Vec<PendingCleanup>,
 }
 
 /// The position of a snapshot in progress, held by the code that writes it out.
@@ -112,7 +112,7 @@ pub struct SnapshotCursor {
     zxid: Zxid,
     digest: Option<(Zxid, i64)>,
     acls: AclSlots,
-    levels: Vec<Level>,
+    levels: Vec<TraversalFrame>,
     path: Vec<u8>,
     started: bool,
     complete: bool,
@@ -122,39 +122,39 @@ pub struct SnapshotCursor {
 /// Memory left over from a snapshot that has ended. Drop it after releasing the tree's lock, because freeing
 /// it can be slow.
 #[derive(Debug)]
-pub struct Leftovers {
-    _data: ImageData,
-    _images: Vec<IntoIter<u32, Arc<Image>>>,
-    _written: Option<Written>,
+pub struct SnapshotGarbage {
+    _data: PreImageArena,
+    _images: Vec<IntoIter<u32, Arc<PreImage>>>,
+    _written: Option<WrittenBitmap>,
     _cursor: SnapshotCursor,
 }
 
 /// One level of the depth-first traversal: a parent whose children are being written.
 #[derive(Debug)]
-struct Level {
+struct TraversalFrame {
     parent: u32,
     path_len: usize,
     /// The children that have been copied from the child list but not visited yet.
-    portion: std::vec::IntoIter<u32>,
+    batch: std::vec::IntoIter<u32>,
     /// The positions below this index in the parent's child list have not been read yet.
-    living: usize,
+    unread: usize,
     /// Number of the parent's zombies that have been visited.
     zombies: usize,
 }
 
-impl Level {
+impl TraversalFrame {
     /// Returns the next child to visit. Zombies come last, because a live child may still become a zombie
     /// while the list is being read.
-    fn next(&mut self, store: &Store, active: &Active) -> Option<u32> {
-        if let Some(id) = self.portion.next() {
+    fn next(&mut self, store: &NodeStore, active: &ActiveSnapshot) -> Option<u32> {
+        if let Some(id) = self.batch.next() {
             return Some(id);
         }
         let living = store.children(self.parent);
         // The list may have shrunk since the previous batch.
-        let end = self.living.min(living.len());
-        self.living = end.saturating_sub(SNAPSHOT_CHILDREN_AT_ONCE);
-        self.portion = Vec::from(&living[self.living..end]).into_iter();
-        self.portion.next().or_else(|| {
+        let end = self.unread.min(living.len());
+        self.unread = end.saturating_sub(SNAPSHOT_CHILDREN_AT_ONCE);
+        self.batch = Vec::from(&living[self.unread..end]).into_iter();
+        self.batch.next().or_else(|| {
             let zombie = *active.zombies.get(&self.parent)?.get(self.zombies)?;
             self.zombies += 1;
             Some(zombie)
@@ -207,13 +207,13 @@ impl SnapshotCursor {
 impl Tree {
     /// Starts a snapshot of the current state. Several snapshots may be in progress at once.
     pub fn begin_snapshot(&mut self) -> SnapshotCursor {
-        assert!(self.is_whole(), "a snapshot was started in the middle of a transaction");
+        assert!(self.is_at_txn_boundary(), "a snapshot was started in the middle of a transaction");
         let barrier = self.store.set_barrier();
         let identity = Arc::new(());
-        self.snapshots.active.push(Active {
+        self.snapshots.active.push(ActiveSnapshot {
             identity: identity.clone(),
             barrier,
-            written: Written::new(barrier),
+            written: WrittenBitmap::new(barrier),
             images: Mutex::default(),
             zombies: BTreeMap::new(),
         });
@@ -277,7 +277,7 @@ impl Tree {
 
     /// Encodes node `id` under the path `cursor.path`, using its pre-image if it has one. If the node has
     /// children, pushes a traversal frame for them.
-    fn write_node(&self, active: &Active, cursor: &mut SnapshotCursor, id: u32, out: &mut Vec<u8>) {
+    fn write_node(&self, active: &ActiveSnapshot, cursor: &mut SnapshotCursor, id: u32, out: &mut Vec<u8>) {
         let node = self.store.node(id);
         let image = active.images.lock().remove(&id);
         let mut kept = image.as_ref().map(|_| self.snapshots.data.lock());
@@ -299,26 +299,36 @@ impl Tree {
         let living = self.store.children(id).len();
         if living > 0 || active.zombies.contains_key(&id) {
             let (path_len, portion) = (cursor.path.len(), Default::default());
-            cursor.levels.push(Level { parent: id, path_len, portion, living, zombies: 0 });
+            cursor.levels.push(TraversalFrame {
+                parent: id,
+                path_len,
+                batch: portion,
+                unread: living,
+                zombies: 0,
+            });
         }
     }
 
     /// Ends a snapshot, whether or not it is complete. Drop the returned value after releasing the tree's
     /// lock. The snapshot's zombies are freed gradually by later transactions.
-    pub fn end_snapshot(&mut self, cursor: SnapshotCursor) -> Leftovers {
+    pub fn end_snapshot(&mut self, cursor: SnapshotCursor) -> SnapshotGarbage {
         let s = &mut self.snapshots;
         let at = s.active.iter().position(|a| Arc::ptr_eq(&a.identity, &cursor.identity));
-        let mut left =
-            Leftovers { _data: ImageData::default(), _images: Vec::new(), _written: None, _cursor: cursor };
+        let mut left = SnapshotGarbage {
+            _data: PreImageArena::default(),
+            _images: Vec::new(),
+            _written: None,
+            _cursor: cursor,
+        };
         let Some(ended) = at.map(|at| s.active.swap_remove(at)) else { return left };
         let images = Some(ended.images.into_inner().into_iter());
-        s.rests.push(Rest { zombies: ended.zombies.into_iter(), some: Vec::new(), images });
+        s.cleanups.push(PendingCleanup { zombies: ended.zombies.into_iter(), current: Vec::new(), images });
         left._written = Some(ended.written);
         if s.active.is_empty() {
             // No snapshot needs a pre-image any more, so hand all of them to the caller, who frees them
             // outside the lock.
             left._data = std::mem::take(s.data.get_mut());
-            left._images = s.rests.iter_mut().filter_map(|rest| rest.images.take()).collect();
+            left._images = s.cleanups.iter_mut().filter_map(|rest| rest.images.take()).collect();
             self.store.lift_barrier();
         }
         left
@@ -327,16 +337,16 @@ impl Tree {
     /// Saves the node's current state for each snapshot that has yet to write it. Must be called before the
     /// node is modified.
     #[inline]
-    pub(super) fn keep_image(&mut self, id: u32) {
+    pub(super) fn save_pre_image(&mut self, id: u32) {
         if !self.snapshots.active.is_empty() {
-            self.keep_image_slow(id);
+            self.save_pre_image_slow(id);
         }
     }
 
     #[cold]
-    fn keep_image_slow(&mut self, id: u32) {
-        let mut image: Option<Arc<Image>> = None;
-        let Snapshots { active, data, .. } = &mut self.snapshots;
+    fn save_pre_image_slow(&mut self, id: u32) {
+        let mut image: Option<Arc<PreImage>> = None;
+        let SnapshotTracker { active, data, .. } = &mut self.snapshots;
         for active in active.iter_mut().filter(|active| active.needs(id)) {
             let images = active.images.get_mut();
             // An existing pre-image already holds the state from when that snapshot began.
@@ -346,7 +356,7 @@ impl Tree {
             let image = image.get_or_insert_with(|| {
                 let node = self.store.node(id);
                 let data = self.store.data(id).map(|bytes| data.get_mut().put(bytes));
-                Arc::new(Image { stat: node.stat(), data, acl: node.acl })
+                Arc::new(PreImage { stat: node.stat(), data, acl: node.acl })
             });
             images.insert(id, image.clone());
         }
@@ -369,18 +379,18 @@ impl Tree {
 
     /// Frees a bounded amount of the memory left by snapshots that have ended.
     #[inline]
-    pub(super) fn free_rests(&mut self) {
-        if !self.snapshots.rests.is_empty() {
-            self.free_some();
+    pub(super) fn clean_up_snapshots(&mut self) {
+        if !self.snapshots.cleanups.is_empty() {
+            self.clean_up_snapshots_slow();
         }
     }
 
     #[cold]
-    fn free_some(&mut self) {
-        let Snapshots { data, shared, rests, .. } = &mut self.snapshots;
+    fn clean_up_snapshots_slow(&mut self) {
+        let SnapshotTracker { data, shared, cleanups: rests, .. } = &mut self.snapshots;
         for _ in 0..FREED_AT_ONCE {
             let Some(rest) = rests.last_mut() else { return };
-            if let Some(zombie) = rest.some.pop() {
+            if let Some(zombie) = rest.current.pop() {
                 // `shared` contains only counts of two or more. A zombie without an entry has no other
                 // holder.
                 match shared.get_mut(&zombie) {
@@ -391,7 +401,7 @@ impl Tree {
                     Some(users) => *users -= 1,
                 }
             } else if let Some((_, zombies)) = rest.zombies.next() {
-                rest.some = zombies;
+                rest.current = zombies;
             } else if let Some((_, image)) = rest.images.as_mut().and_then(Iterator::next) {
                 release(image, data.get_mut());
             } else {
@@ -402,7 +412,7 @@ impl Tree {
 }
 
 /// Drops one reference to a pre-image, and releases its data if that was the last one.
-fn release(image: Arc<Image>, data: &mut ImageData) {
+fn release(image: Arc<PreImage>, data: &mut PreImageArena) {
     if let Some(place) = Arc::into_inner(image).and_then(|image| image.data) {
         data.release(place);
     }

@@ -11,7 +11,7 @@
 //!   data.
 //! * `cached_parent` is a live node, and `cached_parent_path` is its path.
 
-use super::children::Listed;
+use super::children::ChildNameCache;
 use super::chunked::Chunked;
 use super::index::{Index, KeyHash};
 use super::node::{NONE, Node, ROOT};
@@ -22,14 +22,14 @@ use crate::types::usage::list_reply_bytes;
 use crate::types::{StatPersisted, Usage};
 
 #[derive(Debug)]
-pub(super) struct Store {
+pub(super) struct NodeStore {
     nodes: Chunked<Node>,
     payloads: Payloads,
     index: Index,
     /// The child lists, indexed by `Node::children`.
     lists: Chunked<Vec<u32>>,
     /// The running totals of each parent, at the same index as its child list.
-    below: Chunked<Below>,
+    totals: Chunked<SubtreeTotals>,
     /// Nodes ordered by the size of their data.
     pub(super) by_data: SizeIndex,
     /// Parents ordered by [`NodeStore::list_bytes`].
@@ -42,15 +42,15 @@ pub(super) struct Store {
     scratch: Vec<u8>,
     /// The parent of the most recently changed node. Consecutive changes often have the same parent, so
     /// caching it saves a path lookup.
-    near: u32,
-    near_path: String,
+    cached_parent: u32,
+    cached_parent_path: String,
     /// Encoded child names for the listings in progress.
-    pub(super) listed: Listed,
+    pub(super) name_cache: ChildNameCache,
 }
 
 /// The running totals for a node that has children.
 #[derive(Debug, Default, Clone, Copy)]
-struct Below {
+struct SubtreeTotals {
     /// The number of descendants and the total size of their data.
     usage: Usage,
     /// The number of creates, deletes and data updates among the descendants.
@@ -70,20 +70,20 @@ struct Barrier {
     parked: Vec<u32>,
 }
 
-impl Store {
+impl NodeStore {
     /// Creates a store that contains only a root with empty data.
-    pub(super) fn new(seed: u64) -> Store {
+    pub(super) fn new(seed: u64) -> NodeStore {
         let mut nodes = Chunked::new();
         let mut root = Node::new(&StatPersisted::default());
         let mut payloads = Payloads::new();
         root.set_payload(payloads.store(b"", b""), 0, Some(0));
         nodes.push(root);
-        Store {
+        NodeStore {
             nodes,
             payloads,
             index: Index::new(seed),
             lists: Chunked::new(),
-            below: Chunked::new(),
+            totals: Chunked::new(),
             by_data: SizeIndex::default(),
             by_list: SizeIndex::default(),
             free_lists: Vec::new(),
@@ -91,9 +91,9 @@ impl Store {
             barrier: None,
             live: 1,
             scratch: Vec::new(),
-            near: ROOT,
-            near_path: String::new(),
-            listed: Listed::default(),
+            cached_parent: ROOT,
+            cached_parent_path: String::new(),
+            name_cache: ChildNameCache::default(),
         }
     }
 
@@ -115,7 +115,7 @@ impl Store {
     /// Returns the node's name followed by its data.
     #[inline]
     fn payload<'a>(&'a self, node: &Node) -> &'a [u8] {
-        self.payloads.get(node.place(), node.payload_len())
+        self.payloads.get(node.payload_location(), node.payload_len())
     }
 
     #[inline]
@@ -140,15 +140,15 @@ impl Store {
         }
     }
 
-    fn counts(&self, id: u32) -> Below {
+    fn counts(&self, id: u32) -> SubtreeTotals {
         match self.nodes[id].children {
-            NONE => Below::default(),
-            list => self.below[list],
+            NONE => SubtreeTotals::default(),
+            list => self.totals[list],
         }
     }
 
     /// Returns the number of the node's descendants and the total size of their data.
-    pub(super) fn below(&self, id: u32) -> Usage {
+    pub(super) fn descendant_usage(&self, id: u32) -> Usage {
         self.counts(id).usage
     }
 
@@ -165,7 +165,7 @@ impl Store {
     /// it (`sign` is -1). `len` is the length of the child's name.
     fn count_name(&mut self, parent: u32, sign: i64, len: usize) {
         let list = self.nodes[parent].children;
-        let (children, names) = (self.lists[list].len() as u64, &mut self.below[list].name_bytes);
+        let (children, names) = (self.lists[list].len() as u64, &mut self.totals[list].name_bytes);
         let before = list_reply_bytes(children.wrapping_add_signed(-sign), *names);
         *names = names.wrapping_add_signed(sign * len as i64);
         self.by_list.resize(parent, before, list_reply_bytes(children, *names));
@@ -173,11 +173,11 @@ impl Store {
 
     /// Adds the given deltas to the totals of node `at` and of all its ancestors. `at` must have a child
     /// list.
-    fn count_below(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
+    fn add_to_totals(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
         loop {
             let node = &self.nodes[at];
             let (list, parent) = (node.children, node.parent);
-            let below = &mut self.below[list];
+            let below = &mut self.totals[list];
             below.usage.znodes = below.usage.znodes.wrapping_add_signed(znodes);
             below.usage.bytes = below.usage.bytes.wrapping_add_signed(bytes);
             below.writes += writes;
@@ -221,7 +221,7 @@ impl Store {
     }
 
     /// Like [`NodeStore::find`], but resolves the parent through the parent cache. Used for writes.
-    pub(super) fn find_near(&mut self, path: &str) -> Option<u32> {
+    pub(super) fn find_cached(&mut self, path: &str) -> Option<u32> {
         match path.as_bytes().iter().rposition(|byte| *byte == b'/') {
             None | Some(0) => self.find(path),
             Some(at) => {
@@ -235,12 +235,12 @@ impl Store {
     /// Like [`NodeStore::find`], for the parent of a node that is about to change. The result is cached for
     /// the next call.
     pub(super) fn find_parent(&mut self, path: &str) -> Option<u32> {
-        if self.near_path != path {
-            self.near = self.find(path)?;
-            self.near_path.clear();
-            self.near_path.push_str(path);
+        if self.cached_parent_path != path {
+            self.cached_parent = self.find(path)?;
+            self.cached_parent_path.clear();
+            self.cached_parent_path.push_str(path);
         }
-        Some(self.near)
+        Some(self.cached_parent)
     }
 
     /// Adds a node as a child of `parent` and returns its ID. The parent must not already have a child with
@@ -268,12 +268,12 @@ impl Store {
         node.set_payload(place, name.len(), data.map(<[u8]>::len));
         node.parent = parent;
         node.position = self.list_of(parent).len() as u32;
-        self.listed.changed(parent, node.position as usize);
+        self.name_cache.invalidate(parent, node.position as usize);
         node.children = NONE;
-        let id = self.take_number(node);
+        let id = self.allocate_node(node);
         self.list_of(parent).push(id);
         let bytes = data.map_or(0, <[u8]>::len);
-        self.count_below(parent, 1, bytes as i64, writes);
+        self.add_to_totals(parent, 1, bytes as i64, writes);
         self.count_name(parent, 1, name.len());
         self.by_data.resize(id, 0, bytes as u64);
         self.live += 1;
@@ -302,20 +302,20 @@ impl Store {
     }
 
     /// Returns the number of node IDs allocated so far, including those that have been freed.
-    pub(super) fn numbers(&self) -> u32 {
+    pub(super) fn allocated_ids(&self) -> u32 {
         self.nodes.len()
     }
 
     /// Removes a childless node from the tree. Its ID and payload stay valid, so that snapshots can still
     /// read it, until [`NodeStore::release`] is called.
     pub(super) fn detach(&mut self, id: u32) {
-        if id == self.near {
-            self.near = ROOT;
-            self.near_path.clear();
+        if id == self.cached_parent {
+            self.cached_parent = ROOT;
+            self.cached_parent_path.clear();
         }
         let (parent, position) = (self.nodes[id].parent, self.nodes[id].position as usize);
         let bytes = self.nodes[id].data_len().unwrap_or(0);
-        self.count_below(parent, -1, -(bytes as i64), 1);
+        self.add_to_totals(parent, -1, -(bytes as i64), 1);
         self.by_data.resize(id, bytes as u64, 0);
         let hash = self.index.hash(parent, self.name(id));
         self.index.remove(hash, id);
@@ -326,16 +326,16 @@ impl Store {
         if let Some(&moved) = list.get(position) {
             self.nodes[moved].position = position as u32;
         }
-        self.listed.changed(parent, position);
-        self.listed.changed(parent, last);
+        self.name_cache.invalidate(parent, position);
+        self.name_cache.invalidate(parent, last);
         self.count_name(parent, -1, self.nodes[id].name_len());
-        self.tidy_list(parent);
+        self.shrink_list(parent);
         self.live -= 1;
     }
 
     /// Frees the ID and payload of a detached node.
     pub(super) fn release(&mut self, id: u32) {
-        self.payloads.free(self.nodes[id].place());
+        self.payloads.free(self.nodes[id].payload_location());
         match &mut self.barrier {
             None => self.free.push(id),
             Some(b) if id >= b.from => b.fresh.push(id),
@@ -349,7 +349,7 @@ impl Store {
         let before = node.data_len();
         let (old, name) = (node.payload_len(), node.name_len());
         let len = name + data.map_or(0, <[u8]>::len);
-        let mut place = node.place();
+        let mut place = node.payload_location();
         if Payloads::fits(old, len) {
             self.payloads.get_mut(place, len)[name..].copy_from_slice(data.unwrap_or_default());
         } else {
@@ -361,7 +361,7 @@ impl Store {
         node.set_payload(place, name, data.map(<[u8]>::len));
         let (parent, grown) = (node.parent, len as i64 - old as i64);
         if id != ROOT {
-            self.count_below(parent, 0, grown, 1);
+            self.add_to_totals(parent, 0, grown, 1);
         }
         self.by_data.resize(id, (old - name) as u64, (len - name) as u64);
         before
@@ -407,7 +407,7 @@ impl Store {
     }
 
     /// Stores `node` under a reusable ID, or under a new one if there is none, and returns the ID.
-    fn take_number(&mut self, node: Node) -> u32 {
+    fn allocate_node(&mut self, node: Node) -> u32 {
         let free = match &mut self.barrier {
             None => self.free.pop(),
             Some(b) => b.fresh.pop(),
@@ -427,7 +427,7 @@ impl Store {
             self.nodes[parent].children = match self.free_lists.pop() {
                 Some(list) => list,
                 None => {
-                    self.below.push(Below::default());
+                    self.totals.push(SubtreeTotals::default());
                     self.lists.push(Vec::new())
                 }
             };
@@ -436,7 +436,7 @@ impl Store {
     }
 
     /// Frees the child list of `parent` if it is empty, or shrinks it if most of its capacity is unused.
-    fn tidy_list(&mut self, parent: u32) {
+    fn shrink_list(&mut self, parent: u32) {
         let number = self.nodes[parent].children;
         if number == NONE {
             return;
@@ -444,7 +444,7 @@ impl Store {
         let list = &mut self.lists[number];
         if list.is_empty() {
             *list = Vec::new();
-            self.below[number] = Below::default();
+            self.totals[number] = SubtreeTotals::default();
             self.nodes[parent].children = NONE;
             self.free_lists.push(number);
         } else if list.capacity() > 64 && list.len() < list.capacity() / 4 {
@@ -463,7 +463,7 @@ pub(super) fn text(bytes: Vec<u8>) -> String {
 }
 
 #[cfg(test)]
-impl Store {
+impl NodeStore {
     /// Asserts that the nodes, child lists, totals and indexes are consistent, and calls `each` for every
     /// live node.
     pub(super) fn check_shape(&self, mut each: impl FnMut(u32)) {
@@ -474,11 +474,11 @@ impl Store {
             seen += 1;
             let mut below = Usage::default();
             for &child in self.children(id) {
-                let of_child = self.below(child);
+                let of_child = self.descendant_usage(child);
                 below.znodes += 1 + of_child.znodes;
                 below.bytes += self.data(child).map_or(0, <[u8]>::len) as u64 + of_child.bytes;
             }
-            assert_eq!(below, self.below(id));
+            assert_eq!(below, self.descendant_usage(id));
             let names = self.children(id).iter().map(|child| self.name(*child).len() as u64);
             assert_eq!(names.sum::<u64>(), self.counts(id).name_bytes);
             by_data.resize(id, 0, self.data(id).map_or(0, <[u8]>::len) as u64);
@@ -486,7 +486,7 @@ impl Store {
             each(id);
             let node = self.node(id);
             if node.payload_len() > 0 {
-                let place = node.place();
+                let place = node.payload_location();
                 assert!(places.insert((place.class, place.slot)), "two payloads in one place");
             }
             for (i, &child) in self.children(id).iter().enumerate() {
@@ -498,7 +498,7 @@ impl Store {
         }
         assert_eq!(seen, self.live);
         assert_eq!((&by_data, &by_list), (&self.by_data, &self.by_list));
-        assert_eq!(self.find(&self.near_path), Some(self.near));
+        assert_eq!(self.find(&self.cached_parent_path), Some(self.cached_parent));
         assert_eq!(self.index.len(), self.live - 1);
         let lists = (0..self.lists.len()).filter(|l| !self.free_lists.contains(l)).count();
         let parents = (0..self.nodes.len()).filter(|&n| !self.children(n).is_empty()).count();

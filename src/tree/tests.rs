@@ -25,7 +25,7 @@ fn create(path: &str, data: &str, parent_cversion: i32) -> Txn {
     })
 }
 
-fn apply(tree: &mut Tree, zxid: i64, kind: i32, txn: &Txn) -> Applied {
+fn apply(tree: &mut Tree, zxid: i64, kind: i32, txn: &Txn) -> TxnResult {
     tree.apply(&header(zxid, 7, kind), txn, &mut Changes::default())
 }
 
@@ -50,7 +50,7 @@ fn a_fresh_tree_is_javas() {
 }
 
 #[test]
-fn paths_that_are_none_lead_nowhere() {
+fn malformed_and_missing_paths_are_not_found() {
     let mut t = tree();
     apply(&mut t, 1, kind::CREATE, &create("/a", "", 1));
     for path in ["a", "/a/", "//a", "/a//", "/b", "/a/b", "zookeeper"] {
@@ -80,7 +80,7 @@ fn stats_count_as_in_java() {
 }
 
 #[test]
-fn a_replayed_create_only_raises() {
+fn a_replayed_create_never_lowers_the_parents_cversion() {
     let mut t = tree();
     apply(&mut t, 5, kind::CREATE, &create("/a", "new", 9));
     let raised = t.get("/").unwrap().persisted();
@@ -171,7 +171,7 @@ fn digests_are_logged_every_128_transactions() {
 }
 
 #[test]
-fn what_a_snapshot_kept_is_free_again_after_its_end() {
+fn node_ids_held_by_a_snapshot_are_reused_after_it_ends() {
     let mut t = tree();
     apply(&mut t, 1, kind::CREATE, &create("/p", "", 1));
     let mut zxid = 1;
@@ -195,16 +195,16 @@ fn what_a_snapshot_kept_is_free_again_after_its_end() {
         }
     };
     round(&mut t);
-    let numbers = t.store.numbers();
+    let numbers = t.store.allocated_ids();
     for _ in 0..5 {
         round(&mut t);
     }
-    assert_eq!(t.store.numbers(), numbers);
+    assert_eq!(t.store.allocated_ids(), numbers);
     t.check_shape();
 }
 
 #[test]
-fn what_a_node_was_is_kept_until_the_snapshot_has_written_it_and_no_longer() {
+fn a_pre_image_is_freed_once_the_snapshot_has_written_it() {
     let mut t = tree();
     let data = "x".repeat(1000);
     for i in 1..=100 {
@@ -275,7 +275,7 @@ fn quota(t: &mut Tree, limits: &str) {
 }
 
 #[test]
-fn usage_is_counted_when_its_node_comes_and_followed_from_then_on() {
+fn quota_usage_is_computed_when_the_stats_node_is_created_and_then_kept_current() {
     let mut t = tree();
     quota(&mut t, "count=2,bytes=8=;countHardLimit=3");
     let usage = |t: &Tree| {
@@ -295,7 +295,7 @@ fn usage_is_counted_when_its_node_comes_and_followed_from_then_on() {
 }
 
 #[test]
-fn hard_limits_refuse_and_soft_ones_only_tell() {
+fn exceeded_hard_and_soft_limits_are_reported_as_such() {
     let mut t = tree();
     quota(&mut t, "count=2,bytes=8=;countHardLimit=3");
     let soft = t.quota_excess("/q/n", 4, 1);

@@ -21,10 +21,10 @@ pub struct UsageScan {
     /// How many levels below the starting znode are reported.
     depth: usize,
     /// Maximum number of rows to report.
-    most: usize,
+    max_rows: usize,
     /// The traversal stack, from the starting znode down to the current parent. Each entry holds a path and
     /// the number of its children examined so far.
-    open: Vec<(String, usize)>,
+    stack: Vec<(String, usize)>,
     /// The largest subtrees found so far, in descending order of size.
     largest: Vec<Subtree>,
     /// Whether rows were dropped because the total length of their paths was too great.
@@ -37,8 +37,8 @@ impl UsageScan {
     pub fn new(path: &str, depth: usize, most: usize) -> UsageScan {
         UsageScan {
             depth,
-            most,
-            open: vec![(path.to_owned(), 0)],
+            max_rows: most,
+            stack: vec![(path.to_owned(), 0)],
             largest: Vec::new(),
             is_shortened: false,
             seen: 0,
@@ -50,8 +50,8 @@ impl UsageScan {
     pub fn step(&mut self, tree: &Tree) -> bool {
         let until = self.seen + USAGE_STEP;
         while self.seen < until.min(USAGE_ZNODES) {
-            let level = self.open.len();
-            let Some((path, at)) = self.open.last_mut() else { return false };
+            let level = self.stack.len();
+            let Some((path, at)) = self.stack.last_mut() else { return false };
             // Resolve the path again each time, because node IDs may have been reused since the previous
             // step.
             let children = tree.find_raw(path).map_or(&[][..], |id| tree.store.children(id));
@@ -70,12 +70,13 @@ impl UsageScan {
                 Some(child) => {
                     let path = tree.store.path(child);
                     if level < self.depth {
-                        self.open.push((path.clone(), 0));
+                        self.stack.push((path.clone(), 0));
                     }
-                    let (below, writes) = (tree.store.below(child), tree.store.writes_below(child));
-                    self.enter(Subtree { path, below, writes, sessions: 0 });
+                    let (below, writes) =
+                        (tree.store.descendant_usage(child), tree.store.writes_below(child));
+                    self.record(Subtree { path, below, writes, sessions: 0 });
                 }
-                None if *at >= children.len() => drop(self.open.pop()),
+                None if *at >= children.len() => drop(self.stack.pop()),
                 None => {}
             }
         }
@@ -83,11 +84,11 @@ impl UsageScan {
     }
 
     /// Inserts a subtree into the results if it is among the largest and is not listed yet.
-    fn enter(&mut self, found: Subtree) {
+    fn record(&mut self, found: Subtree) {
         let at = self.largest.partition_point(|larger| rank(larger) < rank(&found));
-        if at < self.most && self.largest.iter().all(|part| part.path != found.path) {
+        if at < self.max_rows && self.largest.iter().all(|part| part.path != found.path) {
             self.largest.insert(at, found);
-            self.largest.truncate(self.most);
+            self.largest.truncate(self.max_rows);
             let fitting = within_list_bytes(self.largest.iter(), |part| part.path.len()).count();
             self.is_shortened |= fitting < self.largest.len();
             self.largest.truncate(fitting);
@@ -95,8 +96,8 @@ impl UsageScan {
     }
 
     /// Returns whether the result is incomplete, because the search stopped early or rows were dropped.
-    pub fn is_cut(&self) -> bool {
-        self.is_shortened || !self.open.is_empty()
+    pub fn is_truncated(&self) -> bool {
+        self.is_shortened || !self.stack.is_empty()
     }
 
     /// Returns the largest subtrees, in descending order of size.
@@ -191,7 +192,7 @@ impl Tree {
     /// exist.
     pub fn usage(&self, path: &str) -> Option<Usage> {
         let id = self.find_raw(path)?;
-        let below = self.store.below(id);
+        let below = self.store.descendant_usage(id);
         let own = self.store.data(id).map_or(0, <[u8]>::len) as u64;
         Some(Usage { znodes: below.znodes + 1, bytes: below.bytes + own })
     }
@@ -217,7 +218,7 @@ mod tests {
     fn largest(tree: &Tree, path: &str, depth: usize, most: usize) -> Vec<(String, u64, u64)> {
         let mut scan = UsageScan::new(path, depth, most);
         while scan.step(tree) {}
-        assert!(!scan.is_cut());
+        assert!(!scan.is_truncated());
         scan.largest().into_iter().map(|part| (part.path, part.below.znodes, part.below.bytes)).collect()
     }
 
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn one_step_looks_at_so_many_znodes() {
+    fn one_step_examines_a_bounded_number_of_znodes() {
         let paths: Vec<String> = (0..2 * USAGE_STEP + 5).map(|n| format!("/{n}")).collect();
         let mut nodes: Vec<(&str, usize)> = vec![("", 0)];
         nodes.extend(paths.iter().map(|path| (path.as_str(), 1)));

@@ -99,8 +99,8 @@ impl<'a> NodeView<'a> {
     /// The caller must then keep `names`, which keeps the finished pieces alive, and call again.
     pub fn shared_names(&self, names: &mut Option<Arc<ChildNames>>, limit: usize) -> Option<Vec<Bytes>> {
         let store = &self.tree.store;
-        let names = names.insert(store.listed.of(self.id));
-        names.make(store.children(self.id), limit, |children| {
+        let names = names.insert(store.name_cache.get_or_create(self.id));
+        names.encode_missing(store.children(self.id), limit, |children| {
             self.tree.note_visited(children.len());
             encode_names(children, |child| store.name(child))
         })
@@ -122,7 +122,7 @@ impl<'a> NodeView<'a> {
         self.tree.cfg.owner(self.node.owner)
     }
 
-    /// Returns the node's digest ([`super::digest::of`]), or 0 if it is not part of the tree digest. The
+    /// Returns the node's digest ([`super::digest::get_or_create`]), or 0 if it is not part of the tree digest. The
     /// leader uses it to predict the tree digest after a change that has not been applied yet.
     pub fn digest(&self) -> u32 {
         self.node.digest

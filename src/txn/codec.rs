@@ -41,7 +41,9 @@ impl fmt::Display for TxnError {
             TxnError::Jute(e) => e.fmt(f),
             TxnError::UnknownKind(k) => write!(f, "unknown transaction type {k}"),
             TxnError::BadPart(k) => write!(f, "transaction type {k} cannot be part of a multi"),
-            TxnError::TooManyParts(n) => write!(f, "a multi has {n} operations, which exceeds the limit of {MULTI_OPS}"),
+            TxnError::TooManyParts(n) => {
+                write!(f, "a multi has {n} operations, which exceeds the limit of {MULTI_OPS}")
+            }
         }
     }
 }
@@ -368,7 +370,7 @@ mod tests {
         }
 
         #[test]
-        fn lazy_decoding_takes_and_refuses_the_same(cut in 0usize..200, flip in 0usize..200, with: u8) {
+        fn lazy_decoding_agrees_with_eager_decoding(cut in 0usize..200, flip in 0usize..200, with: u8) {
             let mut bytes = every_kind()[12].to_bytes();
             let n = bytes.len();
             bytes[flip % n] ^= if flip < n { with } else { 0 };

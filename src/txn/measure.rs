@@ -15,11 +15,11 @@ use super::snapshot::{END_MARK, encode_signature};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Measure {
     /// The record is complete and has this many bytes.
-    Whole(usize),
+    Complete(usize),
     /// The record is incomplete and has at least this many bytes in total.
-    More(usize),
+    NeedMore(usize),
     /// The bytes are not a valid record. The string gives the reason.
-    Bad(String),
+    Invalid(String),
 }
 
 /// Steps over the fields of a record. The position may move past the end of the available bytes.
@@ -32,11 +32,11 @@ impl Cursor<'_> {
     /// Reads a count or length. A null length (-1) counts as 0, as it does in ZooKeeper's loops.
     fn length(&mut self) -> Result<usize, Measure> {
         let field = self.bytes.get(self.at..).and_then(|rest| rest.first_chunk::<4>());
-        let Some(field) = field else { return Err(Measure::More(self.at + 4)) };
+        let Some(field) = field else { return Err(Measure::NeedMore(self.at + 4)) };
         let n = i32::from_be_bytes(*field);
         self.at += 4;
         if n < -1 {
-            return Err(Measure::Bad(format!("invalid length {n}")));
+            return Err(Measure::Invalid(format!("invalid length {n}")));
         }
         Ok(usize::try_from(n).unwrap_or(0))
     }
@@ -73,8 +73,8 @@ fn measure(bytes: &[u8], from: usize, walk: impl FnOnce(&mut Cursor<'_>) -> Resu
     let mut cursor = Cursor { bytes, at: from };
     match walk(&mut cursor) {
         Err(measure) => measure,
-        Ok(()) if cursor.at <= bytes.len() => Measure::Whole(cursor.at),
-        Ok(()) => Measure::More(cursor.at),
+        Ok(()) if cursor.at <= bytes.len() => Measure::Complete(cursor.at),
+        Ok(()) => Measure::NeedMore(cursor.at),
     }
 }
 
@@ -103,11 +103,11 @@ pub fn signature(bytes: &[u8]) -> Measure {
     let mut expected = Vec::new();
     encode_signature(&mut expected);
     if bytes.starts_with(&expected) {
-        Measure::Whole(expected.len())
+        Measure::Complete(expected.len())
     } else if expected.starts_with(bytes) {
-        Measure::More(expected.len())
+        Measure::NeedMore(expected.len())
     } else {
-        Measure::Bad("the signature at the end of the snapshot is missing".to_owned())
+        Measure::Invalid("the signature at the end of the snapshot is missing".to_owned())
     }
 }
 
@@ -122,14 +122,14 @@ mod tests {
     fn measured(record: &[u8], measure: fn(&[u8]) -> Measure) {
         for end in 0..record.len() {
             match measure(&record[..end]) {
-                Measure::More(need) => assert!(need > end, "{end}: {need}"),
+                Measure::NeedMore(need) => assert!(need > end, "{end}: {need}"),
                 other => panic!("{end} of {}: {other:?}", record.len()),
             }
         }
         let mut longer = record.to_vec();
         longer.extend([0xff; 20]);
-        assert_eq!(measure(record), Measure::Whole(record.len()));
-        assert_eq!(measure(&longer), Measure::Whole(record.len()));
+        assert_eq!(measure(record), Measure::Complete(record.len()));
+        assert_eq!(measure(&longer), Measure::Complete(record.len()));
     }
 
     #[test]
@@ -156,10 +156,10 @@ mod tests {
 
     #[test]
     fn impossible_lengths_and_signatures_are_bad() {
-        assert!(matches!(count(&[0xff, 0xff, 0xff, 0xf0]), Measure::Bad(_)));
-        assert!(matches!(node(&[0x80, 0, 0, 0, 0]), Measure::Bad(_)));
-        assert!(matches!(signature(b"\0\0\0\x0aBenWasThere"), Measure::Bad(_)));
-        assert_eq!(count(&[0xff; 4]), Measure::Whole(4), "a null count is read as 0");
-        assert_eq!(node(&[0x7f, 0xff, 0xff, 0xff]), Measure::More(0x7fff_ffff + 8));
+        assert!(matches!(count(&[0xff, 0xff, 0xff, 0xf0]), Measure::Invalid(_)));
+        assert!(matches!(node(&[0x80, 0, 0, 0, 0]), Measure::Invalid(_)));
+        assert!(matches!(signature(b"\0\0\0\x0aBenWasThere"), Measure::Invalid(_)));
+        assert_eq!(count(&[0xff; 4]), Measure::Complete(4), "a null count is read as 0");
+        assert_eq!(node(&[0x7f, 0xff, 0xff, 0xff]), Measure::NeedMore(0x7fff_ffff + 8));
     }
 }

@@ -72,7 +72,7 @@ pub struct CreateTxn {
 /// The list ends once its total length reaches [`CLOSE_PATHS_BYTES`], which bounds the size of the
 /// transaction. Applying the transaction deletes all of the session's ephemerals, whether they are listed or
 /// not.
-pub fn named(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
+pub fn limit_close_paths(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut bytes = 0;
     let fits = |path: &String| {
         let fits = bytes < CLOSE_PATHS_BYTES;
@@ -84,7 +84,7 @@ pub fn named(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
 
 /// Returns whether a list from [`limit_close_paths`] is below the size limit, and therefore known to contain
 /// all of the session's ephemerals.
-pub fn names_all(listed: &[String]) -> bool {
+pub fn close_paths_are_complete(listed: &[String]) -> bool {
     listed.iter().map(String::len).sum::<usize>() < CLOSE_PATHS_BYTES
 }
 
@@ -206,7 +206,7 @@ pub struct Record {
 }
 
 /// Estimated size of an encoded transaction with a typical path and little data, used to size buffers.
-const ENTRY_ROOM: usize = 160;
+const TYPICAL_ENTRY_BYTES: usize = 160;
 
 impl Record {
     /// Encodes the header, body and digest. The result is both the log entry and the payload of a proposal.
@@ -221,10 +221,10 @@ impl Record {
     pub fn expected_len(&self) -> usize {
         match &self.txn {
             Txn::SetData { data: Some(data), .. } | Txn::Create(CreateTxn { data: Some(data), .. }) => {
-                ENTRY_ROOM + data.len()
+                TYPICAL_ENTRY_BYTES + data.len()
             }
-            Txn::Multi(parts) => ENTRY_ROOM * parts.len().max(1) + ENTRY_ROOM / 2,
-            _ => ENTRY_ROOM + ENTRY_ROOM / 2,
+            Txn::Multi(parts) => TYPICAL_ENTRY_BYTES * parts.len().max(1) + TYPICAL_ENTRY_BYTES / 2,
+            _ => TYPICAL_ENTRY_BYTES + TYPICAL_ENTRY_BYTES / 2,
         }
     }
 }

@@ -92,8 +92,12 @@ pub fn encode_end<S: Sink + ?Sized>(out: &mut S) {
 /// Reads one node, or returns `None` at the end marker.
 pub fn decode_node<'a>(r: &mut Reader<'a>) -> Result<Option<SnapshotNode<'a>>, JuteError> {
     let path = r.buffer()?.ok_or(JuteError::Null("path of a node"))?;
-    let path = std::str::from_utf8(path)
-        .map_err(|e| JuteError::Value("a node's path is not valid UTF-8: the length of its valid prefix", e.valid_up_to() as i64))?;
+    let path = std::str::from_utf8(path).map_err(|e| {
+        JuteError::Value(
+            "a node's path is not valid UTF-8: the length of its valid prefix",
+            e.valid_up_to() as i64,
+        )
+    })?;
     if path == END_MARK {
         return Ok(None);
     }

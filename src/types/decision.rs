@@ -19,7 +19,7 @@ use crate::error::Code;
 
 /// When an operation is audited, and under which name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Audit {
+enum AuditRule {
     /// Always audited. ZooKeeper audits it too, under the same name (`AuditConstants`).
     Java(&'static str),
     /// Always audited, but only by Oxkeeper.
@@ -28,7 +28,7 @@ enum Audit {
     Refused(&'static str),
 }
 
-use Audit::{Java, Ours, Refused};
+use AuditRule::{Java, Ours, Refused};
 
 macro_rules! operations {
     ($($operation:ident $name:literal $audit:expr, $is:literal;)*) => {
@@ -159,7 +159,7 @@ impl Outcome {
 
 /// The client that requested an operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Who<'a> {
+pub struct AuditSubject<'a> {
     /// The session, if there is one.
     pub session: Option<SessionId>,
     /// The user names of all identities, separated by commas (ZooKeeper's `AuthUtil.getUsers`). For actions
@@ -176,7 +176,7 @@ pub struct Who<'a> {
 
 /// One operation of a multi that failed or whose result is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Part<'a> {
+pub struct AuditedPart<'a> {
     /// The type of the operation.
     pub operation: Operation,
     /// The path of the znode.
@@ -193,7 +193,7 @@ pub struct Decision<'a> {
     /// The times at which the request reached each processing stage.
     pub stages: StageTimes,
     /// The client that made the request.
-    pub who: Who<'a>,
+    pub who: AuditSubject<'a>,
     /// The requested operation.
     pub operation: Operation,
     /// The path of the znode. For a successful create, this is the final path, including any sequence number.
@@ -203,7 +203,7 @@ pub struct Decision<'a> {
     /// Whether ZooKeeper's audit log would include the create mode. It omits the mode for sequential and TTL
     /// creates inside a multi, because it looks the mode up by the final path and records none for TTL
     /// creates.
-    pub mode_in_java: bool,
+    pub zookeeper_logs_mode: bool,
     /// The ACL that a `setACL` requested.
     pub acl: Option<&'a [Acl]>,
     /// The znode's ACL before a `setACL`.
@@ -213,7 +213,7 @@ pub struct Decision<'a> {
     /// The zxid of the transaction, if there is one.
     pub zxid: Option<Zxid>,
     /// The operations of a multi that failed or whose result is unknown.
-    pub parts: &'a [Part<'a>],
+    pub parts: &'a [AuditedPart<'a>],
     /// Additional fields for the audit record, as (name, value) pairs.
     pub extra: &'a [(&'static str, &'a str)],
     /// The outcome of the operation.
@@ -224,7 +224,7 @@ pub struct Decision<'a> {
 
 impl<'a> Decision<'a> {
     /// Creates a decision about `operation`, with the outcome that corresponds to `code`.
-    pub fn new(who: Who<'a>, operation: Operation, code: Code, wall_ms: i64) -> Self {
+    pub fn new(who: AuditSubject<'a>, operation: Operation, code: Code, wall_ms: i64) -> Self {
         Self {
             wall_ms,
             stages: StageTimes::default(),
@@ -232,7 +232,7 @@ impl<'a> Decision<'a> {
             operation,
             path: None,
             mode: None,
-            mode_in_java: true,
+            zookeeper_logs_mode: true,
             acl: None,
             acl_before: None,
             acl_after: None,
@@ -258,7 +258,7 @@ impl<'a> Decision<'a> {
 
 /// A record read back from the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Recorded {
+pub struct ParsedAuditRecord {
     /// The time of the record, in RFC 3339 format and UTC.
     pub time: String,
     /// The principal if the log's layout records it, and otherwise the user.
@@ -275,11 +275,11 @@ pub struct Recorded {
 
 /// The audit records found for one znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RecordsOfZnode {
+pub struct ZnodeAuditRecords {
     /// The records, newest first.
-    pub newest: Vec<Recorded>,
+    pub newest: Vec<ParsedAuditRecord>,
     /// Whether the search stopped early, so that older records may exist.
-    pub cut: bool,
+    pub truncated: bool,
 }
 
 #[cfg(test)]
@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_are_told_from_failures() {
+    fn denials_are_distinguished_from_failures() {
         for code in crate::error::ALL {
             let expected = match code {
                 Code::Ok => Outcome::Ok,

@@ -49,7 +49,7 @@ pub struct Element<'a> {
 
 impl<'a> Element<'a> {
     /// Returns a reader over the nested elements.
-    pub fn inside(&self) -> Der<'a> {
+    pub fn children(&self) -> Der<'a> {
         Der(self.value)
     }
 
@@ -150,7 +150,7 @@ mod tests {
         let mut der = Der(&[0x30, 3, 2, 1, 5, 4, 0]);
         let sequence = der.expect(SEQUENCE).unwrap();
         assert!(sequence.is_constructed());
-        assert_eq!(sequence.inside().expect(INTEGER).unwrap().value, [5]);
+        assert_eq!(sequence.children().expect(INTEGER).unwrap().value, [5]);
         assert_eq!(der.expect(INTEGER), Err(Malformed));
         assert_eq!(der.optional(OCTET_STRING).unwrap().whole, [4, 0]);
         assert!(der.is_empty());
@@ -165,7 +165,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_end_somewhere(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn reading_arbitrary_bytes_terminates(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let mut der = Der(&bytes);
             let mut read = 0;
             while let Ok(element) = der.element() {

@@ -95,7 +95,7 @@ const MONTHS: [&str; 12] =
 pub fn java_date(millis: i64) -> String {
     let seconds = millis.div_euclid(1000);
     let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let (year, month, date) = civil(day);
+    let (year, month, date) = civil_from_days(day);
     let name = |table: &[&'static str], i: i64| {
         usize::try_from(i).ok().and_then(|i| table.get(i).copied()).unwrap_or("?")
     };
@@ -113,7 +113,7 @@ pub fn java_date(millis: i64) -> String {
 pub fn java_iso8601(millis: i64) -> String {
     let seconds = millis.div_euclid(1000);
     let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let (year, month, date) = civil(day);
+    let (year, month, date) = civil_from_days(day);
     format!(
         "{year:04}-{month:02}-{date:02} {:02}:{:02}:{:02},{:03}",
         second / 3600,
@@ -138,7 +138,7 @@ pub fn iso8601_to_rfc3339(time: &str) -> String {
 ///
 /// The calculation uses 400-year eras and years that begin on 1 March, which puts the leap day at the end of
 /// the year.
-fn civil(days: i64) -> (i64, i64, i64) {
+fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let shifted = days.saturating_add(719_468);
     let era = shifted.div_euclid(146_097);
     let day_of_era = shifted.rem_euclid(146_097);

@@ -142,7 +142,10 @@ pub const ALL: &[(&str, &str)] = &[
     ("cut-at-damage", "a truncation mistakes a damaged record for the end of the log (ZOOKEEPER-3701)"),
     ("neighbours-behind-damage", "transactions after a damaged log record are reported as nonexistent"),
     ("record-sum-ignored", "the checksum of a log record is not compared"),
-    ("failed-sync-forgotten", "data left in the page cache by a failed sync counts as durable after a restart"),
+    (
+        "failed-sync-forgotten",
+        "data left in the page cache by a failed sync counts as durable after a restart",
+    ),
     ("damaged-snapshot-skipped", "recovery uses an older snapshot although the logs after it are missing"),
     ("snapshot-sum-ignored", "the checksum of a snapshot is not compared"),
     ("observer-unlogged", "an observer applies without logging"),

@@ -28,7 +28,7 @@ pub fn is_at_or_below(path: &str, top: &str) -> bool {
 /// Validates a path. Characters outside the Basic Multilingual Plane are rejected, because ZooKeeper sees
 /// them as surrogate pairs and forbids those.
 pub fn validate(path: &str) -> Result<(), PathError> {
-    if is_usual(path.as_bytes()) {
+    if is_simple_ascii_path(path.as_bytes()) {
         return Ok(());
     }
     if path.is_empty() {
@@ -58,7 +58,7 @@ pub fn validate(path: &str) -> Result<(), PathError> {
 
 /// The fast path of [`validate`], with a branch-free loop. Returns `true` for a valid path of printable ASCII
 /// in which no component starts with a dot. If it returns `false`, the path needs the full check.
-fn is_usual(path: &[u8]) -> bool {
+fn is_simple_ascii_path(path: &[u8]) -> bool {
     let [b'/', rest @ ..] = path else { return false };
     let [.., last] = rest else { return false };
     let pairs = path.iter().zip(rest);
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_znode_lies_below_those_that_begin_its_path() {
+    fn is_at_or_below_compares_whole_components() {
         assert!(is_at_or_below("/a/b", "/a") && is_at_or_below("/a", "/a") && is_at_or_below("/x", "/"));
         assert!(!is_at_or_below("/ab", "/a") && !is_at_or_below("/", "/a"));
     }

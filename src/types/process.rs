@@ -3,7 +3,7 @@
 
 /// The resource usage of the process at one point in time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct ProcessFigures {
+pub struct ProcessStats {
     /// Total user and system CPU time, in seconds.
     pub cpu_seconds: Option<f64>,
     /// The start time of the process, in seconds since the Unix epoch.

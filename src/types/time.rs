@@ -68,7 +68,7 @@ pub struct OnceEvery(AtomicU64);
 
 impl OnceEvery {
     /// Returns `true`, and starts a new interval of `ms` milliseconds, if the previous interval has ended.
-    pub fn passes(&self, now: Instant, ms: u64) -> bool {
+    pub fn try_acquire(&self, now: Instant, ms: u64) -> bool {
         let (next, now) = (self.0.load(Relaxed), now.millis());
         now >= next && self.0.compare_exchange(next, now.saturating_add(ms), Relaxed, Relaxed).is_ok()
     }

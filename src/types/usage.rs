@@ -47,6 +47,6 @@ pub fn list_reply_bytes(children: u64, name_bytes: u64) -> u64 {
 }
 
 /// Returns whether a size has reached 80% of `jute.maxbuffer`.
-pub fn is_near(bytes: u64, max_buffer: u64) -> bool {
+pub fn is_near_max_buffer(bytes: u64, max_buffer: u64) -> bool {
     bytes.saturating_mul(100) >= max_buffer.saturating_mul(80)
 }

@@ -13,17 +13,17 @@ use hashbrown::HashTable;
 const SHARDS: usize = 1024;
 
 /// A shard is shrunk only if its capacity is greater than this.
-const SMALL: usize = 64;
+const SHRINK_THRESHOLD: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct TaggedRecord {
     number: u32,
     tag: u32,
 }
 
 #[derive(Debug)]
 pub(super) struct Index {
-    shards: Vec<HashTable<Entry>>,
+    shards: Vec<HashTable<TaggedRecord>>,
     len: usize,
 }
 
@@ -58,7 +58,7 @@ impl Index {
 
     /// Inserts a record number. The caller must ensure that its key is not in the index yet.
     pub(super) fn insert(&mut self, hash: u64, number: u32) {
-        let entry = Entry { number, tag: hash as u32 };
+        let entry = TaggedRecord { number, tag: hash as u32 };
         self.shards[shard(hash)].insert_unique(spread(entry.tag), entry, |e| spread(e.tag));
         self.len += 1;
     }
@@ -71,7 +71,7 @@ impl Index {
         };
         entry.remove();
         self.len -= 1;
-        if shard.capacity() > SMALL && shard.len() < shard.capacity() / 8 {
+        if shard.capacity() > SHRINK_THRESHOLD && shard.len() < shard.capacity() / 8 {
             shard.shrink_to(shard.len() * 2, |e| spread(e.tag));
         }
     }
@@ -90,12 +90,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_grew_by_a_crowd_shrinks_when_it_is_gone() {
+    fn shards_shrink_after_their_entries_are_removed() {
         let hash = |number: u32| u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut index = Index::new();
         (0..400_000).for_each(|number| index.insert(hash(number), number));
         assert!((0..400_000).all(|number| index.find(hash(number), |n| n == number) == Some(number)));
         (0..400_000).for_each(|number| index.remove(hash(number), number));
-        assert!(index.len() == 0 && index.capacity() <= SHARDS * SMALL, "{}", index.capacity());
+        assert!(index.len() == 0 && index.capacity() <= SHARDS * SHRINK_THRESHOLD, "{}", index.capacity());
     }
 }

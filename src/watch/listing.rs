@@ -13,7 +13,7 @@ use crate::types::ConnId;
 /// One entry of a listing. In a listing by path, each path is followed by the connections that watch it. In a
 /// listing by connection, each connection is followed by the paths that it watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Listed {
+pub enum ListingEntry {
     /// A watched path.
     Path(Box<str>),
     /// A watching connection.
@@ -27,25 +27,25 @@ pub struct Listing {
     /// The record number of the next path or connection to list.
     next: u32,
     /// The connection whose paths are currently being listed.
-    within: Option<ConnId>,
+    current_conn: Option<ConnId>,
 }
 
 impl Listing {
     /// Starts a listing of paths, each followed by the connections that watch it.
     pub fn by_path() -> Listing {
-        Listing { by_path: true, next: 0, within: None }
+        Listing { by_path: true, next: 0, current_conn: None }
     }
 
     /// Starts a listing of connections, each followed by the paths that it watches. Only one such listing may
     /// be in progress at a time, because the table has a single cursor.
     pub fn by_connection() -> Listing {
-        Listing { by_path: false, next: 0, within: None }
+        Listing { by_path: false, next: 0, current_conn: None }
     }
 }
 
 impl Watches {
     /// Appends the next batch of about `limit` entries to `out`. Returns whether there are more.
-    pub fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<Listed>) -> bool {
+    pub fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<ListingEntry>) -> bool {
         let enough = out.len() + limit;
         let end = if listing.by_path { self.data.paths_end() } else { self.conns.end() };
         // Bound the iterations as well as the output, because skipping unused record numbers also takes time.
@@ -63,38 +63,38 @@ impl Watches {
         listing.next < end
     }
 
-    fn list_path(&self, path: u32, out: &mut Vec<Listed>) {
+    fn list_path(&self, path: u32, out: &mut Vec<ListingEntry>) {
         if let Some((path, conns)) = self.data.watchers(&self.conns, path) {
-            out.push(Listed::Path(path.into()));
-            out.extend(conns.into_iter().map(Listed::Conn));
+            out.push(ListingEntry::Path(path.into()));
+            out.extend(conns.into_iter().map(ListingEntry::Conn));
         }
     }
 
     /// Starts or continues listing the paths of the connection at `listing.next`. Returns whether it may have
     /// more paths.
-    fn list_connection(&mut self, listing: &mut Listing, enough: usize, out: &mut Vec<Listed>) -> bool {
+    fn list_connection(&mut self, listing: &mut Listing, enough: usize, out: &mut Vec<ListingEntry>) -> bool {
         let conn = self.conns.get(listing.next).filter(|conn| conn.alive && conn.held[DATA].listed);
-        match (conn, listing.within) {
+        match (conn, listing.current_conn) {
             (Some(conn), Some(within)) if conn.id == within => {}
             (Some(conn), None) => {
                 self.data.begin_listing(&conn.held[DATA]);
-                listing.within = Some(conn.id);
-                out.push(Listed::Conn(conn.id));
+                listing.current_conn = Some(conn.id);
+                out.push(ListingEntry::Conn(conn.id));
             }
             // There is nothing to list here: the record is unused, or its connection has closed. If a
             // different connection has taken over the record, it arrived after the listing began and may be
             // skipped.
             _ => {
-                listing.within = None;
+                listing.current_conn = None;
                 return false;
             }
         }
         while out.len() < enough {
             let Some(path) = self.data.next_listed() else {
-                listing.within = None;
+                listing.current_conn = None;
                 return false;
             };
-            out.push(Listed::Path(path.into()));
+            out.push(ListingEntry::Path(path.into()));
         }
         true
     }

@@ -20,7 +20,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use listing::{Listed, Listing};
+pub use listing::{Listing, ListingEntry};
 
 use crate::limits::{WATCHES_SWEPT_PER_ADD, WATCHES_SWEPT_PER_REMOVAL};
 use crate::proto::{EventKind, WatcherType};
@@ -30,7 +30,7 @@ use index::Index;
 use slab::Slab;
 use std::hash::BuildHasher;
 use std::num::NonZeroU8;
-use table::{Held, Table, Watcher};
+use table::{ConnWatches, WatchTable, Watcher};
 
 /// The kind of watch to register.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,8 +74,8 @@ const CHILD: usize = 1;
 /// All watches registered on this server.
 #[derive(Debug)]
 pub struct Watches {
-    data: Table,
-    child: Table,
+    data: WatchTable,
+    child: WatchTable,
     conns: Slab<Watcher>,
     /// Finds the record of a live connection in `conns` by its `ConnId`.
     by_id: Index,
@@ -87,7 +87,7 @@ pub struct Watches {
     /// Incremented for each triggered event. See [`Watcher::notified_round`].
     round: u64,
     /// Number of dead connections' watches to sweep each time a watch or a connection is removed.
-    pace: usize,
+    sweep_per_removal: usize,
     /// See [`Watches::take_swept`].
     swept: u64,
 }
@@ -108,21 +108,21 @@ impl Watches {
     /// in the hash tables.
     pub fn with_seed(seed: u64) -> Watches {
         Watches {
-            data: Table::new(DATA, seed),
-            child: Table::new(CHILD, seed),
+            data: WatchTable::new(DATA, seed),
+            child: WatchTable::new(CHILD, seed),
             conns: Slab::new(),
             by_id: Index::new(),
             dead: Vec::new(),
             state: FixedState::with_seed(seed),
             round: 0,
-            pace: WATCHES_SWEPT_PER_REMOVAL,
+            sweep_per_removal: WATCHES_SWEPT_PER_REMOVAL,
             swept: 0,
         }
     }
 
     /// Registers a watch. Registering the same watch again has no effect.
     pub fn add(&mut self, conn: ConnId, path: &str, kind: WatchKind) {
-        self.sweep(self.pace.min(WATCHES_SWEPT_PER_ADD));
+        self.sweep(self.sweep_per_removal.min(WATCHES_SWEPT_PER_ADD));
         let watcher = self.watcher(conn);
         let (data, child) = match kind {
             WatchKind::Data => (mode::STANDARD, 0),
@@ -148,7 +148,7 @@ impl Watches {
     /// Removes the connection's watches of this type on `path` (`removeWatches`). Returns whether there were
     /// any.
     pub fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
-        self.sweep(self.pace);
+        self.sweep(self.sweep_per_removal);
         let Some(watcher) = self.find(conn) else { return false };
         let (data, child) = modes(kind);
         let from_child = self.child.remove(&mut self.conns, watcher, path, child);
@@ -171,11 +171,11 @@ impl Watches {
             self.child.forget(&mut record.held[CHILD]);
             self.dead.push(watcher);
         }
-        self.sweep(self.pace);
+        self.sweep(self.sweep_per_removal);
     }
 
     /// Returns whether dead connections remain for [`Watches::sweep`] to clean up.
-    pub fn is_unswept(&self) -> bool {
+    pub fn needs_sweep(&self) -> bool {
         !self.dead.is_empty()
     }
 
@@ -215,8 +215,8 @@ impl Watches {
         // A connection can match more than once: in both tables, or through recursive watches on several
         // ancestors. The round number ensures that it is notified only once.
         let mut tell = |watcher: &mut Watcher| {
-            if watcher.told != round {
-                watcher.told = round;
+            if watcher.notified_round != round {
+                watcher.notified_round = round;
                 hit(watcher.id);
             }
         };
@@ -241,7 +241,7 @@ impl Watches {
 
     /// Returns the number of watches that a connection has in both tables.
     pub fn count_of(&self, conn: ConnId) -> usize {
-        self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(Held::count).sum())
+        self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(ConnWatches::count).sum())
     }
 
     /// Returns the statistics of the data table (`wchs`).
@@ -266,7 +266,7 @@ impl Watches {
         if let Some(watcher) = self.find(conn) {
             return watcher;
         }
-        let record = Watcher { id: conn, told: 0, alive: true, held: [Held::NOTHING; 2] };
+        let record = Watcher { id: conn, notified_round: 0, alive: true, held: [ConnWatches::EMPTY; 2] };
         let watcher = self.conns.insert(record);
         self.by_id.insert(self.hash(conn), watcher);
         watcher

@@ -13,27 +13,27 @@ const SEGMENT: usize = 4096;
 pub(super) const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
-pub(super) enum Slot<T> {
+pub(super) enum SlabSlot<T> {
     Used(T),
     /// A free slot. It holds the index of the next free slot in the segment, or [`NONE`] if it is the last.
     Free(u32),
 }
 
 #[derive(Debug)]
-struct Segment<T> {
-    slots: Vec<Slot<T>>,
+struct SlabSegment<T> {
+    slots: Vec<SlabSlot<T>>,
     /// Index of the first free slot, or [`NONE`].
     free: u32,
     used: usize,
 }
 
-impl<T> Segment<T> {
-    const EMPTY: Segment<T> = Segment { slots: Vec::new(), free: NONE, used: 0 };
+impl<T> SlabSegment<T> {
+    const EMPTY: SlabSegment<T> = SlabSegment { slots: Vec::new(), free: NONE, used: 0 };
 }
 
 #[derive(Debug)]
 pub(super) struct Slab<T> {
-    segments: Vec<Segment<T>>,
+    segments: Vec<SlabSegment<T>>,
     /// Indexes of the segments that are not full, without duplicates. New records go into the last one.
     open: Vec<u32>,
 }
@@ -48,7 +48,7 @@ impl<T> Slab<T> {
         let number = match self.open.last() {
             Some(&number) => number,
             None => {
-                self.segments.push(Segment::EMPTY);
+                self.segments.push(SlabSegment::EMPTY);
                 let number = self.segments.len() as u32 - 1;
                 self.open.push(number);
                 number
@@ -56,11 +56,12 @@ impl<T> Slab<T> {
         };
         let segment = &mut self.segments[number as usize];
         let slot = if segment.free == NONE {
-            segment.slots.push(Slot::Used(record));
+            segment.slots.push(SlabSlot::Used(record));
             segment.slots.len() as u32 - 1
         } else {
             let slot = segment.free;
-            let Slot::Free(next) = std::mem::replace(&mut segment.slots[slot as usize], Slot::Used(record))
+            let SlabSlot::Free(next) =
+                std::mem::replace(&mut segment.slots[slot as usize], SlabSlot::Used(record))
             else {
                 panic!("a record in the list of free slots");
             };
@@ -79,8 +80,8 @@ impl<T> Slab<T> {
     pub(super) fn remove(&mut self, number: u32) -> T {
         let (at, slot) = (number / SEGMENT as u32, number % SEGMENT as u32);
         let segment = &mut self.segments[at as usize];
-        let free = Slot::Free(segment.free);
-        let Slot::Used(record) = std::mem::replace(&mut segment.slots[slot as usize], free) else {
+        let free = SlabSlot::Free(segment.free);
+        let SlabSlot::Used(record) = std::mem::replace(&mut segment.slots[slot as usize], free) else {
             panic!("record {number} was removed before");
         };
         segment.free = slot;
@@ -90,18 +91,18 @@ impl<T> Slab<T> {
         // this role may be empty, and no longer needs to keep its memory.
         if left == SEGMENT - 1 {
             self.open.push(at);
-            next.into_iter().for_each(|next| self.give_back(next));
+            next.into_iter().for_each(|next| self.free_if_empty(next));
         } else if next != Some(at) {
-            self.give_back(at);
+            self.free_if_empty(at);
         }
         record
     }
 
     /// Frees the memory of a segment if it contains no records.
-    fn give_back(&mut self, segment: u32) {
+    fn free_if_empty(&mut self, segment: u32) {
         let segment = &mut self.segments[segment as usize];
         if segment.used == 0 {
-            *segment = Segment::EMPTY;
+            *segment = SlabSegment::EMPTY;
         }
     }
 
@@ -114,8 +115,8 @@ impl<T> Slab<T> {
     pub(super) fn get(&self, number: u32) -> Option<&T> {
         let segment = self.segments.get(number as usize / SEGMENT)?;
         match segment.slots.get(number as usize % SEGMENT)? {
-            Slot::Used(record) => Some(record),
-            Slot::Free(_) => None,
+            SlabSlot::Used(record) => Some(record),
+            SlabSlot::Free(_) => None,
         }
     }
 }
@@ -126,8 +127,8 @@ impl<T> std::ops::Index<u32> for Slab<T> {
     #[inline]
     fn index(&self, number: u32) -> &T {
         match &self.segments[number as usize / SEGMENT].slots[number as usize % SEGMENT] {
-            Slot::Used(record) => record,
-            Slot::Free(_) => panic!("record {number} was removed"),
+            SlabSlot::Used(record) => record,
+            SlabSlot::Free(_) => panic!("record {number} was removed"),
         }
     }
 }
@@ -136,8 +137,8 @@ impl<T> std::ops::IndexMut<u32> for Slab<T> {
     #[inline]
     fn index_mut(&mut self, number: u32) -> &mut T {
         match &mut self.segments[number as usize / SEGMENT].slots[number as usize % SEGMENT] {
-            Slot::Used(record) => record,
-            Slot::Free(_) => panic!("record {number} was removed"),
+            SlabSlot::Used(record) => record,
+            SlabSlot::Free(_) => panic!("record {number} was removed"),
         }
     }
 }

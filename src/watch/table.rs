@@ -14,7 +14,7 @@
 
 use super::index::Index;
 use super::mode;
-use super::slab::{NONE, Slab, Slot};
+use super::slab::{NONE, Slab, SlabSlot};
 use crate::types::{ConnId, mutant};
 use foldhash::fast::FixedState;
 use std::hash::{BuildHasher, Hasher};
@@ -26,16 +26,16 @@ pub(super) struct Watcher {
     pub(super) id: ConnId,
     /// The last round (one per triggered event) in which this connection was notified. It prevents a second
     /// notification for the same event.
-    pub(super) told: u64,
+    pub(super) notified_round: u64,
     /// Whether the connection is still open. The watches of a dead connection never fire.
     pub(super) alive: bool,
     /// The connection's watches in the data table and in the child table.
-    pub(super) held: [Held; 2],
+    pub(super) held: [ConnWatches; 2],
 }
 
 /// The list head and the counts of one connection's watches in one table.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Held {
+pub(super) struct ConnWatches {
     first: u32,
     watches: u32,
     recursive: u32,
@@ -43,8 +43,9 @@ pub(super) struct Held {
     pub(super) listed: bool,
 }
 
-impl Held {
-    pub(super) const NOTHING: Held = Held { first: NONE, watches: 0, recursive: 0, listed: false };
+impl ConnWatches {
+    pub(super) const EMPTY: ConnWatches =
+        ConnWatches { first: NONE, watches: 0, recursive: 0, listed: false };
 
     pub(super) fn count(&self) -> usize {
         self.watches as usize
@@ -65,7 +66,8 @@ struct Watch {
     modes: NonZeroU8,
 }
 
-const _: () = assert!(size_of::<Slot<Watch>>() <= 28, "ten million watches are 280 MB before their paths");
+const _: () =
+    assert!(size_of::<SlabSlot<Watch>>() <= 28, "ten million watches are 280 MB before their paths");
 
 #[derive(Debug)]
 struct Path {
@@ -74,10 +76,10 @@ struct Path {
     last: u32,
 }
 
-const _: () = assert!(size_of::<Slot<Path>>() <= 24);
+const _: () = assert!(size_of::<SlabSlot<Path>>() <= 24);
 
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct WatchTable {
     /// The index of this table in [`Watcher::held`].
     side: usize,
     state: FixedState,
@@ -95,9 +97,9 @@ pub(super) struct Table {
     cursor: u32,
 }
 
-impl Table {
-    pub(super) fn new(side: usize, seed: u64) -> Table {
-        Table {
+impl WatchTable {
+    pub(super) fn new(side: usize, seed: u64) -> WatchTable {
+        WatchTable {
             side,
             state: FixedState::with_seed(seed),
             watches: Slab::new(),
@@ -164,7 +166,7 @@ impl Table {
         else {
             return false;
         };
-        self.take_modes(conns, watch, modes);
+        self.clear_modes(conns, watch, modes);
         let held = &mut conns[conn].held[self.side];
         if held.watches == 0 {
             self.listed -= usize::from(held.listed);
@@ -175,7 +177,7 @@ impl Table {
 
     /// Subtracts the watches of a closed connection from the table's counts, in constant time. The watches
     /// themselves stay in the lists.
-    pub(super) fn forget(&mut self, held: &mut Held) {
+    pub(super) fn forget(&mut self, held: &mut ConnWatches) {
         self.live -= held.watches as usize;
         self.recursive -= held.recursive as usize;
         self.listed -= usize::from(held.listed);
@@ -213,7 +215,7 @@ impl Table {
             }
             tell(watcher);
             if watch.modes.get() & mode::STANDARD != 0 && !mutant::on("one-shot-stays") {
-                self.take_modes(conns, number, mode::STANDARD);
+                self.clear_modes(conns, number, mode::STANDARD);
             }
         }
         if self.recursive == 0 {
@@ -260,7 +262,7 @@ impl Table {
     }
 
     /// Moves the listing cursor to the first of a connection's watches.
-    pub(super) fn begin_listing(&mut self, held: &Held) {
+    pub(super) fn begin_listing(&mut self, held: &ConnWatches) {
         self.cursor = held.first;
     }
 
@@ -308,7 +310,7 @@ impl Table {
         path
     }
 
-    fn new_watch(&mut self, held: &mut Held, path: u32, conn: u32, modes: NonZeroU8) {
+    fn new_watch(&mut self, held: &mut ConnWatches, path: u32, conn: u32, modes: NonZeroU8) {
         let on = &mut self.paths[path];
         let watch = Watch {
             path,
@@ -334,7 +336,7 @@ impl Table {
     }
 
     /// Removes `modes` from a watch of a live connection, and removes the watch if it has no modes left.
-    fn take_modes(&mut self, conns: &mut Slab<Watcher>, number: u32, modes: u8) {
+    fn clear_modes(&mut self, conns: &mut Slab<Watcher>, number: u32, modes: u8) {
         let watch = &mut self.watches[number];
         if watch.modes.get() & modes & mode::RECURSIVE != 0 {
             self.recursive -= 1;
@@ -388,7 +390,7 @@ impl Table {
 }
 
 #[cfg(test)]
-impl Table {
+impl WatchTable {
     /// Returns the number of watch and path records for which memory is allocated.
     pub(super) fn capacity(&self) -> usize {
         self.watches.capacity() + self.paths.capacity()

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The model of one table: the watch modes by path and connection.
-type Plain = BTreeMap<(String, u64), BTreeSet<Mode>>;
+type ModelTable = BTreeMap<(String, u64), BTreeSet<Mode>>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Mode {
@@ -17,8 +17,8 @@ enum Mode {
 
 #[derive(Default)]
 struct Naive {
-    data: Plain,
-    child: Plain,
+    data: ModelTable,
+    child: ModelTable,
     /// The connections that the summary counts, including those whose data watches have all fired.
     listed: BTreeSet<u64>,
 }
@@ -27,7 +27,7 @@ fn at_or_above(watched: &str, path: &str) -> bool {
     watched == path || (watched == "/" && path.starts_with('/')) || path.starts_with(&format!("{watched}/"))
 }
 
-fn tell(table: &mut Plain, path: &str) -> BTreeSet<u64> {
+fn fire(table: &mut ModelTable, path: &str) -> BTreeSet<u64> {
     let mut told = BTreeSet::new();
     for ((watched, conn), modes) in table.iter_mut() {
         if watched == path || (modes.contains(&Mode::Recursive) && at_or_above(watched, path)) {
@@ -41,7 +41,7 @@ fn tell(table: &mut Plain, path: &str) -> BTreeSet<u64> {
     told
 }
 
-fn take(table: &mut Plain, path: &str, conn: u64, modes: &[Mode]) -> bool {
+fn take(table: &mut ModelTable, path: &str, conn: u64, modes: &[Mode]) -> bool {
     let Some(set) = table.get_mut(&(path.to_owned(), conn)) else { return false };
     let before = set.len();
     set.retain(|m| !modes.contains(m));
@@ -51,7 +51,7 @@ fn take(table: &mut Plain, path: &str, conn: u64, modes: &[Mode]) -> bool {
 }
 
 /// Returns the modes in the data table and in the child table that a watcher type refers to.
-fn meant(kind: WatcherType) -> (&'static [Mode], &'static [Mode]) {
+fn modes_of(kind: WatcherType) -> (&'static [Mode], &'static [Mode]) {
     use Mode::*;
     match kind {
         WatcherType::Data => (&[Standard], &[]),
@@ -82,18 +82,18 @@ impl Naive {
 
     fn trigger(&mut self, kind: EventKind, path: &str) -> BTreeSet<u64> {
         match kind {
-            EventKind::Created | EventKind::DataChanged => tell(&mut self.data, path),
-            EventKind::ChildrenChanged => tell(&mut self.child, path),
+            EventKind::Created | EventKind::DataChanged => fire(&mut self.data, path),
+            EventKind::ChildrenChanged => fire(&mut self.child, path),
             EventKind::Deleted => {
-                let mut told = tell(&mut self.data, path);
-                told.extend(tell(&mut self.child, path));
+                let mut told = fire(&mut self.data, path);
+                told.extend(fire(&mut self.child, path));
                 told
             }
         }
     }
 
     fn remove(&mut self, conn: u64, path: &str, kind: WatcherType) -> bool {
-        let (data, child) = meant(kind);
+        let (data, child) = modes_of(kind);
         let from_data = take(&mut self.data, path, conn, data);
         let from_child = take(&mut self.child, path, conn, child);
         if from_data && !self.data.keys().any(|(_, c)| *c == conn) {
@@ -104,10 +104,10 @@ impl Naive {
 
     fn check(&self, conn: u64, path: &str, kind: WatcherType) -> bool {
         let key = (path.to_owned(), conn);
-        let has = |table: &Plain, modes: &[Mode]| {
+        let has = |table: &ModelTable, modes: &[Mode]| {
             table.get(&key).is_some_and(|set| modes.iter().any(|m| set.contains(m)))
         };
-        let (data, child) = meant(kind);
+        let (data, child) = modes_of(kind);
         has(&self.data, data) || has(&self.child, child)
     }
 
@@ -122,7 +122,7 @@ impl Naive {
         assert_eq!(watches.is_empty(), watches.count() == 0);
         let pairs: BTreeSet<(String, u64)> = self.data.keys().cloned().collect();
         let by_path = listed(watches, Listing::by_path(), portion);
-        let path = |entry: &Listed| matches!(entry, Listed::Path(_));
+        let path = |entry: &ListingEntry| matches!(entry, ListingEntry::Path(_));
         assert!(by_path.chunk_by(|a, b| path(a) || !path(b)).all(|group| group.len() > 1), "{by_path:?}");
         assert_eq!(paired(&by_path, true), pairs);
         let by_conn = listed(watches, Listing::by_connection(), portion);
@@ -142,25 +142,25 @@ impl Naive {
     }
 }
 
-fn conn(entry: &Listed) -> Option<u64> {
-    if let Listed::Conn(id) = entry { Some(id.0) } else { None }
+fn conn(entry: &ListingEntry) -> Option<u64> {
+    if let ListingEntry::Conn(id) = entry { Some(id.0) } else { None }
 }
 
-fn listed(watches: &mut Watches, mut listing: Listing, portion: usize) -> Vec<Listed> {
+fn listed(watches: &mut Watches, mut listing: Listing, portion: usize) -> Vec<ListingEntry> {
     let mut all = Vec::new();
     while watches.list(&mut listing, portion, &mut all) {}
     all
 }
 
 /// Converts a listing to a set of (path, connection) pairs, and asserts that no pair appears twice.
-fn paired(entries: &[Listed], path_first: bool) -> BTreeSet<(String, u64)> {
+fn paired(entries: &[ListingEntry], path_first: bool) -> BTreeSet<(String, u64)> {
     let (mut path, mut id, mut pairs) = (String::new(), 0, BTreeSet::new());
     for entry in entries {
         match entry {
-            Listed::Path(text) => path = text.to_string(),
-            Listed::Conn(conn) => id = conn.0,
+            ListingEntry::Path(text) => path = text.to_string(),
+            ListingEntry::Conn(conn) => id = conn.0,
         }
-        if matches!(entry, Listed::Conn(_)) == path_first {
+        if matches!(entry, ListingEntry::Conn(_)) == path_first {
             assert!(pairs.insert((path.clone(), id)), "listed twice: {entry:?}");
         }
     }
@@ -214,7 +214,7 @@ proptest! {
         pace in 0usize..3,
         portion in 1usize..9,
     ) {
-        let (mut watches, mut naive) = (Watches { pace, ..Watches::new() }, Naive::default());
+        let (mut watches, mut naive) = (Watches { sweep_per_removal: pace, ..Watches::new() }, Naive::default());
         for step in steps {
             match step {
                 Step::Add(c, p, k) => {
@@ -254,7 +254,7 @@ proptest! {
 }
 
 #[test]
-fn a_deletion_tells_data_and_child_watch_of_one_connection_once() {
+fn a_deletion_notifies_a_connection_with_data_and_child_watches_once() {
     let mut w = Watches::new();
     w.add(ConnId(1), "/a", WatchKind::Data);
     w.add(ConnId(1), "/a", WatchKind::Child);
@@ -293,7 +293,7 @@ fn a_hundred_thousand_watchers_of_one_path_close_one_by_one() {
 
 /// Returns a registry in which a connection with many watches has just closed.
 fn after_a_large_connection(watches: u64, pace: usize) -> Watches {
-    let mut w = Watches { pace, ..Watches::new() };
+    let mut w = Watches { sweep_per_removal: pace, ..Watches::new() };
     (0..watches).for_each(|i| w.add(ConnId(1), &format!("/n{i}"), WatchKind::Persistent));
     assert!(w.data.capacity() as u64 >= 2 * watches);
     w.remove_connection(ConnId(1));
@@ -301,7 +301,7 @@ fn after_a_large_connection(watches: u64, pace: usize) -> Watches {
 }
 
 #[test]
-fn a_large_connection_ends_at_once_and_its_memory_comes_back_in_portions() {
+fn a_connection_with_many_watches_closes_at_once_and_is_swept_in_batches() {
     let mut w = after_a_large_connection(20_000, 8);
     let left = |w: &Watches| w.data.capacity() + w.child.capacity();
     assert!(w.is_empty() && left(&w) >= 80_000, "closing the connection must not free its watches yet");
@@ -317,7 +317,7 @@ fn a_large_connection_ends_at_once_and_its_memory_comes_back_in_portions() {
 }
 
 #[test]
-fn as_many_new_watches_take_a_large_connection_apart() {
+fn adding_watches_sweeps_those_of_a_closed_connection() {
     let mut w = after_a_large_connection(1000, 8);
     for i in 0..1000 {
         w.add(ConnId(2), &format!("/m{i}"), WatchKind::Persistent);
@@ -328,7 +328,7 @@ fn as_many_new_watches_take_a_large_connection_apart() {
 
 #[test]
 fn a_dead_watch_is_not_revived_by_the_same_connection_path_or_record() {
-    let mut w = Watches { pace: 0, ..Watches::new() };
+    let mut w = Watches { sweep_per_removal: 0, ..Watches::new() };
     w.add(ConnId(1), "/a", WatchKind::Persistent);
     w.add(ConnId(1), "/b", WatchKind::Data);
     w.remove_connection(ConnId(1));
@@ -345,8 +345,8 @@ fn a_dead_watch_is_not_revived_by_the_same_connection_path_or_record() {
 }
 
 #[test]
-fn a_listing_goes_on_past_what_ends_between_its_portions() {
-    let mut w = Watches { pace: 0, ..Watches::new() };
+fn a_listing_survives_removals_between_batches() {
+    let mut w = Watches { sweep_per_removal: 0, ..Watches::new() };
     (0..10).for_each(|i| w.add(ConnId(1), &format!("/n{i}"), WatchKind::Data));
     (2..4).for_each(|conn| w.add(ConnId(conn), "/x", WatchKind::Data));
     let (mut listing, mut out) = (Listing::by_connection(), Vec::new());
@@ -355,15 +355,15 @@ fn a_listing_goes_on_past_what_ends_between_its_portions() {
         assert!(w.remove(ConnId(1), gone, WatcherType::Any));
     }
     assert!(w.list(&mut listing, 1, &mut out));
-    assert_eq!(out.last(), Some(&Listed::Path("/n4".into())));
+    assert_eq!(out.last(), Some(&ListingEntry::Path("/n4".into())));
     w.remove_connection(ConnId(1));
     w.sweep(2);
     while w.list(&mut listing, 1, &mut out) {}
     let rest = [
-        Listed::Conn(ConnId(2)),
-        Listed::Path("/x".into()),
-        Listed::Conn(ConnId(3)),
-        Listed::Path("/x".into()),
+        ListingEntry::Conn(ConnId(2)),
+        ListingEntry::Path("/x".into()),
+        ListingEntry::Conn(ConnId(3)),
+        ListingEntry::Path("/x".into()),
     ];
     assert_eq!(out[5..], rest);
 }

@@ -11,29 +11,29 @@
 //! sessions.
 
 use crate::limits::PENDING_ANSWERS;
-use crate::peer::{Pong, Round};
+use crate::peer::{PingRound, Pong};
 use std::collections::VecDeque;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Answers {
+pub(super) struct PingAnswers {
     last: Option<Pong>,
     /// Answers that have not been vouched for yet, oldest first.
-    pending: VecDeque<Pending>,
+    pending: VecDeque<PendingAnswer>,
     /// The round of the latest answer that can be vouched for.
-    vouched: Option<Round>,
+    vouched: Option<PingRound>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Pending {
+struct PendingAnswer {
     /// The round that the learner answered.
-    answered: Round,
+    answered: PingRound,
     /// The earliest round of the leader whose confirmation allows vouching for this answer.
-    needs: Round,
+    needs: PingRound,
 }
 
-impl Answers {
+impl PingAnswers {
     /// Records an answer, which can be vouched for once the round `needs` is confirmed.
-    pub fn record(&mut self, pong: Pong, needs: Round) {
+    pub fn record(&mut self, pong: Pong, needs: PingRound) {
         if self.last.is_some_and(|last| pong.round < last.round) {
             return;
         }
@@ -43,17 +43,17 @@ impl Answers {
         if self.pending.len() >= PENDING_ANSWERS || self.pending.back().is_some_and(|p| p.needs == needs) {
             self.pending.pop_back();
         }
-        self.pending.push_back(Pending { answered: pong.round, needs });
+        self.pending.push_back(PendingAnswer { answered: pong.round, needs });
     }
 
     /// Records the learner's ACK of NEWLEADER, which counts as its first answer.
-    pub fn record_newleader(&mut self, needs: Round) {
-        self.record(Pong { round: Round::NEWLEADER, is_native: false }, needs);
+    pub fn record_newleader(&mut self, needs: PingRound) {
+        self.record(Pong { round: PingRound::NEWLEADER, is_native: false }, needs);
     }
 
     /// Vouches for the answers that were waiting for round `confirmed` or an earlier one. Returns `true` if
     /// this is the first time that an answer of this learner is vouched for.
-    pub fn confirm(&mut self, confirmed: Round) -> bool {
+    pub fn confirm(&mut self, confirmed: PingRound) -> bool {
         let had_none = self.vouched.is_none();
         while let Some(oldest) = self.pending.front().filter(|p| p.needs <= confirmed) {
             self.vouched = Some(oldest.answered);
@@ -63,8 +63,8 @@ impl Answers {
     }
 
     /// The last round that the learner has answered.
-    pub fn round(&self) -> Round {
-        self.last.map_or(Round::NEWLEADER, |pong| pong.round)
+    pub fn round(&self) -> PingRound {
+        self.last.map_or(PingRound::NEWLEADER, |pong| pong.round)
     }
 
     /// Whether the learner's last answer identified it as an Oxkeeper server.
@@ -72,7 +72,7 @@ impl Answers {
         self.last.is_some_and(|pong| pong.is_native)
     }
 
-    pub fn vouched(&self) -> Option<Round> {
+    pub fn vouched(&self) -> Option<PingRound> {
         self.vouched
     }
 }

@@ -13,13 +13,13 @@
 
 use super::leader::ToLearner;
 use super::types::LogView;
-use super::window::Window;
+use super::window::CommitWindow;
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Zxid, mutant};
 
 /// How a learner is synchronized.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Choice {
+pub(super) enum SyncMode {
     /// DIFF: the learner's history is a prefix of the sender's, so it is sent the transactions after `after`.
     Diff {
         /// The learner's last zxid.
@@ -33,65 +33,65 @@ pub(super) enum Choice {
     },
     /// Undecided: the learner is older than the in-memory window, so the log on disk has to be searched
     /// first.
-    Look,
+    SearchLog,
     /// SNAP: the learner replaces its state with a full snapshot.
     Snapshot,
 }
 
 /// Chooses the mode for a learner whose last zxid is `peer`, using only the in-memory window. The result can
 /// be `SearchLog` only if `from_log` allows reading the log on disk.
-pub(super) fn choose(window: &Window, peer: Zxid, from_log: bool) -> Choice {
+pub(super) fn choose(window: &CommitWindow, peer: Zxid, from_log: bool) -> SyncMode {
     let new_epoch = peer.counter() == 0;
     let (start, end) = (window.start(), window.end());
     if peer.0 < 0 {
         // A learner that does not trust its own data reports a zxid of -1.
-        Choice::Snapshot
+        SyncMode::Snapshot
     } else if peer == end {
-        Choice::Diff { after: peer }
+        SyncMode::Diff { after: peer }
     } else if peer > end {
         // The learner has transactions that are not committed here, so it has to remove them. If some of them
         // are still outstanding on the leader, they are proposed to the learner again afterwards.
         //
         // A zxid with counter 0 is not a transaction. It labels a snapshot that the learner received from an
         // established leader, and a snapshot cannot be truncated.
-        if new_epoch { Choice::Snapshot } else { Choice::Trunc { to: end } }
+        if new_epoch { SyncMode::Snapshot } else { SyncMode::Trunc { to: end } }
     } else if peer >= start {
         let (before, from) = window.around(peer);
-        within(peer, before, from)
+        choose_within_history(peer, before, from)
     } else if from_log {
-        Choice::Look
+        SyncMode::SearchLog
     } else {
-        Choice::Snapshot
+        SyncMode::Snapshot
     }
 }
 
 /// Chooses the mode for a learner whose last zxid is `peer`, using the result of a search in the log on disk.
-pub(super) fn choose_by_log(peer: Zxid, view: &LogView) -> Choice {
+pub(super) fn choose_by_log(peer: Zxid, view: &LogView) -> SyncMode {
     match view.floor {
         Some(floor) if view.affordable && peer.0 >= 0 => match floor == peer {
-            true => Choice::Diff { after: peer },
-            false => within(peer, Some(floor), view.next),
+            true => SyncMode::Diff { after: peer },
+            false => choose_within_history(peer, Some(floor), view.next),
         },
-        _ => Choice::Snapshot,
+        _ => SyncMode::Snapshot,
     }
 }
 
 /// Chooses the mode for a learner whose last zxid, `peer`, is within the range of the sender's history.
 /// `before` is the last transaction before `peer`, and `from` is the first one at or after it.
-fn within(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -> Choice {
+fn choose_within_history(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -> SyncMode {
     match (before, from) {
         // Only one leader assigns the zxids of an epoch, so two histories that contain the same zxid are
         // equal up to it.
-        (_, Some(same)) if same == peer => Choice::Diff { after: peer },
+        (_, Some(same)) if same == peer => SyncMode::Diff { after: peer },
         // The learner has a snapshot from the start of an established epoch, which includes everything that
         // was committed before that epoch.
-        _ if peer.counter() == 0 => Choice::Diff { after: peer },
+        _ if peer.counter() == 0 => SyncMode::Diff { after: peer },
         // The learner's last transaction is not in the sender's history. As in ZooKeeper, TRUNC is used only
         // if that history continues in the same epoch. Otherwise the learner may not have `before` at all,
         // and needs a snapshot.
-        (Some(before), Some(next)) if next.epoch() == peer.epoch() => Choice::Trunc { to: before },
-        (Some(_), _) if mutant::on("diff-for-foreign-tail") => Choice::Diff { after: peer },
-        _ => Choice::Snapshot,
+        (Some(before), Some(next)) if next.epoch() == peer.epoch() => SyncMode::Trunc { to: before },
+        (Some(_), _) if mutant::on("diff-for-foreign-tail") => SyncMode::Diff { after: peer },
+        _ => SyncMode::Snapshot,
     }
 }
 
@@ -99,12 +99,12 @@ fn within(peer: Zxid, before: Option<Zxid>, from: Option<Zxid>) -> Choice {
 ///
 /// If the log on disk was searched, `floor` is the zxid after which it has to be read. The log supplies the
 /// transactions up to the start of the window, and the window supplies the rest.
-pub(super) fn stream(window: &Window, choice: Choice, floor: Option<Zxid>) -> Vec<ToLearner> {
+pub(super) fn sync_stream(window: &CommitWindow, choice: SyncMode, floor: Option<Zxid>) -> Vec<ToLearner> {
     let committed = window.end();
     let (first, mut from) = match choice {
-        Choice::Snapshot | Choice::Look => return vec![ToLearner::Snapshot { zxid: committed }],
-        Choice::Diff { after } => (Packet::bare(PacketKind::Diff, committed), after),
-        Choice::Trunc { to } => (Packet::bare(PacketKind::Trunc, to), to),
+        SyncMode::Snapshot | SyncMode::SearchLog => return vec![ToLearner::Snapshot { zxid: committed }],
+        SyncMode::Diff { after } => (Packet::bare(PacketKind::Diff, committed), after),
+        SyncMode::Trunc { to } => (Packet::bare(PacketKind::Trunc, to), to),
     };
     let mut items = vec![ToLearner::Packet(first)];
     if let Some(after) = floor.filter(|floor| *floor < window.start()) {
@@ -129,59 +129,59 @@ mod tests {
         Zxid::new(epoch, counter)
     }
 
-    fn window(zxids: &[Zxid]) -> Window {
+    fn window(zxids: &[Zxid]) -> CommitWindow {
         let entries: Vec<_> = zxids.iter().map(|z| Proposal { zxid: *z, bytes: Bytes::new() }).collect();
-        Window::new(500, *zxids.last().unwrap(), entries)
+        CommitWindow::new(500, *zxids.last().unwrap(), entries)
     }
 
     #[test]
-    fn as_java_chooses_within_memory() {
+    fn the_choice_within_the_window_matches_zookeeper() {
         let w = window(&[z(1, 5), z(1, 6), z(2, 1), z(2, 2)]);
         let table = [
-            (z(2, 2), Choice::Diff { after: z(2, 2) }),
-            (z(1, 6), Choice::Diff { after: z(1, 6) }),
-            (z(1, 5), Choice::Diff { after: z(1, 5) }),
-            (z(2, 0), Choice::Diff { after: z(2, 0) }),
-            (z(2, 3), Choice::Trunc { to: z(2, 2) }),
-            (z(3, 4), Choice::Trunc { to: z(2, 2) }),
-            (z(3, 0), Choice::Snapshot),
-            (z(1, 9), Choice::Snapshot),
-            (z(1, 4), Choice::Look),
-            (Zxid::ZERO, Choice::Look),
-            (Zxid(-1), Choice::Snapshot),
+            (z(2, 2), SyncMode::Diff { after: z(2, 2) }),
+            (z(1, 6), SyncMode::Diff { after: z(1, 6) }),
+            (z(1, 5), SyncMode::Diff { after: z(1, 5) }),
+            (z(2, 0), SyncMode::Diff { after: z(2, 0) }),
+            (z(2, 3), SyncMode::Trunc { to: z(2, 2) }),
+            (z(3, 4), SyncMode::Trunc { to: z(2, 2) }),
+            (z(3, 0), SyncMode::Snapshot),
+            (z(1, 9), SyncMode::Snapshot),
+            (z(1, 4), SyncMode::SearchLog),
+            (Zxid::ZERO, SyncMode::SearchLog),
+            (Zxid(-1), SyncMode::Snapshot),
         ];
         for (peer, expected) in table {
             assert_eq!(choose(&w, peer, true), expected, "{peer}");
         }
-        assert_eq!(choose(&w, z(1, 4), false), Choice::Snapshot);
+        assert_eq!(choose(&w, z(1, 4), false), SyncMode::Snapshot);
     }
 
     #[test]
-    fn an_empty_window_is_its_end() {
-        let w = Window::new(500, z(2, 7), Vec::new());
-        assert_eq!(choose(&w, z(2, 7), true), Choice::Diff { after: z(2, 7) });
-        assert_eq!(choose(&w, z(2, 8), true), Choice::Trunc { to: z(2, 7) });
-        assert_eq!(choose(&w, z(2, 6), true), Choice::Look);
+    fn an_empty_window_still_knows_the_last_committed_zxid() {
+        let w = CommitWindow::new(500, z(2, 7), Vec::new());
+        assert_eq!(choose(&w, z(2, 7), true), SyncMode::Diff { after: z(2, 7) });
+        assert_eq!(choose(&w, z(2, 8), true), SyncMode::Trunc { to: z(2, 7) });
+        assert_eq!(choose(&w, z(2, 6), true), SyncMode::SearchLog);
     }
 
     #[test]
-    fn the_log_on_disk_says_more() {
+    fn the_log_on_disk_decides_for_older_learners() {
         let view = |floor: Option<Zxid>, next| LogView { floor, next, affordable: true };
         assert_eq!(
             choose_by_log(z(1, 3), &view(Some(z(1, 3)), Some(z(1, 4)))),
-            Choice::Diff { after: z(1, 3) }
+            SyncMode::Diff { after: z(1, 3) }
         );
         assert_eq!(
             choose_by_log(z(1, 3), &view(Some(z(1, 2)), Some(z(1, 4)))),
-            Choice::Trunc { to: z(1, 2) }
+            SyncMode::Trunc { to: z(1, 2) }
         );
-        assert_eq!(choose_by_log(z(1, 9), &view(Some(z(1, 2)), Some(z(2, 1)))), Choice::Snapshot);
+        assert_eq!(choose_by_log(z(1, 9), &view(Some(z(1, 2)), Some(z(2, 1)))), SyncMode::Snapshot);
         assert_eq!(
             choose_by_log(z(2, 0), &view(Some(z(1, 2)), Some(z(2, 1)))),
-            Choice::Diff { after: z(2, 0) }
+            SyncMode::Diff { after: z(2, 0) }
         );
-        assert_eq!(choose_by_log(z(1, 3), &view(None, Some(z(1, 4)))), Choice::Snapshot);
+        assert_eq!(choose_by_log(z(1, 3), &view(None, Some(z(1, 4)))), SyncMode::Snapshot);
         let dear = LogView { floor: Some(z(1, 3)), next: None, affordable: false };
-        assert_eq!(choose_by_log(z(1, 3), &dear), Choice::Snapshot);
+        assert_eq!(choose_by_log(z(1, 3), &dear), SyncMode::Snapshot);
     }
 }

@@ -35,7 +35,7 @@ pub struct Membership {
 
 /// What a member has to do after a configuration was activated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Activated {
+pub struct ActivationEffect {
     /// The active configuration has changed, so the member has to write it to disk and update its
     /// connections.
     pub changed: bool,
@@ -59,7 +59,7 @@ impl Membership {
         let active = Arc::new(Quorum::new(active));
         let last_seen = last_seen.filter(|_| reconfig).map(|e| Arc::new(Quorum::new(e)));
         let last_seen = last_seen.unwrap_or_else(|| active.clone());
-        let observer = active.observes(me) || (observer && !active.votes(me));
+        let observer = active.is_observer(me) || (observer && !active.is_voter(me));
         Membership { me, reconfig, observer, active, last_seen }
     }
 
@@ -79,7 +79,7 @@ impl Membership {
     }
 
     /// Whether this member is an observer.
-    pub fn observes(&self) -> bool {
+    pub fn is_observer(&self) -> bool {
         self.observer
     }
 
@@ -94,7 +94,7 @@ impl Membership {
     ///
     /// An older version replaces a newer one too, because it means that the current leader does not know the
     /// newer one.
-    pub fn seen(&mut self, ensemble: &Ensemble) -> bool {
+    pub fn record_proposed(&mut self, ensemble: &Ensemble) -> bool {
         let quorum = Quorum::new(ensemble);
         if !self.reconfig || quorum.version() == self.last_seen.version() {
             return false;
@@ -116,26 +116,26 @@ impl Membership {
         led_by: Option<ServerId>,
         designated: Option<ServerId>,
         zxid: Zxid,
-    ) -> Activated {
+    ) -> ActivationEffect {
         let quorum = Arc::new(Quorum::new(ensemble));
         if !self.reconfig || quorum.version() <= self.active.version() {
-            return Activated::default();
+            return ActivationEffect::default();
         }
         let before = std::mem::replace(&mut self.active, quorum.clone());
         if quorum.version() > self.last_seen.version() {
             self.last_seen = quorum.clone();
         }
-        let observer = quorum.observes(self.me);
+        let observer = quorum.is_observer(self.me);
         let part_changes = self.observer != observer;
         self.observer = observer;
         if same_members(&before, &quorum) && !part_changes {
-            return Activated { changed: true, ..Activated::default() };
+            return ActivationEffect { changed: true, ..ActivationEffect::default() };
         }
         // No successor was named. The member stays with its leader if that leader is still a voter at the
         // same addresses and its own role is unchanged. Otherwise it starts an election.
         let Some(designated) = designated else {
-            let moved = led_by.is_none_or(|leader| !same_place(&before, &quorum, leader));
-            return Activated { changed: true, leave: part_changes || moved, next: None };
+            let moved = led_by.is_none_or(|leader| !same_quorum_addresses(&before, &quorum, leader));
+            return ActivationEffect { changed: true, leave: part_changes || moved, next: None };
         };
         let leader_changes = led_by != Some(designated);
         let leave = part_changes || leader_changes;
@@ -143,7 +143,7 @@ impl Membership {
         // round.
         let vote = Vote { leader: designated, zxid, peer_epoch: -1, election_epoch: -1 };
         let next = leave.then(|| (self.state_under(designated), vote));
-        Activated { changed: true, leave, next }
+        ActivationEffect { changed: true, leave, next }
     }
 
     /// The state that this member has while `leader` leads.
@@ -163,7 +163,7 @@ fn same_members(a: &Quorum, b: &Quorum) -> bool {
 }
 
 /// Whether `id` is a voter in both configurations, with the same quorum addresses.
-fn same_place(before: &Quorum, after: &Quorum, id: ServerId) -> bool {
+fn same_quorum_addresses(before: &Quorum, after: &Quorum, id: ServerId) -> bool {
     let places = addresses(before, id);
     !places.is_empty() && places == addresses(after, id)
 }
@@ -186,23 +186,23 @@ fn addresses(quorum: &Quorum, id: ServerId) -> Vec<(&str, u16)> {
 ///
 /// `acked` are the members that have acknowledged the reconfiguration. `later` yields the same set for each
 /// later proposal, in zxid order.
-pub fn designated<'a>(
+pub fn designated_leader<'a>(
     me: ServerId,
     quorums: &Quorums,
     acked: &BTreeSet<ServerId>,
     later: impl Iterator<Item = &'a BTreeSet<ServerId>>,
 ) -> Option<ServerId> {
     let new = quorums.newest();
-    if same_place(quorums.active(), new, me) {
+    if same_quorum_addresses(quorums.active(), new, me) {
         return Some(me);
     }
-    let mut candidates: BTreeSet<ServerId> = acked.iter().copied().filter(|&id| new.votes(id)).collect();
+    let mut candidates: BTreeSet<ServerId> = acked.iter().copied().filter(|&id| new.is_voter(id)).collect();
     candidates.remove(&me);
     let mut best = *candidates.first()?;
     // Narrow the candidates down, one proposal at a time. The more of these proposals the next leader has,
     // the fewer are lost in the change of leader.
     for acks in later {
-        candidates.retain(|id| acks.contains(id) && quorums.active().votes(*id));
+        candidates.retain(|id| acks.contains(id) && quorums.active().is_voter(*id));
         match candidates.first() {
             None => return Some(best),
             Some(&first) => best = first,

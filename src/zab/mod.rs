@@ -63,9 +63,9 @@ pub mod sites;
 mod types;
 mod window;
 
-pub use election::{Claim, Election, ElectionConfig, ElectionOutput};
+pub use election::{Election, ElectionClaim, ElectionConfig, ElectionOutput};
 pub use membership::Membership;
 pub use quorum::{Quorum, Quorums};
 pub use silence::SilenceTimer;
-pub use types::{LogView, Promises, Proposal, Vote};
-pub use window::{Window, follows};
+pub use types::{DurableState, LogView, Proposal, Vote};
+pub use window::{CommitWindow, follows};

@@ -9,7 +9,7 @@
 //!   the log. The log may have a gap, which is discovered only while it is being sent.
 //! * A learner in the state `Feed::FromLog` has been sent every transaction up to `upto`, and none after it.
 
-use super::answers::Answers;
+use super::answers::PingAnswers;
 use super::responses::PingTimer;
 use crate::limits::LEADER_LINKS;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
@@ -17,17 +17,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A learner's progress through the protocol. The variants are in protocol order, and the code compares them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Stage {
+pub(super) enum PeerStage {
     /// The learner has connected, but has not sent FOLLOWERINFO or OBSERVERINFO yet.
-    Fresh,
+    Connected,
     /// The learner has identified itself, and is waiting for the leader to choose and persist the new epoch.
-    Introduced,
+    Identified,
     /// LEADERINFO has been sent, and the leader is waiting for ACKEPOCH.
-    Asked,
+    EpochSent,
     /// The learner has sent ACKEPOCH, and is waiting until a quorum has done so.
-    Waiting,
+    EpochAcked,
     /// The log on disk is being searched for the learner's last zxid.
-    Finding,
+    SearchingLog,
     /// The learner's sync stream has begun. NEWLEADER follows at its end.
     Syncing,
     /// The learner has acknowledged NEWLEADER.
@@ -43,27 +43,27 @@ pub(super) enum Feed {
     /// still be queued for the connection.
     Live { bytes: usize },
     /// The learner lags. New transactions are not queued for it, but are read from the log on disk later.
-    Behind {
+    FromLog {
         /// Every transaction up to this one has been sent or queued.
         upto: Zxid,
         /// Whether a snapshot or a range of the log has been queued in this state. Once that transfer has
         /// completed, everything that was queued before it has been sent too.
-        asked: bool,
+        transfer_started: bool,
         /// The total number of bytes that the leader had proposed when `upto` was last set.
-        mark: u64,
+        proposed_bytes: u64,
     },
 }
 
 /// The state of one connected learner, comparable to ZooKeeper's `LearnerHandler`.
 #[derive(Clone, Debug)]
-pub(super) struct Peer {
+pub(super) struct LearnerPeer {
     pub server: ServerId,
     pub observer: bool,
-    pub stage: Stage,
+    pub stage: PeerStage,
     /// When the learner last sent a packet, or its sync stream last made progress.
-    pub heard: Instant,
+    pub last_heard: Instant,
     /// The last zxid of the learner's log, as reported in ACKEPOCH.
-    pub last: Zxid,
+    pub last_zxid: Zxid,
     /// The learner has every transaction up to this one on disk.
     pub acked: Zxid,
     /// The last committed transaction that was sent before NEWLEADER. The ACK of NEWLEADER acknowledges
@@ -74,43 +74,43 @@ pub(super) struct Peer {
     /// Whether the sync stream was chosen by searching the log on disk and is not a snapshot.
     pub from_log: bool,
     /// When the sync stream began.
-    pub begun: Instant,
+    pub sync_started: Instant,
     pub feed: Feed,
     /// The number of snapshots and log ranges that have been queued but not completely sent.
-    pub streams: u32,
+    pub pending_transfers: u32,
     /// Whether NEWLEADER has been sent.
-    pub newleader: bool,
+    pub newleader_sent: bool,
     /// Whether the learner acknowledged NEWLEADER while it was lagging. That ACK takes effect when it has
     /// caught up.
-    pub adopted: bool,
+    pub has_deferred_ack: bool,
     /// The oldest proposal that the learner has not acknowledged, and when the leader began to wait for it.
     pub unacked: Option<(Zxid, Instant)>,
     /// The last proposal that was sent to the learner.
     pub sent: Zxid,
-    pub answers: Answers,
+    pub answers: PingAnswers,
     pub ping_timer: PingTimer,
 }
 
-impl Peer {
-    pub fn fresh(now: Instant) -> Peer {
-        Peer {
+impl LearnerPeer {
+    pub fn new(now: Instant) -> LearnerPeer {
+        LearnerPeer {
             server: ServerId::NOBODY,
             observer: false,
-            stage: Stage::Fresh,
-            heard: now,
-            last: Zxid::ZERO,
+            stage: PeerStage::Connected,
+            last_heard: now,
+            last_zxid: Zxid::ZERO,
             acked: Zxid(i64::MIN),
             synced_to: Zxid(i64::MIN),
             snapshot: false,
             from_log: false,
-            begun: now,
+            sync_started: now,
             feed: Feed::Live { bytes: 0 },
-            streams: 0,
-            newleader: false,
-            adopted: false,
+            pending_transfers: 0,
+            newleader_sent: false,
+            has_deferred_ack: false,
             unacked: None,
             sent: Zxid(i64::MIN),
-            answers: Answers::default(),
+            answers: PingAnswers::default(),
             ping_timer: PingTimer::default(),
         }
     }
@@ -125,7 +125,7 @@ impl Peer {
     pub fn gets_commit(&self, zxid: Zxid) -> bool {
         match self.feed {
             Feed::Live { .. } => true,
-            Feed::Behind { upto, .. } => zxid <= upto,
+            Feed::FromLog { upto, .. } => zxid <= upto,
         }
     }
 
@@ -133,25 +133,25 @@ impl Peer {
     ///
     /// Once more than `most` bytes have been queued, the learner gets later transactions from the log
     /// instead. `mark` is the total number of bytes that the leader has proposed.
-    pub fn fed(&mut self, zxid: Zxid, more: usize, most: usize, mark: u64) {
+    pub fn record_queued(&mut self, zxid: Zxid, more: usize, most: usize, mark: u64) {
         if let Feed::Live { bytes } = &mut self.feed
-            && self.stage == Stage::Syncing
+            && self.stage == PeerStage::Syncing
         {
             *bytes += more;
             if *bytes > most {
-                self.feed = Feed::Behind { upto: zxid, asked: false, mark };
+                self.feed = Feed::FromLog { upto: zxid, transfer_started: false, proposed_bytes: mark };
             }
         }
     }
 
     /// Records that a proposal was sent, and starts waiting for its ACK unless an older one is still awaited.
-    pub fn proposed(&mut self, zxid: Zxid, now: Instant) {
+    pub fn record_proposal(&mut self, zxid: Zxid, now: Instant) {
         self.sent = zxid;
         self.unacked = self.unacked.or(Some((zxid, now)));
     }
 
     /// Records that the learner has every transaction up to `zxid` on disk.
-    pub fn holds(&mut self, zxid: Zxid, now: Instant) {
+    pub fn record_ack(&mut self, zxid: Zxid, now: Instant) {
         self.acked = self.acked.max(zxid);
         // The learner is making progress, so the wait for the next unacknowledged proposal starts now.
         if self.unacked.is_some_and(|(first, _)| first <= zxid) {
@@ -162,28 +162,28 @@ impl Peer {
 
 /// All connected learners, by link.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Peers {
-    links: BTreeMap<LinkId, Peer>,
+pub(super) struct LearnerPeers {
+    links: BTreeMap<LinkId, LearnerPeer>,
     /// The last id given to a learner that did not send one. These ids count down from -1.
-    unnumbered: i64,
+    last_assigned_id: i64,
     /// Learners that disconnected while they were being synchronized from the log on disk.
-    lost_by_log: BTreeSet<ServerId>,
+    failed_log_syncs: BTreeSet<ServerId>,
 }
 
-impl Peers {
+impl LearnerPeers {
     pub fn len(&self) -> usize {
         self.links.len()
     }
 
-    pub fn insert(&mut self, link: LinkId, peer: Peer) {
+    pub fn insert(&mut self, link: LinkId, peer: LearnerPeer) {
         self.links.insert(link, peer);
     }
 
-    pub fn remove(&mut self, link: LinkId) -> Option<Peer> {
+    pub fn remove(&mut self, link: LinkId) -> Option<LearnerPeer> {
         let peer = self.links.remove(&link)?;
-        let lost = peer.from_log && peer.stage == Stage::Syncing && peer.server.0 >= 0;
-        if lost && self.lost_by_log.len() < LEADER_LINKS {
-            self.lost_by_log.insert(peer.server);
+        let lost = peer.from_log && peer.stage == PeerStage::Syncing && peer.server.0 >= 0;
+        if lost && self.failed_log_syncs.len() < LEADER_LINKS {
+            self.failed_log_syncs.insert(peer.server);
         }
         Some(peer)
     }
@@ -191,65 +191,65 @@ impl Peers {
     /// Returns whether this learner may be synchronized from the log on disk.
     ///
     /// After such an attempt has failed, this returns `false` once and forgets the failure.
-    pub fn trusts_log(&mut self, link: LinkId) -> bool {
+    pub fn try_use_log(&mut self, link: LinkId) -> bool {
         let server = self.links.get(&link).map(|peer| peer.server);
-        !server.is_some_and(|server| self.lost_by_log.remove(&server))
+        !server.is_some_and(|server| self.failed_log_syncs.remove(&server))
     }
 
-    pub fn get(&self, link: LinkId) -> Option<&Peer> {
+    pub fn get(&self, link: LinkId) -> Option<&LearnerPeer> {
         self.links.get(&link)
     }
 
-    pub fn get_mut(&mut self, link: LinkId) -> Option<&mut Peer> {
+    pub fn get_mut(&mut self, link: LinkId) -> Option<&mut LearnerPeer> {
         self.links.get_mut(&link)
     }
 
-    pub fn stage(&self, link: LinkId) -> Option<Stage> {
+    pub fn stage(&self, link: LinkId) -> Option<PeerStage> {
         self.links.get(&link).map(|p| p.stage)
     }
 
-    pub fn heard(&mut self, link: LinkId, now: Instant) {
+    pub fn record_activity(&mut self, link: LinkId, now: Instant) {
         if let Some(peer) = self.links.get_mut(&link) {
-            peer.heard = now;
+            peer.last_heard = now;
         }
     }
 
     /// Returns a new, negative id for a learner that did not send one.
-    pub fn number(&mut self) -> ServerId {
-        self.unnumbered -= 1;
-        ServerId(self.unnumbered)
+    pub fn assign_id(&mut self) -> ServerId {
+        self.last_assigned_id -= 1;
+        ServerId(self.last_assigned_id)
     }
 
     /// The connections of `server` other than `link`.
-    pub fn others_of(&self, server: ServerId, link: LinkId) -> Vec<LinkId> {
+    pub fn other_links_of(&self, server: ServerId, link: LinkId) -> Vec<LinkId> {
         self.iter().filter(|(l, p)| *l != link && p.server == server).map(|(l, _)| l).collect()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (LinkId, &Peer)> {
+    pub fn iter(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
         self.links.iter().map(|(link, peer)| (*link, peer))
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (LinkId, &mut Peer)> {
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (LinkId, &mut LearnerPeer)> {
         self.links.iter_mut().map(|(link, peer)| (*link, peer))
     }
 
     /// The links of the learners that are in `stage`.
-    pub fn at(&self, stage: Stage) -> Vec<LinkId> {
+    pub fn links_in_stage(&self, stage: PeerStage) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| p.stage == stage).map(|(l, _)| l).collect()
     }
 
     /// The learners that have been sent UPTODATE.
-    pub fn active(&self) -> impl Iterator<Item = (LinkId, &Peer)> {
-        self.iter().filter(|(_, p)| p.stage == Stage::Active)
+    pub fn active(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
+        self.iter().filter(|(_, p)| p.stage == PeerStage::Active)
     }
 
     /// The links of the learners that are catching up from the log on disk.
-    pub fn behind(&self) -> Vec<LinkId> {
+    pub fn lagging(&self) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| !p.is_live()).map(|(l, _)| l).collect()
     }
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
     pub fn syncing(&self, snapshot: bool) -> usize {
-        self.iter().filter(|(_, p)| p.stage == Stage::Syncing && p.snapshot == snapshot).count()
+        self.iter().filter(|(_, p)| p.stage == PeerStage::Syncing && p.snapshot == snapshot).count()
     }
 }

@@ -19,11 +19,11 @@ pub struct Quorum {
     ensemble: Ensemble,
     text: Arc<str>,
     voters: BTreeSet<ServerId>,
-    rule: Rule,
+    rule: QuorumRule,
 }
 
 #[derive(Clone, PartialEq, Debug)]
-enum Rule {
+enum QuorumRule {
     /// A quorum is more than half of the voters.
     Majority,
     /// A quorum has more than half of the weight in more than half of the groups.
@@ -47,17 +47,17 @@ impl Quorum {
         Quorum {
             text: ensemble.to_string().into(),
             voters: ensemble.participants().map(server_id).collect(),
-            rule: Rule::of(ensemble),
+            rule: QuorumRule::of(ensemble),
             ensemble: ensemble.clone(),
         }
     }
 
     /// Whether `acks` contains a quorum. This is never true for an empty configuration.
-    pub fn holds(&self, acks: &BTreeSet<ServerId>) -> bool {
+    pub fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
         let mine = acks.iter().filter(|id| self.voters.contains(id));
         match &self.rule {
-            Rule::Majority => mine.count() > self.voters.len() / 2,
-            Rule::Groups { members, groups } => {
+            QuorumRule::Majority => mine.count() > self.voters.len() / 2,
+            QuorumRule::Groups { members, groups } => {
                 let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
                 for (group, weight) in mine.filter_map(|id| members.get(id)) {
                     let sum = reached.entry(*group).or_default();
@@ -72,12 +72,12 @@ impl Quorum {
     }
 
     /// Whether `id` is a voter in this configuration.
-    pub fn votes(&self, id: ServerId) -> bool {
+    pub fn is_voter(&self, id: ServerId) -> bool {
         self.voters.contains(&id)
     }
 
     /// Whether `id` is listed as an observer in this configuration.
-    pub fn observes(&self, id: ServerId) -> bool {
+    pub fn is_observer(&self, id: ServerId) -> bool {
         let number = u64::try_from(id.0).ok();
         number.and_then(|n| self.ensemble.members.get(&n)).is_some_and(|m| m.role == MemberKind::Observer)
     }
@@ -86,8 +86,8 @@ impl Quorum {
     /// is 1.
     pub fn weight(&self, id: ServerId) -> u64 {
         match &self.rule {
-            Rule::Majority => 1,
-            Rule::Groups { members, .. } => members.get(&id).map_or(0, |&(_, weight)| weight),
+            QuorumRule::Majority => 1,
+            QuorumRule::Groups { members, .. } => members.get(&id).map_or(0, |&(_, weight)| weight),
         }
     }
 
@@ -113,10 +113,10 @@ impl Quorum {
     }
 }
 
-impl Rule {
-    fn of(ensemble: &Ensemble) -> Rule {
+impl QuorumRule {
+    fn of(ensemble: &Ensemble) -> QuorumRule {
         if !ensemble.is_hierarchical() {
-            return Rule::Majority;
+            return QuorumRule::Majority;
         }
         // Without an explicit weight, a voter has weight 1 and an observer has weight 0.
         let weight = |id: &u64| {
@@ -133,7 +133,7 @@ impl Rule {
             }
         }
         groups.retain(|_, sum| *sum > 0);
-        Rule::Groups { members, groups }
+        QuorumRule::Groups { members, groups }
     }
 }
 
@@ -163,26 +163,26 @@ impl Quorums {
 
     /// Whether `acks` contains a quorum of the active configuration and, if there is one, of the proposed
     /// configuration.
-    pub fn holds(&self, acks: &BTreeSet<ServerId>) -> bool {
-        self.all().all(|q| q.holds(acks))
+    pub fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
+        self.all().all(|q| q.contains_quorum(acks))
     }
 
     /// Given one value per member, returns the highest value that all members of some quorum have reached.
     /// Returns `None` if the members in `marks` do not form a quorum.
-    pub fn reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
+    pub fn highest_reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
         // Add members from the highest value downwards. The member that completes a quorum has the lowest
         // value in it.
         marks.sort_unstable_by(|a, b| b.cmp(a));
         let mut have = BTreeSet::new();
         marks.into_iter().find_map(|(mark, server)| {
             have.insert(server);
-            self.holds(&have).then_some(mark)
+            self.contains_quorum(&have).then_some(mark)
         })
     }
 
     /// Whether `id` is a voter in the active or the proposed configuration.
-    pub fn votes(&self, id: ServerId) -> bool {
-        self.all().any(|q| q.votes(id))
+    pub fn is_voter(&self, id: ServerId) -> bool {
+        self.all().any(|q| q.is_voter(id))
     }
 
     /// The voters of the active and the proposed configuration.

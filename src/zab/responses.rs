@@ -9,7 +9,7 @@
 //! magnitude is the age of the ping in milliseconds. These entries are sent only to an Oxkeeper leader that
 //! numbers its pings.
 
-use crate::peer::{Round, Touch};
+use crate::peer::{PingRound, Touch};
 use crate::types::{Instant, ServerId, SessionId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,23 +17,23 @@ use std::time::Duration;
 /// Remembers when pings were sent on one link. Only one ping is timed at a time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PingTimer {
-    in_flight: Option<(Round, Instant)>,
+    in_flight: Option<(PingRound, Instant)>,
     /// The learner has answered a ping that was sent at this time or later.
-    asked: Option<Instant>,
+    answered_ping_sent: Option<Instant>,
 }
 
 impl PingTimer {
-    pub fn sent(&mut self, round: Round, now: Instant) {
+    pub fn sent(&mut self, round: PingRound, now: Instant) {
         self.in_flight.get_or_insert((round, now));
     }
 
     /// Records an answer to `round`. Returns a lower bound for the time at which the latest answered ping was
     /// sent.
-    pub fn answered(&mut self, round: Round) -> Option<Instant> {
+    pub fn answered(&mut self, round: PingRound) -> Option<Instant> {
         if let Some((_, sent)) = self.in_flight.take_if(|(timed, _)| *timed <= round) {
-            self.asked = Some(sent);
+            self.answered_ping_sent = Some(sent);
         }
-        self.asked
+        self.answered_ping_sent
     }
 }
 
@@ -84,13 +84,13 @@ mod tests {
     #[test]
     fn a_late_answer_counts_from_its_own_ping() {
         let mut timer = PingTimer::default();
-        timer.sent(Round(1), at(100));
-        timer.sent(Round(2), at(200));
-        assert_eq!(timer.answered(Round::NEWLEADER), None);
-        assert_eq!(timer.answered(Round(1)), Some(at(100)));
-        timer.sent(Round(3), at(5000));
-        assert_eq!(timer.answered(Round(2)), Some(at(100)));
-        assert_eq!(timer.answered(Round(3)), Some(at(5000)));
+        timer.sent(PingRound(1), at(100));
+        timer.sent(PingRound(2), at(200));
+        assert_eq!(timer.answered(PingRound::NEWLEADER), None);
+        assert_eq!(timer.answered(PingRound(1)), Some(at(100)));
+        timer.sent(PingRound(3), at(5000));
+        assert_eq!(timer.answered(PingRound(2)), Some(at(100)));
+        assert_eq!(timer.answered(PingRound(3)), Some(at(5000)));
     }
 
     #[test]

@@ -22,18 +22,18 @@ pub struct Vote {
 /// Each field is a [`Durable`], which is created by the disk layer, so a member cannot report state that it
 /// has not written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Promises {
+pub struct DurableState {
     /// The last zxid in the log, or zero if the log is empty.
-    pub last: Durable<Zxid>,
+    pub last_zxid: Durable<Zxid>,
     /// `currentEpoch`: the epoch of the last leader whose history this member has adopted (`f.a` in the
     /// paper).
-    pub current: Durable<u32>,
+    pub current_epoch: Durable<u32>,
     /// `acceptedEpoch`: the highest epoch that this member has accepted (`f.p` in the paper). The member
     /// never again follows a leader with a lower epoch.
-    pub accepted: Durable<u32>,
+    pub accepted_epoch: Durable<u32>,
 }
 
-impl Promises {
+impl DurableState {
     /// Whether this member has transactions from an ensemble but has never adopted an epoch.
     ///
     /// A member whose disk was wiped is in this state after it has installed a leader's snapshot and before
@@ -45,8 +45,8 @@ impl Promises {
     /// first transaction of that epoch is proposed. It does not apply to the data of a standalone server,
     /// whose transactions are in epoch 0.
     pub fn is_unadopted(&self) -> bool {
-        let last = *self.last.get();
-        *self.current.get() == 0 && last.0 > 0 && last.epoch() > 0 && !mutant::on("unadopted-trusted")
+        let last = *self.last_zxid.get();
+        *self.current_epoch.get() == 0 && last.0 > 0 && last.epoch() > 0 && !mutant::on("unadopted-trusted")
     }
 }
 
@@ -82,11 +82,16 @@ mod tests {
     use crate::disk::Synced;
 
     #[test]
-    fn what_a_leader_filled_is_unadopted_until_its_epoch_is_written() {
+    fn data_from_a_leader_is_unadopted_until_an_epoch_is_written() {
         let unadopted = |last, current| {
             let durable = Synced::by_disk();
             let epoch = Durable::new(current, &durable);
-            Promises { last: Durable::new(last, &durable), current: epoch, accepted: epoch }.is_unadopted()
+            DurableState {
+                last_zxid: Durable::new(last, &durable),
+                current_epoch: epoch,
+                accepted_epoch: epoch,
+            }
+            .is_unadopted()
         };
         assert!(unadopted(Zxid::new(2, 5), 0));
         assert!(!unadopted(Zxid::new(2, 5), 1), "the log merely ends in a later epoch than the adopted one");

@@ -24,21 +24,21 @@ pub fn follows(last: Zxid, next: Zxid) -> bool {
 
 /// The most recently committed transactions.
 #[derive(Clone, Debug)]
-pub struct Window {
+pub struct CommitWindow {
     limit: usize,
     entries: VecDeque<Proposal>,
     bytes: usize,
     end: Zxid,
 }
 
-impl Window {
+impl CommitWindow {
     /// Creates a window of at most `limit` transactions (`commitLogCount`) for a history whose last zxid is
     /// `end`.
     ///
     /// `entries` are the last transactions of that history, oldest first. Only those that lead up to `end`
     /// without a gap are kept.
-    pub fn new(limit: usize, end: Zxid, entries: Vec<Proposal>) -> Window {
-        let mut window = Window { limit, entries: VecDeque::new(), bytes: 0, end: Zxid::ZERO };
+    pub fn new(limit: usize, end: Zxid, entries: Vec<Proposal>) -> CommitWindow {
+        let mut window = CommitWindow { limit, entries: VecDeque::new(), bytes: 0, end: Zxid::ZERO };
         for entry in entries {
             window.push(entry);
         }
@@ -106,13 +106,13 @@ mod tests {
         Proposal { zxid: Zxid::new(epoch, counter), bytes: Bytes::from_static(b"0123456789") }
     }
 
-    fn zxids(window: &Window, after: Zxid) -> Vec<Zxid> {
+    fn zxids(window: &CommitWindow, after: Zxid) -> Vec<Zxid> {
         window.after(after).map(|p| p.zxid).collect()
     }
 
     #[test]
     fn the_oldest_go_first_and_the_end_is_the_last_committed() {
-        let mut w = Window::new(3, Zxid::new(1, 2), vec![entry(1, 1), entry(1, 2)]);
+        let mut w = CommitWindow::new(3, Zxid::new(1, 2), vec![entry(1, 1), entry(1, 2)]);
         for counter in 3..=5 {
             w.push(entry(1, counter));
         }
@@ -123,21 +123,25 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_never_handed_on() {
-        let mut w = Window::new(9, Zxid::new(1, 2), vec![entry(1, 1), entry(1, 2)]);
+    fn the_window_never_contains_a_gap() {
+        let mut w = CommitWindow::new(9, Zxid::new(1, 2), vec![entry(1, 1), entry(1, 2)]);
         w.push(entry(1, 4));
         assert_eq!(zxids(&w, Zxid::ZERO), [Zxid::new(1, 4)]);
         w.push(entry(2, 1));
         assert_eq!(w.start(), Zxid::new(1, 4), "a new epoch is not a gap");
-        let w = Window::new(9, Zxid::new(1, 7), vec![entry(1, 1), entry(1, 2)]);
-        assert_eq!((w.start(), w.end()), (Zxid::new(1, 7), Zxid::new(1, 7)), "the entries do not reach the end of the history");
+        let w = CommitWindow::new(9, Zxid::new(1, 7), vec![entry(1, 1), entry(1, 2)]);
+        assert_eq!(
+            (w.start(), w.end()),
+            (Zxid::new(1, 7), Zxid::new(1, 7)),
+            "the entries do not reach the end of the history"
+        );
     }
 
     #[test]
     fn large_transactions_leave_earlier() {
         let large =
             |counter| Proposal { zxid: Zxid::new(1, counter), bytes: Bytes::from(vec![0; WINDOW_BYTES / 2]) };
-        let mut w = Window::new(500, Zxid::ZERO, Vec::new());
+        let mut w = CommitWindow::new(500, Zxid::ZERO, Vec::new());
         for counter in 1..=4 {
             w.push(large(counter));
         }

@@ -15,7 +15,7 @@ use oxkeeper::disk::{Disk, Durable};
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::replica::{
-    Accepted, Conn, Input, Node, Recovered, ReplicaConfig, Shared, Silent, Wake, accept,
+    Accepted, Conn, Input, Node, NoopObserver, RecoveredDatabase, ReplicaConfig, Shared, Wake, accept,
 };
 use oxkeeper::tree::Tree;
 use oxkeeper::types::{ConnId, Id, Instant, Now};
@@ -59,8 +59,8 @@ impl Inside {
         config.providers.default_realm = rules.short_names.clone();
         config.providers.any_sasl_user = rules.any_sasl_user.clone();
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
-        let recovered = Recovered { tree: Tree::new(config.tree), sessions: HashMap::new() };
-        let node = Node::new(config, recovered, now, Arc::new(Silent));
+        let recovered = RecoveredDatabase { tree: Tree::new(config.tree), sessions: HashMap::new() };
+        let node = Node::new(config, recovered, now, Arc::new(NoopObserver));
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/d")).expect("a folder in memory");
         let conns = (0..sessions).map(|_| None).collect();
@@ -138,7 +138,7 @@ impl Target for Inside {
     fn close(&mut self, who: usize) {
         self.request(who, -11, &[]);
         if let Some(conn) = self.conns[who].take() {
-            self.node.handle(Input::Gone { conn }, self.now);
+            self.node.handle(Input::Disconnected { conn }, self.now);
         }
     }
 

@@ -91,14 +91,14 @@ fn a_million_decisions_equal_the_models() {
 /// Op codes that no client may send, and one that only a multi may hold: refused whoever asks.
 #[test]
 fn ops_of_the_server_itself_are_refused_to_everybody() {
-    use oxkeeper::auth::rules::{Rule, rule};
+    use oxkeeper::auth::rules::{AccessRule, rule};
     use oxkeeper::proto::OpCode;
     let known: Vec<i32> = OpCode::ALL.iter().map(|op| op.number()).collect();
     let mut left: Vec<i32> = known.into_iter().filter(|op| !OPS.contains(op)).collect();
     left.sort_unstable();
     // createSession, closeSession, deleteContainer, auth, SASL: the last two are played by `Proof`.
     assert_eq!(left, [-11, -10, 20, 100, 102]);
-    assert_eq!(rule(OpCode::DeleteContainer), Rule::ServerOnly);
+    assert_eq!(rule(OpCode::DeleteContainer), AccessRule::ServerOnly);
     for op in [OpCode::DeleteContainer, OpCode::CreateSession, OpCode::Check] {
         assert_eq!(inside::alone(op.number()), -6, "{op:?}");
     }

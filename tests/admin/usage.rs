@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 use oxkeeper::proto::OpCode;
 use serde_json::{Value, json};
 
@@ -81,7 +81,7 @@ fn running_counts_equal_an_offline_count() {
     let (mut server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let wire = Wire::connect(server.port(), 40_000).expect("a session");
     let mut model = Model { wire, pending: (Vec::new(), 0), sizes: BTreeMap::new(), written: Vec::new() };
-    let (znodes, mut rng) = (rounds(10_000, 1_000_000) as u64, Spread::new(17));
+    let (znodes, mut rng) = (rounds(10_000, 1_000_000) as u64, SplitMix64::new(17));
     let parent = |n: u64| format!("/u/{}/{}", n % 3, n % 5);
     let leaf = |n: u64| format!("{}/n{n}", parent(n));
     ["/u", "/u/0", "/u/1", "/u/2"].iter().for_each(|path| model.write(path, Some(1)));

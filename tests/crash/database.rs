@@ -3,8 +3,8 @@
 
 use oxkeeper::disk::Disk;
 use oxkeeper::storage::{
-    Dirs, Fresh, Loader, LogRules, Recovered, Room, Rules, SnapshotFile, SnapshotInfo, SnapshotVisitor,
-    SnapshotWriter, StorageError, ZxidDigest, recover,
+    DatabaseLoader, Dirs, EmptySnapshot, LogRules, RecoveredStorage, SnapshotFile, SnapshotInfo,
+    SnapshotVisitor, SnapshotWriter, SpaceThresholds, StorageError, StorageRules, ZxidDigest, recover,
 };
 use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
 use oxkeeper::txn::{Record, Txn, TxnDigest, TxnHeader, kind};
@@ -95,7 +95,7 @@ impl SnapshotVisitor for Database {
     }
 }
 
-impl Loader for Database {
+impl DatabaseLoader for Database {
     fn begin(&mut self, _: &SnapshotFile) {
         *self = Database::default();
     }
@@ -104,9 +104,9 @@ impl Loader for Database {
         Ok(())
     }
 
-    fn fresh(&mut self) -> Fresh {
+    fn fresh(&mut self) -> EmptySnapshot {
         self.fresh = true;
-        Fresh { head: head(), nodes: nodes(&[]), digest: None }
+        EmptySnapshot { head: head(), nodes: nodes(&[]), digest: None }
     }
 
     fn txn(&mut self, found: Record) -> Result<(), String> {
@@ -121,13 +121,20 @@ pub fn dirs() -> Dirs {
 }
 
 /// Small preallocations, so that short scripts meet them.
-pub fn rules() -> Rules {
+pub fn rules() -> StorageRules {
     let log = LogRules { pre_alloc_size: 8192, size_limit: None, force_sync: true };
-    Rules { log, room: Room { full_below: 0, good_from: 0, reserve: 0 }, ..Rules::default() }
+    StorageRules {
+        log,
+        room: SpaceThresholds { full_below: 0, good_from: 0, reserve: 0 },
+        ..StorageRules::default()
+    }
 }
 
 /// Recovers with the production code.
-pub fn open<D: Disk>(disk: &D, rules: &Rules) -> Result<(Database, Recovered<D>), StorageError> {
+pub fn open<D: Disk>(
+    disk: &D,
+    rules: &StorageRules,
+) -> Result<(Database, RecoveredStorage<D>), StorageError> {
     let mut database = Database::default();
     let recovered = recover(disk, &dirs(), rules, &mut database)?;
     Ok((database, recovered))

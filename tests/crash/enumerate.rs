@@ -11,9 +11,9 @@ use crate::crash::database::open;
 use crate::crash::fates::fates;
 use crate::crash::paths::Path;
 use crate::crash::verdict::{Allowed, Expect, Trace, judge};
-use oxkeeper::disk::media::{Lies, Media, Op, State};
+use oxkeeper::disk::media::{DiskLies, FsOp, FsState, Media};
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::storage::Rules;
+use oxkeeper::storage::StorageRules;
 
 /// What a run over a path found.
 #[derive(Default, Debug)]
@@ -35,7 +35,7 @@ impl Report {
 }
 
 /// Runs the path once and then recovers every image of every moment of it.
-pub fn path(path: &Path, lies: Lies) -> Report {
+pub fn path(path: &Path, lies: DiskLies) -> Report {
     let disk = MemDisk::new();
     (path.prepare)(&disk);
     let start = disk.record();
@@ -48,7 +48,7 @@ pub fn path(path: &Path, lies: Lies) -> Report {
     let mut since_recovery = 0;
     for done in 0..=history.len() {
         if let Some(op) = done.checked_sub(1).and_then(|i| history.get(i)) {
-            media.note(op);
+            media.record(op);
         }
         let expect = trace.at(done);
         for fates in fates(&media) {
@@ -68,7 +68,7 @@ pub fn path(path: &Path, lies: Lies) -> Report {
                 recovery(&image, &path.rules, &expect, &mut report.images)
             });
             if let Err(e) = judged {
-                let pending: Vec<&Op> = media.pending().collect();
+                let pending: Vec<&FsOp> = media.pending().collect();
                 let ops = pending.iter().zip(&fates).map(|(op, f)| format!("{f:?} {}", brief(op)));
                 let ops: Vec<String> = ops.collect();
                 report.violations.push(format!("after {done} operations, [{}]: {e}", ops.join("; ")));
@@ -83,7 +83,7 @@ pub fn path(path: &Path, lies: Lies) -> Report {
 }
 
 /// The same for images that have the same files and are held to the same promises.
-fn key(image: &State, expect: &Expect) -> u64 {
+fn key(image: &FsState, expect: &Expect) -> u64 {
     let mut hasher = DefaultHasher::new();
     for path in image.names.keys() {
         (path, image.read(path)).hash(&mut hasher);
@@ -94,25 +94,25 @@ fn key(image: &State, expect: &Expect) -> u64 {
 }
 
 /// Every image that a crash may leave while these operations are carried out, with how many of them were.
-pub fn each_image(start: State, operations: &[Op], mut look: impl FnMut(usize, MemDisk)) {
-    let mut media = Media::new(start, Lies::default());
+pub fn each_image(start: FsState, operations: &[FsOp], mut look: impl FnMut(usize, MemDisk)) {
+    let mut media = Media::new(start, DiskLies::default());
     for done in 0..=operations.len() {
         if let Some(op) = done.checked_sub(1).and_then(|i| operations.get(i)) {
-            media.note(op);
+            media.record(op);
         }
         fates(&media).iter().for_each(|fates| look(done, MemDisk::with(media.image(fates))));
     }
 }
 
 /// Crashes at every operation of the recovery from an image.
-fn recovery(image: &State, rules: &Rules, expect: &Expect, images: &mut u64) -> Result<(), String> {
+fn recovery(image: &FsState, rules: &StorageRules, expect: &Expect, images: &mut u64) -> Result<(), String> {
     let disk = MemDisk::with(image.clone());
     let start = disk.record();
     let (found, _) = open(&disk, rules).map_err(|e| e.to_string())?;
     let history = disk.history();
-    let mut media = Media::new(start, Lies::default());
+    let mut media = Media::new(start, DiskLies::default());
     for (i, op) in history.iter().enumerate() {
-        media.note(op);
+        media.record(op);
         let done = i + 1 == history.len();
         for fates in fates(&media) {
             *images += 1;
@@ -133,9 +133,9 @@ fn recovery(image: &State, rules: &Rules, expect: &Expect, images: &mut u64) -> 
 /// Of every so many images the recovery is crashed, too.
 const IN_RECOVERY: u64 = 15;
 
-fn brief(op: &Op) -> String {
+fn brief(op: &FsOp) -> String {
     match op {
-        Op::Write(ino, at, bytes) => format!("write file {ino} {at}+{}", bytes.len()),
+        FsOp::Write(ino, at, bytes) => format!("write file {ino} {at}+{}", bytes.len()),
         other => format!("{other:?}"),
     }
 }

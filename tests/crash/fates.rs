@@ -5,11 +5,11 @@
 //! * All or nothing of them arrives, all but one or two, one or two alone; and each write may be torn, at single bytes and
 //!   at the sectors of its file.
 
-use oxkeeper::disk::media::{Fate, Media, Op, SECTOR, Tear};
+use oxkeeper::disk::media::{Fate, FsOp, Media, SECTOR, Tear};
 
 /// The choices of one moment.
 pub fn fates(media: &Media) -> Vec<Vec<Fate>> {
-    let ops: Vec<&Op> = media.pending().collect();
+    let ops: Vec<&FsOp> = media.pending().collect();
     let n = ops.len();
     let mut all = vec![vec![Fate::Kept; n]];
     if n == 0 {
@@ -29,7 +29,7 @@ pub fn fates(media: &Media) -> Vec<Vec<Fate>> {
                 all.push(except(n, Fate::Lost, &[(i, Fate::Kept), (j, Fate::Kept)]));
             }
         }
-        if let Some(Op::Write(_, at, bytes)) = ops.get(i) {
+        if let Some(FsOp::Write(_, at, bytes)) = ops.get(i) {
             for tear in tears(*at, bytes.len()) {
                 all.push(except(n, Fate::Kept, &[(i, Fate::Torn(tear))]));
                 if n > 1 {

@@ -3,10 +3,14 @@
 
 use crate::crash::paths;
 use crate::crash::verdict::{Trace, judge};
-use oxkeeper::disk::mem::{Fault, MemDisk};
+use oxkeeper::disk::mem::{InjectedIoError, MemDisk};
 
-const FAULTS: [(Fault, bool); 4] =
-    [(Fault::Io, false), (Fault::Io, true), (Fault::NoSpace, false), (Fault::NoSpace, true)];
+const FAULTS: [(InjectedIoError, bool); 4] = [
+    (InjectedIoError::Io, false),
+    (InjectedIoError::Io, true),
+    (InjectedIoError::NoSpace, false),
+    (InjectedIoError::NoSpace, true),
+];
 
 #[test]
 fn an_error_at_any_operation_loses_nothing_that_was_promised() {

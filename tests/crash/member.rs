@@ -12,9 +12,9 @@ use crate::crash::paths::{Done, Path, nothing, now};
 use crate::crash::verdict::{Adopted, Allowed, Expect, Trace};
 use bytes::BytesMut;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{MemberRules, MemberWorker, SnapshotPolicy, SnapshotReceiver, start_member};
+use oxkeeper::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, start_member};
 use oxkeeper::replica::{DiskDone, DiskOp};
-use oxkeeper::storage::{Rules, StorageError};
+use oxkeeper::storage::{StorageError, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::txn::snapshot::{SnapshotNode, encode_node};
 use oxkeeper::types::{LinkId, StatPersisted, Zxid};
@@ -45,7 +45,7 @@ pub fn all() -> Vec<Path> {
     ]
 }
 
-fn bare_rules() -> Rules {
+fn bare_rules() -> StorageRules {
     let mut bare = rules();
     bare.log.pre_alloc_size = 0;
     bare
@@ -70,18 +70,18 @@ struct Script<'a> {
     adopted: Option<Adopted>,
 }
 
-fn open(disk: &MemDisk, rules: &Rules) -> Result<MemberWorker<MemDisk>, StorageError> {
+fn open(disk: &MemDisk, rules: &StorageRules) -> Result<MemberWorker<MemDisk>, StorageError> {
     let files = start_member(disk, &dirs(), rules, TreeConfig::default(), 4)?;
     let policy = SnapshotPolicy::new(&Default::default(), 1);
-    let member = MemberRules { tree: TreeConfig::default(), window: 4, snapshot_size_factor: None };
-    Ok(MemberWorker::new(files.start.storage, files.epochs, files.promises.last, policy, member))
+    let member = MemberWorkerConfig { tree: TreeConfig::default(), window: 4, snapshot_size_factor: None };
+    Ok(MemberWorker::new(files.start.storage, files.epochs, files.promises.last_zxid, policy, member))
 }
 
 impl<'a> Script<'a> {
     fn begin(
         disk: &'a MemDisk,
         trace: &'a mut Trace,
-        rules: &Rules,
+        rules: &StorageRules,
         history: Vec<i64>,
         epochs: (u32, u32),
     ) -> Result<Script<'a>, StorageError> {
@@ -127,8 +127,8 @@ impl<'a> Script<'a> {
 
     fn accepted(&mut self, epoch: u32) -> Done {
         self.exactly();
-        match &self.ask(vec![DiskOp::Accepted(epoch)])?[..] {
-            [DiskDone::Accepted(proof)] => assert_eq!(*proof.get(), epoch),
+        match &self.ask(vec![DiskOp::SetAcceptedEpoch(epoch)])?[..] {
+            [DiskDone::AcceptedEpochSet(proof)] => assert_eq!(*proof.get(), epoch),
             other => panic!("{other:?}"),
         }
         self.epochs.1 = epoch;
@@ -140,8 +140,8 @@ impl<'a> Script<'a> {
     fn current(&mut self, epoch: u32) -> Done {
         self.adopted = Some(Adopted { epoch, history: self.history.clone() });
         self.exactly();
-        match &self.ask(vec![DiskOp::Current(epoch)])?[..] {
-            [DiskDone::Current(proof)] => assert_eq!(*proof.get(), epoch),
+        match &self.ask(vec![DiskOp::SetCurrentEpoch(epoch)])?[..] {
+            [DiskDone::CurrentEpochSet(proof)] => assert_eq!(*proof.get(), epoch),
             other => panic!("{other:?}"),
         }
         self.epochs.0 = epoch;
@@ -238,7 +238,7 @@ fn prepare(disk: &MemDisk, roll: bool) {
     // The first snapshot is that of these tests, an empty one.
     crate::crash::database::open(disk, &rules()).unwrap();
     let mut worker = open(disk, &rules()).unwrap();
-    worker.handle(&mut vec![DiskOp::Accepted(1), DiskOp::Current(1)]);
+    worker.handle(&mut vec![DiskOp::SetAcceptedEpoch(1), DiskOp::SetCurrentEpoch(1)]);
     for part in first(1, 9).chunks(3) {
         worker.handle(&mut appends(part));
         if roll {
@@ -274,7 +274,7 @@ fn diff(disk: &MemDisk, trace: &mut Trace) -> Done {
 }
 
 /// (1, 7) to (1, 9) were never committed.
-fn truncated(disk: &MemDisk, trace: &mut Trace, rules: &Rules) -> Done {
+fn truncated(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> Done {
     let mut s = Script::begin(disk, trace, rules, first(1, 9), (1, 1))?;
     s.accepted(3)?;
     s.truncate(z(1, 6))?;
@@ -305,9 +305,9 @@ fn at_once(disk: &MemDisk, trace: &mut Trace) -> Done {
     let mut s = Script::begin(disk, trace, &rules(), first(1, 9), (1, 1))?;
     let leaders = of_leader();
     let all = [leaders.clone(), first(3, 2)].concat();
-    let mut ops = vec![DiskOp::Accepted(3), DiskOp::Truncate(Zxid(z(1, 6)))];
+    let mut ops = vec![DiskOp::SetAcceptedEpoch(3), DiskOp::Truncate(Zxid(z(1, 6)))];
     ops.extend(appends(&first(2, 2)));
-    ops.push(DiskOp::Current(3));
+    ops.push(DiskOp::SetCurrentEpoch(3));
     ops.extend(appends(&first(3, 2)));
     s.adopted = Some(Adopted { epoch: 3, history: leaders });
     let old = Allowed { history: first(1, 9), min: 6 };

@@ -2,9 +2,9 @@
 
 use crate::crash::enumerate;
 use crate::crash::paths;
-use oxkeeper::disk::media::Lies;
+use oxkeeper::disk::media::DiskLies;
 
-fn violations(lies: Lies, only: &[&str]) -> Vec<String> {
+fn violations(lies: DiskLies, only: &[&str]) -> Vec<String> {
     let paths = paths::all();
     let chosen = paths.iter().filter(|p| only.contains(&p.name));
     chosen.flat_map(|p| enumerate::path(p, lies).violations).collect()
@@ -12,14 +12,16 @@ fn violations(lies: Lies, only: &[&str]) -> Vec<String> {
 
 #[test]
 fn a_file_sync_that_does_nothing_is_noticed() {
-    let found =
-        violations(Lies { sync_file: true, ..Lies::default() }, &["append", "snapshot beside appends"]);
+    let found = violations(
+        DiskLies { sync_file: true, ..DiskLies::default() },
+        &["append", "snapshot beside appends"],
+    );
     assert!(!found.is_empty());
 }
 
 #[test]
 fn a_folder_sync_that_does_nothing_is_noticed() {
-    let lies = Lies { sync_dir: true, ..Lies::default() };
+    let lies = DiskLies { sync_dir: true, ..DiskLies::default() };
     for path in ["append", "epochs", "install a snapshot"] {
         assert!(!violations(lies, &[path]).is_empty(), "{path}");
     }
@@ -27,12 +29,12 @@ fn a_folder_sync_that_does_nothing_is_noticed() {
 
 #[test]
 fn a_rename_that_is_not_atomic_is_noticed() {
-    let lies = Lies { rename_in_two_steps: true, ..Lies::default() };
+    let lies = DiskLies { rename_in_two_steps: true, ..DiskLies::default() };
     assert!(!violations(lies, &["epochs"]).is_empty());
 }
 
 #[test]
 fn a_torn_write_that_takes_its_neighbours_along_is_noticed() {
-    let lies = Lies { tear_neighbours: true, ..Lies::default() };
+    let lies = DiskLies { tear_neighbours: true, ..DiskLies::default() };
     assert!(!violations(lies, &["append"]).is_empty());
 }

@@ -5,7 +5,7 @@ use crate::crash::verdict::{Allowed, Expect, Trace};
 use oxkeeper::config::settings::Compression;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::storage::{Epochs, Rules, Storage, StorageError, Tail};
+use oxkeeper::storage::{Epochs, SnapshotTrailers, Storage, StorageError, StorageRules};
 use oxkeeper::types::Zxid;
 use std::path::Path as FilePath;
 
@@ -19,7 +19,7 @@ pub struct Path {
     pub prepare: fn(&MemDisk),
     /// The script; every operation of it is a moment to crash.
     pub run: fn(&MemDisk, &mut Trace) -> Done,
-    pub rules: Rules,
+    pub rules: StorageRules,
 }
 
 /// All of them, those of members among them.
@@ -99,7 +99,7 @@ fn started(disk: &MemDisk) {
     nothing(disk);
     let (_, mut r) = open(disk, &rules()).unwrap();
     put(&mut r.storage, 1..=3).unwrap();
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
 }
 
 /// Five segments of four transactions, a snapshot behind each.
@@ -111,7 +111,7 @@ fn many_snapshots(disk: &MemDisk) {
         take_snapshot(&r.storage, round * 4 + 4).unwrap();
         r.storage.roll();
     }
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
 }
 
 fn one_segment(disk: &MemDisk) {
@@ -119,7 +119,7 @@ fn one_segment(disk: &MemDisk) {
     let (_, mut r) = open(disk, &rules()).unwrap();
     put(&mut r.storage, 1..=10).unwrap();
     put(&mut r.storage, 11..=20).unwrap();
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
 }
 
 /// 1..=3 durable, 4..=9 torn in the middle of a group commit.
@@ -147,7 +147,7 @@ fn java(disk: &MemDisk) {
         put(&mut r.storage, 8..=9).unwrap();
     }
     for mark in ["mark.0", "mark.1"] {
-        disk.remove(&dirs().own().join(mark)).unwrap();
+        disk.remove(&dirs().oxkeeper().join(mark)).unwrap();
     }
     let end = |zxids: std::ops::RangeInclusive<i64>| 16 + zxids.map(|z| entry(z).1.len() + 13).sum::<usize>();
     let rest = entry(8).1;
@@ -160,7 +160,7 @@ fn java(disk: &MemDisk) {
 
 /// Everything that is there becomes durable.
 fn settle_all(disk: &MemDisk) {
-    for dir in [dirs().log(), dirs().snap(), dirs().own()] {
+    for dir in [dirs().log(), dirs().snap(), dirs().oxkeeper()] {
         for e in disk.list(&dir).unwrap().iter().filter(|e| !e.is_dir) {
             let _ = disk.open_write(&dir.join(&e.name)).unwrap().sync().unwrap();
         }
@@ -213,7 +213,7 @@ fn append_noting(
 
 // Scripts.
 
-fn first_start(disk: &MemDisk, trace: &mut Trace, rules: &Rules) -> Done {
+fn first_start(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> Done {
     trace.expect(0, between(0, 0));
     let (_, mut r) = open(disk, rules)?;
     assert_eq!(r.last, Zxid(0));
@@ -225,7 +225,7 @@ fn append(disk: &MemDisk, trace: &mut Trace) -> Done {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, &rules())?;
     append_noting(disk, &mut r.storage, trace, &[1, 1, 1, 1])?;
-    r.storage.settle()?;
+    r.storage.sync_marks()?;
     append_noting(disk, &mut r.storage, trace, &[1, 1])?;
     Ok(())
 }
@@ -236,7 +236,7 @@ fn group_commit(disk: &MemDisk, trace: &mut Trace) -> Done {
     rules.log.pre_alloc_size = 16 << 10;
     let (_, mut r) = open(disk, &rules)?;
     append_noting(disk, &mut r.storage, trace, &[6, 9, 3])?;
-    r.storage.settle()?;
+    r.storage.sync_marks()?;
     append_noting(disk, &mut r.storage, trace, &[8])?;
     Ok(())
 }
@@ -268,19 +268,19 @@ fn preallocate(disk: &MemDisk, trace: &mut Trace) -> Done {
     Ok(())
 }
 
-fn gzip() -> Rules {
-    Rules { compression: Compression::Gzip, ..rules() }
+fn gzip() -> StorageRules {
+    StorageRules { compression: Compression::Gzip, ..rules() }
 }
 
-fn snappy() -> Rules {
-    Rules { compression: Compression::Snappy, ..rules() }
+fn snappy() -> StorageRules {
+    StorageRules { compression: Compression::Snappy, ..rules() }
 }
 
 fn snapshots(disk: &MemDisk, trace: &mut Trace) -> Done {
     snapshots_as(disk, trace, &rules())
 }
 
-fn snapshots_as(disk: &MemDisk, trace: &mut Trace, rules: &Rules) -> Done {
+fn snapshots_as(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> Done {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, rules)?;
     append_noting(disk, &mut r.storage, trace, &[2])?;
@@ -353,7 +353,7 @@ fn install(disk: &MemDisk, trace: &mut Trace) -> Done {
     trace.expect(now(disk), Expect { histories: either, ..Expect::default() });
     let mut writer = r.storage.begin_snapshot(Zxid(9), &head())?;
     writer.chunk(&nodes(&new.history))?;
-    assert_eq!(*r.storage.install(writer, Tail::default())?.get(), Zxid(9));
+    assert_eq!(*r.storage.install(writer, SnapshotTrailers::default())?.get(), Zxid(9));
     trace.expect(now(disk), Expect { histories: vec![new], ..Expect::default() });
     append_noting(disk, &mut r.storage, trace, &[2])?;
     Ok(())
@@ -369,7 +369,7 @@ fn install_later(disk: &MemDisk, trace: &mut Trace) -> Done {
     let last = Zxid::new(3, 1);
     let mut writer = r.storage.begin_snapshot(last, &head())?;
     writer.chunk(&nodes(&new.history))?;
-    let tail = Tail { digest: None, last_zxid: Some(last) };
+    let tail = SnapshotTrailers { digest: None, last_zxid: Some(last) };
     assert_eq!(*r.storage.install(writer, tail)?.get(), last);
     trace.expect(now(disk), Expect { histories: vec![new.clone()], ..Expect::default() });
     let mut more = new;
@@ -397,7 +397,7 @@ fn takeover(disk: &MemDisk, trace: &mut Trace) -> Done {
     take_snapshot(&r.storage, 12)?;
     r.storage.roll();
     append_noting(disk, &mut r.storage, trace, &[2])?;
-    r.storage.settle()?;
+    r.storage.sync_marks()?;
     Ok(())
 }
 

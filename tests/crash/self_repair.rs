@@ -9,7 +9,7 @@ use crate::crash::database::{dirs, rules};
 use crate::crash::enumerate::each_image;
 use crate::crash::member::{filled, segments};
 use oxkeeper::disk::Disk;
-use oxkeeper::disk::media::State;
+use oxkeeper::disk::media::FsState;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::driver::start_member;
 use oxkeeper::tree::TreeConfig;
@@ -26,7 +26,7 @@ fn damaged() -> MemDisk {
 }
 
 /// The files that ZooKeeper would find.
-fn files(state: &State) -> Vec<(PathBuf, Vec<u8>)> {
+fn files(state: &FsState) -> Vec<(PathBuf, Vec<u8>)> {
     let ours = [dirs().snap(), dirs().log()];
     let there =
         state.names.keys().filter(|path| path.parent().is_some_and(|dir| ours.iter().any(|o| o == dir)));
@@ -60,7 +60,7 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
         assert!(waits || done >= adopting, "after {done} operations it votes with {:?}", found.promises);
         assert!(!waits || done <= adopted, "after {done} operations it has forgotten what it learned");
         in_place += u64::from(found.damage.is_some());
-        learned += u64::from(*found.promises.last.get() >= Zxid::new(2, 3));
+        learned += u64::from(*found.promises.last_zxid.get() >= Zxid::new(2, 3));
     });
     println!("{images} images: {in_place} with the damaged files in place, {learned} with the new history");
     assert!(in_place > 0 && learned > 0 && images > in_place + learned);

@@ -2,7 +2,7 @@
 //! comes out is the same database or a refusal, never another one.
 
 use crate::crash::database::{dirs, entry, head, open, rules, snapshot};
-use oxkeeper::disk::media::{SECTOR, State};
+use oxkeeper::disk::media::{FsState, SECTOR};
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
 use oxkeeper::storage::Epochs;
@@ -31,11 +31,11 @@ fn set() -> MemDisk {
     let mut epochs = Epochs::load(&disk, &dirs(), r.last).unwrap();
     epochs.set_accepted(3).unwrap();
     epochs.set_current(3).unwrap();
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     disk
 }
 
-fn files(state: &State) -> Vec<PathBuf> {
+fn files(state: &FsState) -> Vec<PathBuf> {
     state.names.keys().cloned().collect()
 }
 
@@ -47,7 +47,7 @@ struct Count {
 }
 
 /// Recovers a damaged copy. `may_lose` says how many transactions at the end may be missing.
-fn judge(state: &State, what: &str, may_lose: usize, count: &mut Count, edit: &dyn Fn(&MemDisk)) {
+fn judge(state: &FsState, what: &str, may_lose: usize, count: &mut Count, edit: &dyn Fn(&MemDisk)) {
     let disk = MemDisk::with(state.clone());
     edit(&disk);
     match open(&disk, &rules()) {
@@ -133,7 +133,7 @@ fn record_ends(file: &Path) -> Vec<usize> {
 fn in_a_directory_of_java_only_the_last_record_can_be_lost_to_damage() {
     let disk = set();
     for mark in ["mark.0", "mark.1"] {
-        disk.remove(&dirs().own().join(mark)).unwrap();
+        disk.remove(&dirs().oxkeeper().join(mark)).unwrap();
     }
     let state = disk.state();
     let mut count = Count::default();

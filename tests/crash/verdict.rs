@@ -3,7 +3,7 @@
 use crate::crash::database::{Database, entry, open};
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::storage::log::follows;
-use oxkeeper::storage::{Epochs, Rules, Trouble};
+use oxkeeper::storage::{Epochs, StorageErrorKind, StorageRules};
 use oxkeeper::types::Zxid;
 
 /// One history, of which at least `min` and at most all transactions must be there.
@@ -52,7 +52,7 @@ impl Trace {
 }
 
 /// Recovers an image and says what is wrong with it, if anything.
-pub fn judge(image: &MemDisk, rules: &Rules, expect: &Expect) -> Result<(), String> {
+pub fn judge(image: &MemDisk, rules: &StorageRules, expect: &Expect) -> Result<(), String> {
     let (found, last) = recovered(image, rules)?;
     if !expect.histories.iter().any(|a| fits(&found, a)) {
         return Err(format!("recovered {:?}, allowed {:?}", found.zxids, expect.histories));
@@ -72,7 +72,7 @@ pub fn judge(image: &MemDisk, rules: &Rules, expect: &Expect) -> Result<(), Stri
     goes_on(image, rules, &found, last)
 }
 
-fn recovered(image: &MemDisk, rules: &Rules) -> Result<(Database, Zxid), String> {
+fn recovered(image: &MemDisk, rules: &StorageRules) -> Result<(Database, Zxid), String> {
     let (database, r) = open(image, rules).map_err(|e| format!("refused: {e}"))?;
     let end = database.zxids.last().copied().unwrap_or(0);
     if end != r.last.0 {
@@ -96,7 +96,7 @@ fn epochs(image: &MemDisk, last: Zxid, least: (u32, u32)) -> Result<u32, String>
 }
 
 /// The log takes the next transaction, and it survives.
-fn goes_on(image: &MemDisk, rules: &Rules, found: &Database, last: Zxid) -> Result<(), String> {
+fn goes_on(image: &MemDisk, rules: &StorageRules, found: &Database, last: Zxid) -> Result<(), String> {
     let (_, mut r) = open(image, rules).map_err(|e| format!("third start: {e}"))?;
     if r.storage.database() == oxkeeper::storage::Database::Missing {
         return Ok(());
@@ -105,7 +105,7 @@ fn goes_on(image: &MemDisk, rules: &Rules, found: &Database, last: Zxid) -> Resu
     assert!(follows(last, next));
     match r.storage.append(&[entry(next.0)]) {
         Ok(_) => {}
-        Err(e) if e.trouble == Trouble::Full => return Ok(()),
+        Err(e) if e.kind == StorageErrorKind::Full => return Ok(()),
         Err(e) => return Err(format!("cannot go on: {e}")),
     }
     let (after, _) =

@@ -1,7 +1,7 @@
 //! Behaviour that needs no server to be seen.
 
 use crate::cves::named::root;
-use oxkeeper::auth::{Caller, Identities, Providers, all_of, any_of, fix_up};
+use oxkeeper::auth::{AclCaller, Identities, Providers, all_of, any_of, fix_up};
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{EventKind, OpCode, Request, write_multi_end, write_multi_header};
 use oxkeeper::types::{Acl, ConnId, Id};
@@ -17,7 +17,7 @@ fn acl(perms: i32, scheme: &str, id: &str) -> Acl {
 fn a_demand_for_all_rights_fails_when_one_is_missing() {
     let providers = Providers::default();
     let identities: Identities = Arc::from([Id::new("ip", "10.0.0.1")]);
-    let caller = Caller { providers: &providers, identities: &identities };
+    let caller = AclCaller { providers: &providers, identities: &identities };
     for first in 0..32 {
         for second in 0..32 {
             let list =
@@ -64,7 +64,7 @@ fn a_watch_on_a_subtree_ends_at_its_name() {
 fn a_mixed_list_comes_back_whole() {
     let providers = Providers { digest: Some(Default::default()), sasl: true, ..Providers::default() };
     let identities: Identities = Arc::from([]);
-    let caller = Caller { providers: &providers, identities: &identities };
+    let caller = AclCaller { providers: &providers, identities: &identities };
     let list = [
         acl(31, "world", "anyone"),
         acl(31, "digest", "bob:hash"),

@@ -4,8 +4,8 @@ use crate::disk::backup::{run, text};
 use crate::disk::files::recorded;
 use crate::support::dirs::Dir;
 use crate::support::ox;
-use oxkeeper::cli::archive::{Pace, open, verify};
-use oxkeeper::cli::fault::Fault;
+use oxkeeper::cli::archive::{CopyThrottle, open, verify};
+use oxkeeper::cli::fault::CommandError;
 use oxkeeper::cli::progress::Progress;
 use oxkeeper::config::settings::Compression;
 use oxkeeper::disk::mem::MemDisk;
@@ -34,13 +34,13 @@ fn data_of(recorded: &Path, home: &Dir) -> PathBuf {
 }
 
 /// Is this a whole archive?
-fn judge(bytes: &[u8]) -> Result<(), Fault> {
+fn judge(bytes: &[u8]) -> Result<(), CommandError> {
     let disk = MemDisk::new();
     let path = Path::new("/b/archive.tar");
     disk.create_dir_all(Path::new("/b")).unwrap();
     disk.create_new(path).unwrap().write_all_at(bytes, 0).unwrap();
     let archive = open(&disk, path)?;
-    verify::verify(&archive, &mut Pace::new(None), &mut Progress::silent())
+    verify::verify(&archive, &mut CopyThrottle::new(None), &mut Progress::silent())
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn no_archive_that_is_truncated_or_altered_is_taken() {
 /// It names the member and the place.
 fn refused(bytes: &[u8], what: &str) {
     match judge(bytes) {
-        Err(Fault::Archive(flaw)) => assert!(!flaw.member.is_empty(), "{what}"),
+        Err(CommandError::Archive(flaw)) => assert!(!flaw.member.is_empty(), "{what}"),
         other => panic!("{what}: {other:?}"),
     }
 }

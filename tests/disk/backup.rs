@@ -8,7 +8,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Spec};
 use crate::support::{Server, fourlw, ox, process};
-use oxkeeper::cli::walking::{Ask, Walk};
+use oxkeeper::cli::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, Op};
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ pub type Seen = BTreeMap<String, (Option<Vec<u8>>, Vec<Acl>, Stat)>;
 /// Every znode of a server as a client sees it.
 pub fn look(address: &str) -> Seen {
     let (zk, _events) = Blocking::connect(ClientConfig::new(address).unwrap()).unwrap();
-    let mut walk = Walk::new(&zk, "/", Ask { data: true });
+    let mut walk = Walk::new(&zk, "/", WalkOptions { data: true });
     let mut seen = Seen::new();
     while let Some(z) = walk.step().unwrap() {
         if !z.path.starts_with("/zookeeper") {

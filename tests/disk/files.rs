@@ -2,9 +2,9 @@
 
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::driver::{Start, start};
-use oxkeeper::replica::Recovered;
-use oxkeeper::storage::{Dirs, Rules};
+use oxkeeper::driver::{LoadedDatabase, start};
+use oxkeeper::replica::RecoveredDatabase;
+use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::types::{Acl, StatPersisted, Zxid};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub fn copy(from: &Path, want: impl Fn(&str) -> bool) -> MemDisk {
 }
 
 /// Recovers a disk as a server with TTL nodes would.
-pub fn recover(disk: &MemDisk, rules: &Rules) -> Start<MemDisk> {
+pub fn recover(disk: &MemDisk, rules: &StorageRules) -> LoadedDatabase<MemDisk> {
     let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
     start(disk, &dirs(), rules, config).unwrap_or_else(|e| panic!("{e}"))
 }
@@ -50,7 +50,7 @@ pub struct Summary {
 }
 
 /// The summary of a recovered state.
-pub fn summary(recovered: &Recovered) -> Summary {
+pub fn summary(recovered: &RecoveredDatabase) -> Summary {
     let tree = &recovered.tree;
     let mut nodes = BTreeMap::new();
     let mut todo = vec![String::from("/")];
@@ -68,7 +68,7 @@ pub fn summary(recovered: &Recovered) -> Summary {
 /// The state in `version-2` of a data directory.
 pub fn state_of(data_dir: &Path) -> Summary {
     let disk = copy(&data_dir.join("version-2"), |_| true);
-    let start = recover(&disk, &Rules::default());
+    let start = recover(&disk, &StorageRules::default());
     assert!(start.differences.is_empty(), "digests: {:?}", start.differences);
     summary(&start.recovered)
 }

@@ -10,8 +10,10 @@ use oxkeeper::storage::log::write::LogWriter;
 use oxkeeper::storage::mark::MarkSet;
 use oxkeeper::storage::names::{logs, snapshots};
 use oxkeeper::storage::snapshot::read_snapshot;
-use oxkeeper::storage::space::Space;
-use oxkeeper::storage::{Dirs, LogRules, Room, Rules, SnapshotFile, SnapshotVisitor, SnapshotWriter};
+use oxkeeper::storage::space::SpaceMonitor;
+use oxkeeper::storage::{
+    Dirs, LogRules, SnapshotFile, SnapshotVisitor, SnapshotWriter, SpaceThresholds, StorageRules,
+};
 use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
 use oxkeeper::types::Zxid;
 use std::path::Path;
@@ -28,7 +30,7 @@ fn label(dir: &Path) -> String {
 fn every_directory_of_java_recovers_to_the_tree_of_its_digests() {
     for dir in recorded() {
         let disk = copy(&dir, is_data);
-        let start = recover(&disk, &Rules::default());
+        let start = recover(&disk, &StorageRules::default());
         assert!(start.differences.is_empty(), "{}: {:?}", label(&dir), start.differences);
         let last = logs(&disk, &dirs().log()).unwrap().pop().unwrap();
         assert!(start.last > last.first && start.notices.is_empty(), "{}: {:?}", label(&dir), start.notices);
@@ -40,9 +42,9 @@ fn every_directory_of_java_recovers_to_the_tree_of_its_digests() {
 #[test]
 fn a_snapshot_and_the_log_behind_it_make_what_the_whole_log_makes() {
     for dir in recorded() {
-        let all: Summary = summary(&recover(&copy(&dir, is_data), &Rules::default()).recovered);
+        let all: Summary = summary(&recover(&copy(&dir, is_data), &StorageRules::default()).recovered);
         let only_logs = copy(&dir, |n| n.starts_with("log.") && is_data(n));
-        let rules = Rules { trust_empty_snapshot: true, ..Rules::default() };
+        let rules = StorageRules { trust_empty_snapshot: true, ..StorageRules::default() };
         let from_logs = summary(&recover(&only_logs, &rules).recovered);
         assert_eq!(all, from_logs, "{}", label(&dir));
     }
@@ -64,8 +66,11 @@ fn logs_are_written_again_to_the_same_bytes() {
             let before = Zxid(log.first.0 - 1);
             let mut writer =
                 LogWriter::new(ours.clone(), dirs(), rules, MarkSet::default(), LogIndex::default(), before);
-            let mut space =
-                Space::new(ours.clone(), dirs(), Room { full_below: 0, good_from: 0, reserve: 0 });
+            let mut space = SpaceMonitor::new(
+                ours.clone(),
+                dirs(),
+                SpaceThresholds { full_below: 0, good_from: 0, reserve: 0 },
+            );
             writer.append(&entries, &mut space).unwrap();
             assert_eq!(writer.live_file_size(), 67_108_880, "the first preallocation is as long as Java's");
             let expected = java.read_small(&log.path, 1 << 20).unwrap();

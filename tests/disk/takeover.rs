@@ -7,7 +7,7 @@ use crate::support::server::{Kind, Spec};
 use crate::support::{Server, java, ox};
 use oxkeeper::config::settings::Compression;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::{Rules, SnapshotWriter, ZxidDigest};
+use oxkeeper::storage::{SnapshotWriter, StorageRules, ZxidDigest};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -68,7 +68,7 @@ fn as_java_loads_it(data: &Path) -> Summary {
     let snapshot = newest(data, "snapshot.");
     let name = snapshot.file_name().unwrap().to_string_lossy().into_owned();
     let disk = copy(&data.join("version-2"), |n| n == name);
-    summary(&recover(&disk, &Rules::default()).recovered)
+    summary(&recover(&disk, &StorageRules::default()).recovered)
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn java_reads_our_packed_snapshots() {
         let home = Dir::new("packed");
         let data = home.path().join("data");
         fs::create_dir_all(data.join("version-2")).unwrap();
-        let start = recover(&copy(&golden, |n| !n.ends_with(".txt")), &Rules::default());
+        let start = recover(&copy(&golden, |n| !n.ends_with(".txt")), &StorageRules::default());
         let left = summary(&start.recovered);
         let mut tree = start.recovered.tree;
         let mut sessions: Vec<(i64, i32)> = start.recovered.sessions.into_iter().collect();
@@ -173,7 +173,7 @@ fn java_reads_our_packed_snapshots() {
         server.stop();
         let plain = format!("snapshot.{:x}", left.last.0);
         let disk = copy(&snap, |n| n == plain);
-        assert_eq!(summary(&recover(&disk, &Rules::default()).recovered), left, "{form:?}");
+        assert_eq!(summary(&recover(&disk, &StorageRules::default()).recovered), left, "{form:?}");
     }
 }
 

@@ -8,10 +8,10 @@ use crate::support::digest_md5::Answer;
 use oxkeeper::auth::Providers;
 use oxkeeper::auth::names::NamePolicy;
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{Login, Mechanism, Refusal};
+use oxkeeper::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
 use oxkeeper::config::Settings;
 use oxkeeper::config::jaas::parse_jaas;
-use oxkeeper::kerberos::digest_md5::{DigestConfig, Server, Step};
+use oxkeeper::kerberos::digest_md5::{DigestConfig, DigestServer, DigestServerStep};
 use std::sync::Arc;
 
 /// The section of a server with two users.
@@ -25,29 +25,35 @@ fn users() -> Arc<DigestConfig> {
 }
 
 /// A server, and the challenge that it gave.
-fn challenged(nonce: u8) -> (Server, Vec<u8>) {
-    let mut server = Server::new(users(), [nonce; 24]);
+fn challenged(nonce: u8) -> (DigestServer, Vec<u8>) {
+    let mut server = DigestServer::new(users(), [nonce; 24]);
     match server.step(Some(b"")) {
-        Ok(Step::Challenge(challenge)) => (server, challenge),
+        Ok(DigestServerStep::Challenge(challenge)) => (server, challenge),
         other => panic!("no challenge: {other:?}"),
     }
 }
 
 /// Who a token is: the user whose password it proves, by the name that ACLs know.
-fn said(server: &mut Server, token: &[u8]) -> Result<Login, Refusal> {
+fn said(server: &mut DigestServer, token: &[u8]) -> Result<SaslLogin, AuthRefusal> {
     match server.step(Some(token))? {
-        Step::Done { user, .. } => {
+        DigestServerStep::Done { user, .. } => {
             let mut settings = Settings::default();
             settings.auth.kerberos_remove_realm_from_principal = true;
             let names = NamePolicy::new(&settings.auth, Some("ZK.TEST")).expect("a policy");
             let id = names.id(Mechanism::DigestMd5, &user)?;
-            Ok(Login { mechanism: Mechanism::DigestMd5, principal: user, id, service: None, ends: None })
+            Ok(SaslLogin {
+                mechanism: Mechanism::DigestMd5,
+                principal: user,
+                id,
+                service: None,
+                expires_at: None,
+            })
         }
-        Step::Challenge(_) => panic!("a second challenge"),
+        DigestServerStep::Challenge(_) => panic!("a second challenge"),
     }
 }
 
-fn honest(user: &str, password: &str) -> Login {
+fn honest(user: &str, password: &str) -> SaslLogin {
     let (mut server, challenge) = challenged(1);
     said(&mut server, &Answer::to(&challenge, user, password).token()).expect("an honest answer")
 }

@@ -10,10 +10,10 @@ use crate::kerberos::inside::{given, run, use_tickets};
 use crate::support::kdc::Realm;
 use oxkeeper::auth::names::NamePolicy;
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{Login, Refusal, SaslStep};
+use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use oxkeeper::config::Settings;
 use oxkeeper::kerberos::config;
-use oxkeeper::kerberos::server::{Names, NoMeters, SaslServer};
+use oxkeeper::kerberos::server::{NameMapper, NoKerberosMetrics, SaslServer};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -115,15 +115,16 @@ fn server(change: impl FnOnce(&mut Settings)) -> SaslServer {
     settings.auth.kerberos_principal = Some(SERVICE.to_owned());
     settings.storage.data_dir = given("DATA");
     let policy = NamePolicy::new(&settings.auth, Some("ZK.TEST")).expect("a policy");
-    let names: Names = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
-    let config = config::of(&settings, names, Arc::new(NoMeters)).expect("a configuration");
+    let names: NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
+    let config =
+        config::from_settings(&settings, names, Arc::new(NoKerberosMetrics)).expect("a configuration");
     SaslServer::new(config).expect("a good keytab")
 }
 
-fn outcome(step: SaslStep) -> Result<Login, Refusal> {
+fn outcome(step: SaslStep) -> Result<SaslLogin, AuthRefusal> {
     match step {
         SaslStep::Done { login, .. } => Ok(login),
-        SaslStep::Refused(refusal) | SaslStep::Broken(refusal) => Err(refusal),
+        SaslStep::Refused(refusal) | SaslStep::ServerError(refusal) => Err(refusal),
         SaslStep::Challenge(_) => panic!("an exchange without an end"),
     }
 }
@@ -154,7 +155,7 @@ fn authzids(table: &mut Table, plain: &SaslServer) {
 }
 
 /// Who a login is, or why there is none.
-fn id(came: Result<Login, Refusal>) -> String {
+fn id(came: Result<SaslLogin, AuthRefusal>) -> String {
     came.map_or_else(|refusal| refusal.reason.code().to_owned(), |login| login.id)
 }
 

@@ -5,7 +5,7 @@
 
 use oxkeeper::auth::Providers;
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{Login, Refusal};
+use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin};
 use oxkeeper::types::Id;
 
 /// What a login without any forged power has: its own id.
@@ -29,7 +29,7 @@ pub struct Table(Vec<Row>);
 
 impl Table {
     /// Notes a case that must be refused for `wanted`.
-    pub fn refused(&mut self, way: &str, case: &str, wanted: Reason, came: Result<String, Refusal>) {
+    pub fn refused(&mut self, way: &str, case: &str, wanted: Reason, came: Result<String, AuthRefusal>) {
         let came = match came {
             Ok(as_whom) => format!("ACCEPTED as {as_whom:?}"),
             Err(refusal) => refusal.reason.code().to_owned(),
@@ -38,7 +38,7 @@ impl Table {
     }
 
     /// Notes a login that must have its own id and nothing else.
-    pub fn own(&mut self, way: &str, case: &str, came: Result<Login, Refusal>) {
+    pub fn own(&mut self, way: &str, case: &str, came: Result<SaslLogin, AuthRefusal>) {
         let came = match came {
             Ok(login) => power(&login).unwrap_or_else(|| OWN.to_owned()),
             Err(refusal) => refusal.reason.code().to_owned(),
@@ -86,7 +86,7 @@ impl Table {
 }
 
 /// What a login holds beyond its own id: `super`, or a match of somebody else's entry.
-fn power(login: &Login) -> Option<String> {
+fn power(login: &SaslLogin) -> Option<String> {
     let providers = Providers {
         sasl: true,
         super_users: vec!["zookeeper/localhost@ZK.TEST".into(), "super".into(), "admin@ZK.TEST".into()],

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use oxkeeper::kerberos::quorum::{Learner, LearnerStep, learner_login};
+use oxkeeper::kerberos::quorum::{AuthLearner, LearnerStep, learner_login};
 use oxkeeper::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
-use oxkeeper::net::peering::{Conn, PeerAuth};
-use oxkeeper::net::quorum::{LinkEvent, Links, LinksConfig, Staging, Store};
+use oxkeeper::net::peering::{PeerAuth, PeerConnection};
+use oxkeeper::net::quorum::{LinkEvent, Links, LinksConfig, Staging, StagingProvider};
 use oxkeeper::peer::{
-    ElectionAddress, Initial, InitialProtocol, LearnerInfo, Notification, Packet, PacketKind, PeerState,
+    ElectionAddress, InitialMessage, InitialProtocol, LearnerInfo, Notification, Packet, PacketKind,
+    PeerState,
 };
 use oxkeeper::tls::quorum::PeerStream;
 use oxkeeper::types::{LinkId, ServerId, Zxid};
@@ -48,7 +49,7 @@ async fn does_its_task() {
 
 struct Nowhere;
 
-impl Store for Nowhere {
+impl StagingProvider for Nowhere {
     fn receive(&self, _: LinkId, _: Zxid) -> Box<dyn Staging> {
         Box::new(Nowhere)
     }
@@ -113,7 +114,7 @@ async fn intrude(
     let settings = known.settings(certificate, principal);
     let stream = TcpStream::connect(("127.0.0.1", known.port(port))).await.map_err(|e| e.to_string())?;
     let mut conn = match how {
-        "plain" => Conn::new(PeerStream::Plain(stream)),
+        "plain" => PeerConnection::new(PeerStream::Plain(stream)),
         "nameless" => nameless(known, stream).await?,
         _ => encrypted(&settings, stream).await?,
     };
@@ -126,7 +127,7 @@ async fn intrude(
     if port == "election" {
         let addresses = vec![ElectionAddress { host: "localhost".to_owned(), port: 1 }];
         let mut hello = Vec::new();
-        Initial { protocol: InitialProtocol::One, server: ServerId(id), addresses }.encode(&mut hello);
+        InitialMessage { protocol: InitialProtocol::One, server: ServerId(id), addresses }.encode(&mut hello);
         if how == "version" {
             hello = (-65534i64).to_be_bytes().to_vec();
         }
@@ -158,7 +159,10 @@ async fn intrude(
     stays(conn, patience).await
 }
 
-async fn encrypted(settings: &oxkeeper::config::Settings, stream: TcpStream) -> Result<Conn, String> {
+async fn encrypted(
+    settings: &oxkeeper::config::Settings,
+    stream: TcpStream,
+) -> Result<PeerConnection, String> {
     let mut tls_alone = settings.clone();
     tls_alone.quorum.sasl.enable = false;
     let auth = PeerAuth::new(&tls_alone).map_err(|e| format!("no auth: {e}"))?;
@@ -166,7 +170,7 @@ async fn encrypted(settings: &oxkeeper::config::Settings, stream: TcpStream) -> 
 }
 
 /// TLS by somebody who shows no certificate.
-async fn nameless(known: &Known, stream: TcpStream) -> Result<Conn, String> {
+async fn nameless(known: &Known, stream: TcpStream) -> Result<PeerConnection, String> {
     let mut roots = rustls::RootCertStore::empty();
     let authority =
         rustls::pki_types::CertificateDer::from_pem_file(known.authority()).expect("a certificate");
@@ -180,7 +184,7 @@ async fn nameless(known: &Known, stream: TcpStream) -> Result<Conn, String> {
     let name = rustls::pki_types::ServerName::try_from("localhost").expect("a name");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     let stream = connector.connect(name, stream).await.map_err(|e| e.to_string())?;
-    Ok(Conn::new(PeerStream::Tls(Box::new(tokio_rustls::TlsStream::Client(stream)))))
+    Ok(PeerConnection::new(PeerStream::Tls(Box::new(tokio_rustls::TlsStream::Client(stream)))))
 }
 
 fn notification() -> Vec<u8> {
@@ -198,9 +202,9 @@ fn notification() -> Vec<u8> {
 }
 
 /// Waits to be thrown out.
-async fn stays(mut conn: Conn, patience: Duration) -> Result<String, String> {
+async fn stays(mut conn: PeerConnection, patience: Duration) -> Result<String, String> {
     loop {
-        match timeout(patience, conn.more()).await {
+        match timeout(patience, conn.read_more()).await {
             Ok(Ok(())) => {}
             Ok(Err(e)) => return Ok(format!("closed: {e}")),
             Err(_) => return Ok("stays".to_owned()),
@@ -212,13 +216,13 @@ async fn stays(mut conn: Conn, patience: Duration) -> Result<String, String> {
 async fn replay(
     known: &Known,
     settings: &oxkeeper::config::Settings,
-    mut conn: Conn,
+    mut conn: PeerConnection,
     port: &str,
     patience: Duration,
 ) -> Result<String, String> {
     let login = learner_login(settings).map_err(|e| e.to_string())?.expect("a login");
     let begun = tokio::task::spawn_blocking(move || {
-        let mut learner = Learner::new(login.begin("localhost")?);
+        let mut learner = AuthLearner::new(login.begin("localhost")?);
         learner.begin()
     });
     let LearnerStep::Send(token) = begun.await.expect("no panic").map_err(|r| r.detail)? else {
@@ -230,7 +234,7 @@ async fn replay(
     let mut first = encrypted(settings, stream).await?;
     if port == "election" {
         let mut hello = Vec::new();
-        Initial { protocol: InitialProtocol::Legacy, server: ServerId(3), addresses: Vec::new() }
+        InitialMessage { protocol: InitialProtocol::Legacy, server: ServerId(3), addresses: Vec::new() }
             .encode(&mut hello);
         first.write(&hello).await.map_err(|e| e.to_string())?;
     }

@@ -10,9 +10,9 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{Login, Refusal, SaslStep};
+use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use oxkeeper::kerberos::GssapiConfig;
-use oxkeeper::kerberos::server::{Meters, Names, SaslServer, SaslServerConfig};
+use oxkeeper::kerberos::server::{KerberosMetrics, NameMapper, SaslServer, SaslServerConfig};
 
 use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{given, inside, run, use_tickets};
@@ -28,7 +28,7 @@ pub struct Seen {
     pub keys: Mutex<Vec<(String, u32, i32)>>,
 }
 
-impl Meters for Seen {
+impl KerberosMetrics for Seen {
     fn skew_ms(&self, ms: i64) {
         self.skews.lock().unwrap().push(ms);
     }
@@ -39,10 +39,10 @@ impl Meters for Seen {
 }
 
 /// Takes principals of ZK.TEST and drops the realm, as an operator may configure it.
-fn names() -> Names {
+fn names() -> NameMapper {
     Arc::new(|_, name| match name.strip_suffix("@ZK.TEST") {
         Some(short) => Ok(short.to_owned()),
-        None => Err(Refusal::new(Reason::NameRealm, "not ZK.TEST").of(name)),
+        None => Err(AuthRefusal::new(Reason::NameRealm, "not ZK.TEST").with_peer_name(name)),
     })
 }
 
@@ -65,7 +65,7 @@ fn server_of(keytab: &Path, principal: &str) -> (SaslServer, Arc<Seen>) {
 }
 
 /// The login that a step must have ended with.
-pub fn logged_in(step: SaslStep) -> Login {
+pub fn logged_in(step: SaslStep) -> SaslLogin {
     match step {
         SaslStep::Done { last: None, login } => login,
         other => panic!("no login: {other:?}"),
@@ -73,7 +73,7 @@ pub fn logged_in(step: SaslStep) -> Login {
 }
 
 /// The refusal that a step must have ended with, its text holding all of `words`.
-fn refused(step: SaslStep, reason: Reason, words: &[&str]) -> Refusal {
+fn refused(step: SaslStep, reason: Reason, words: &[&str]) -> AuthRefusal {
     let SaslStep::Refused(refusal) = step else { panic!("not refused: {step:?}") };
     assert_eq!(refusal.reason, reason, "{refusal:?}");
     for word in words {
@@ -110,7 +110,7 @@ fn allowed() {
             let login = logged_in(login(&mut exchange, options.clone().authzid(authzid)));
             assert_eq!((login.principal.as_str(), login.id.as_str()), ("alice@ZK.TEST", "alice"));
             assert_eq!(login.service.as_deref(), Some(SERVICE));
-            assert!(login.ends.is_some_and(|ends| ends > 1_700_000_000));
+            assert!(login.expires_at.is_some_and(|ends| ends > 1_700_000_000));
         }
     }
     assert_eq!(logged_in(login(&mut exchange, options.clone().mutual().delegating())).id, "alice");
@@ -321,7 +321,9 @@ fn wrong_keys() {
     refused(step("gone"), Reason::KrbNoKey, &["kvno 1, aes256", "kvno 2 aes256"]);
     refused(step("type"), Reason::KrbNoKey, &["kvno 1, aes256", "kvno 2 aes128"]);
     // The keytab is behind the KDC: our fault, and it will pass, so the client must not give up.
-    let SaslStep::Broken(behind) = step("behind") else { panic!("a keytab that is behind is no refusal") };
+    let SaslStep::ServerError(behind) = step("behind") else {
+        panic!("a keytab that is behind is no refusal")
+    };
     assert_eq!(behind.reason, Reason::KrbNoKey);
     assert!(
         behind.detail.contains("kvno 2, aes256") && behind.detail.contains("kvno 1 aes256"),
@@ -334,7 +336,7 @@ fn wrong_keys() {
 /// Files of ours that are gone or in the way while we run: no client is told that it failed.
 fn our_own_files(step: impl Fn(&str) -> SaslStep) {
     let broken = |reason: Reason, words: &str| match step("localhost") {
-        SaslStep::Broken(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
+        SaslStep::ServerError(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
         other => panic!("our own fault, not the client's: {other:?}"),
     };
     let (keytab, replays) = (given("KEYTAB"), given("REPLAYS"));

@@ -1,7 +1,7 @@
 //! A client's half of GSSAPI under SASL (RFC 4752), over MIT's library, with every liberty that a client can take.
 //!
 //! # Invariants
-//! * Tokens go straight into an [`Exchange`]; what travelled is kept, so that it can be sent again.
+//! * Tokens go straight into an [`SaslExchange`]; what travelled is kept, so that it can be sent again.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use libgssapi::credential::{Cred, CredUsage};
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, OidSet};
 use oxkeeper::auth::sasl::SaslStep;
-use oxkeeper::kerberos::server::Exchange;
+use oxkeeper::kerberos::server::SaslExchange;
 use rustix::time::{ClockId, clock_gettime};
 
 /// What a client wants.
@@ -113,7 +113,7 @@ impl Client {
     }
 
     /// The whole login at an exchange in this process.
-    pub fn login(self, exchange: &mut Exchange) -> Ended {
+    pub fn login(self, exchange: &mut SaslExchange) -> Ended {
         let (mut last, mut spent) = (None, Duration::ZERO);
         let sent = self.converse(&mut |token| {
             let begun = cpu();
@@ -136,6 +136,6 @@ fn cpu() -> Duration {
 }
 
 /// A login with the tickets of this process.
-pub fn login(exchange: &mut Exchange, options: LoginOptions) -> SaslStep {
+pub fn login(exchange: &mut SaslExchange, options: LoginOptions) -> SaslStep {
     Client::new(options).login(exchange).last
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use oxkeeper::auth::names::NamePolicy;
-use oxkeeper::config::settings::Auth;
+use oxkeeper::config::settings::AuthSettings;
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{SaslServer, SaslServerConfig};
 
@@ -40,7 +40,7 @@ fn a_service_that_shares_its_key_is_found() {
 /// A server of this principal, with names as they are mapped by default.
 fn server(principal: &str) -> (SaslServer, Arc<Seen>) {
     let seen = Arc::new(Seen::default());
-    let policy = NamePolicy::new(&Auth::default(), Some("CORP.TEST")).expect("rules");
+    let policy = NamePolicy::new(&AuthSettings::default(), Some("CORP.TEST")).expect("rules");
     let gssapi = GssapiConfig {
         keytab: given("KEYTAB"),
         principal: principal.to_owned(),

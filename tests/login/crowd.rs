@@ -15,7 +15,7 @@ use crate::support::server::{Kind, Server, Spec};
 use crate::wire::Wire;
 use oxkeeper::config::settings::Secret;
 use oxkeeper::jute::Reader;
-use oxkeeper::kerberos::digest_md5::{CLIENTS, Client, ClientStep, Login, NONCE_BYTES};
+use oxkeeper::kerberos::digest_md5::{CLIENTS, ClientStep, DigestClient, DigestCredentials, NONCE_BYTES};
 use oxkeeper::proto::OpCode;
 
 /// Connections that never say a word.
@@ -49,8 +49,8 @@ fn token(client: &mut Wire, token: &[u8]) -> std::io::Result<(i32, Option<Vec<u8
 /// A session of bob's; the code of the answer that ended the exchange.
 fn log_in(server: &Server, password: &str) -> std::io::Result<(Wire, i32)> {
     let mut wire = Wire::connect(server.port(), 40_000)?;
-    let login = Login { user: "bob".to_owned(), password: Secret::new(password), names: CLIENTS };
-    let mut client = Client::new(login, [7; NONCE_BYTES]);
+    let login = DigestCredentials { user: "bob".to_owned(), password: Secret::new(password), names: CLIENTS };
+    let mut client = DigestClient::new(login, [7; NONCE_BYTES]);
     let mut received = None;
     loop {
         match client.step(received.as_deref()) {

@@ -11,7 +11,7 @@ use crate::support;
 
 use oxkeeper::auth::names::{NamePolicy, Principal, SUPER};
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::config::settings::Auth;
+use oxkeeper::config::settings::AuthSettings;
 use std::path::Path;
 use std::time::Duration;
 use support::dirs::Dir;
@@ -140,12 +140,12 @@ fn java(cases: &[Case]) -> Result<Vec<String>, String> {
 /// Ours, in Java's words; the reason where it is refused.
 fn ours(case: &Case) -> Result<String, Option<Reason>> {
     let realms = ["EXAMPLE.COM", "OTHER.REALM", "example.com", "72C0CF82_CD45"];
-    let auth = Auth {
+    let auth = AuthSettings {
         auth_to_local: case.rules.to_owned(),
         kerberos_remove_host_from_principal: case.host,
         kerberos_remove_realm_from_principal: case.realm,
         kerberos_allowed_realms: realms.map(str::to_owned).to_vec(),
-        ..Auth::default()
+        ..AuthSettings::default()
     };
     let policy = NamePolicy::new(&auth, Some(REALM)).map_err(|_| None)?;
     policy.id_of(case.name).map_err(|refusal| Some(refusal.reason))
@@ -183,7 +183,7 @@ fn ids_are_javas_and_nothing_more_is_taken() {
 #[test]
 fn letters_behind_a_rule_change_the_case() {
     let id = |rules: &str| {
-        let auth = Auth { auth_to_local: rules.to_owned(), ..Auth::default() };
+        let auth = AuthSettings { auth_to_local: rules.to_owned(), ..AuthSettings::default() };
         NamePolicy::new(&auth, Some(REALM)).expect("rules").id_of("Bob@EXAMPLE.COM").expect("an id")
     };
     assert_eq!(id("RULE:[1:$1]/L"), "bob@EXAMPLE.COM");

@@ -14,10 +14,15 @@ use oxkeeper::config::Secret;
 use oxkeeper::config::jaas::parse_jaas;
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::digest_md5::{CLIENTS, DigestConfig, QUORUM};
-use oxkeeper::kerberos::initiator::{Credentials, Initiator, Next, Outward, ServiceRule};
-use oxkeeper::kerberos::quorum::{DriveError, Entry, Members, drive_learner, drive_server, judge, names};
-use oxkeeper::kerberos::server::{Digest, NoMeters, SaslServer, SaslServerConfig};
-use oxkeeper::kerberos::tickets::{Source, Tickets};
+use oxkeeper::kerberos::initiator::{
+    Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
+};
+use oxkeeper::kerberos::quorum::{
+    AllowedPrincipals, DriveError, LearnerAdmission, drive_learner, drive_server, member_name_mapper,
+    token_verifier,
+};
+use oxkeeper::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslServerConfig};
+use oxkeeper::kerberos::tickets::{TicketSource, Tickets};
 use oxkeeper::kerberos::token;
 
 /// What the child has to do, words between tabs.
@@ -57,15 +62,15 @@ fn refused(e: DriveError) -> String {
 fn learner(port: u16, service: &str, login: &[&str]) -> Result<String, String> {
     let credentials = match login {
         ["keytab", path, principal] => {
-            Credentials::Keytab { path: PathBuf::from(path), principal: (*principal).to_owned() }
+            InitiatorCredentials::Keytab { path: PathBuf::from(path), principal: (*principal).to_owned() }
         }
         [user, password] => {
-            Credentials::Password { user: (*user).to_owned(), password: Secret::new(*password) }
+            InitiatorCredentials::Password { user: (*user).to_owned(), password: Secret::new(*password) }
         }
         other => panic!("no login: {other:?}"),
     };
     let service = ServiceRule::between_servers(service, "localhost", None);
-    let outward = Outward { credentials, service, names: QUORUM, mutual: true, fips: None };
+    let outward = InitiatorConfig { credentials, service, names: QUORUM, mutual: true, fips: None };
     let speak = Initiator::new(outward).begin("localhost").map_err(|r| r.detail)?;
     let mut stream = TcpStream::connect(("127.0.0.1", port)).map_err(|e| e.to_string())?;
     stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
@@ -73,9 +78,9 @@ fn learner(port: u16, service: &str, login: &[&str]) -> Result<String, String> {
 }
 
 fn server(keytab: &str, principal: &str, hosts: &str, users: &str) -> Result<String, String> {
-    let members = Members::of_servers(principal, hosts.split(','))?;
+    let members = AllowedPrincipals::for_hosts(principal, hosts.split(','))?;
     let text = format!("S {{ org.apache.zookeeper.server.auth.DigestLoginModule required {users}; }};");
-    let jaas = parse_jaas(&text, &|_| None).map_err(|e| e.what)?;
+    let jaas = parse_jaas(&text, &|_| None).map_err(|e| e.expected)?;
     let digest = DigestConfig::of_quorum(&jaas.sections[0].modules[0])?;
     let config = SaslServerConfig {
         gssapi: Some(GssapiConfig {
@@ -83,30 +88,30 @@ fn server(keytab: &str, principal: &str, hosts: &str, users: &str) -> Result<Str
             principal: principal.to_owned(),
             replay_cache: Some(format!("{keytab}.rcache").into()),
         }),
-        digest: Some(Digest::Users(Arc::new(digest))),
-        names: names(members),
-        meters: Arc::new(NoMeters),
+        digest: Some(DigestMode::Users(Arc::new(digest))),
+        names: member_name_mapper(members),
+        meters: Arc::new(NoKerberosMetrics),
     };
     let server = SaslServer::new(config).map_err(|e| e.to_string())?;
     let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
     println!("\nport {}", listener.local_addr().map_err(|e| e.to_string())?.port());
     let (mut stream, _) = listener.accept().map_err(|e| e.to_string())?;
     stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
-    match drive_server(&mut stream, judge(&server), true) {
-        Ok((Entry::Proven(name), _)) => Ok(name),
-        Ok((Entry::Unproven, _)) => Err("let in without a login".to_owned()),
+    match drive_server(&mut stream, token_verifier(&server), true) {
+        Ok((LearnerAdmission::Authenticated(name), _)) => Ok(name),
+        Ok((LearnerAdmission::Unauthenticated, _)) => Err("let in without a login".to_owned()),
         Err(e) => Err(refused(e)),
     }
 }
 
 /// The service that a login at `host` has a ticket for.
 fn asks(host: &str) -> Result<String, String> {
-    let credentials = Credentials::TicketCache { name: None, principal: None };
+    let credentials = InitiatorCredentials::TicketCache { name: None, principal: None };
     let service = ServiceRule::default();
-    let outward = Outward { credentials, service, names: CLIENTS, mutual: true, fips: None };
+    let outward = InitiatorConfig { credentials, service, names: CLIENTS, mutual: true, fips: None };
     let mut login = Initiator::new(outward).begin(host).map_err(|r| r.detail)?;
     match login.step(None).map_err(|r| r.detail)? {
-        Next::Send(token) => {
+        InitiatorStep::Send(token) => {
             let request = token::ap_req(&token)?;
             Ok(format!("{}@{}", request.service, request.realm))
         }
@@ -116,7 +121,7 @@ fn asks(host: &str) -> Result<String, String> {
 
 /// Watches a short ticket being renewed; its first and its second end.
 fn tickets(cache: &str) -> Result<String, String> {
-    let tickets = Tickets::new(Source::Cache { name: Some(cache.to_owned()), principal: None });
+    let tickets = Tickets::new(TicketSource::Cache { name: Some(cache.to_owned()), principal: None });
     let first = tickets.ready().map_err(|r| r.detail)?;
     let deadline = Instant::now() + 2 * LIMIT;
     loop {
@@ -136,7 +141,7 @@ fn tickets(cache: &str) -> Result<String, String> {
 /// Watches a keytab's tickets until they live longer than a renewal of the first can; there is a live one at every
 /// look.
 fn keytab_for_long(keytab: &str, principal: &str) -> Result<String, String> {
-    let source = Source::Keytab { path: keytab.into(), principal: principal.to_owned() };
+    let source = TicketSource::Keytab { path: keytab.into(), principal: principal.to_owned() };
     let tickets = Tickets::new(source);
     let first = tickets.ready().map_err(|r| r.detail)?;
     // Renewals of a login end 20 s behind it, which is 10 s behind the end of its first ticket.

@@ -167,7 +167,7 @@ fn the_unit_says_what_the_server_does() {
     let seconds = |key: &str| unit[key].parse::<u64>().expect(key);
     // The core wakes once a second even when there is nothing to do; two signs of life may be lost.
     assert!(seconds("WatchdogSec") >= 6);
-    let longest_stop_ms = oxkeeper::limits::DRAIN_MAX_MS + oxkeeper::limits::LAST_RESORT_MS;
+    let longest_stop_ms = oxkeeper::limits::DRAIN_MAX_MS + oxkeeper::limits::SHUTDOWN_DEADLINE_MS;
     assert!(seconds("TimeoutStopSec") * 1000 > longest_stop_ms);
     let config = fs::read_to_string(root().join("../packaging/etc/zoo.cfg")).expect("zoo.cfg");
     for (key, directory) in [

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::audit::verify::verify;
 use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Proof, Request};
+use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -93,7 +93,7 @@ fn write_as(
     let proof = format!("{user}:password");
     wire.request(
         OpCode::Auth,
-        &Request::Auth { scheme: "digest".into(), auth: Some(Proof(proof.as_bytes())) },
+        &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(proof.as_bytes())) },
     )?;
     let mut number = 0;
     while !stop.load(Ordering::Relaxed) {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper::audit::verify::verify;
 use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Proof, Request};
+use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, delete, plain, set};
@@ -104,7 +104,7 @@ impl Script {
         expected.push((session, "sessionClose".to_owned(), String::new(), "success".to_owned()));
         let mut script = Script::open(port, expected, done + 2);
         let proof = format!("user{n}:password");
-        let auth = Request::Auth { scheme: "digest".into(), auth: Some(Proof(proof.as_bytes())) };
+        let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(proof.as_bytes())) };
         script.one(OpCode::Auth, &auth, "authenticate", "");
         script
     }
@@ -121,7 +121,7 @@ impl Script {
 fn refused_login(port: u16, expected: &mut Vec<Record>) {
     let mut wire = Wire::connect(port, 60_000).expect("a session");
     let session = format!("0x{:x}", wire.session);
-    let auth = Request::Auth { scheme: "nonsense".into(), auth: Some(Proof(b"x")) };
+    let auth = Request::Auth { scheme: "nonsense".into(), auth: Some(AuthSecret(b"x")) };
     assert_eq!(wire.request(OpCode::Auth, &auth).expect("a reply").err, Code::AuthFailed.number());
     expected.push((session.clone(), "sessionOpen".to_owned(), String::new(), "success".to_owned()));
     expected.push((session, "authenticate".to_owned(), String::new(), "failure".to_owned()));

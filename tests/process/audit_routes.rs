@@ -138,7 +138,7 @@ fn every_route_is_in_a_table() {
     });
     let of_signal = |signal| match signal {
         SignalRequest::Reload => Sighup,
-        SignalRequest::End(_) => Sigterm,
+        SignalRequest::Shutdown(_) => Sigterm,
     };
     let mut offered = vec![of_signal(SignalRequest::Reload), Sigterm];
     offered.extend(console);

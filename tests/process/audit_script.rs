@@ -1,7 +1,7 @@
 //! Requests whose audit records are compared: one of everything, done and refused.
 
 use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Proof, Request};
+use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 
 use crate::wire::Wire;
@@ -37,7 +37,7 @@ fn part(op: OpCode, request: Request<'_>) -> MultiOp<'_> {
 
 /// addauth with the digest scheme.
 pub fn login(wire: &mut Wire, proof: &str) {
-    let auth = Request::Auth { scheme: "digest".into(), auth: Some(Proof(proof.as_bytes())) };
+    let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(proof.as_bytes())) };
     expect(wire, OpCode::Auth, &auth, Code::Ok);
 }
 

@@ -18,7 +18,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
 use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, OpCode, Proof, Request};
+use oxkeeper::proto::{AuthSecret, CreateKind, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, plain};
@@ -231,7 +231,7 @@ fn write_configuration(home: &Dir, canaries: &Canaries, layout: &str, port: u16)
 }
 
 fn auth<'a>(scheme: &'a str, proof: &'a str) -> Request<'a> {
-    Request::Auth { scheme: scheme.into(), auth: Some(Proof(proof.as_bytes())) }
+    Request::Auth { scheme: scheme.into(), auth: Some(AuthSecret(proof.as_bytes())) }
 }
 
 /// Logins of every kind, good and bad, with secrets in them.
@@ -269,8 +269,9 @@ fn sasl(port: u16, canaries: &Canaries) {
     let password = canaries.of("JAAS password of bob");
     for token in [password.to_owned(), format!("username=\"bob\",response={password}"), String::new()] {
         let mut wire = Wire::connect(port, 30_000).expect("a session");
-        let _challenge = wire.request(OpCode::Sasl, &Request::Sasl { token: Some(Proof(b"")) });
-        let _refused = wire.request(OpCode::Sasl, &Request::Sasl { token: Some(Proof(token.as_bytes())) });
+        let _challenge = wire.request(OpCode::Sasl, &Request::Sasl { token: Some(AuthSecret(b"")) });
+        let _refused =
+            wire.request(OpCode::Sasl, &Request::Sasl { token: Some(AuthSecret(token.as_bytes())) });
     }
 }
 

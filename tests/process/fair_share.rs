@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
 use oxkeeper::error::Code;
-use oxkeeper::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Proof, Request, SetWatches};
+use oxkeeper::proto::{AddWatchMode, AuthSecret, CreateKind, MultiOp, OpCode, Request, SetWatches};
 use oxkeeper::types::Acl;
 use rustix::process::Signal;
 
@@ -30,7 +30,7 @@ fn start(lines: &[String]) -> Server {
 
 fn log_in(server: &Server) -> Wire {
     let mut wire = Wire::connect(server.port(), 10_000).unwrap();
-    let auth = Request::Auth { scheme: "digest".into(), auth: Some(Proof(BATCH.as_bytes())) };
+    let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(BATCH.as_bytes())) };
     assert_eq!(wire.request(OpCode::Auth, &auth).unwrap().err, 0);
     wire
 }

@@ -1,7 +1,7 @@
 //! Requests that take the core several steps, over a real connection.
 
 use oxkeeper::jute::Reader;
-use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_A_PART};
+use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::Acl;
 
@@ -13,7 +13,7 @@ use crate::wire::Wire;
 fn a_connection_goes_on_behind_long_reads_whose_answers_are_short_or_long() {
     let server = ox::start(&Spec::new()).expect("a server that serves");
     let mut client = Wire::connect(server.port(), 30_000).expect("a session");
-    let count = 2 * READS_A_PART * PARTS_AT_ONCE;
+    let count = 2 * READS_PER_PART * PARTS_AT_ONCE;
     let create = |n| {
         let (kind, path, acl) = (CreateKind::Create, format!("/e{n}").into(), vec![Acl::open()]);
         MultiOp { op: OpCode::Create, request: Request::Create { kind, path, data: None, acl, flags: 1 } }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper::auth::generate_digest;
-use oxkeeper::config::{Request, load};
+use oxkeeper::config::{LoadRequest, load};
 
 use super::OneFile;
 use crate::need;
@@ -20,7 +20,7 @@ fn every_hash_function_of_the_jdk_is_accepted_and_gives_the_same_hash() {
         for name in [name.to_owned(), name.to_lowercase()] {
             let text =
                 format!("dataDir=/d\nclientPort=2181\nDigestAuthenticationProvider.digestAlg={name}\n");
-            let loaded = load(&Request::file("/c/zoo.cfg"), &OneFile(text));
+            let loaded = load(&LoadRequest::file("/c/zoo.cfg"), &OneFile(text));
             let settings = loaded.settings.unwrap_or_else(|| panic!("{name} is refused"));
             assert_eq!(
                 generate_digest(settings.auth.digest_alg, "super:test"),

@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use oxkeeper::config::keys::{self, Key, Kind, Status};
-use oxkeeper::config::sources::Files;
-use oxkeeper::config::{Request, Severity, load};
+use oxkeeper::config::keys::{self, ConfigValueKind, Key, KeySupport};
+use oxkeeper::config::sources::ConfigFileReader;
+use oxkeeper::config::{LoadRequest, Severity, load};
 use support::dirs::Dir;
 use support::{Kind as Peer, java, process};
 
@@ -57,7 +57,7 @@ const OFF: [&str; 5] =
 /// One zoo.cfg and nothing else.
 struct OneFile(String);
 
-impl Files for OneFile {
+impl ConfigFileReader for OneFile {
     fn read(&self, path: &Path, _limit: usize) -> Result<Option<Vec<u8>>, String> {
         Ok((path == Path::new("/c/zoo.cfg")).then(|| self.0.clone().into_bytes()))
     }
@@ -73,12 +73,12 @@ fn cases() -> Vec<Case> {
     let is_checked = |key: &Key| {
         matches!(
             key.kind,
-            Kind::Bool
-                | Kind::Int { .. }
-                | Kind::Float(..)
-                | Kind::Word { .. }
-                | Kind::Digest
-                | Kind::Interval
+            ConfigValueKind::Bool
+                | ConfigValueKind::Int { .. }
+                | ConfigValueKind::Float(..)
+                | ConfigValueKind::Word { .. }
+                | ConfigValueKind::Digest
+                | ConfigValueKind::Interval
         )
     };
     let is_named = |key: &&Key| !key.name.is_empty();
@@ -86,7 +86,9 @@ fn cases() -> Vec<Case> {
         keys::all().filter(is_named).flat_map(|key| VALUES.iter().map(move |value| Case { key, value }));
     let no_name = |value: &str| value.is_empty() || value.starts_with('"') || value.contains('#');
     cases
-        .filter(|case| is_checked(case.key) || (case.key.kind == Kind::Host && no_name(case.value)))
+        .filter(|case| {
+            is_checked(case.key) || (case.key.kind == ConfigValueKind::Host && no_name(case.value))
+        })
         .collect()
 }
 
@@ -107,7 +109,7 @@ fn javas(cases: &[Case]) -> Result<Vec<String>, String> {
 /// What the loader makes of it: the value that is used, or "refused"; and how many warnings name the key.
 fn ours(case: &Case) -> (String, usize) {
     let text = format!("dataDir=/d\nclientPort=2181\n{}={}\n", case.key.name, case.value);
-    let loaded = load(&Request::file(PathBuf::from("/c/zoo.cfg")), &OneFile(text));
+    let loaded = load(&LoadRequest::file(PathBuf::from("/c/zoo.cfg")), &OneFile(text));
     let named =
         |severity| loaded.findings.iter().filter(|f| f.severity == severity && f.line == Some(3)).count();
     let Some(line) = loaded.keys.iter().find(|k| k.line == Some(3)) else {
@@ -162,7 +164,7 @@ fn every_value_is_used_as_zookeeper_uses_it() {
         if java == "unread" {
             // Nothing of it can be compared, so nothing of it may stop a start.
             unread.insert(name);
-            let counts = matches!(case.key.status, Status::NoMeaning(_));
+            let counts = matches!(case.key.status, KeySupport::NoMeaning(_));
             if counts && used == "refused" {
                 wrong.push(format!("{name}\t{}\trefused\twithout a meaning here", case.value));
             }

@@ -6,13 +6,14 @@
 
 use crate::plan::Plan;
 use crate::runs::{report, run};
-use oxkeeper::zab::leader::Pace;
+use oxkeeper::zab::leader::LagLimits;
 
 /// Hardly anything may wait in memory, and a stretch of the log follows the other as long as anybody writes.
 #[test]
 fn learners_catch_up_from_the_log() {
     for seed in 0..20 {
-        let mut plan = Plan { pace: Pace { queue: 200, gap: 0, ..Pace::default() }, ..Plan::of(seed) };
+        let mut plan =
+            Plan { pace: LagLimits { queue: 200, gap: 0, ..LagLimits::default() }, ..Plan::of(seed) };
         (plan.shape.window, plan.shape.snap_count) = (5, 20);
         if let Err(what) = run(&plan) {
             panic!("{}", report(&plan, &what));

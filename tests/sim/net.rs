@@ -10,7 +10,7 @@
 
 use crate::heap::{MS, Time};
 use bytes::Bytes;
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Number of a member in the world, from 0. Its server id is one more.
@@ -74,7 +74,7 @@ pub struct Net {
     pub unsent: BTreeMap<(Who, Who), Vec<Segment>>,
     /// Arrival of the last notification of a direction.
     last_note: BTreeMap<(Who, Who), Time>,
-    rng: Spread,
+    rng: SplitMix64,
 }
 
 /// Shortest way of a message.
@@ -92,7 +92,7 @@ impl Net {
             waiting: BTreeMap::new(),
             unsent: BTreeMap::new(),
             last_note: BTreeMap::new(),
-            rng: Spread::new(seed),
+            rng: SplitMix64::new(seed),
         }
     }
 
@@ -196,7 +196,7 @@ impl Pipe {
 }
 
 /// An exponential draw with a mean, at most twenty times it.
-pub fn exponential(rng: &mut Spread, mean: Time) -> Time {
+pub fn exponential(rng: &mut SplitMix64, mean: Time) -> Time {
     let unit = (rng.below(1 << 30) + 1) as f64 / (1u64 << 30) as f64;
     ((-unit.ln() * mean as f64) as Time).min(mean.saturating_mul(20))
 }

@@ -9,9 +9,9 @@ use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::net::Who;
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 use oxkeeper::replica::member::MemberConfig;
-use oxkeeper::zab::leader::Pace;
+use oxkeeper::zab::leader::LagLimits;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ impl Liveness {
 
     /// Most seeds ping less often than a server does, which saves time.
     fn draw(seed: u64) -> Liveness {
-        let mut rng = Spread::new(seed ^ 0xbea7);
+        let mut rng = SplitMix64::new(seed ^ 0xbea7);
         let [short, long] = [Some(SECOND), Some(2 * SECOND)];
         let choices =
             [[None, None], [short, short], [short, short], [long, long], [short, long], [None, short]];
@@ -58,9 +58,9 @@ impl Liveness {
 
     pub fn configure(&self, who: Who, config: &mut MemberConfig) {
         config.ping_interval = Duration::from_nanos(self.ping_interval);
-        config.silence = self.silence[who % 2].map(Duration::from_nanos);
-        config.disk_patience = config.silence.unwrap_or(config.disk_patience);
-        config.stalled_backlog = self.stalled_backlog.unwrap_or(config.stalled_backlog);
+        config.peer_silence = self.silence[who % 2].map(Duration::from_nanos);
+        config.disk_stall_timeout = config.peer_silence.unwrap_or(config.disk_stall_timeout);
+        config.stalled_backlog_bytes = self.stalled_backlog.unwrap_or(config.stalled_backlog_bytes);
     }
 }
 
@@ -157,7 +157,7 @@ impl Shape {
 
     /// Drawn from the seed: every run has a shape of its own.
     pub fn draw(seed: u64) -> Shape {
-        let mut rng = Spread::new(seed ^ 0x5a4e);
+        let mut rng = SplitMix64::new(seed ^ 0x5a4e);
         let voters = [3, 3, 3, 3, 5, 5, 7][rng.below(7) as usize];
         let observers = [0, 0, 1, 2][rng.below(4) as usize];
         let clients = 3 + rng.below(3) as usize;
@@ -203,7 +203,7 @@ impl Shape {
     }
 
     /// A server that only reads has no sessions to give but local ones.
-    fn with_modes(self, rng: &mut Spread) -> Shape {
+    fn with_modes(self, rng: &mut SplitMix64) -> Shape {
         let local = rng.below(3) == 0;
         Shape { local, read_only: local && rng.below(3) != 0, ..self }
     }
@@ -212,7 +212,7 @@ impl Shape {
 /// Every eighth seed or so uses epochs up. Its own generator, so that the other seeds' worlds do not depend
 /// on it; its constant leaves out the seeds that the tables of defects name.
 fn epoch_end(seed: u64) -> Option<u32> {
-    let mut rng = Spread::new(seed ^ 0x12af);
+    let mut rng = SplitMix64::new(seed ^ 0x12af);
     (rng.below(8) == 0).then(|| 100 + rng.below(900) as u32)
 }
 
@@ -224,7 +224,7 @@ pub struct Plan {
     /// The world.
     pub shape: Shape,
     /// How far a learner may lag.
-    pub pace: Pace,
+    pub pace: LagLimits,
     /// Virtual time of the phase with faults.
     pub length: Time,
     /// The schedule; `None` draws it.
@@ -255,9 +255,9 @@ impl Plan {
             seed,
             shape: Shape::draw(seed),
             pace: if seed % 18 == 14 {
-                Pace { large: 100, lag: 100, ..Pace::default() }
+                LagLimits { large: 100, lag: 100, ..LagLimits::default() }
             } else {
-                Pace::default()
+                LagLimits::default()
             },
             length: 116 * SECOND,
             faults: None,

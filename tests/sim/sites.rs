@@ -9,7 +9,7 @@ use crate::heap::{MS, SECOND};
 use crate::outcome::{Summary, number};
 use crate::plan::Plan;
 use crate::runs::{report, run};
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 
 /// Gives a plan a second site at some distance, and up to four promotions.
 pub fn two_sites(plan: &mut Plan) {
@@ -18,7 +18,7 @@ pub fn two_sites(plan: &mut Plan) {
     let mut faults = plan.schedule();
     // The world knows which disk it can spare only as long as the voters stay the same.
     faults.retain(|fault| !matches!(fault.what, What::Wipe { .. } | What::Flip { .. }));
-    let mut rng = Spread::new(plan.seed ^ 0x517e);
+    let mut rng = SplitMix64::new(plan.seed ^ 0x517e);
     let extra = [0, 20, 100][rng.below(3) as usize] * MS;
     for (a, b) in (0..3).flat_map(|a| (3..6).map(move |b| (a, b))) {
         let slow = |(from, to)| Fault { at: 0, lasts: plan.length, what: What::Slow { from, to, extra } };

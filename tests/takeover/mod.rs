@@ -16,7 +16,7 @@ mod wire;
 
 use oxkeeper::driver;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::{Dirs, Rules};
+use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -45,7 +45,7 @@ fn replay(dir: &Path) -> (i64, usize) {
     copy_into(dir, copy.path()).expect("a copy");
     let tree = TreeConfig { extended_types: true, ..TreeConfig::default() };
     let dirs = Dirs::new(copy.path(), copy.path());
-    let found = driver::start(&RealDisk::new(), &dirs, &Rules::default(), tree).expect("recovery");
+    let found = driver::start(&RealDisk::new(), &dirs, &StorageRules::default(), tree).expect("recovery");
     assert!(found.differences.is_empty(), "digests differ: {:?}", found.differences);
     (found.recovered.tree.digest(), found.recovered.sessions.len())
 }

@@ -7,7 +7,7 @@
 use oxkeeper::jute::records::{read_acls, read_stat};
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{
-    ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Proof, ReplyHeader, Request,
+    AuthSecret, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, ReplyHeader, Request,
 };
 use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ impl Session {
     pub fn log_in(&mut self) {
         let (err, _) = self.ask(
             OpCode::Auth,
-            &Request::Auth { scheme: "digest".into(), auth: Some(Proof(b"keeper:secret")) },
+            &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"keeper:secret")) },
         );
         assert_eq!(err, 0);
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::config::quorum::{Member, MemberAddress, MemberKind};
+use oxkeeper::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use oxkeeper::config::{Secret, Settings};
 use oxkeeper::tls::quorum::{PeerStream, QuorumTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 fn settings(pki: &Pki, key: &str, host: &str, change: impl FnOnce(&mut Settings)) -> Settings {
     let mut settings = Settings::default();
     let address = MemberAddress { host: host.to_owned(), quorum_port: 1, election_port: 2 };
-    let member = Member { addresses: vec![address], role: MemberKind::Participant, client: None };
+    let member = ConfiguredMember { addresses: vec![address], role: MemberKind::Participant, client: None };
     settings.quorum.ensemble.members.insert(1, member);
     settings.quorum.ssl_quorum = true;
     settings.tls.quorum.key_store.location = Some(pki.path(key));

@@ -10,7 +10,7 @@ use oxkeeper::storage::log::format;
 use oxkeeper::storage::log::read::SegmentReader;
 use oxkeeper::storage::names::{log_zxid, logs, snapshots};
 use oxkeeper::storage::snapshot::read_snapshot;
-use oxkeeper::storage::{Dirs, Rules, SnapshotVisitor, SnapshotWriter};
+use oxkeeper::storage::{Dirs, SnapshotVisitor, SnapshotWriter, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
 use oxkeeper::txn::{self, DIGEST_VERSION, Record, kind};
@@ -258,7 +258,7 @@ fn directories_of_java_are_taken_over_with_its_digests() {
     for dir in Recorded::all() {
         let last_log = dir.logs().pop().expect("a log");
         let (last, _) = records(&dir.disk, &last_log).pop().expect("a record");
-        let found = start(&dir.disk, &dir.dirs, &Rules::default(), tree())
+        let found = start(&dir.disk, &dir.dirs, &StorageRules::default(), tree())
             .unwrap_or_else(|e| panic!("{}: {e}", dir.name));
         assert_eq!(found.last, last.header.zxid, "{}", dir.name);
         assert!(found.differences.is_empty(), "{}: {:?}", dir.name, found.differences);
@@ -271,7 +271,7 @@ fn directories_of_java_are_taken_over_with_its_digests() {
         for file in snapshots(&dir.disk, &dir.dirs.snap()).expect("a folder") {
             dir.disk.remove(&file.path).expect("removed");
         }
-        let rules = Rules { trust_empty_snapshot: true, ..Rules::default() };
+        let rules = StorageRules { trust_empty_snapshot: true, ..StorageRules::default() };
         let found =
             start(&dir.disk, &dir.dirs, &rules, tree()).unwrap_or_else(|e| panic!("{}: {e}", dir.name));
         assert_eq!(found.snapshot, None);

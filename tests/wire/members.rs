@@ -11,7 +11,7 @@ use oxkeeper::config::Settings;
 use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use oxkeeper::net::peering::PeerAuth;
-use oxkeeper::net::quorum::{LinkEvent, LinkOut, Links, LinksConfig, Port, Staging, Store};
+use oxkeeper::net::quorum::{LinkEvent, LinkOut, LinkPort, Links, LinksConfig, Staging, StagingProvider};
 use oxkeeper::peer::payload::{decode_number, encode_number};
 use oxkeeper::peer::{LearnerInfo, Notification, Packet, PacketKind, PeerState, Touch};
 use oxkeeper::types::{LinkId, ServerId, Zxid};
@@ -26,7 +26,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Finds the end of a snapshot's body by its signature.
 struct Signature;
 
-impl Store for Signature {
+impl StagingProvider for Signature {
     fn receive(&self, _: LinkId, _: Zxid) -> Box<dyn Staging> {
         Box::new(Signature)
     }
@@ -220,7 +220,7 @@ async fn our_links_follow_a_java_leader() {
         assert!(tries < 60, "no leader:\n{}{}", first.log(), third.log());
     }
     let link = LinkId(1);
-    ours.links.dial(link, ServerId(3), Port::Quorum);
+    ours.links.dial(link, ServerId(3), LinkPort::Quorum);
     assert!(matches!(ours.event().await, LinkEvent::Up { link: up } if up == link));
     let info = LearnerInfo::ours(ServerId(2), 0).encode();
     ours.send(link, &Packet::with(PacketKind::FollowerInfo, Zxid(0), info));

@@ -10,8 +10,8 @@ use bytes::BytesMut;
 use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::peer::payload::{decode_designated, decode_number, encode_designated, encode_number};
 use oxkeeper::peer::{
-    Activation, Forwarded, Initial, InitialDecoded, InitialProtocol, LearnerInfo, Notification, Packet,
-    PacketKind, Revalidation, Touch,
+    Activation, ForwardedRequest, InitialDecoded, InitialMessage, InitialProtocol, LearnerInfo, Notification,
+    Packet, PacketKind, Revalidation, Touch,
 };
 use std::collections::BTreeSet;
 use std::fs;
@@ -56,7 +56,7 @@ fn payload(packet: &Packet, from_dialler: bool) -> String {
     let Some(data) = &packet.data else { return "null".to_owned() };
     match packet.kind {
         PacketKind::Request => {
-            let f = Forwarded::decode(data).expect("a request");
+            let f = ForwardedRequest::decode(data).expect("a request");
             assert_eq!(f.encode(), data);
             format!("session={:#x} cxid={} op={} record={}", f.session.0, f.cxid, f.op, f.record.len())
         }
@@ -101,7 +101,7 @@ fn payload(packet: &Packet, from_dialler: bool) -> String {
 /// The text of a configuration, which is read and written again to itself.
 fn config(text: &[u8]) -> String {
     let text = std::str::from_utf8(text).expect("a text");
-    let ensemble = Ensemble::parse(text, false).unwrap_or_else(|e| panic!("{text}: {}", e.what));
+    let ensemble = Ensemble::parse(text, false).unwrap_or_else(|e| panic!("{text}: {}", e.message));
     assert_eq!(ensemble.to_string(), text);
     text.replace('\n', "|")
 }
@@ -167,7 +167,7 @@ fn streams_of_java_give_the_same_packets_whatever_the_pieces() {
 fn election_line(message: &Message) -> String {
     let bytes = &message.bytes[..];
     if message.line.starts_with("INITIAL") {
-        let Ok(InitialDecoded::Initial(initial, used)) = Initial::decode(bytes) else {
+        let Ok(InitialDecoded::Initial(initial, used)) = InitialMessage::decode(bytes) else {
             panic!("{}", message.place)
         };
         assert_eq!(used, bytes.len());

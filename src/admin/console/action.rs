@@ -59,7 +59,7 @@ impl Action {
 
     /// Renders the confirmation page: a description of the consequences and a button that performs the
     /// action.
-    pub fn question(self) -> Markup {
+    pub fn confirmation(self) -> Markup {
         let effect = note(match self {
             Action::EndSession(_) => {
                 "The session's ephemeral znodes will be deleted, so its client will lose its locks. \

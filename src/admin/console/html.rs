@@ -53,11 +53,11 @@ pub enum Cell {
         text: &'static str,
     },
     /// A deadline, in milliseconds from now. The page's script counts it down.
-    Left(i64),
+    Countdown(i64),
     Good(String),
     Bad(String),
     /// The used percentage of a limit, displayed as a meter.
-    Share {
+    Utilization {
         used: u64,
         limit: u64,
     },
@@ -97,12 +97,12 @@ impl Render for Cell {
             Cell::Code(text) => html! { code { (text) } },
             Cell::Znode { path, text } => znode_link(path, text),
             Cell::Link { target, text } => html! { a.action href=(target) { (text) } },
-            Cell::Left(ms) => html! {
+            Cell::Countdown(ms) => html! {
                 span data-left=(ms) { @if *ms > 0 { "in " (units::span(*ms)) } @else { "over" } }
             },
             Cell::Good(text) => html! { span.good { (text) } },
             Cell::Bad(text) => html! { span.bad { (text) } },
-            Cell::Share { used, limit } => {
+            Cell::Utilization { used, limit } => {
                 let percent = used.saturating_mul(100) / (*limit).max(1);
                 html! {
                     span.share { meter max="100" high="79.5" optimum="0" value=(percent) {} " " (percent) " %" }
@@ -181,7 +181,7 @@ pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
 pub struct Frame<'a> {
     pub title: &'a str,
     /// The URL path of the navigation entry to highlight.
-    pub at: &'a str,
+    pub current_path: &'a str,
     /// The name of the user who is logged in.
     pub user: Option<&'a str>,
     pub can_log_out: bool,
@@ -222,7 +222,7 @@ impl Frame<'_> {
                 }
             }
         };
-        reveal(&page.into_string())
+        escape_invisible(&page.into_string())
     }
 
     fn header(&self) -> Markup {
@@ -233,7 +233,7 @@ impl Frame<'_> {
                     (server)
                     nav {
                         @for (path, name) in NAVIGATION {
-                            a href=(path) aria-current=[(path == self.at).then_some("page")] { (name) }
+                            a href=(path) aria-current=[(path == self.current_path).then_some("page")] { (name) }
                         }
                         a href={ (self.commands) "/" } { "Commands" }
                     }
@@ -251,7 +251,7 @@ impl Frame<'_> {
 /// escapes such as `\u{202e}`.
 ///
 /// HTML escaping does not change these characters, but they can make two different names look the same.
-fn reveal(text: &str) -> String {
+fn escape_invisible(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         let is_invisible = matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_hold_any_path() {
+    fn any_path_can_be_encoded_in_a_query() {
         assert_eq!(encode("/a b/ü&x=1?#"), "/a%20b/%C3%BC%26x%3D1%3F%23");
     }
 
@@ -283,7 +283,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_leaves_its_place(text in ".{0,40}") {
+        fn text_cannot_inject_markup(text in ".{0,40}") {
             let page = |text: &str| {
                 let cells = [Cell::text(text), Cell::znode(text)];
                 Frame { title: text, ..Frame::default() }.page(&table(["a", "b"], [cells]))

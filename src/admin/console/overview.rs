@@ -8,17 +8,17 @@ use maud::{Markup, html};
 use super::action::Action;
 use super::chart::{Sample, chart};
 use super::html::{Cell, facts, note, table};
-use super::report::{MemberReport, Problem};
+use super::report::{MemberReport, ReportedProblem};
 use super::units;
 use crate::admin::status::ServerStatus;
 use crate::metrics::Gauges;
-use crate::metrics::history::Point;
+use crate::metrics::history::HistoryPoint;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Now, ServerId, Zxid};
 
 /// The site to which a member belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Site {
+pub enum MemberSite {
     /// The ensemble has a single site, because `secondSite.servers` is not set.
     Only,
     First,
@@ -29,7 +29,7 @@ pub enum Site {
 
 /// The state of a member, as far as the console can determine it from all members' reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Health {
+pub enum MemberHealth {
     /// The member reports that it is serving requests.
     Serving,
     /// The member sent no report, but the leader lists it as in sync.
@@ -45,12 +45,12 @@ pub enum Health {
 
 /// How far a member lags behind the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lag {
+pub enum MemberLag {
     /// The number of transactions that the member is missing.
     Transactions(u64),
     /// The member's last zxid. It belongs to an earlier epoch than the leader's, so the number of missing
     /// transactions cannot be computed.
-    At(Zxid),
+    EarlierEpoch(Zxid),
 }
 
 /// The data for one member's card on the page.
@@ -58,10 +58,10 @@ pub enum Lag {
 pub struct MemberLine {
     pub id: u64,
     pub address: String,
-    pub site: Site,
+    pub site: MemberSite,
     pub votes: bool,
-    pub health: Health,
-    pub lag: Option<Lag>,
+    pub health: MemberHealth,
+    pub lag: Option<MemberLag>,
     pub report: Option<MemberReport>,
     /// The reason why `report` is `None`.
     pub failure: Option<String>,
@@ -80,9 +80,9 @@ pub struct EnsembleView {
 
 /// An upcoming expiry, such as that of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expiry {
+pub struct UpcomingExpiry {
     /// A description of the item that expires.
-    pub what: String,
+    pub description: String,
     /// The time until the expiry, in milliseconds.
     pub left_ms: i64,
 }
@@ -91,19 +91,21 @@ pub struct Expiry {
 #[derive(Debug)]
 pub struct Overview {
     pub now: Now,
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ReportedProblem>,
     /// The state of the ensemble, or `None` on a standalone server.
     pub ensemble: Option<EnsembleView>,
-    pub history: Vec<Point>,
+    pub history: Vec<HistoryPoint>,
     pub server: ServerStatus,
     pub gauges: Gauges,
-    pub expiries: Vec<Expiry>,
+    pub expiries: Vec<UpcomingExpiry>,
 }
 
 impl Overview {
     pub fn html(&self) -> Markup {
-        let expiries =
-            self.expiries.iter().map(|expiry| [Cell::text(&*expiry.what), Cell::Left(expiry.left_ms)]);
+        let expiries = self
+            .expiries
+            .iter()
+            .map(|expiry| [Cell::text(&*expiry.description), Cell::Countdown(expiry.left_ms)]);
         html! {
             @if self.problems.is_empty() {
                 p.healthy { "No known problems." }
@@ -124,9 +126,10 @@ impl Overview {
     }
 
     fn charts(&self) -> Markup {
-        let series = |value: fn(&Point) -> f64| -> Vec<Sample> {
+        let series = |value: fn(&HistoryPoint) -> f64| -> Vec<Sample> {
             // The history uses the monotonic clock, but the charts are labeled with wall-clock times.
-            let wall_ms = |point: &Point| self.now.wall_ms - self.now.mono.since(point.at).as_millis() as i64;
+            let wall_ms =
+                |point: &HistoryPoint| self.now.wall_ms - self.now.mono.since(point.at).as_millis() as i64;
             self.history.iter().map(|point| Sample { wall_ms: wall_ms(point), value: value(point) }).collect()
         };
         html! {
@@ -179,25 +182,27 @@ impl EnsembleView {
     fn html(&self) -> Markup {
         html! {
             h2 { "Ensemble" }
-            @for site in [Site::Only, Site::First, Site::Second, Site::Neither] { (self.site(site)) }
+            @for site in [MemberSite::Only, MemberSite::First, MemberSite::Second, MemberSite::Neither] { (self.site(site)) }
             p.note { "Configuration version " (format!("{:x}", self.config_version)) "." }
         }
     }
 
     /// Renders the members of one site, or nothing if the site has none.
-    fn site(&self, site: Site) -> Markup {
+    fn site(&self, site: MemberSite) -> Markup {
         let members: Vec<&MemberLine> = self.members.iter().filter(|member| member.site == site).collect();
-        let serving =
-            members.iter().filter(|member| matches!(member.health, Health::Serving | Health::InSync)).count();
+        let serving = members
+            .iter()
+            .filter(|member| matches!(member.health, MemberHealth::Serving | MemberHealth::InSync))
+            .count();
         let duty = if members.iter().any(|member| member.votes) { "active" } else { "standby" };
         html! {
             @if !members.is_empty() {
                 h3 {
                     @match site {
-                        Site::Only => { "Members" }
-                        Site::First => { "First site, " (duty) }
-                        Site::Second => { "Second site, " (duty) }
-                        Site::Neither => { "Other observers" }
+                        MemberSite::Only => { "Members" }
+                        MemberSite::First => { "First site, " (duty) }
+                        MemberSite::Second => { "Second site, " (duty) }
+                        MemberSite::Neither => { "Other observers" }
                     }
                     " " span.note { (serving) " of " (members.len()) " serving" }
                 }
@@ -209,17 +214,17 @@ impl EnsembleView {
     fn card(&self, member: &MemberLine) -> Markup {
         let role = member.report.as_ref().map_or("", |report| report.role.as_str());
         let state = match member.health {
-            Health::Serving => Cell::Good(role.to_owned()),
-            Health::InSync => Cell::Good("in sync".to_owned()),
-            Health::NotServing => Cell::Bad("not serving".to_owned()),
-            Health::Unknown => Cell::text("state unknown"),
-            Health::NoAnswer => Cell::Bad("no response".to_owned()),
+            MemberHealth::Serving => Cell::Good(role.to_owned()),
+            MemberHealth::InSync => Cell::Good("in sync".to_owned()),
+            MemberHealth::NotServing => Cell::Bad("not serving".to_owned()),
+            MemberHealth::Unknown => Cell::text("state unknown"),
+            MemberHealth::NoAnswer => Cell::Bad("no response".to_owned()),
         };
         let mut rows = Vec::new();
         rows.extend(member.lag.map(|lag| match lag {
-            Lag::Transactions(0) => ("Lag", Cell::text("none")),
-            Lag::Transactions(n) => ("Lag", Cell::text(format!("{} txn", units::count(n)))),
-            Lag::At(zxid) => ("Last zxid", Cell::Code(zxid.to_string())),
+            MemberLag::Transactions(0) => ("Lag", Cell::text("none")),
+            MemberLag::Transactions(n) => ("Lag", Cell::text(format!("{} txn", units::count(n)))),
+            MemberLag::EarlierEpoch(zxid) => ("Last zxid", Cell::Code(zxid.to_string())),
         }));
         if let Some(report) = member.report.as_ref().filter(|report| report.serves) {
             rows.push(("Connections", Cell::count(report.connections)));

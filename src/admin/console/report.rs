@@ -11,17 +11,17 @@ use crate::types::{SessionEnd, SessionId};
 
 /// A request from the member that renders a console page to another member.
 #[derive(Serialize, Deserialize)]
-pub enum Question {
+pub enum ReportRequest {
     Status,
     Sessions { viewer: Viewer, query: SessionQuery },
 }
 
-/// The response to a [`ConsoleRequest`].
+/// The response to a [`ReportRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Answer {
+pub enum ConsoleResponse {
     Status(MemberReport),
     Sessions(SessionReport),
-    Withheld(Withheld),
+    Withheld(WithheldReason),
 }
 
 /// The console user on whose behalf a request is made. The type does not implement `Debug`, because an ID may
@@ -36,7 +36,7 @@ pub struct Viewer {
 
 /// The reason why a member refuses to list its clients for another member's console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Withheld {
+pub enum WithheldReason {
     #[error("the link between the members is not authenticated; set sslQuorum or quorum.auth.enableSasl")]
     Unauthenticated,
     #[error(
@@ -44,8 +44,10 @@ pub enum Withheld {
          settings require"
     )]
     Unencrypted,
-    #[error("its admin.auth settings give you no role (a password login is forwarded to other members only \
-         if sslQuorum is set)")]
+    #[error(
+        "its admin.auth settings give you no role (a password login is forwarded to other members only \
+         if sslQuorum is set)"
+    )]
     NoRole,
 }
 
@@ -64,19 +66,19 @@ pub struct MemberReport {
     /// On a leader, the ID of each learner that is in sync, with the last zxid that the learner has
     /// acknowledged.
     pub learners: Vec<(u64, i64)>,
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ReportedProblem>,
 }
 
 /// A problem to show on the home page, with the action that the operator should take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Problem {
+pub struct ReportedProblem {
     pub what: String,
     pub remedy: String,
 }
 
-impl Problem {
-    pub fn new(what: impl Into<String>, remedy: &str) -> Problem {
-        Problem { what: what.into(), remedy: remedy.to_owned() }
+impl ReportedProblem {
+    pub fn new(what: impl Into<String>, remedy: &str) -> ReportedProblem {
+        ReportedProblem { what: what.into(), remedy: remedy.to_owned() }
     }
 }
 
@@ -100,7 +102,7 @@ pub struct SessionQuery {
     /// znode.
     pub find: String,
     /// The cursor of the last row on the previous page, or `None` for the first page.
-    pub after: Option<Position>,
+    pub after: Option<PageCursor>,
     /// If this is not empty, the response contains only the ended sessions with these IDs, and `find` and
     /// `after` are ignored.
     pub ids: Vec<i64>,
@@ -111,21 +113,21 @@ pub struct SessionQuery {
 /// Sessions are ordered by end time, newest first, and then by ID. Live sessions use an end time of 0, so
 /// they are ordered by ID alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Position {
+pub struct PageCursor {
     /// The end time, negated so that the derived ordering puts the newest session first.
     negated_ms: i64,
     id: u64,
 }
 
-impl Position {
-    pub fn new(ended_ms: i64, id: i64) -> Position {
-        Position { negated_ms: ended_ms.saturating_neg(), id: id.cast_unsigned() }
+impl PageCursor {
+    pub fn new(ended_ms: i64, id: i64) -> PageCursor {
+        PageCursor { negated_ms: ended_ms.saturating_neg(), id: id.cast_unsigned() }
     }
 
     /// Parses the format that [`PageCursor::parameter`] produces.
-    pub fn parse(text: &str) -> Option<Position> {
+    pub fn parse(text: &str) -> Option<PageCursor> {
         let (ms, id) = text.split_once('.')?;
-        Some(Position::new(ms.parse().ok()?, u64::from_str_radix(id, 16).ok()?.cast_signed()))
+        Some(PageCursor::new(ms.parse().ok()?, u64::from_str_radix(id, 16).ok()?.cast_signed()))
     }
 
     /// Formats the cursor as the value of a URL parameter.
@@ -136,7 +138,7 @@ impl Position {
 
 impl SessionQuery {
     /// Returns whether a row belongs on the requested page or a later one.
-    pub fn is_on_or_after_page(&self, position: Position) -> bool {
+    pub fn is_on_or_after_page(&self, position: PageCursor) -> bool {
         self.after.is_none_or(|after| position > after)
     }
 
@@ -190,7 +192,7 @@ pub struct EndedSession {
 
 /// When a server last heard from a client, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum LastHeard {
     /// The time that the client's own member recorded.
     Exactly(i64),
     /// The time that the leader recorded. Members report activity to the leader with their ping responses, so
@@ -198,20 +200,20 @@ pub enum Heard {
     AtTheLatest(i64),
 }
 
-impl Heard {
+impl LastHeard {
     pub fn wall_ms(self) -> i64 {
-        let (Heard::Exactly(ms) | Heard::AtTheLatest(ms)) = self;
+        let (LastHeard::Exactly(ms) | LastHeard::AtTheLatest(ms)) = self;
         ms
     }
 }
 
 impl EndedSession {
-    pub fn position(&self) -> Position {
-        Position::new(self.ended_ms, self.id)
+    pub fn position(&self) -> PageCursor {
+        PageCursor::new(self.ended_ms, self.id)
     }
 
     /// Returns the best available estimate of when the client was last active.
-    pub fn last_heard(&self) -> Option<Heard> {
+    pub fn last_heard(&self) -> Option<LastHeard> {
         // If the leader saw activity more than a session timeout after `heard_ms`, the client must have moved
         // to another member, and `heard_ms` describes an earlier connection. Use the leader's time in that
         // case.
@@ -219,7 +221,7 @@ impl EndedSession {
         let is_last = |heard: &i64| {
             self.reported_ms.is_none_or(|reported| reported.saturating_sub(*heard) <= timeout_ms)
         };
-        self.heard_ms.filter(is_last).map(Heard::Exactly).or(self.reported_ms.map(Heard::AtTheLatest))
+        self.heard_ms.filter(is_last).map(LastHeard::Exactly).or(self.reported_ms.map(LastHeard::AtTheLatest))
     }
 
     /// Merges another member's record of the same session into this one. Returns whether the other member
@@ -246,7 +248,7 @@ impl EndedSession {
 
 /// Truncates a name that a client chose to [`CONSOLE_NAME_CHARS`] characters, and marks the truncation with
 /// an ellipsis.
-pub fn clip(text: &str) -> String {
+pub fn truncate_name(text: &str) -> String {
     match text.char_indices().nth(CONSOLE_NAME_CHARS) {
         Some((end, _)) => text.split_at(end).0.to_owned() + "…",
         None => text.to_owned(),
@@ -275,18 +277,20 @@ mod tests {
     fn the_leader_knows_the_cause_and_the_last_connection_knows_the_client() {
         let mut joined = EndedSession { reported_ms: Some(90_000), ..ended(SessionEnd::Expired, None, None) };
         assert!(joined.merge(ended(SessionEnd::ByServer, Some("earlier"), Some(5_000))));
-        assert_eq!(joined.last_heard(), Some(Heard::AtTheLatest(90_000)));
+        assert_eq!(joined.last_heard(), Some(LastHeard::AtTheLatest(90_000)));
         assert!(joined.merge(ended(SessionEnd::ByServer, Some("last"), Some(89_500))));
         assert!(!joined.merge(ended(SessionEnd::ByServer, Some("first"), Some(1_000))));
         assert_eq!((joined.cause, joined.client.as_deref()), (SessionEnd::Expired, Some("last")));
-        assert_eq!(joined.last_heard(), Some(Heard::Exactly(89_500)));
+        assert_eq!(joined.last_heard(), Some(LastHeard::Exactly(89_500)));
     }
 
     #[test]
     fn positions_survive_a_url_and_put_the_newest_first() {
-        let position = Position::new(1_700_000_000_000, -5);
-        assert_eq!(Position::parse(&position.parameter()), Some(position));
-        assert!(Position::new(2, 9) < Position::new(1, 1) && Position::new(0, 1) < Position::new(0, -1));
-        assert_eq!(Position::parse("x"), None);
+        let position = PageCursor::new(1_700_000_000_000, -5);
+        assert_eq!(PageCursor::parse(&position.parameter()), Some(position));
+        assert!(
+            PageCursor::new(2, 9) < PageCursor::new(1, 1) && PageCursor::new(0, 1) < PageCursor::new(0, -1)
+        );
+        assert_eq!(PageCursor::parse("x"), None);
     }
 }

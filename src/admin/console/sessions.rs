@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::action::Action;
 use super::html::{Cell, encode, note, pager, table};
-use super::report::{ConnectedSession, EndedSession, Heard, Position, SessionList, SessionQuery};
+use super::report::{ConnectedSession, EndedSession, LastHeard, PageCursor, SessionList, SessionQuery};
 use super::units;
 use crate::types::SessionId;
 
@@ -51,11 +51,11 @@ pub struct SessionsPage {
     pub live: Vec<LiveLine>,
     pub ended: Vec<EndedLine>,
     /// The cursor of the last row, if there is a next page.
-    pub next: Option<Position>,
+    pub next: Option<PageCursor>,
     /// The members whose clients are missing from the list, each with the reason.
     pub missing: Vec<(u64, String)>,
     /// Whether the user may end sessions.
-    pub operates: bool,
+    pub can_end_sessions: bool,
 }
 
 impl SessionsPage {
@@ -98,8 +98,8 @@ impl SessionsPage {
                 duration(line.timeout_ms),
                 Cell::count(line.ephemerals),
                 connection.map_or(Cell::Empty, |connection| Cell::count(connection.watches)),
-                line.left_ms.map_or(Cell::Empty, Cell::Left),
-                if self.operates { Action::EndSession(line.id).link() } else { Cell::Empty },
+                line.left_ms.map_or(Cell::Empty, Cell::Countdown),
+                if self.can_end_sessions { Action::EndSession(line.id).link() } else { Cell::Empty },
             ]
         });
         html! {
@@ -112,7 +112,7 @@ impl SessionsPage {
     fn ended_table(&self) -> Markup {
         let rows = self.ended.iter().map(|EndedLine { member, session }| {
             let heard = session.last_heard().map(|heard| {
-                let about = if matches!(heard, Heard::AtTheLatest(_)) { "about " } else { "" };
+                let about = if matches!(heard, LastHeard::AtTheLatest(_)) { "about " } else { "" };
                 let silence = units::short_span(session.ended_ms.saturating_sub(heard.wall_ms()));
                 format!("{about}{}, {silence} earlier", units::time_of_day(heard.wall_ms()))
             });

@@ -8,12 +8,12 @@ use maud::{Markup, html};
 use super::html::{Cell, encode, facts, note, pager, table};
 use super::units;
 use crate::limits::{CONSOLE_ANCESTOR_BYTES, CONSOLE_JSON_DEPTH, CONSOLE_PATH_CHARS, CONSOLE_ROWS};
-use crate::types::decision::RecordsOfZnode;
+use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
 /// The parts of a znode that the user is allowed to see.
 #[derive(Debug, Clone)]
-pub enum Znode {
+pub enum ZnodeView {
     Missing,
     /// The znode exists, but its ACL does not allow the user to read it.
     Forbidden {
@@ -55,16 +55,16 @@ pub struct ChildSummary {
 
 /// The result of a search by name among the descendants of a znode.
 #[derive(Debug)]
-pub struct Search<'a> {
+pub struct SearchResults<'a> {
     /// The text that a znode's name must contain.
-    pub part: &'a str,
+    pub substring: &'a str,
     pub paths: Vec<String>,
     /// Whether the search stopped early, in which case there may be more matches.
-    pub cut: bool,
+    pub truncated: bool,
 }
 
 /// Renders the most recent audit records of a znode.
-pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
+pub fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
     let rows = records.newest.iter().map(|record| {
         [&record.time, &record.who, &record.address, &record.operation, &record.result]
             .map(|text| Cell::text(&**text))
@@ -72,7 +72,7 @@ pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
     html! {
         h2 { "Audit trail" }
         (table(["Time", "User", "Address", "Operation", "Result"], rows))
-        @if records.cut { (note("There may be older records in the audit files.")) }
+        @if records.truncated { (note("There may be older records in the audit files.")) }
     }
 }
 
@@ -80,23 +80,23 @@ pub fn audit_trail(records: &RecordsOfZnode) -> Markup {
 ///
 /// With `as_hex` the data is shown as a hex dump. Otherwise it is shown in the most readable form that fits
 /// it: indented JSON, text, or a hex dump.
-pub fn tree(path: &str, znode: &Znode, as_hex: bool, found: Option<&Search<'_>>) -> Markup {
+pub fn tree(path: &str, znode: &ZnodeView, as_hex: bool, found: Option<&SearchResults<'_>>) -> Markup {
     html! {
         p { (breadcrumbs(path)) }
-        (forms(path, found.map_or("", |found| found.part)))
+        (forms(path, found.map_or("", |found| found.substring)))
         @if let Some(found) = found {
             h2 { "Search results under " (path) }
             div.scroll { (table(["Znode"], found.paths.iter().map(|path| [Cell::znode(path)]))) }
-            @if found.cut { (note("There may be more matches. Search from a deeper znode, or enter more of the name.")) }
+            @if found.truncated { (note("There may be more matches. Search from a deeper znode, or enter more of the name.")) }
         }
         @match znode {
-            Znode::Missing => { (note("There is no such znode.")) }
-            Znode::Forbidden { acl } => {
+            ZnodeView::Missing => { (note("There is no such znode.")) }
+            ZnodeView::Forbidden { acl } => {
                 (note("The znode's ACL does not allow you to read it. Log in as a user who has read \
                      permission, or use oxkeeper shell."))
                 @if let Some(acl) = acl { h2 { "ACL" } (acl_table(acl)) }
             }
-            Znode::Shown { stat, owner, data, acl, children } => {
+            ZnodeView::Shown { stat, owner, data, acl, children } => {
                 h2 { "Data" }
                 (data_html(path, data.as_deref(), stat.data_length, as_hex))
                 h2 { "ACL" }
@@ -200,7 +200,7 @@ fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Mark
     let Some(data) = data.filter(|data| !data.is_empty()) else { return note("none") };
     let shown = match std::str::from_utf8(data) {
         _ if as_hex => hex(data),
-        Ok(text) => indented(text).unwrap_or_else(|| text.to_owned()),
+        Ok(text) => indent_json(text).unwrap_or_else(|| text.to_owned()),
         // The data is valid UTF-8 except for an incomplete character at the end, which can happen when it is
         // truncated for display. Show the valid part as text.
         Err(e) if e.error_len().is_none() => {
@@ -225,7 +225,7 @@ fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Mark
 ///
 /// Only the whitespace between tokens changes, so the order of keys and the spelling of numbers are
 /// preserved.
-fn indented(text: &str) -> Option<String> {
+fn indent_json(text: &str) -> Option<String> {
     let text = text.trim();
     if !text.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(text).is_err() {
         return None;
@@ -298,7 +298,7 @@ fn acl_table(acl: &[Acl]) -> Markup {
         let is_open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
         let id = format!("{}:{}", entry.id.scheme, entry.id.id);
         let who = if is_open { Cell::Bad(id) } else { Cell::text(id) };
-        [who, Cell::Code(letters(entry.perms)), Cell::text(in_words(entry))]
+        [who, Cell::Code(permission_letters(entry.perms)), Cell::text(describe_acl_entry(entry))]
     });
     html! {
         div.scroll { (table(["Identity", "Permissions", "Description"], rows)) }
@@ -309,7 +309,7 @@ fn acl_table(acl: &[Acl]) -> Markup {
 }
 
 /// Describes an ACL entry as an English sentence.
-fn in_words(entry: &Acl) -> String {
+fn describe_acl_entry(entry: &Acl) -> String {
     let who = match (entry.id.scheme.as_str(), entry.id.id.as_str()) {
         ("world", _) => "everybody".to_owned(),
         ("auth", _) => "the creator".to_owned(),
@@ -336,7 +336,7 @@ fn in_words(entry: &Acl) -> String {
 }
 
 /// Formats permission bits as the letters `cdrwa`, as zkCli does.
-fn letters(of: i32) -> String {
+fn permission_letters(of: i32) -> String {
     let all = [
         (perms::CREATE, 'c'),
         (perms::DELETE, 'd'),
@@ -381,7 +381,7 @@ mod tests {
             data_html(Some("gr\u{fc}".as_bytes().get(..3).unwrap_or_default()), 4).contains("<pre>gr</pre>")
         );
         assert!(data_html(None, 0).contains("none"));
-        let html = tree("/a/<b>", &Znode::Missing, false, None).into_string();
+        let html = tree("/a/<b>", &ZnodeView::Missing, false, None).into_string();
         assert!(!html.contains("<b>") && html.contains("%3Cb%3E"), "{html}");
     }
 
@@ -396,7 +396,7 @@ mod tests {
         );
         let text = r#" {"z":[ ] , "a" : 1.0, "q":"a\"}, {" } "#;
         let lines = "{\n  \"z\": [],\n  \"a\": 1.0,\n  \"q\": \"a\\\"}, {\"\n}";
-        assert_eq!(indented(text).as_deref(), Some(lines));
+        assert_eq!(indent_json(text).as_deref(), Some(lines));
         assert!(data_html("/a", Some(b"12"), 2, false).contains("<pre>12</pre>"));
         assert!(data_html("/a", Some(b"{}"), 2, true).contains("00000000  7b 7d"));
     }
@@ -421,9 +421,10 @@ mod tests {
     }
 
     #[test]
-    fn an_acl_is_said_in_words() {
-        let said =
-            |scheme: &str, id: &str, perms| in_words(&Acl { perms, id: crate::types::Id::new(scheme, id) });
+    fn an_acl_entry_is_described_in_english() {
+        let said = |scheme: &str, id: &str, perms| {
+            describe_acl_entry(&Acl { perms, id: crate::types::Id::new(scheme, id) })
+        };
         assert_eq!(said("world", "anyone", perms::READ), "everybody may read");
         assert_eq!(said("sasl", "hbase", perms::ALL), "hbase may do everything");
         assert_eq!(said("digest", "bob:hash", perms::READ | perms::WRITE), "bob may read and write");
@@ -435,8 +436,8 @@ mod tests {
     }
 
     #[test]
-    fn rights_are_letters() {
-        assert_eq!(letters(perms::ALL), "cdrwa");
-        assert_eq!(letters(perms::READ | perms::ADMIN), "ra");
+    fn permissions_are_formatted_as_letters() {
+        assert_eq!(permission_letters(perms::ALL), "cdrwa");
+        assert_eq!(permission_letters(perms::READ | perms::ADMIN), "ra");
     }
 }

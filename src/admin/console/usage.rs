@@ -6,17 +6,17 @@ use maud::{Markup, html};
 use super::html::{Cell, note, table};
 use super::units;
 use crate::admin::facts::UsageFacts;
-use crate::admin::status::WatchSummary;
-use crate::metrics::top::Seen;
+use crate::admin::status::DataWatchCounts;
+use crate::metrics::top::KeyCount;
 use crate::types::usage::LargeZnode;
 
 /// The load that clients put on this server.
 #[derive(Debug, Default)]
-pub struct Demand {
+pub struct ClientLoad {
     /// The clients that send the most requests.
-    pub clients: Vec<Seen>,
+    pub clients: Vec<KeyCount>,
     /// The path prefixes that are requested most often.
-    pub prefixes: Vec<Seen>,
+    pub prefixes: Vec<KeyCount>,
     pub limits: Vec<LimitLine>,
 }
 
@@ -63,8 +63,8 @@ impl Unit {
 }
 
 /// Renders the Usage page.
-pub fn usage(facts: &UsageFacts, demand: &Demand) -> Markup {
-    let counts = |head: &str, seen: &[Seen]| {
+pub fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
+    let counts = |head: &str, seen: &[KeyCount]| {
         table(
             [head, "Requests (estimated)"],
             seen.iter().map(|seen| [Cell::text(&*seen.key), Cell::count(seen.count)]),
@@ -96,7 +96,7 @@ fn limits(limits: &[LimitLine]) -> Markup {
                 Cell::text(&*line.subject),
                 figure.unit.cell(figure.limit),
                 figure.unit.cell(figure.used),
-                Cell::Share { used: figure.used, limit: figure.limit },
+                Cell::Utilization { used: figure.used, limit: figure.limit },
                 once(line.delayed),
                 once(line.refused),
             ]
@@ -115,7 +115,7 @@ fn limits(limits: &[LimitLine]) -> Markup {
 /// none.
 fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> Markup {
     let rows = znodes.iter().map(|znode| {
-        let share = Cell::Share { used: znode.bytes, limit: max_buffer };
+        let share = Cell::Utilization { used: znode.bytes, limit: max_buffer };
         [Cell::znode(&znode.path), Cell::count(znode.children), Cell::bytes(znode.bytes), share]
     });
     html! { @if !znodes.is_empty() { (table([title, "Children", "Size", "Share of maximum"], rows)) } }
@@ -133,14 +133,14 @@ fn stored(facts: &UsageFacts) -> Markup {
         ]
     });
     html! {
-        p { (units::count(facts.all.znodes)) " znodes with " (units::bytes(facts.all.bytes)) " of data" }
+        p { (units::count(facts.total.znodes)) " znodes with " (units::bytes(facts.total.bytes)) " of data" }
         (table(["Subtree", "Znodes", "Data", "Writes", "Sessions"], rows))
         (note(
             "The table lists the largest subtrees in the first two levels. Each row counts all \
              descendants of the path. Writes are counted since this server loaded its tree. Sessions is \
              the number of sessions that own ephemeral znodes in the subtree."
         ))
-        @if facts.cut { (note("These levels have too many znodes to scan completely, so a larger subtree may be missing \
+        @if facts.truncated { (note("These levels have too many znodes to scan completely, so a larger subtree may be missing \
              from the table.")) }
     }
 }
@@ -154,7 +154,7 @@ pub struct WatchLine {
 }
 
 /// Renders the Watches page.
-pub fn watches(summary: WatchSummary, lines: &[WatchLine]) -> Markup {
+pub fn watches(summary: DataWatchCounts, lines: &[WatchLine]) -> Markup {
     let count = |n: usize| units::count(n as u64);
     let rows = lines.iter().map(|line| [Cell::znode(&line.path), Cell::count(line.sessions)]);
     html! {

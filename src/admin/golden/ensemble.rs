@@ -58,7 +58,7 @@ fn a_read_only_server_answers_as_zookeeper() {
     assert_eq!(text(Word::Srvr, &server), golden!("readonly-srvr"));
     assert_eq!(text(Word::Conf, &server), golden!("readonly-conf"));
     assert_eq!(text(Word::Isro, &server), "ro");
-    assert_eq!(shapes(&text(Word::Mntr, &server)), shapes(&golden!("readonly-mntr")));
+    assert_eq!(keys_and_types(&text(Word::Mntr, &server)), keys_and_types(&golden!("readonly-mntr")));
 }
 
 #[test]
@@ -83,19 +83,19 @@ fn members_of_an_ensemble_have_zookeepers_metrics() {
         leader.metrics.learner_handler_qp_size.record(id, 1);
         leader.metrics.learner_handler_qp_time_ms.record(id, 3);
     }
-    assert_eq!(shapes(&text(Word::Mntr, &leader)), shapes(&golden!("leader-mntr")));
+    assert_eq!(keys_and_types(&text(Word::Mntr, &leader)), keys_and_types(&golden!("leader-mntr")));
 
     let mut follower = member(1, ServerRole::Follower, 0, true);
     follower.monitor.peer_state = state("following - broadcast");
     follower.gauges.quorum_size = Some(2);
-    assert_eq!(shapes(&text(Word::Mntr, &follower)), shapes(&golden!("follower-mntr")));
+    assert_eq!(keys_and_types(&text(Word::Mntr, &follower)), keys_and_types(&golden!("follower-mntr")));
 
     let mut observer = member(3, ServerRole::Observer, 0, true);
     observer.monitor.peer_state = state("observing - broadcast");
     observer.monitor.observer_master_id = Some(2);
     observer.gauges.quorum_size = Some(2);
     let (ours, javas) = (text(Word::Mntr, &observer), golden!("observer-mntr"));
-    assert_eq!(shapes(&ours), shapes(&javas));
+    assert_eq!(keys_and_types(&ours), keys_and_types(&javas));
     let head = |text: &str| text.lines().take(4).map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(head(&ours), head(&javas));
 }
@@ -107,21 +107,21 @@ fn leader_and_follower_dump_sessions_as_zookeeper() {
     let (expires, closes, leaves) = (1_795_163_776_000, 1_795_163_762_000, 1_795_163_782_000);
     let peer = |port| SocketAddr::from(([127, 0, 0, 1], port));
     leader.sessions = SessionsStatus::Tracker {
-        local: Some(ExpirySets::group([(expires, local)])),
-        global: ExpirySets::group([(expires, global)]),
+        local: Some(ExpiryBuckets::group([(expires, local)])),
+        global: ExpiryBuckets::group([(expires, global)]),
     };
     leader.ephemerals = vec![(global, vec!["/e"])];
     leader.expiry =
-        ExpirySets::group([(closes, (peer(39880), SessionId::NONE)), (leaves, (peer(39826), local))]);
+        ExpiryBuckets::group([(closes, (peer(39880), SessionId::NONE)), (leaves, (peer(39826), local))]);
     assert_eq!(text(Word::Dump, &leader), golden!("leader-dump"));
 
-    let mut follower = Fixture { expiry: ExpirySets::default(), ..leader };
+    let mut follower = Fixture { expiry: ExpiryBuckets::default(), ..leader };
     follower.sessions = SessionsStatus::Learner {
-        local: Some(ExpirySets { buckets: vec![(expires, vec![])] }),
+        local: Some(ExpiryBuckets { buckets: vec![(expires, vec![])] }),
         global: vec![(global, 30000)],
     };
     follower.expiry =
-        ExpirySets::group([(closes, (peer(53058), SessionId::NONE)), (leaves, (peer(53008), global))]);
+        ExpiryBuckets::group([(closes, (peer(53058), SessionId::NONE)), (leaves, (peer(53008), global))]);
     assert_eq!(text(Word::Dump, &follower), golden!("follower-dump"));
 
     let sessions = SessionsStatus::Learner { local: None, global: vec![(TWO, 4000), (ONE, 30000)] };

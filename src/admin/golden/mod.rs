@@ -35,7 +35,7 @@ struct Fixture {
     rows: Vec<ConnectionRow>,
     sessions: SessionsStatus,
     ephemerals: Vec<(SessionId, Vec<&'static str>)>,
-    expiry: ExpirySets<(SocketAddr, SessionId)>,
+    expiry: ExpiryBuckets<(SocketAddr, SessionId)>,
     watches: Vec<(SessionId, Vec<&'static str>)>,
     by_path: Vec<(&'static str, Vec<SessionId>)>,
     digests: Vec<(Zxid, u64)>,
@@ -44,7 +44,7 @@ struct Fixture {
     gauges: Gauges,
 }
 
-impl Source for Fixture {
+impl StatusSource for Fixture {
     fn serving(&self) -> bool {
         self.serving
     }
@@ -60,7 +60,7 @@ impl Source for Fixture {
     fn environment(&self) -> Vec<(&'static str, String)> {
         environment(&EnvironmentFacts::default())
     }
-    fn connections(&self, visit: VisitRow<'_>) {
+    fn connections(&self, visit: ConnectionVisitor<'_>) {
         let _ = self.rows.iter().try_for_each(visit);
     }
     fn sessions(&self) -> SessionsStatus {
@@ -69,24 +69,24 @@ impl Source for Fixture {
     fn ephemeral_owners(&self) -> usize {
         self.ephemerals.len()
     }
-    fn ephemerals(&self, visit: VisitItem<'_>) {
+    fn ephemerals(&self, visit: ItemVisitor<'_>) {
         by_session(&self.ephemerals, visit);
     }
-    fn connection_expiry(&self) -> ExpirySets<(SocketAddr, SessionId)> {
+    fn connection_expiry(&self) -> ExpiryBuckets<(SocketAddr, SessionId)> {
         self.expiry.clone()
     }
-    fn watch_summary(&self) -> WatchSummary {
+    fn watch_summary(&self) -> DataWatchCounts {
         let watches = self.watches.iter().map(|(_, paths)| paths.len()).sum();
-        WatchSummary { connections: self.watches.len(), paths: self.by_path.len(), watches }
+        DataWatchCounts { connections: self.watches.len(), paths: self.by_path.len(), watches }
     }
-    fn watches_by_session(&self, visit: VisitItem<'_>) {
+    fn watches_by_session(&self, visit: ItemVisitor<'_>) {
         by_session(&self.watches, visit);
     }
-    fn watches_by_path(&self, visit: VisitItem<'_>) {
+    fn watches_by_path(&self, visit: ItemVisitor<'_>) {
         for (path, sessions) in &self.by_path {
-            let _ = visit(Item::Path(path));
+            let _ = visit(ListItem::Path(path));
             for session in sessions {
-                let _ = visit(Item::Session(*session));
+                let _ = visit(ListItem::Session(*session));
             }
         }
     }
@@ -108,12 +108,12 @@ impl Source for Fixture {
     fn reset_connection_stats(&self) {}
 }
 
-fn by_session(list: &[(SessionId, Vec<&'static str>)], visit: VisitItem<'_>) {
+fn by_session(list: &[(SessionId, Vec<&'static str>)], visit: ItemVisitor<'_>) {
     for (session, paths) in list {
-        if visit(Item::Session(*session)).is_break() {
+        if visit(ListItem::Session(*session)).is_break() {
             return;
         }
-        if paths.iter().try_for_each(|path| visit(Item::Path(path))).is_break() {
+        if paths.iter().try_for_each(|path| visit(ListItem::Path(path))).is_break() {
             return;
         }
     }
@@ -126,7 +126,7 @@ fn row(port: u16, interest_ops: u32, received: u64, sent: u64) -> ConnectionRow 
 
 /// Returns a server in the state in which the `empty-*` files were recorded.
 fn empty() -> Fixture {
-    let mut status = ServerStatus::of(ServerRole::Standalone, &Metrics::default().stats);
+    let mut status = ServerStatus::from_stats(ServerRole::Standalone, &Metrics::default().stats);
     (status.received, status.sent, status.connections, status.node_count) = (3, 3, 1, 5);
     let sizes = DirSizes { data: 478, log: 478 };
     let conf = ConfStatus {
@@ -151,9 +151,9 @@ fn empty() -> Fixture {
         status,
         conf,
         rows: vec![row(37252, 0, 1, 0)],
-        sessions: SessionsStatus::Tracker { local: None, global: ExpirySets::default() },
+        sessions: SessionsStatus::Tracker { local: None, global: ExpiryBuckets::default() },
         ephemerals: Vec::new(),
-        expiry: ExpirySets::group([(1_795_162_472_000, (peer, SessionId::NONE))]),
+        expiry: ExpiryBuckets::group([(1_795_162_472_000, (peer, SessionId::NONE))]),
         watches: Vec::new(),
         by_path: Vec::new(),
         digests: Vec::new(),
@@ -167,7 +167,7 @@ fn empty() -> Fixture {
             approximate_data_size: 44,
             open_file_descriptor_count: 56,
             uptime: 214,
-            ..Gauges::of(&metrics.stats)
+            ..Gauges::from_stats(&metrics.stats)
         },
         metrics,
     }
@@ -211,11 +211,11 @@ fn used() -> Fixture {
     });
     server.rows = vec![first, second, row(37408, 0, 1, 0)];
     let expires = 1_795_162_492_000;
-    let global = ExpirySets::group([(expires, ONE), (expires, TWO)]);
+    let global = ExpiryBuckets::group([(expires, ONE), (expires, TWO)]);
     server.sessions = SessionsStatus::Tracker { local: None, global };
     server.ephemerals = vec![(ONE, vec!["/ns/e1", "/ns/e2"])];
     let peer = |port| SocketAddr::from(([127, 0, 0, 1], port));
-    server.expiry = ExpirySets::group([
+    server.expiry = ExpiryBuckets::group([
         (expires, (peer(37334), ONE)),
         (1_795_162_472_000, (peer(37416), SessionId::NONE)),
         (expires, (peer(37338), TWO)),
@@ -280,7 +280,7 @@ fn a_used_server_answers_as_zookeeper() {
 
 /// Returns the sorted keys of an `mntr` response, each with a flag for whether its value is a floating-point
 /// number. Tests use this where the values themselves are not reproducible.
-fn shapes(mntr: &str) -> Vec<(&str, bool)> {
+fn keys_and_types(mntr: &str) -> Vec<(&str, bool)> {
     let lines = mntr.lines().filter_map(|line| line.split_once('\t'));
     let mut all: Vec<_> =
         lines.map(|(key, value)| (key, key != "zk_version" && value.contains('.'))).collect();
@@ -297,7 +297,7 @@ fn keyed_metrics_of_a_used_server_have_zookeepers_keys() {
         server.metrics.write_per_namespace.record(key, bytes);
     }
     server.metrics.write_per_namespace.record("m0000000001", 13);
-    assert_eq!(shapes(&text(Word::Mntr, &server)), shapes(&golden!("used-mntr")));
+    assert_eq!(keys_and_types(&text(Word::Mntr, &server)), keys_and_types(&golden!("used-mntr")));
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_long_list_is_cut_and_says_so() {
 }
 
 #[test]
-fn words_outside_the_whitelist_are_refused_in_words() {
+fn words_outside_the_whitelist_are_refused_with_a_message() {
     let words = FourLetterWords::new(Whitelist::new(&FourLw::default(), false));
     let answer = |word| words.answer(word, &[7; 8], &empty(), Instant(1)).text;
     assert_eq!(answer(Word::Ruok), "ruok is not executed because it is not in the whitelist.\n");

@@ -24,15 +24,15 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use principal::{BadShape, Principal};
+pub use principal::{InvalidPrincipal, Principal};
 pub(super) use principal::{short_and_realm, valid_acl_id};
-pub use rules::{BadRules, Tried};
+pub use rules::{BadRules, RuleOutcome};
 
 use super::reason::Reason;
-use super::sasl::{Mechanism, Refusal};
-use crate::config::settings::Auth;
+use super::sasl::{AuthRefusal, Mechanism};
+use crate::config::settings::AuthSettings;
 use crate::limits::PRINCIPAL_MAX;
-use rules::Rules;
+use rules::MappingRules;
 use std::fmt;
 
 /// The name of the DIGEST-MD5 user whose ID matches every `sasl` entry, as in ZooKeeper's
@@ -42,12 +42,12 @@ pub const SUPER: &str = "super";
 /// The rules and settings that map authenticated names to IDs.
 #[derive(Clone, Debug)]
 pub struct NamePolicy {
-    rules: Rules,
+    rules: MappingRules,
     default_realm: Option<String>,
     /// The realms to which the rules apply.
     realms: Vec<String>,
     /// Whether `kerberos.allowedRealms` is set. If it is, principals of all other realms are refused.
-    listed: bool,
+    has_realm_allowlist: bool,
     remove_host: bool,
     remove_realm: bool,
 }
@@ -60,9 +60,9 @@ pub struct Explanation {
     /// The realms to which the rules apply.
     pub mapped_realms: Vec<String>,
     /// The text and the outcome of each rule that was tried, in order.
-    pub tried: Vec<(String, Tried)>,
+    pub tried: Vec<(String, RuleOutcome)>,
     /// The resulting ID, or the reason why the principal is refused.
-    pub outcome: Result<String, Refusal>,
+    pub outcome: Result<String, AuthRefusal>,
 }
 
 impl NamePolicy {
@@ -75,8 +75,8 @@ impl NamePolicy {
     /// # Errors
     ///
     /// Returns an error for the first invalid rule in `security.auth_to_local`.
-    pub fn new(settings: &Auth, default_realm: Option<&str>) -> Result<NamePolicy, BadRules> {
-        let rules = Rules::parse(&settings.auth_to_local)?;
+    pub fn new(settings: &AuthSettings, default_realm: Option<&str>) -> Result<NamePolicy, BadRules> {
+        let rules = MappingRules::parse(&settings.auth_to_local)?;
         let listed = !settings.kerberos_allowed_realms.is_empty();
         let mut realms = settings.kerberos_allowed_realms.clone();
         if !listed {
@@ -90,7 +90,7 @@ impl NamePolicy {
             rules,
             default_realm: default_realm.map(str::to_owned),
             realms,
-            listed,
+            has_realm_allowlist: listed,
             remove_host: settings.kerberos_remove_host_from_principal,
             remove_realm: settings.kerberos_remove_realm_from_principal,
         })
@@ -101,7 +101,7 @@ impl NamePolicy {
     /// # Errors
     ///
     /// Returns a refusal that includes `name` if the name is not allowed.
-    pub fn id(&self, mechanism: Mechanism, name: &str) -> Result<String, Refusal> {
+    pub fn id(&self, mechanism: Mechanism, name: &str) -> Result<String, AuthRefusal> {
         match mechanism {
             Mechanism::Gssapi => self.id_of(name),
             Mechanism::DigestMd5 => self.id_of_user(name),
@@ -113,8 +113,8 @@ impl NamePolicy {
     /// # Errors
     ///
     /// Returns a refusal with the reason `NAME_SHAPE`, `NAME_REALM` or `NAME_NO_RULE`.
-    pub fn id_of(&self, principal: &str) -> Result<String, Refusal> {
-        self.walk(principal, |_, _| ()).map_err(|refusal| refusal.of(principal))
+    pub fn id_of(&self, principal: &str) -> Result<String, AuthRefusal> {
+        self.map_principal(principal, |_, _| ()).map_err(|refusal| refusal.with_peer_name(principal))
     }
 
     /// Returns the ID of a DIGEST-MD5 user from the server's JAAS section, which is normally the user name
@@ -124,12 +124,16 @@ impl NamePolicy {
     ///
     /// Returns a refusal with the reason `NAME_SHAPE`. For a name with a realm, the reason can also be
     /// `NAME_REALM` or `NAME_NO_RULE`.
-    pub fn id_of_user(&self, user: &str) -> Result<String, Refusal> {
+    pub fn id_of_user(&self, user: &str) -> Result<String, AuthRefusal> {
         if user.contains('@') {
             return self.id_of(user);
         }
         if user.is_empty() || user.len() > PRINCIPAL_MAX || user.chars().any(principal::is_control) {
-            return Err(Refusal::new(Reason::NameShape, "the user name is empty, is too long or contains a control character").of(user));
+            return Err(AuthRefusal::new(
+                Reason::NameShape,
+                "the user name is empty, is too long or contains a control character",
+            )
+            .with_peer_name(user));
         }
         Ok(user.to_owned())
     }
@@ -145,30 +149,36 @@ impl NamePolicy {
     }
 
     /// Returns whether users of other realms may authenticate. Their ID is then their full principal.
-    pub fn takes_other_realms(&self) -> bool {
-        !self.listed
+    pub fn allows_other_realms(&self) -> bool {
+        !self.has_realm_allowlist
     }
 
     /// Like [`NamePolicy::id_of`], but also records every rule that was tried.
     pub fn explain(&self, principal: &str) -> Explanation {
         let mut tried = Vec::new();
-        let outcome = self.walk(principal, |rule, became| tried.push((rule.to_owned(), became.clone())));
+        let outcome =
+            self.map_principal(principal, |rule, became| tried.push((rule.to_owned(), became.clone())));
         Explanation {
             principal: principal.to_owned(),
             mapped_realms: self.realms.clone(),
             tried,
-            outcome: outcome.map_err(|refusal| refusal.of(principal)),
+            outcome: outcome.map_err(|refusal| refusal.with_peer_name(principal)),
         }
     }
 
     /// Maps the principal `text` to an ID, and calls `note` with the text and the outcome of each rule that
     /// is tried.
-    fn walk(&self, text: &str, mut note: impl FnMut(&str, &Tried)) -> Result<String, Refusal> {
-        let name = Principal::parse(text).map_err(|bad| Refusal::new(Reason::NameShape, bad.to_string()))?;
+    fn map_principal(
+        &self,
+        text: &str,
+        mut note: impl FnMut(&str, &RuleOutcome),
+    ) -> Result<String, AuthRefusal> {
+        let name =
+            Principal::parse(text).map_err(|bad| AuthRefusal::new(Reason::NameShape, bad.to_string()))?;
         if !self.realms.contains(&name.realm) {
-            if self.listed {
+            if self.has_realm_allowlist {
                 let listed = format!("kerberos.allowedRealms is {}", self.realms.join(","));
-                return Err(Refusal::new(Reason::NameRealm, listed));
+                return Err(AuthRefusal::new(Reason::NameRealm, listed));
             }
             // The rules are skipped for this realm, so that a broad pattern cannot give one of its users the
             // ID of a local user.
@@ -178,14 +188,14 @@ impl NamePolicy {
             let became = rule.apply(&name, self.default_realm.as_deref());
             note(&rule.text, &became);
             match became {
-                Tried::Short(short) => return self.id_text(short, &name),
+                RuleOutcome::ShortName(short) => return self.build_id(short, &name),
                 // Like ZooKeeper, stop here and treat the principal as if no rule had matched.
-                Tried::NotShort(text) if text.contains(['/', '@']) => break,
-                Tried::NotShort(text) => {
+                RuleOutcome::InvalidShortName(text) if text.contains(['/', '@']) => break,
+                RuleOutcome::InvalidShortName(text) => {
                     let detail = format!("rule {} produces {text:?}, which is not a valid name", rule.text);
-                    return Err(Refusal::new(Reason::NameNoRule, detail));
+                    return Err(AuthRefusal::new(Reason::NameNoRule, detail));
                 }
-                Tried::OtherShape | Tried::OtherRealm | Tried::NoMatch(_) => {}
+                RuleOutcome::ComponentCountMismatch | RuleOutcome::OtherRealm | RuleOutcome::NoMatch(_) => {}
             }
         }
         // No rule produced a short name, so the ID is the full principal.
@@ -193,7 +203,7 @@ impl NamePolicy {
     }
 
     /// Builds the ID by appending the host and the realm to the short name, unless the settings remove them.
-    fn id_text(&self, short: String, name: &Principal) -> Result<String, Refusal> {
+    fn build_id(&self, short: String, name: &Principal) -> Result<String, AuthRefusal> {
         let mut id = short;
         if let Some(instance) = name.instance.as_deref().filter(|_| !self.remove_host) {
             id.push('/');
@@ -206,20 +216,24 @@ impl NamePolicy {
         if id == SUPER {
             let detail =
                 format!("its ID would be {SUPER:?}, which is reserved for the DIGEST-MD5 user of that name");
-            return Err(Refusal::new(Reason::NameNoRule, detail));
+            return Err(AuthRefusal::new(Reason::NameNoRule, detail));
         }
         Ok(id)
     }
 }
 
-impl fmt::Display for Tried {
+impl fmt::Display for RuleOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Tried::OtherShape => f.write_str("applies to principals with a different number of components"),
-            Tried::OtherRealm => f.write_str("the realm is not the default realm"),
-            Tried::NoMatch(base) => write!(f, "does not match {base:?}"),
-            Tried::Short(short) => write!(f, "maps to {short:?}"),
-            Tried::NotShort(text) => write!(f, "produces {text:?}, which is not a valid short name"),
+            RuleOutcome::ComponentCountMismatch => {
+                f.write_str("applies to principals with a different number of components")
+            }
+            RuleOutcome::OtherRealm => f.write_str("the realm is not the default realm"),
+            RuleOutcome::NoMatch(base) => write!(f, "does not match {base:?}"),
+            RuleOutcome::ShortName(short) => write!(f, "maps to {short:?}"),
+            RuleOutcome::InvalidShortName(text) => {
+                write!(f, "produces {text:?}, which is not a valid short name")
+            }
         }
     }
 }

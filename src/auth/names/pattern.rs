@@ -20,7 +20,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 /// A message that explains why a pattern or a replacement is rejected.
-type Bad = String;
+type PatternError = String;
 
 /// The contents of Java's `\d`, `\w` and `\s` classes. They are ASCII-only in Java, but would match Unicode
 /// characters in the `regex` crate.
@@ -29,7 +29,7 @@ const WORD: &str = "0-9A-Z_a-z";
 const SPACE: &str = r"\x09-\x0d\x20";
 
 /// Compiles a pattern written in Java's syntax. If `whole` is true, the pattern must match the entire input.
-pub(super) fn compile(java: &str, whole: bool) -> Result<Regex, Bad> {
+pub(super) fn compile(java: &str, whole: bool) -> Result<Regex, PatternError> {
     let inner = translate(java)?;
     // Compile the pattern on its own first. Otherwise an unbalanced pattern such as `a)(b` would become valid
     // when it is wrapped in a group.
@@ -37,7 +37,7 @@ pub(super) fn compile(java: &str, whole: bool) -> Result<Regex, Bad> {
     if whole { build(&format!(r"\A(?:{inner})\z")) } else { build(&inner) }
 }
 
-fn build(pattern: &str) -> Result<Regex, Bad> {
+fn build(pattern: &str) -> Result<Regex, PatternError> {
     let limited =
         RegexBuilder::new(pattern).size_limit(NAME_PATTERN_BYTES).dfa_size_limit(NAME_PATTERN_BYTES).build();
     limited.map_err(|e| match e {
@@ -47,22 +47,22 @@ fn build(pattern: &str) -> Result<Regex, Bad> {
     })
 }
 
-fn translate(java: &str) -> Result<String, Bad> {
+fn translate(java: &str) -> Result<String, PatternError> {
     let mut chars = java.chars().peekable();
     let mut out = String::with_capacity(java.len() + 8);
     while let Some(c) = chars.next() {
         match c {
-            '\\' => match escape(&mut chars)? {
-                Escaped::Char(c) => literal(c, &mut out),
+            '\\' => match parse_escape(&mut chars)? {
+                Escaped::Char(c) => push_literal(c, &mut out),
                 Escaped::Set(set, false) => push(&mut out, &["[", set, "]"]),
                 Escaped::Set(set, true) => push(&mut out, &["[^", set, "]"]),
                 Escaped::Assertion(text) => out.push_str(text),
             },
-            '[' => set(&mut chars, &mut out)?,
-            '(' => group(&mut chars, &mut out)?,
-            '*' | '+' | '?' | '{' => quantifier(c, &mut chars, &mut out)?,
+            '[' => translate_class(&mut chars, &mut out)?,
+            '(' => translate_group(&mut chars, &mut out)?,
+            '*' | '+' | '?' | '{' => translate_quantifier(c, &mut chars, &mut out)?,
             '.' | '^' | '$' | '|' | ')' => out.push(c),
-            other => literal(other, &mut out),
+            other => push_literal(other, &mut out),
         }
     }
     Ok(out)
@@ -73,7 +73,7 @@ fn push(out: &mut String, parts: &[&str]) {
 }
 
 /// Appends `c` to the pattern so that it matches only itself.
-fn literal(c: char, out: &mut String) {
+fn push_literal(c: char, out: &mut String) {
     if c.is_alphanumeric() {
         out.push(c);
     } else {
@@ -91,7 +91,7 @@ enum Escaped {
 }
 
 /// Parses the escape that follows a backslash.
-fn escape(chars: &mut Peekable<Chars<'_>>) -> Result<Escaped, Bad> {
+fn parse_escape(chars: &mut Peekable<Chars<'_>>) -> Result<Escaped, PatternError> {
     let c = chars.next().ok_or("the pattern ends with a backslash")?;
     Ok(match c {
         'd' | 'D' => Escaped::Set(DIGIT, c == 'D'),
@@ -106,14 +106,14 @@ fn escape(chars: &mut Peekable<Chars<'_>>) -> Result<Escaped, Bad> {
         'f' => Escaped::Char('\u{c}'),
         'a' => Escaped::Char('\u{7}'),
         'e' => Escaped::Char('\u{1b}'),
-        'x' => Escaped::Char(hex(chars, 2)?),
-        'u' => Escaped::Char(hex(chars, 4)?),
+        'x' => Escaped::Char(parse_hex_escape(chars, 2)?),
+        'u' => Escaped::Char(parse_hex_escape(chars, 4)?),
         _ if c.is_ascii_alphanumeric() => return Err(format!(r"\{c} is not supported")),
         other => Escaped::Char(other),
     })
 }
 
-fn hex(chars: &mut Peekable<Chars<'_>>, digits: usize) -> Result<char, Bad> {
+fn parse_hex_escape(chars: &mut Peekable<Chars<'_>>, digits: usize) -> Result<char, PatternError> {
     let text: String = chars.by_ref().take(digits).collect();
     let whole = text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());
     let number = whole.then(|| u32::from_str_radix(&text, 16).ok()).flatten();
@@ -121,7 +121,7 @@ fn hex(chars: &mut Peekable<Chars<'_>>, digits: usize) -> Result<char, Bad> {
 }
 
 /// Translates the start of a group. The opening parenthesis has already been consumed.
-fn group(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
+fn translate_group(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), PatternError> {
     out.push('(');
     if chars.next_if_eq(&'?').is_some() {
         if chars.next() != Some(':') {
@@ -133,7 +133,11 @@ fn group(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
 }
 
 /// Translates the quantifier that starts with `first`.
-fn quantifier(first: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
+fn translate_quantifier(
+    first: char,
+    chars: &mut Peekable<Chars<'_>>,
+    out: &mut String,
+) -> Result<(), PatternError> {
     if first == '{' {
         let inside: String = chars.by_ref().take_while(|c| *c != '}').collect();
         let mut numbers = inside.splitn(2, ',');
@@ -161,13 +165,13 @@ fn quantifier(first: char, chars: &mut Peekable<Chars<'_>>, out: &mut String) ->
 }
 
 /// An item in a character class: a single character, or a predefined class such as `\d`.
-enum Member {
+enum ClassItem {
     Char(char),
     Set(&'static str),
 }
 
 /// Translates a character class. The opening bracket has already been consumed.
-fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
+fn translate_class(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), PatternError> {
     out.push('[');
     if chars.next_if_eq(&'^').is_some() {
         out.push('^');
@@ -177,12 +181,12 @@ fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
     loop {
         let item = match chars.next().ok_or("a character class has no closing bracket")? {
             ']' if !first => break,
-            c => member(c, chars)?,
+            c => parse_class_item(c, chars)?,
         };
         first = false;
         match item {
-            Member::Char(low) => literal(low, out),
-            Member::Set(set) => {
+            ClassItem::Char(low) => push_literal(low, out),
+            ClassItem::Set(set) => {
                 out.push_str(set);
                 continue;
             }
@@ -192,37 +196,39 @@ fn set(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), Bad> {
         if ahead.next() == Some('-') && !matches!(ahead.peek(), None | Some(']')) {
             chars.next();
             let c = chars.next().ok_or("a character class has no closing bracket")?;
-            let Member::Char(high) = member(c, chars)? else {
+            let ClassItem::Char(high) = parse_class_item(c, chars)? else {
                 return Err("a range in a character class must end with a single character".to_owned());
             };
             out.push('-');
-            literal(high, out);
+            push_literal(high, out);
         }
     }
     out.push(']');
     Ok(())
 }
 
-fn member(c: char, chars: &mut Peekable<Chars<'_>>) -> Result<Member, Bad> {
+fn parse_class_item(c: char, chars: &mut Peekable<Chars<'_>>) -> Result<ClassItem, PatternError> {
     match c {
         '[' => Err("nested character classes are not supported".to_owned()),
         '&' if chars.peek() == Some(&'&') => Err("&& is not supported in a character class".to_owned()),
-        '\\' => match escape(chars)? {
-            Escaped::Char(c) => Ok(Member::Char(c)),
-            Escaped::Set(set, false) => Ok(Member::Set(set)),
+        '\\' => match parse_escape(chars)? {
+            Escaped::Char(c) => Ok(ClassItem::Char(c)),
+            Escaped::Set(set, false) => Ok(ClassItem::Set(set)),
             Escaped::Set(_, true) => Err(r"\D, \S and \W are not supported in a character class".to_owned()),
-            Escaped::Assertion(_) => Err("anchors and word boundaries are not allowed in a character class".to_owned()),
+            Escaped::Assertion(_) => {
+                Err("anchors and word boundaries are not allowed in a character class".to_owned())
+            }
         },
-        other => Ok(Member::Char(other)),
+        other => Ok(ClassItem::Char(other)),
     }
 }
 
 /// A parsed replacement string, in the syntax of Java's `Matcher.appendReplacement`.
 #[derive(Clone, Debug)]
-pub(super) struct Replacement(Vec<Piece>);
+pub(super) struct Replacement(Vec<ReplacementPart>);
 
 #[derive(Clone, Debug)]
-enum Piece {
+enum ReplacementPart {
     Text(String),
     Group(usize),
 }
@@ -230,7 +236,7 @@ enum Piece {
 impl Replacement {
     /// Parses the replacement for a pattern that has `groups` capture groups. Errors that Java would report
     /// only when the replacement is applied are reported here.
-    pub(super) fn parse(text: &str, groups: usize) -> Result<Replacement, Bad> {
+    pub(super) fn parse(text: &str, groups: usize) -> Result<Replacement, PatternError> {
         let mut pieces = vec![];
         let mut plain = String::new();
         let mut chars = text.chars().peekable();
@@ -238,21 +244,21 @@ impl Replacement {
             match c {
                 '\\' => plain.push(chars.next().ok_or("the replacement ends with a backslash")?),
                 '$' => {
-                    pieces.push(Piece::Text(std::mem::take(&mut plain)));
-                    pieces.push(Piece::Group(group_number(&mut chars, groups)?));
+                    pieces.push(ReplacementPart::Text(std::mem::take(&mut plain)));
+                    pieces.push(ReplacementPart::Group(group_number(&mut chars, groups)?));
                 }
                 other => plain.push(other),
             }
         }
-        pieces.push(Piece::Text(plain));
+        pieces.push(ReplacementPart::Text(plain));
         Ok(Replacement(pieces))
     }
 
     fn write(&self, found: &regex::Captures<'_>, out: &mut String) {
         for piece in &self.0 {
             match piece {
-                Piece::Text(text) => out.push_str(text),
-                Piece::Group(n) => out.push_str(found.get(*n).map_or("", |m| m.as_str())),
+                ReplacementPart::Text(text) => out.push_str(text),
+                ReplacementPart::Group(n) => out.push_str(found.get(*n).map_or("", |m| m.as_str())),
             }
         }
     }
@@ -287,15 +293,20 @@ impl Replacement {
 
 /// Parses the group number after a `$`. As in Java, the first digit is always consumed, and further digits
 /// only while they form the number of an existing group.
-fn group_number(chars: &mut Peekable<Chars<'_>>, groups: usize) -> Result<usize, Bad> {
+fn group_number(chars: &mut Peekable<Chars<'_>>, groups: usize) -> Result<usize, PatternError> {
     let digit = |c: &char| c.to_digit(10).map(|d| d as usize);
-    let mut number = chars.peek().and_then(digit).ok_or("a $ in the replacement is not followed by a group number")?;
+    let mut number =
+        chars.peek().and_then(digit).ok_or("a $ in the replacement is not followed by a group number")?;
     chars.next();
     while let Some(longer) = chars.peek().and_then(digit).map(|d| number * 10 + d).filter(|n| *n <= groups) {
         chars.next();
         number = longer;
     }
-    if number <= groups { Ok(number) } else { Err(format!("the replacement refers to group {number}, which the pattern does not have")) }
+    if number <= groups {
+        Ok(number)
+    } else {
+        Err(format!("the replacement refers to group {number}, which the pattern does not have"))
+    }
 }
 
 #[cfg(test)]
@@ -320,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_java_knows_is_refused() {
+    fn unsupported_and_malformed_patterns_are_rejected() {
         for bad in [
             "(a)\\1",
             "(?=a)",
@@ -350,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_walks_as_java_does() {
+    fn replacement_behaves_as_in_java() {
         let replace = |base: &str, from: &str, to: &str, all: bool| {
             let from = compile(from, false).unwrap();
             Replacement::parse(to, from.captures_len() - 1).unwrap().replace(base, &from, all, 100).unwrap()

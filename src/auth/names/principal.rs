@@ -23,7 +23,7 @@ pub struct Principal {
 
 /// The reason why a string is not a valid [`Principal`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BadShape {
+pub enum InvalidPrincipal {
     /// The name is longer than [`PRINCIPAL_MAX`] bytes.
     TooLong,
     /// There is no realm.
@@ -44,17 +44,17 @@ pub enum BadShape {
     NotText,
 }
 
-impl fmt::Display for BadShape {
+impl fmt::Display for InvalidPrincipal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            BadShape::TooLong => "the name is too long",
-            BadShape::NoRealm => "the name has no realm",
-            BadShape::BadRealm => "the realm contains @ or /",
-            BadShape::TooManyComponents => "the name has more than two components",
-            BadShape::Empty => "a part of the name is empty",
-            BadShape::Escape => "a component of the name contains an escaped character",
-            BadShape::Control => "the name contains a control character",
-            BadShape::NotText => "the name is not valid UTF-8",
+            InvalidPrincipal::TooLong => "the name is too long",
+            InvalidPrincipal::NoRealm => "the name has no realm",
+            InvalidPrincipal::BadRealm => "the realm contains @ or /",
+            InvalidPrincipal::TooManyComponents => "the name has more than two components",
+            InvalidPrincipal::Empty => "a part of the name is empty",
+            InvalidPrincipal::Escape => "a component of the name contains an escaped character",
+            InvalidPrincipal::Control => "the name contains a control character",
+            InvalidPrincipal::NotText => "the name is not valid UTF-8",
         })
     }
 }
@@ -70,31 +70,31 @@ impl Principal {
     /// # Errors
     ///
     /// Returns an error that describes what is wrong with the name.
-    pub fn parse(text: &str) -> Result<Principal, BadShape> {
+    pub fn parse(text: &str) -> Result<Principal, InvalidPrincipal> {
         if text.len() > PRINCIPAL_MAX {
-            return Err(BadShape::TooLong);
+            return Err(InvalidPrincipal::TooLong);
         }
         if text.chars().any(is_control) {
-            return Err(BadShape::Control);
+            return Err(InvalidPrincipal::Control);
         }
         if text.contains('\u{fffd}') {
-            return Err(BadShape::NotText);
+            return Err(InvalidPrincipal::NotText);
         }
         if text.contains('\\') {
-            return Err(BadShape::Escape);
+            return Err(InvalidPrincipal::Escape);
         }
-        let (name, realm) = text.split_once('@').ok_or(BadShape::NoRealm)?;
+        let (name, realm) = text.split_once('@').ok_or(InvalidPrincipal::NoRealm)?;
         if realm.contains(['@', '/']) {
-            return Err(BadShape::BadRealm);
+            return Err(InvalidPrincipal::BadRealm);
         }
         let mut components = name.split('/');
         let primary = components.next().unwrap_or_default();
         let instance = components.next();
         if components.next().is_some() {
-            return Err(BadShape::TooManyComponents);
+            return Err(InvalidPrincipal::TooManyComponents);
         }
         if primary.is_empty() || instance == Some("") || realm.is_empty() {
-            return Err(BadShape::Empty);
+            return Err(InvalidPrincipal::Empty);
         }
         Ok(Principal {
             primary: primary.to_owned(),
@@ -144,40 +144,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_shapes_are_taken_and_come_back_as_they_were() {
+    fn valid_principals_round_trip() {
         for good in ["hdfs@R", "hdfs/hadoop.r.com@R.COM", "a b@R", "ü@R", "72C0CF82_CD45@72C0_CF"] {
             assert_eq!(Principal::parse(good).map(|p| p.to_string()), Ok(good.to_owned()), "{good}");
         }
     }
 
     #[test]
-    fn everything_else_is_refused_by_its_reason() {
+    fn invalid_principals_are_rejected_with_the_right_reason() {
         for (bad, why) in [
-            ("", BadShape::NoRealm),
-            ("hdfs", BadShape::NoRealm),
-            ("hdfs/h", BadShape::NoRealm),
-            ("a/b/c@R", BadShape::TooManyComponents),
-            ("a/b/@R", BadShape::TooManyComponents),
-            ("@R", BadShape::Empty),
-            ("/h@R", BadShape::Empty),
-            ("a/@R", BadShape::Empty),
-            ("a@", BadShape::Empty),
-            ("a@R@S", BadShape::BadRealm),
-            ("a@R/S", BadShape::BadRealm),
-            (r"a\/b@R", BadShape::Escape),
-            (r"a\@S@R", BadShape::Escape),
-            ("a\n@R", BadShape::Control),
-            ("a@R\0", BadShape::Control),
-            ("a\u{2028}@R", BadShape::Control),
-            ("a\u{fffd}@R", BadShape::NotText),
+            ("", InvalidPrincipal::NoRealm),
+            ("hdfs", InvalidPrincipal::NoRealm),
+            ("hdfs/h", InvalidPrincipal::NoRealm),
+            ("a/b/c@R", InvalidPrincipal::TooManyComponents),
+            ("a/b/@R", InvalidPrincipal::TooManyComponents),
+            ("@R", InvalidPrincipal::Empty),
+            ("/h@R", InvalidPrincipal::Empty),
+            ("a/@R", InvalidPrincipal::Empty),
+            ("a@", InvalidPrincipal::Empty),
+            ("a@R@S", InvalidPrincipal::BadRealm),
+            ("a@R/S", InvalidPrincipal::BadRealm),
+            (r"a\/b@R", InvalidPrincipal::Escape),
+            (r"a\@S@R", InvalidPrincipal::Escape),
+            ("a\n@R", InvalidPrincipal::Control),
+            ("a@R\0", InvalidPrincipal::Control),
+            ("a\u{2028}@R", InvalidPrincipal::Control),
+            ("a\u{fffd}@R", InvalidPrincipal::NotText),
         ] {
             assert_eq!(Principal::parse(bad), Err(why), "{bad:?}");
         }
-        assert_eq!(Principal::parse(&format!("{}@R", "a".repeat(PRINCIPAL_MAX))), Err(BadShape::TooLong));
+        assert_eq!(
+            Principal::parse(&format!("{}@R", "a".repeat(PRINCIPAL_MAX))),
+            Err(InvalidPrincipal::TooLong)
+        );
     }
 
     #[test]
-    fn ids_of_acls_are_taken_as_the_reference_takes_them() {
+    fn acl_ids_are_validated_as_in_zookeeper() {
         for good in ["", "hdfs", "a/b/c", "hdfs/h@R", "@R", "a@", "a/@R", "/h"] {
             assert!(valid_acl_id(good), "{good}");
         }

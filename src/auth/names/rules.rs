@@ -35,12 +35,12 @@ pub struct BadRules {
     /// rule is not known.
     pub rule: String,
     /// A description of the problem.
-    pub what: String,
+    pub problem: String,
 }
 
 impl fmt::Display for BadRules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "security.auth_to_local: rule {} ({:?}): {}", self.number, self.rule, self.what)
+        write!(f, "security.auth_to_local: rule {} ({:?}): {}", self.number, self.rule, self.problem)
     }
 }
 
@@ -48,101 +48,105 @@ impl std::error::Error for BadRules {}
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug)]
-pub(super) struct Rules(Vec<Rule>);
+pub(super) struct MappingRules(Vec<MappingRule>);
 
 /// A single `auth_to_local` rule.
 #[derive(Clone, Debug)]
-pub(super) struct Rule {
+pub(super) struct MappingRule {
     /// The rule as it appears in the configuration.
     pub text: String,
-    kind: Kind,
+    kind: RuleKind,
 }
 
 #[derive(Clone, Debug)]
-enum Kind {
+enum RuleKind {
     /// `DEFAULT`, which maps a principal of the default realm to its first component.
     Default,
-    Map(Box<Map>),
+    Map(Box<Transformation>),
 }
 
 /// The parts of a `RULE:[n:format](pattern)s/from/to/` rule.
 #[derive(Clone, Debug)]
-struct Map {
+struct Transformation {
     /// The number of components that a principal must have.
     components: u32,
-    format: Vec<Piece>,
+    format: Vec<FormatPart>,
     /// The pattern that the formatted name must match in full.
-    accepts: Option<Regex>,
+    pattern: Option<Regex>,
     /// The realm at the end of the pattern, if the pattern names one literally.
     realm: Option<String>,
     /// The pattern to replace, its replacement, and whether to replace every match (the `g` flag).
-    change: Option<(Regex, Replacement, bool)>,
-    case: Option<Case>,
+    substitution: Option<(Regex, Replacement, bool)>,
+    case: Option<LetterCase>,
 }
 
 #[derive(Clone, Debug)]
-enum Piece {
+enum FormatPart {
     Text(String),
     /// A `$n` reference to the realm or a component.
     Part(usize),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Case {
+enum LetterCase {
     Lower,
     Upper,
 }
 
 /// The outcome of applying a rule to a principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Tried {
+pub enum RuleOutcome {
     /// The rule applies to principals with a different number of components.
-    OtherShape,
+    ComponentCountMismatch,
     /// The rule is `DEFAULT`, and the principal is not in the default realm.
     OtherRealm,
     /// The rule's pattern does not match. Contains the string that the rule's format produced.
     NoMatch(String),
     /// The rule applies and produces this short name.
-    Short(String),
+    ShortName(String),
     /// The rule applies, but its result is not a valid short name. As in ZooKeeper, no further rules are
     /// tried.
-    NotShort(String),
+    InvalidShortName(String),
 }
 
-impl Rules {
+impl MappingRules {
     /// Parses the value of `security.auth_to_local`.
-    pub(super) fn parse(text: &str) -> Result<Rules, BadRules> {
+    pub(super) fn parse(text: &str) -> Result<MappingRules, BadRules> {
         let mut rules = Vec::new();
         let mut rest = text.trim_matches(|c| c <= ' ');
         let bad = |number: usize, rule: &str, what: String| BadRules {
             number: number + 1,
             rule: rule.chars().take(QUOTED_INPUT).collect(),
-            what,
+            problem: what,
         };
         if text.len() > AUTH_TO_LOCAL_BYTES {
             return Err(bad(0, "", format!("the rules are longer than {AUTH_TO_LOCAL_BYTES} bytes")));
         }
         while !rest.is_empty() {
             if rules.len() == AUTH_TO_LOCAL_RULES {
-                return Err(bad(rules.len(), rest, format!("there are more than {AUTH_TO_LOCAL_RULES} rules")));
+                return Err(bad(
+                    rules.len(),
+                    rest,
+                    format!("there are more than {AUTH_TO_LOCAL_RULES} rules"),
+                ));
             }
             rest = rest.trim_start_matches([' ', '\t', '\n', '\u{b}', '\u{c}', '\r']);
-            let (rule, behind) = one(rest).map_err(|what| bad(rules.len(), rest, what))?;
+            let (rule, behind) = parse_rule(rest).map_err(|what| bad(rules.len(), rest, what))?;
             rules.push(rule);
             rest = behind;
         }
-        Ok(Rules(rules))
+        Ok(MappingRules(rules))
     }
 
-    pub(super) fn iter(&self) -> std::slice::Iter<'_, Rule> {
+    pub(super) fn iter(&self) -> std::slice::Iter<'_, MappingRule> {
         self.0.iter()
     }
 
     /// Returns the realms that the rules' patterns name literally.
     pub(super) fn realms(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|rule| match &rule.kind {
-            Kind::Default => None,
-            Kind::Map(map) => map.realm.as_deref(),
+            RuleKind::Default => None,
+            RuleKind::Map(map) => map.realm.as_deref(),
         })
     }
 }
@@ -153,10 +157,10 @@ fn until(text: &str, end: char) -> Option<(&str, &str)> {
 }
 
 /// Parses the rule at the start of `text`, and returns it with the remaining text.
-fn one(text: &str) -> Result<(Rule, &str), String> {
+fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
     if let Some(rest) = text.strip_prefix("DEFAULT") {
-        let rest = suffix(rest).1;
-        return Ok((Rule { text: "DEFAULT".to_owned(), kind: Kind::Default }, rest));
+        let rest = parse_case_suffix(rest).1;
+        return Ok((MappingRule { text: "DEFAULT".to_owned(), kind: RuleKind::Default }, rest));
     }
     let rest = text.strip_prefix("RULE:[").ok_or("expected RULE:[n:format] or DEFAULT")?;
     let (number, rest) = until(rest, ':').ok_or("expected a colon after the number of components")?;
@@ -180,20 +184,20 @@ fn one(text: &str) -> Result<(Rule, &str), String> {
         }
         None => (None, rest),
     };
-    let (case, rest) = suffix(rest);
+    let (case, rest) = parse_case_suffix(rest);
     let written = text.strip_suffix(rest).unwrap_or(text).to_owned();
-    let map = Map {
+    let map = Transformation {
         components,
-        format: pieces(format, components)?,
-        accepts: accepts.map(|pattern| compile(pattern, true)).transpose()?,
+        format: parse_format(format, components)?,
+        pattern: accepts.map(|pattern| compile(pattern, true)).transpose()?,
         realm: accepts.and_then(realm_of),
-        change: change.map(|(from, to, all)| substitution(from, to, all)).transpose()?,
+        substitution: change.map(|(from, to, all)| compile_substitution(from, to, all)).transpose()?,
         case,
     };
-    Ok((Rule { text: written, kind: Kind::Map(Box::new(map)) }, rest))
+    Ok((MappingRule { text: written, kind: RuleKind::Map(Box::new(map)) }, rest))
 }
 
-fn substitution(from: &str, to: &str, all: bool) -> Result<(Regex, Replacement, bool), String> {
+fn compile_substitution(from: &str, to: &str, all: bool) -> Result<(Regex, Replacement, bool), String> {
     let from = compile(from, false)?;
     let to = Replacement::parse(to, from.captures_len().saturating_sub(1))?;
     Ok((from, to, all))
@@ -201,11 +205,11 @@ fn substitution(from: &str, to: &str, all: bool) -> Result<(Regex, Replacement, 
 
 /// Parses an optional `/L` or `/U` suffix, and returns it with the remaining text. The slash may be omitted,
 /// as in Hadoop.
-fn suffix(rest: &str) -> (Option<Case>, &str) {
+fn parse_case_suffix(rest: &str) -> (Option<LetterCase>, &str) {
     let behind = rest.strip_prefix('/').unwrap_or(rest);
     match behind.chars().next() {
-        Some('L') => (Some(Case::Lower), behind.strip_prefix('L').unwrap_or(behind)),
-        Some('U') => (Some(Case::Upper), behind.strip_prefix('U').unwrap_or(behind)),
+        Some('L') => (Some(LetterCase::Lower), behind.strip_prefix('L').unwrap_or(behind)),
+        Some('U') => (Some(LetterCase::Upper), behind.strip_prefix('U').unwrap_or(behind)),
         _ => (None, rest),
     }
 }
@@ -214,20 +218,21 @@ fn suffix(rest: &str) -> (Option<Case>, &str) {
 ///
 /// A rule for a number of components other than 1 or 2 never applies, so its references are not checked
 /// against that number.
-fn pieces(format: &str, components: u32) -> Result<Vec<Piece>, String> {
+fn parse_format(format: &str, components: u32) -> Result<Vec<FormatPart>, String> {
     let mut pieces = Vec::new();
     let mut rest = format;
     while let Some((before, behind)) = rest.split_once('$') {
-        pieces.push(Piece::Text(before.to_owned()));
+        pieces.push(FormatPart::Text(before.to_owned()));
         let end = behind.find(|c: char| !c.is_ascii_digit()).unwrap_or(behind.len());
         let (digits, after) = behind.split_at(end);
         let part = digits.parse::<u32>().ok().filter(|n| *n <= components || !(1..=2).contains(&components));
-        let part =
-            part.ok_or_else(|| format!("${digits} is not a valid reference for a principal with {components} component(s)"))?;
-        pieces.push(Piece::Part(part as usize));
+        let part = part.ok_or_else(|| {
+            format!("${digits} is not a valid reference for a principal with {components} component(s)")
+        })?;
+        pieces.push(FormatPart::Part(part as usize));
         rest = after;
     }
-    pieces.push(Piece::Text(rest.to_owned()));
+    pieces.push(FormatPart::Text(rest.to_owned()));
     Ok(pieces)
 }
 
@@ -241,84 +246,84 @@ fn realm_of(pattern: &str) -> Option<String> {
     (!realm.is_empty() && realm.chars().all(plain)).then_some(realm)
 }
 
-impl Rule {
+impl MappingRule {
     /// Applies the rule to a principal.
-    pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>) -> Tried {
+    pub(super) fn apply(&self, name: &Principal, default_realm: Option<&str>) -> RuleOutcome {
         let result = match &self.kind {
-            Kind::Default if default_realm == Some(name.realm.as_str()) => name.primary.clone(),
-            Kind::Default => return Tried::OtherRealm,
-            Kind::Map(map) => match map.apply(&name.parts()) {
+            RuleKind::Default if default_realm == Some(name.realm.as_str()) => name.primary.clone(),
+            RuleKind::Default => return RuleOutcome::OtherRealm,
+            RuleKind::Map(map) => match map.apply(&name.parts()) {
                 Ok(result) => result,
                 Err(tried) => return tried,
             },
         };
         if result.is_empty() || result.contains(['/', '@']) {
-            Tried::NotShort(result)
+            RuleOutcome::InvalidShortName(result)
         } else {
-            Tried::Short(result)
+            RuleOutcome::ShortName(result)
         }
     }
 }
 
-impl Map {
-    fn apply(&self, parts: &[&str]) -> Result<String, Tried> {
+impl Transformation {
+    fn apply(&self, parts: &[&str]) -> Result<String, RuleOutcome> {
         // `parts` contains the realm in addition to the components.
         if parts.len() != self.components as usize + 1 {
-            return Err(Tried::OtherShape);
+            return Err(RuleOutcome::ComponentCountMismatch);
         }
         let mut base = String::new();
         for piece in &self.format {
             match piece {
-                Piece::Text(text) => base.push_str(text),
-                Piece::Part(n) => base.push_str(parts.get(*n).copied().unwrap_or_default()),
+                FormatPart::Text(text) => base.push_str(text),
+                FormatPart::Part(n) => base.push_str(parts.get(*n).copied().unwrap_or_default()),
             }
             if base.len() > PRINCIPAL_MAX {
                 return Err(too_long());
             }
         }
-        if self.accepts.as_ref().is_some_and(|pattern| !pattern.is_match(&base)) {
-            return Err(Tried::NoMatch(base));
+        if self.pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&base)) {
+            return Err(RuleOutcome::NoMatch(base));
         }
-        let short = match &self.change {
+        let short = match &self.substitution {
             Some((from, to, all)) => to.replace(&base, from, *all, PRINCIPAL_MAX).ok_or_else(too_long)?,
             None => base,
         };
         Ok(match self.case {
-            Some(Case::Lower) => short.to_lowercase(),
-            Some(Case::Upper) => short.to_uppercase(),
+            Some(LetterCase::Lower) => short.to_lowercase(),
+            Some(LetterCase::Upper) => short.to_uppercase(),
             None => short,
         })
     }
 }
 
-fn too_long() -> Tried {
-    Tried::NotShort(format!("(more than {PRINCIPAL_MAX} bytes)"))
+fn too_long() -> RuleOutcome {
+    RuleOutcome::InvalidShortName(format!("(more than {PRINCIPAL_MAX} bytes)"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn first(rules: &str, name: &str) -> Tried {
-        let rules = Rules::parse(rules).unwrap();
+    fn first(rules: &str, name: &str) -> RuleOutcome {
+        let rules = MappingRules::parse(rules).unwrap();
         let name = Principal::parse(name).unwrap();
         rules.iter().next().unwrap().apply(&name, Some("R.COM"))
     }
 
-    fn short(text: &str) -> Tried {
-        Tried::Short(text.to_owned())
+    fn short(text: &str) -> RuleOutcome {
+        RuleOutcome::ShortName(text.to_owned())
     }
 
     #[test]
     fn rules_map_as_written() {
         assert_eq!(first("DEFAULT", "hdfs/h@R.COM"), short("hdfs"));
-        assert_eq!(first("DEFAULT", "hdfs/h@S.COM"), Tried::OtherRealm);
+        assert_eq!(first("DEFAULT", "hdfs/h@S.COM"), RuleOutcome::OtherRealm);
         assert_eq!(first(r"RULE:[2:$1@$0](nn@R\.COM)s/.*/hdfs/", "nn/h@R.COM"), short("hdfs"));
-        assert_eq!(first("RULE:[1:$1@$0](.*@S)s/@.*//", "nn@R.COM"), Tried::NoMatch("nn@R.COM".into()));
-        assert_eq!(first("RULE:[1:$1]", "nn/h@R.COM"), Tried::OtherShape);
+        assert_eq!(first("RULE:[1:$1@$0](.*@S)s/@.*//", "nn@R.COM"), RuleOutcome::NoMatch("nn@R.COM".into()));
+        assert_eq!(first("RULE:[1:$1]", "nn/h@R.COM"), RuleOutcome::ComponentCountMismatch);
         assert_eq!(first("RULE:[2:$1.$2]s/a/b/g", "aa/a@R"), short("bb.b"));
-        assert_eq!(first("RULE:[1:$1@$0]", "a@R"), Tried::NotShort("a@R".into()));
-        assert_eq!(first("RULE:[1:$1]s/.*//", "a@R"), Tried::NotShort(String::new()));
+        assert_eq!(first("RULE:[1:$1@$0]", "a@R"), RuleOutcome::InvalidShortName("a@R".into()));
+        assert_eq!(first("RULE:[1:$1]s/.*//", "a@R"), RuleOutcome::InvalidShortName(String::new()));
         for lower in ["RULE:[1:$1]/L", "RULE:[1:$1]L", "RULE:[1:$1]s/x/y//L", "RULE:[1:$1]s/x/y/gL"] {
             assert_eq!(first(lower, "HDFS@R"), short("hdfs"), "{lower}");
         }
@@ -326,23 +331,23 @@ mod tests {
     }
 
     #[test]
-    fn several_rules_stand_side_by_side() {
-        let rules = Rules::parse(" RULE:[1:$1](a)\nRULE:[2:$1]s/a/b/DEFAULT\tDEFAULT ").unwrap();
+    fn several_rules_are_parsed_with_or_without_whitespace() {
+        let rules = MappingRules::parse(" RULE:[1:$1](a)\nRULE:[2:$1]s/a/b/DEFAULT\tDEFAULT ").unwrap();
         let texts: Vec<&str> = rules.iter().map(|r| r.text.as_str()).collect();
         assert_eq!(texts, ["RULE:[1:$1](a)", "RULE:[2:$1]s/a/b/", "DEFAULT", "DEFAULT"]);
-        assert!(Rules::parse("").unwrap().iter().next().is_none());
+        assert!(MappingRules::parse("").unwrap().iter().next().is_none());
     }
 
     #[test]
-    fn realms_that_rules_write_out() {
+    fn literal_realms_are_extracted_from_patterns() {
         let rules =
             r"RULE:[1:$1@$0](.*@OTHER\.REALM)s/@.*// RULE:[1:$1@$0](.*@.*)s/@.*// RULE:[2:$1] DEFAULT";
-        let rules = Rules::parse(rules).unwrap();
+        let rules = MappingRules::parse(rules).unwrap();
         assert_eq!(rules.realms().collect::<Vec<_>>(), ["OTHER.REALM"]);
     }
 
     #[test]
-    fn what_could_only_fail_is_refused_at_once() {
+    fn invalid_rules_are_rejected_when_parsed() {
         for bad in [
             "RULE",
             "RULE:[1:$1",
@@ -362,16 +367,16 @@ mod tests {
             "RULE:[+1:$1]",
             "RULE:[1:$1]s/(?i)a/b/",
         ] {
-            assert!(Rules::parse(bad).is_err(), "{bad}");
+            assert!(MappingRules::parse(bad).is_err(), "{bad}");
         }
-        let bad = Rules::parse("DEFAULT RULE:[1:$9]").unwrap_err();
+        let bad = MappingRules::parse("DEFAULT RULE:[1:$9]").unwrap_err();
         assert_eq!((bad.number, bad.rule.as_str()), (2, "RULE:[1:$9]"));
-        assert!(Rules::parse(&"DEFAULT ".repeat(AUTH_TO_LOCAL_RULES + 1)).is_err());
+        assert!(MappingRules::parse(&"DEFAULT ".repeat(AUTH_TO_LOCAL_RULES + 1)).is_err());
     }
 
     #[test]
     fn results_are_bounded() {
         let rule = format!("RULE:[1:{}]", "$1".repeat(10_000));
-        assert!(matches!(first(&rule, "abcdef@R"), Tried::NotShort(text) if text.len() < 100));
+        assert!(matches!(first(&rule, "abcdef@R"), RuleOutcome::InvalidShortName(text) if text.len() < 100));
     }
 }

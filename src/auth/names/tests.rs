@@ -2,15 +2,15 @@
 
 use super::*;
 
-fn auth(rules: &str) -> Auth {
-    Auth { auth_to_local: rules.to_owned(), ..Auth::default() }
+fn auth(rules: &str) -> AuthSettings {
+    AuthSettings { auth_to_local: rules.to_owned(), ..AuthSettings::default() }
 }
 
 fn policy(rules: &str) -> NamePolicy {
     NamePolicy::new(&auth(rules), Some("R.COM")).unwrap()
 }
 
-fn reason(outcome: Result<String, Refusal>) -> Reason {
+fn reason(outcome: Result<String, AuthRefusal>) -> Reason {
     outcome.unwrap_err().reason
 }
 
@@ -18,7 +18,7 @@ fn reason(outcome: Result<String, Refusal>) -> Reason {
 fn ids_keep_host_and_realm_unless_they_are_removed() {
     let name = "hdfs/hadoop.r.com@R.COM";
     let of = |host, realm| {
-        let settings = Auth {
+        let settings = AuthSettings {
             kerberos_remove_host_from_principal: host,
             kerberos_remove_realm_from_principal: realm,
             ..auth("DEFAULT")
@@ -35,7 +35,7 @@ fn ids_keep_host_and_realm_unless_they_are_removed() {
 }
 
 #[test]
-fn whoever_no_rule_maps_has_its_full_principal() {
+fn an_unmapped_principal_keeps_its_full_name() {
     for (rules, name) in [
         ("DEFAULT", "bob@OTHER"),
         ("DEFAULT", "bob@r.com"),
@@ -43,7 +43,7 @@ fn whoever_no_rule_maps_has_its_full_principal() {
         ("RULE:[1:$1@$0]", "bob@R.COM"),
         ("", "nn/h@R.COM"),
     ] {
-        let bare = Auth {
+        let bare = AuthSettings {
             kerberos_remove_host_from_principal: true,
             kerberos_remove_realm_from_principal: true,
             ..auth(rules)
@@ -56,7 +56,7 @@ fn whoever_no_rule_maps_has_its_full_principal() {
 }
 
 #[test]
-fn what_is_no_name_is_refused() {
+fn malformed_principals_are_refused() {
     for name in ["bob", "a/b/c@R.COM", r"a\@R.COM", "a/b/c@OTHER"] {
         let refusal = policy("DEFAULT").id_of(name).unwrap_err();
         assert_eq!((refusal.reason, refusal.who.as_deref()), (Reason::NameShape, Some(name)), "{name}");
@@ -66,7 +66,7 @@ fn what_is_no_name_is_refused() {
 #[test]
 fn a_short_name_never_crosses_realms() {
     let bare = |rules: &str| {
-        let settings = Auth { kerberos_remove_realm_from_principal: true, ..auth(rules) };
+        let settings = AuthSettings { kerberos_remove_realm_from_principal: true, ..auth(rules) };
         NamePolicy::new(&settings, Some("R.COM")).unwrap()
     };
     // A rule that does not name a realm literally applies only to the default realm.
@@ -80,7 +80,8 @@ fn a_short_name_never_crosses_realms() {
 
 #[test]
 fn a_list_of_realms_keeps_all_others_out() {
-    let listed = Auth { kerberos_allowed_realms: vec!["OTHER.REALM".to_owned()], ..auth("RULE:[1:$1]") };
+    let listed =
+        AuthSettings { kerberos_allowed_realms: vec!["OTHER.REALM".to_owned()], ..auth("RULE:[1:$1]") };
     let listed = NamePolicy::new(&listed, Some("R.COM")).unwrap();
     assert_eq!(listed.id_of("bob@OTHER.REALM").unwrap(), "bob@OTHER.REALM");
     let refusal = listed.id_of("bob@R.COM").unwrap_err();
@@ -104,15 +105,19 @@ fn an_explanation_names_every_rule_up_to_the_one_that_decides() {
     let policy = policy(r"RULE:[2:$1] RULE:[1:$1@$0](x@R\.COM) DEFAULT RULE:[1:$1]");
     let explained = policy.explain("bob@R.COM");
     assert_eq!(explained.outcome, policy.id_of("bob@R.COM"));
-    let became: Vec<Tried> = explained.tried.into_iter().map(|(_, became)| became).collect();
-    let wanted = [Tried::OtherShape, Tried::NoMatch("bob@R.COM".to_owned()), Tried::Short("bob".to_owned())];
+    let became: Vec<RuleOutcome> = explained.tried.into_iter().map(|(_, became)| became).collect();
+    let wanted = [
+        RuleOutcome::ComponentCountMismatch,
+        RuleOutcome::NoMatch("bob@R.COM".to_owned()),
+        RuleOutcome::ShortName("bob".to_owned()),
+    ];
     assert_eq!(became, wanted);
     assert!(policy.explain("nobody").tried.is_empty());
 }
 
 #[test]
 fn no_principal_becomes_super() {
-    let short = Auth {
+    let short = AuthSettings {
         kerberos_remove_host_from_principal: true,
         kerberos_remove_realm_from_principal: true,
         ..auth("RULE:[1:$1](root)s/.*/super/ DEFAULT")

@@ -7,17 +7,17 @@
 use std::fmt;
 use std::slice;
 
-use super::text::{letters, shown};
+use super::text::{display_acl, letters};
 use crate::auth::names::NamePolicy;
-use crate::auth::sasl::Refusal;
-use crate::auth::{Caller, Identities, Providers, any_of};
+use crate::auth::sasl::AuthRefusal;
+use crate::auth::{AclCaller, Identities, Providers, any_of};
 use crate::cli::doctor::context::DoctorContext;
 use crate::cli::doctor::keytab::qualified;
 use crate::replica::ReplicaConfig;
 use crate::types::{Acl, Id, perms};
 
 /// An identity given on the command line.
-pub struct Subject {
+pub struct AclSubject {
     pub id: Id,
     /// The principal that the name rules mapped to `id`, if a principal was given.
     pub principal: Option<String>,
@@ -31,23 +31,23 @@ pub enum SubjectError {
     Rules(String),
     /// The rules reject the principal.
     #[error("{principal}: {}", refusal.detail)]
-    Unmapped { principal: String, refusal: Box<Refusal> },
+    Unmapped { principal: String, refusal: Box<AuthRefusal> },
 }
 
-impl Subject {
+impl AclSubject {
     /// Parses `anyone`, `scheme:id`, or a Kerberos principal. A principal is mapped to an id by the name
     /// rules of `context`.
-    pub fn parse(text: &str, context: &DoctorContext) -> Result<Subject, SubjectError> {
+    pub fn parse(text: &str, context: &DoctorContext) -> Result<AclSubject, SubjectError> {
         const SCHEMES: [&str; 5] = ["sasl", "digest", "ip", "x509", "world"];
         let text = if text == "anyone" { "world:anyone" } else { text };
         if let Some((scheme, id)) = text.split_once(':').filter(|(scheme, _)| SCHEMES.contains(scheme)) {
-            return Ok(Subject { id: Id::new(scheme, id), principal: None });
+            return Ok(AclSubject { id: Id::new(scheme, id), principal: None });
         }
         let policy = NamePolicy::new(&context.settings.auth, context.krb5.default_realm())
             .map_err(|e| SubjectError::Rules(e.to_string()))?;
         let principal = qualified(text, context);
         match policy.id_of(&principal) {
-            Ok(id) => Ok(Subject { id: Id::new("sasl", id), principal: Some(principal) }),
+            Ok(id) => Ok(AclSubject { id: Id::new("sasl", id), principal: Some(principal) }),
             Err(refusal) => Err(SubjectError::Unmapped { principal, refusal: Box::new(refusal) }),
         }
     }
@@ -55,7 +55,7 @@ impl Subject {
 
 /// The reason why a permission is granted or denied.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict<'a> {
+pub enum AccessDecision<'a> {
     /// `skipACL` is set, so everything is allowed.
     Unchecked,
     /// The ACL is empty, which allows everything.
@@ -70,9 +70,9 @@ pub enum Verdict<'a> {
     OnlyOthers(Vec<Acl>),
 }
 
-impl Verdict<'_> {
+impl AccessDecision<'_> {
     pub fn is_granted(&self) -> bool {
-        matches!(self, Verdict::Unchecked | Verdict::EmptyList | Verdict::GrantedBy(_))
+        matches!(self, AccessDecision::Unchecked | AccessDecision::EmptyList | AccessDecision::GrantedBy(_))
     }
 
     /// Returns `yes` or `no`.
@@ -81,25 +81,29 @@ impl Verdict<'_> {
     }
 }
 
-impl fmt::Display for Verdict<'_> {
+impl fmt::Display for AccessDecision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let one = |entry: &Acl| shown(slice::from_ref(entry));
+        let one = |entry: &Acl| display_acl(slice::from_ref(entry));
         match self {
-            Verdict::Unchecked => f.write_str("ACLs are not checked, because skipACL=yes"),
-            Verdict::EmptyList => f.write_str("the ACL is empty, which gives every client all permissions"),
-            Verdict::GrantedBy(entry) => write!(f, "granted by {}", one(entry)),
-            Verdict::NotInEntry(entry, bit) => {
+            AccessDecision::Unchecked => f.write_str("ACLs are not checked, because skipACL=yes"),
+            AccessDecision::EmptyList => {
+                f.write_str("the ACL is empty, which gives every client all permissions")
+            }
+            AccessDecision::GrantedBy(entry) => write!(f, "granted by {}", one(entry)),
+            AccessDecision::NotInEntry(entry, bit) => {
                 write!(f, "{} matches, but does not include the permission {}", one(entry), letters(*bit))
             }
-            Verdict::OtherForm(entry) => write!(
+            AccessDecision::OtherForm(entry) => write!(
                 f,
                 "{} has the same user name, but does not match because the whole id is compared (to \
                  change that, see acl.compare.shortName, kerberos.removeHostFromPrincipal and \
                  kerberos.removeRealmFromPrincipal)",
                 one(entry)
             ),
-            Verdict::OnlyOthers(others) if others.is_empty() => f.write_str("no entry grants this permission"),
-            Verdict::OnlyOthers(others) => write!(f, "granted only to {}", shown(others)),
+            AccessDecision::OnlyOthers(others) if others.is_empty() => {
+                f.write_str("no entry grants this permission")
+            }
+            AccessDecision::OnlyOthers(others) => write!(f, "granted only to {}", display_acl(others)),
         }
     }
 }
@@ -146,25 +150,25 @@ impl Access {
     }
 
     /// Decides whether `acl` grants the single permission `bit`, and explains why.
-    pub fn explain<'a>(&self, acl: &'a [Acl], bit: i32) -> Verdict<'a> {
+    pub fn explain<'a>(&self, acl: &'a [Acl], bit: i32) -> AccessDecision<'a> {
         let having_it = || acl.iter().filter(|entry| entry.perms & bit != 0);
         if self.providers.skip_acl {
-            Verdict::Unchecked
+            AccessDecision::Unchecked
         } else if acl.is_empty() {
-            Verdict::EmptyList
+            AccessDecision::EmptyList
         } else if let Some(entry) = acl.iter().find(|entry| self.grants(entry, bit)) {
-            Verdict::GrantedBy(entry)
+            AccessDecision::GrantedBy(entry)
         } else if let Some(entry) = acl.iter().find(|entry| self.matches(&entry.id)) {
-            Verdict::NotInEntry(entry, bit)
+            AccessDecision::NotInEntry(entry, bit)
         } else if let Some(entry) = having_it().find(|entry| self.is_other_form(&entry.id)) {
-            Verdict::OtherForm(entry)
+            AccessDecision::OtherForm(entry)
         } else {
-            Verdict::OnlyOthers(having_it().cloned().collect())
+            AccessDecision::OnlyOthers(having_it().cloned().collect())
         }
     }
 
     fn grants(&self, entry: &Acl, bit: i32) -> bool {
         let identities: Identities = [self.id.clone()].into();
-        any_of(slice::from_ref(entry), bit, Caller { providers: &self.providers, identities: &identities })
+        any_of(slice::from_ref(entry), bit, AclCaller { providers: &self.providers, identities: &identities })
     }
 }

@@ -7,10 +7,10 @@
 //!   `was`, where the plan has one.
 //! * If any new ACL grants ADMIN to no identity, the whole plan is refused, unless `--no-admin` is given.
 
-use super::plan::{self, AclChange, is_masked, somebody_rules};
-use super::text::shown;
+use super::plan::{self, AclChange, grants_admin, is_masked};
+use super::text::display_acl;
 use crate::cli::connection::{ConnectionArgs, HEADING};
-use crate::cli::fault::{Fault, plain};
+use crate::cli::fault::{CommandError, sanitize};
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::limits::WALK_AHEAD;
@@ -51,35 +51,35 @@ pub struct ApplyArgs {
 }
 
 /// Applies the plan. Returns `true` if no znode had to be skipped.
-pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
+pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, CommandError> {
     let changes = plan::read(&args.plan)?;
-    if let Some(change) = changes.iter().find(|w| !somebody_rules(&w.acl)).filter(|_| !args.no_admin) {
-        return Err(Fault::Refused(format!(
+    if let Some(change) = changes.iter().find(|w| !grants_admin(&w.acl)).filter(|_| !args.no_admin) {
+        return Err(CommandError::Refused(format!(
             "the new ACL of {} grants ADMIN to no one, so only the super user could change it again: \
              add the permission \"a\" to an entry, or pass --no-admin; nothing was changed",
-            plain(&change.path)
+            sanitize(&change.path)
         )));
     }
     let mut undo = match args.undo.as_deref().filter(|_| !args.dry_run) {
-        Some(path) => Some(Undo::create(path)?),
+        Some(path) => Some(AclUndoFile::create(path)?),
         None => None,
     };
     let connection = args.connection.resolve(args.config.as_deref(), property)?;
     let server = connection.connect_string();
     let session = connection.open(&server)?;
-    let mut done = Done::default();
+    let mut done = ApplyCounts::default();
     // If a batch fails, still print the summary and the undo command, because some ACLs may have been changed
     // already.
     let mut result = Ok(());
     for some in changes.chunks(WALK_AHEAD) {
-        result = batch(&session, some, undo.as_mut(), &mut done);
+        result = apply_batch(&session, some, undo.as_mut(), &mut done);
         if result.is_err() {
             break;
         }
     }
     session.close();
     let would = if args.dry_run { "would be " } else { "" };
-    let Done { set, same, left } = done;
+    let ApplyCounts { set, unchanged: same, skipped: left } = done;
     println!("ACLs on {server}: {would}set {set}, already correct {same}, skipped {left}");
     if let Some(undo) = args.undo.as_ref().filter(|_| set > 0 && !args.dry_run) {
         println!("to undo these changes, run: oxkeeper acl apply {} --undo <another file>", undo.display());
@@ -89,52 +89,54 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Fault> {
 
 /// The number of znodes with each outcome.
 #[derive(Default)]
-struct Done {
+struct ApplyCounts {
     set: u64,
-    same: u64,
-    left: u64,
+    unchanged: u64,
+    skipped: u64,
 }
 
 /// Applies one batch of changes: reads the current ACLs, saves them in the undo file, and then sets the new
 /// ones.
 ///
 /// In a dry run, `undo` is `None` and the changes are only printed.
-fn batch(
+fn apply_batch(
     session: &Blocking,
     changes: &[AclChange],
-    undo: Option<&mut Undo>,
-    done: &mut Done,
-) -> Result<(), Fault> {
+    undo: Option<&mut AclUndoFile>,
+    done: &mut ApplyCounts,
+) -> Result<(), CommandError> {
     let mut todo: Vec<(&AclChange, Vec<Acl>, i32)> = Vec::with_capacity(changes.len());
     for change in changes {
         match session.wait(session.client().get_acl(&change.path)) {
-            Ok((now, _)) if now == change.acl => done.same += 1,
-            Ok((now, stat)) => match why_not(change, &now) {
+            Ok((now, _)) if now == change.acl => done.unchanged += 1,
+            Ok((now, stat)) => match skip_reason(change, &now) {
                 None => todo.push((change, now, stat.aversion)),
-                Some(why) => leave(change, why, done),
+                Some(why) => skip(change, why, done),
             },
-            Err(ClientError::Refused { code: Code::NoNode, .. }) => leave(change, "the znode does not exist", done),
+            Err(ClientError::Refused { code: Code::NoNode, .. }) => {
+                skip(change, "the znode does not exist", done)
+            }
             Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
-                leave(change, "this user is not allowed to read its ACL", done)
+                skip(change, "this user is not allowed to read its ACL", done)
             }
             Err(e) => return Err(e.into()),
         }
     }
     for (change, now, _) in &todo {
-        println!("{}: {} -> {}", change.path.escape_debug(), shown(now), shown(&change.acl));
+        println!("{}: {} -> {}", change.path.escape_debug(), display_acl(now), display_acl(&change.acl));
     }
     let Some(undo) = undo else {
         done.set += todo.len() as u64;
         return Ok(());
     };
-    undo.keep(&todo)?;
+    undo.save(&todo)?;
     for (change, _, version) in todo {
         // Passing the version that was read makes the request fail if another client has changed the ACL
         // since then. The undo file would not restore that client's ACL.
         match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
             Ok(_) => done.set += 1,
             Err(ClientError::Refused { code, .. }) => {
-                leave(change, &format!("the server returned {code:?}"), done)
+                skip(change, &format!("the server returned {code:?}"), done)
             }
             Err(e) => return Err(e.into()),
         }
@@ -144,36 +146,38 @@ fn batch(
 
 /// Returns the reason for skipping a change, given the znode's current ACL, or `None` if the change can be
 /// made.
-fn why_not(change: &AclChange, now: &[Acl]) -> Option<&'static str> {
+fn skip_reason(change: &AclChange, now: &[Acl]) -> Option<&'static str> {
     // The undo file could not restore an ACL whose digests are masked.
     if now.iter().any(|a| is_masked(&a.id.scheme, &a.id.id)) {
-        return Some("the server masks the digests in its ACL, so they cannot be saved: authenticate as a user \
-             with ADMIN permission");
+        return Some(
+            "the server masks the digests in its ACL, so they cannot be saved: authenticate as a user \
+             with ADMIN permission",
+        );
     }
     let expected = change.was.as_ref().is_none_or(|was| was[..] == *now);
     if expected { None } else { Some("its current ACL differs from the one that the plan expects") }
 }
 
-fn leave(change: &AclChange, why: &str, done: &mut Done) {
-    done.left += 1;
+fn skip(change: &AclChange, why: &str, done: &mut ApplyCounts) {
+    done.skipped += 1;
     println!("{}: skipped: {why}", change.path.escape_debug());
 }
 
 /// The undo file, which is itself a plan that restores the old ACLs.
-struct Undo {
+struct AclUndoFile {
     file: File,
     path: PathBuf,
 }
 
-impl Undo {
-    fn create(path: &Path) -> Result<Undo, Fault> {
+impl AclUndoFile {
+    fn create(path: &Path) -> Result<AclUndoFile, CommandError> {
         let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(path);
-        let file = file.map_err(|e| Fault::io("cannot create the undo file", path, &e))?;
-        Ok(Undo { file, path: path.to_owned() })
+        let file = file.map_err(|e| CommandError::io("cannot create the undo file", path, &e))?;
+        Ok(AclUndoFile { file, path: path.to_owned() })
     }
 
     /// Appends the reverse of each change to the file, and syncs it.
-    fn keep(&mut self, todo: &[(&AclChange, Vec<Acl>, i32)]) -> Result<(), Fault> {
+    fn save(&mut self, todo: &[(&AclChange, Vec<Acl>, i32)]) -> Result<(), CommandError> {
         let back = |(change, now, _): &(&AclChange, Vec<Acl>, i32)| {
             let back =
                 AclChange { path: change.path.clone(), acl: now.clone(), was: Some(change.acl.clone()) };
@@ -181,6 +185,6 @@ impl Undo {
         };
         let text: String = todo.iter().map(back).collect();
         let kept = self.file.write_all(text.as_bytes()).and_then(|()| self.file.sync_data());
-        kept.map_err(|e| Fault::io("cannot write the undo file", &self.path, &e))
+        kept.map_err(|e| CommandError::io("cannot write the undo file", &self.path, &e))
     }
 }

@@ -3,8 +3,8 @@
 //! Every znode in the subtree is examined. Znodes that cannot be read are counted and reported.
 
 use super::plan::AclChange;
-use super::survey::{Survey, Totals, closed, is_open, parse_owner};
-use crate::cli::fault::Fault;
+use super::survey::{AclSurvey, SurveyTotals, is_open, parse_owner, restricted_acl};
+use crate::cli::fault::CommandError;
 use crate::cli::tree_args::TreeArgs;
 use clap::Args;
 use serde_json::json;
@@ -26,7 +26,7 @@ use std::path::PathBuf;
 #[command(after_help = "Examples:
   oxkeeper acl audit --live --config /etc/oxkeeper/zoo.cfg
   oxkeeper acl audit /app --server zk1:2181 --plan close.jsonl --owner sasl:app")]
-pub struct AuditArgs {
+pub struct AuditAclsArgs {
     /// The root of the subtree to audit
     #[arg(default_value = "/")]
     pub path: String,
@@ -54,14 +54,14 @@ pub struct AuditArgs {
 
 /// Audits the tree and prints the result. Returns `true` if every znode could be read and no problem was
 /// found.
-pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
+pub fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandError> {
     let owner =
-        args.owner.as_deref().map(parse_owner).transpose().map_err(|e| Fault::Usage(e.to_string()))?;
-    let mut survey = Survey::new(args.principals.as_deref().map(principals).transpose()?);
+        args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
+    let mut survey = AclSurvey::new(args.principals.as_deref().map(read_principals).transpose()?);
     let mut plan = match &args.plan {
         Some(path) => {
             let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-            Some(BufWriter::new(file.map_err(|e| Fault::io("cannot create the plan file", path, &e))?))
+            Some(BufWriter::new(file.map_err(|e| CommandError::io("cannot create the plan file", path, &e))?))
         }
         None => None,
     };
@@ -74,7 +74,7 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
             && is_open(seen.acl)
             && !seen.ephemeral
         {
-            let acl = closed(seen.acl, owner);
+            let acl = restricted_acl(seen.acl, owner);
             let change = AclChange { path: seen.path.to_owned(), acl, was: Some(seen.acl.to_vec()) };
             writeln!(plan, "{}", change.to_line())?;
             planned += 1;
@@ -83,7 +83,7 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
     })?;
     if let (Some(plan), Some(path)) = (&mut plan, &args.plan) {
         let synced = plan.flush().and_then(|()| plan.get_ref().sync_all());
-        synced.map_err(|e| Fault::io("cannot write the plan file", path, &e))?;
+        synced.map_err(|e| CommandError::io("cannot write the plan file", path, &e))?;
     }
     let totals = survey.finish();
     if args.json {
@@ -95,13 +95,13 @@ pub fn run(args: &AuditArgs, property: &[String]) -> Result<bool, Fault> {
 }
 
 /// Reads the file given to `--principals`, skipping empty lines and comments.
-fn principals(path: &std::path::Path) -> Result<BTreeSet<String>, Fault> {
-    let text = std::fs::read_to_string(path).map_err(|e| Fault::io("cannot read", path, &e))?;
+fn read_principals(path: &std::path::Path) -> Result<BTreeSet<String>, CommandError> {
+    let text = std::fs::read_to_string(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
     let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
     Ok(lines.map(str::to_owned).collect())
 }
 
-fn print_json(totals: &Totals, forbidden: u64, planned: u64) -> std::io::Result<()> {
+fn print_json(totals: &SurveyTotals, forbidden: u64, planned: u64) -> std::io::Result<()> {
     let findings = totals.problems.iter().map(|(problem, found)| {
         let (name, meaning, cure) = problem.text();
         json!({ "finding": name, "meaning": meaning, "cure": cure, "znodes": found.count, "examples": found.examples })
@@ -111,12 +111,20 @@ fn print_json(totals: &Totals, forbidden: u64, planned: u64) -> std::io::Result<
     writeln!(std::io::stdout(), "{all}")
 }
 
-fn print_text(args: &AuditArgs, totals: &Totals, forbidden: u64, planned: u64) -> std::io::Result<()> {
+fn print_text(
+    args: &AuditAclsArgs,
+    totals: &SurveyTotals,
+    forbidden: u64,
+    planned: u64,
+) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{} znodes below {}", totals.znodes, args.path.escape_debug())?;
     if forbidden > 0 {
-        writeln!(out, "{forbidden} znodes could not be read because of their ACLs: authenticate as the super user \
-             to include them")?;
+        writeln!(
+            out,
+            "{forbidden} znodes could not be read because of their ACLs: authenticate as the super user \
+             to include them"
+        )?;
     }
     for (problem, found) in &totals.problems {
         let (name, meaning, cure) = problem.text();
@@ -134,8 +142,11 @@ fn print_text(args: &AuditArgs, totals: &Totals, forbidden: u64, planned: u64) -
     }
     if let Some(plan) = &args.plan {
         let plan = plan.display();
-        writeln!(out, "{plan}: {planned} changes planned; review the file, then run oxkeeper acl apply {plan} \
-             --dry-run")?;
+        writeln!(
+            out,
+            "{plan}: {planned} changes planned; review the file, then run oxkeeper acl apply {plan} \
+             --dry-run"
+        )?;
     }
     Ok(())
 }

@@ -1,11 +1,11 @@
 //! `oxkeeper acl can <principal> <permission> <path>`: reports whether a principal has a permission on a
 //! znode, and which ACL entry is responsible.
 
-use super::access::{Access, Subject, SubjectError};
-use super::plan::bits;
-use super::text::{PERMISSIONS, shown};
+use super::access::{Access, AclSubject, SubjectError};
+use super::plan::parse_permissions;
+use super::text::{PERMISSIONS, display_acl};
 use crate::cli::doctor::context::DoctorContext;
-use crate::cli::fault::{Fault, plain};
+use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::tree_args::TreeArgs;
 use crate::types::perms;
 use clap::Args;
@@ -38,16 +38,16 @@ pub struct CanArgs {
 }
 
 /// Prints the decision on each requested permission. Returns `true` if all of them are granted.
-pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, Fault> {
-    let wanted = permission(&args.permission)?;
+pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandError> {
+    let wanted = parse_permission(&args.permission)?;
     let rules = args.rules.clone().or_else(|| args.tree.data.config.clone());
     let here = DoctorContext::new(rules, property, None);
-    let subject = Subject::parse(&args.who, &here).map_err(fault)?;
+    let subject = AclSubject::parse(&args.who, &here).map_err(to_command_error)?;
     if let Some(principal) = &subject.principal {
-        println!("{} maps to sasl:{}", plain(principal), plain(&subject.id.id));
+        println!("{} maps to sasl:{}", sanitize(principal), sanitize(&subject.id.id));
     }
     let Some(acl) = args.tree.acl_of(property, &args.path)? else {
-        return Err(Fault::Refused(format!("{} does not exist", plain(&args.path))));
+        return Err(CommandError::Refused(format!("{} does not exist", sanitize(&args.path))));
     };
     let access = Access::new(subject.id, &here);
     let mut asked: Vec<_> = PERMISSIONS.iter().filter(|permission| wanted & permission.bit != 0).collect();
@@ -56,30 +56,36 @@ pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, Fault> {
     for permission in asked {
         let verdict = access.explain(&acl, permission.bit);
         all &= verdict.is_granted();
-        let hint =
-            if permission.bit == perms::DELETE { "; to delete this znode itself, check its parent" } else { "" };
+        let hint = if permission.bit == perms::DELETE {
+            "; to delete this znode itself, check its parent"
+        } else {
+            ""
+        };
         println!("{}: {} ({}{hint}): {verdict}", permission.name, verdict.answer(), permission.allows);
     }
-    println!("the ACL of {} is {}", plain(&args.path), shown(&acl));
+    println!("the ACL of {} is {}", sanitize(&args.path), display_acl(&acl));
     Ok(all)
 }
 
-fn permission(text: &str) -> Result<i32, Fault> {
+fn parse_permission(text: &str) -> Result<i32, CommandError> {
     match PERMISSIONS.iter().find(|permission| permission.name == text) {
         Some(permission) => Ok(permission.bit),
-        None => bits(text).ok().filter(|b| *b != 0).ok_or_else(|| {
-            Fault::Usage(format!("invalid permission {}: expected read, write, create, delete, admin, or a combination \
-                 of the letters cdrwa", plain(text)))
+        None => parse_permissions(text).ok().filter(|b| *b != 0).ok_or_else(|| {
+            CommandError::Usage(format!(
+                "invalid permission {}: expected read, write, create, delete, admin, or a combination \
+                 of the letters cdrwa",
+                sanitize(text)
+            ))
         }),
     }
 }
 
-fn fault(error: SubjectError) -> Fault {
+fn to_command_error(error: SubjectError) -> CommandError {
     match error {
-        SubjectError::Rules(what) => Fault::Usage(what),
-        SubjectError::Unmapped { principal, refusal } => Fault::Refused(format!(
+        SubjectError::Rules(what) => CommandError::Usage(what),
+        SubjectError::Unmapped { principal, refusal } => CommandError::Refused(format!(
             "{0} would fail to authenticate: {1}; run oxkeeper doctor map {0} to see why",
-            plain(&principal),
+            sanitize(&principal),
             refusal.detail
         )),
     }

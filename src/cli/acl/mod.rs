@@ -23,15 +23,15 @@ const FAILED: i32 = 2;
 #[derive(Debug, Clone, Args)]
 pub struct AclArgs {
     #[command(subcommand)]
-    what: What,
+    what: AclCommand,
     /// Set a system property of ZooKeeper's Java client
     #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = super::connection::HEADING, global = true)]
     property: Vec<String>,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
-    Audit(audit::AuditArgs),
+enum AclCommand {
+    Audit(audit::AuditAclsArgs),
     Can(can::CanArgs),
     Apply(apply::ApplyArgs),
 }
@@ -39,9 +39,9 @@ enum What {
 /// Runs `oxkeeper acl` and returns the exit status.
 pub fn run(args: &AclArgs) -> i32 {
     let done = match &args.what {
-        What::Audit(audit) => audit::run(audit, &args.property),
-        What::Can(can) => can::run(can, &args.property),
-        What::Apply(apply) => apply::run(apply, &args.property),
+        AclCommand::Audit(audit) => audit::run(audit, &args.property),
+        AclCommand::Can(can) => can::run(can, &args.property),
+        AclCommand::Apply(apply) => apply::run(apply, &args.property),
     };
     match done {
         Ok(well) => i32::from(!well),

@@ -6,7 +6,7 @@
 //!   valid path, a non-empty ACL, valid permissions and no masked digest.
 
 use super::text::{PERMISSIONS, letters};
-use crate::cli::fault::{Fault, plain};
+use crate::cli::fault::{CommandError, sanitize};
 use crate::config::properties::byte_order_mark;
 use crate::limits::ACL_PLAN_BYTES;
 use crate::types::{Acl, Id, path, perms};
@@ -52,20 +52,23 @@ pub struct AclChange {
 impl AclChange {
     /// Formats the change as a line of a plan, without the line feed.
     pub fn to_line(&self) -> String {
-        let line =
-            Line { path: self.path.clone(), acl: texts(&self.acl), was: self.was.as_deref().map(texts) };
+        let line = Line {
+            path: self.path.clone(),
+            acl: format_entries(&self.acl),
+            was: self.was.as_deref().map(format_entries),
+        };
         // Serialization cannot fail, because all values are strings.
         serde_json::to_string(&line).unwrap_or_default()
     }
 
-    fn of(line: Line) -> Result<AclChange, String> {
+    fn from_line(line: Line) -> Result<AclChange, String> {
         path::validate(&line.path).map_err(|e| format!("invalid znode path: {e:?}"))?;
-        let acl = entries(&line.acl)?;
-        line.acl.iter().try_for_each(|entry| scheme(&entry.scheme))?;
+        let acl = parse_entries(&line.acl)?;
+        line.acl.iter().try_for_each(|entry| check_scheme(&entry.scheme))?;
         if acl.is_empty() {
             return Err("the ACL is empty, which would give every client all permissions".to_owned());
         }
-        Ok(AclChange { path: line.path, acl, was: line.was.as_deref().map(entries).transpose()? })
+        Ok(AclChange { path: line.path, acl, was: line.was.as_deref().map(parse_entries).transpose()? })
     }
 }
 
@@ -74,7 +77,7 @@ impl AclChange {
 ///
 /// Servers compare schemes exactly, so such an entry would otherwise be refused when the plan is already
 /// partly applied. Any other name is accepted, because it may belong to a custom provider.
-fn scheme(text: &str) -> Result<(), String> {
+fn check_scheme(text: &str) -> Result<(), String> {
     const KNOWN: [&str; 6] = ["world", "auth", "digest", "ip", "sasl", "x509"];
     let meant = text.trim().to_lowercase();
     match KNOWN.iter().find(|known| **known == meant && **known != text) {
@@ -86,19 +89,22 @@ fn scheme(text: &str) -> Result<(), String> {
     }
 }
 
-fn texts(list: &[Acl]) -> Vec<EntryText> {
+fn format_entries(list: &[Acl]) -> Vec<EntryText> {
     let text =
         |a: &Acl| EntryText { scheme: a.id.scheme.clone(), id: a.id.id.clone(), perms: letters(a.perms) };
     list.iter().map(text).collect()
 }
 
-fn entries(list: &[EntryText]) -> Result<Vec<Acl>, String> {
+fn parse_entries(list: &[EntryText]) -> Result<Vec<Acl>, String> {
     let entry = |e: &EntryText| {
         if is_masked(&e.scheme, &e.id) {
-            return Err("a digest is masked (it ends with :x): read the ACLs as a user with ADMIN permission to \
-                 get the real digests".to_owned());
+            return Err(
+                "a digest is masked (it ends with :x): read the ACLs as a user with ADMIN permission to \
+                 get the real digests"
+                    .to_owned(),
+            );
         }
-        Ok(Acl { perms: bits(&e.perms)?, id: Id::new(e.scheme.as_str(), e.id.as_str()) })
+        Ok(Acl { perms: parse_permissions(&e.perms)?, id: Id::new(e.scheme.as_str(), e.id.as_str()) })
     };
     list.iter().map(entry).collect()
 }
@@ -110,61 +116,63 @@ pub fn is_masked(scheme: &str, id: &str) -> bool {
 }
 
 /// Converts a combination of the letters `cdrwa` to permission bits.
-pub fn bits(text: &str) -> Result<i32, String> {
+pub fn parse_permissions(text: &str) -> Result<i32, String> {
     let bit = |c: char| PERMISSIONS.iter().find(|p| p.letter == c).map(|p| p.bit);
-    let all = text
-        .chars()
-        .map(|c| bit(c).ok_or_else(|| format!("invalid permissions {}: use only the letters cdrwa", plain(text))));
+    let all = text.chars().map(|c| {
+        bit(c).ok_or_else(|| format!("invalid permissions {}: use only the letters cdrwa", sanitize(text)))
+    });
     all.collect::<Result<Vec<i32>, String>>().map(|bits| bits.into_iter().fold(0, |a, b| a | b))
 }
 
 /// Returns whether any entry grants the ADMIN permission.
-pub fn somebody_rules(list: &[Acl]) -> bool {
+pub fn grants_admin(list: &[Acl]) -> bool {
     list.iter().any(|a| a.perms & perms::ADMIN != 0)
 }
 
 /// Opens a plan, checks its size, and skips its byte order mark if it has one.
-fn open(file: &Path) -> Result<impl BufRead, Fault> {
-    let open = File::open(file).map_err(|e| Fault::io("cannot read", file, &e))?;
-    let len = open.metadata().map_err(|e| Fault::io("cannot read", file, &e))?.len();
+fn open(file: &Path) -> Result<impl BufRead, CommandError> {
+    let open = File::open(file).map_err(|e| CommandError::io("cannot read", file, &e))?;
+    let len = open.metadata().map_err(|e| CommandError::io("cannot read", file, &e))?.len();
     if len > ACL_PLAN_BYTES as u64 {
-        let what =
-            format!("{}: the plan has {len} bytes, but the limit is {ACL_PLAN_BYTES}: split it into several \
-                 plans", file.display());
-        return Err(Fault::Usage(what));
+        let what = format!(
+            "{}: the plan has {len} bytes, but the limit is {ACL_PLAN_BYTES}: split it into several \
+                 plans",
+            file.display()
+        );
+        return Err(CommandError::Usage(what));
     }
     let mut lines = BufReader::new(open.take(ACL_PLAN_BYTES as u64));
-    let start = lines.fill_buf().map_err(|e| Fault::io("cannot read", file, &e))?;
+    let start = lines.fill_buf().map_err(|e| CommandError::io("cannot read", file, &e))?;
     let mark = byte_order_mark(start).map_err(|bad| {
         let (what, cure) = bad.explain();
-        Fault::Usage(format!("{}: {what}: {cure}", file.display()))
+        CommandError::Usage(format!("{}: {what}: {cure}", file.display()))
     })?;
     lines.consume(mark);
     Ok(lines)
 }
 
 /// Reads and validates a whole plan. Empty lines and lines that start with `#` are skipped.
-pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
+pub fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
     let (mut changes, mut seen) = (Vec::new(), HashSet::new());
     for (i, text) in open(file)?.lines().enumerate() {
         let wrong = |what: String| {
-            Fault::Usage(format!("{}, line {}: {what}; nothing was changed", file.display(), i + 1))
+            CommandError::Usage(format!("{}, line {}: {what}; nothing was changed", file.display(), i + 1))
         };
         let text = match text {
             Ok(text) => text,
             Err(e) if e.kind() == ErrorKind::InvalidData => {
                 return Err(wrong("the line is not valid UTF-8: save the plan as UTF-8".to_owned()));
             }
-            Err(e) => return Err(Fault::io("cannot read", file, &e)),
+            Err(e) => return Err(CommandError::io("cannot read", file, &e)),
         };
         if text.trim().is_empty() || text.starts_with('#') {
             continue;
         }
         let line: Line = serde_json::from_str(&text)
             .map_err(|e| wrong(format!("{e} (each line must be one complete JSON object)")))?;
-        let change = AclChange::of(line).map_err(wrong)?;
+        let change = AclChange::from_line(line).map_err(wrong)?;
         if !seen.insert(change.path.clone()) {
-            return Err(wrong(format!("{} appears more than once", plain(&change.path))));
+            return Err(wrong(format!("{} appears more than once", sanitize(&change.path))));
         }
         changes.push(change);
     }
@@ -173,7 +181,7 @@ pub fn read(file: &Path) -> Result<Vec<AclChange>, Fault> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::text::shown;
+    use super::super::text::display_acl;
     use super::*;
 
     #[test]
@@ -197,15 +205,15 @@ mod tests {
             &format!("{0}\n{0}", change.to_line()),
         ] {
             std::fs::write(&file, bad).unwrap();
-            assert!(matches!(read(&file), Err(Fault::Usage(_))), "{bad}");
+            assert!(matches!(read(&file), Err(CommandError::Usage(_))), "{bad}");
         }
     }
 
     #[test]
-    fn schemes_are_judged_before_anything_is_set() {
+    fn schemes_are_validated_before_anything_is_set() {
         let of = |scheme: &str| {
             let entry = EntryText { scheme: scheme.into(), id: "app".into(), perms: "r".into() };
-            AclChange::of(Line { path: "/a".into(), acl: vec![entry], was: None })
+            AclChange::from_line(Line { path: "/a".into(), acl: vec![entry], was: None })
         };
         assert!(of("sasl").is_ok() && of("mykdc").is_ok(), "a custom provider may use any scheme name");
         for (typed, cure) in
@@ -216,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_may_have_been_through_an_editor() {
+    fn bom_and_crlf_are_accepted_and_other_encodings_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plan");
         let change = AclChange { path: "/a".into(), acl: vec![Acl::read_only()], was: None };
@@ -235,7 +243,7 @@ mod tests {
     #[test]
     fn no_hash_of_a_password_is_shown() {
         let list = [Acl { perms: 9, id: Id::new("digest", "bob:c2VjcmV0") }];
-        assert_eq!(shown(&list), "digest:bob:dr");
-        assert!(!somebody_rules(&list));
+        assert_eq!(display_acl(&list), "digest:bob:dr");
+        assert!(!grants_admin(&list));
     }
 }

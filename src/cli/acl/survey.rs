@@ -6,20 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::plan::somebody_rules;
-use super::text::shown;
+use super::plan::grants_admin;
+use super::text::display_acl;
 use crate::auth::{DigestAlgorithm, Providers};
-use crate::cli::fault::plain;
+use crate::cli::fault::sanitize;
 use crate::limits::{AUDIT_EXAMPLES, AUDIT_IDENTITIES};
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};
 
 /// The permissions that allow changes. They should only be granted to specific identities.
-const CHANGES: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;
+const MODIFY_PERMS: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::ADMIN;
 
 /// A kind of problem that an ACL can have.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Problem {
+pub enum AclProblem {
     Empty,
     WorldWritable,
     NoAdmin,
@@ -28,45 +28,53 @@ pub enum Problem {
     BadId,
     Orphan,
     NoPermission,
-    Twice,
+    DuplicateIdentity,
 }
 
-impl Problem {
+impl AclProblem {
     /// Returns the problem's name, description and remedy.
     pub fn text(self) -> (&'static str, &'static str, &'static str) {
         match self {
-            Problem::Empty => ("empty", "the ACL is empty, so every client has all permissions", "set an ACL"),
-            Problem::WorldWritable => (
+            AclProblem::Empty => {
+                ("empty", "the ACL is empty, so every client has all permissions", "set an ACL")
+            }
+            AclProblem::WorldWritable => (
                 "world-writable",
                 "any client can set the data, create or delete children, or set the ACL",
                 "run oxkeeper acl audit --plan <file> --owner <scheme:id>, then oxkeeper acl apply <file>",
             ),
-            Problem::NoAdmin => (
+            AclProblem::NoAdmin => (
                 "no-admin",
                 "no entry grants ADMIN, so only the super user can change the ACL",
                 "run setAcl as the super user, or in a session that oxkeeper rescue has given super \
                  user rights",
             ),
-            Problem::EveryAddress => (
+            AclProblem::EveryAddress => (
                 "every-address",
                 "an ip entry matches every address, so any client can make changes",
                 "restrict the entry to a smaller network",
             ),
-            Problem::UnknownScheme => (
+            AclProblem::UnknownScheme => (
                 "unknown-scheme",
                 "an entry uses a scheme that is not built into the server, so it grants nothing",
                 "remove the entry, or register its provider",
             ),
-            Problem::BadId => (
+            AclProblem::BadId => (
                 "bad-id",
                 "the id of an entry is not valid for its scheme, so the entry grants nothing",
                 "correct the entry",
             ),
-            Problem::Orphan => {
-                ("orphan", "an entry is for a principal that is not listed in the --principals file", "remove or rename the entry")
+            AclProblem::Orphan => (
+                "orphan",
+                "an entry is for a principal that is not listed in the --principals file",
+                "remove or rename the entry",
+            ),
+            AclProblem::NoPermission => {
+                ("no-permission", "an entry grants no permissions", "remove the entry")
             }
-            Problem::NoPermission => ("no-permission", "an entry grants no permissions", "remove the entry"),
-            Problem::Twice => ("twice", "the same identity appears in several entries", "merge the entries"),
+            AclProblem::DuplicateIdentity => {
+                ("twice", "the same identity appears in several entries", "merge the entries")
+            }
         }
     }
 }
@@ -81,9 +89,9 @@ pub struct Occurrences {
 
 /// The results of a survey.
 #[derive(Default)]
-pub struct Totals {
+pub struct SurveyTotals {
     pub znodes: u64,
-    pub problems: BTreeMap<Problem, Occurrences>,
+    pub problems: BTreeMap<AclProblem, Occurrences>,
     /// The number of ACL entries for each identity.
     pub identities: BTreeMap<String, u64>,
     /// The number of ACL entries for identities that were not tracked because [`AUDIT_IDENTITIES`] was
@@ -92,31 +100,31 @@ pub struct Totals {
 }
 
 /// Collects the problems and identities in the ACLs that are added to it.
-pub struct Survey {
+pub struct AclSurvey {
     known: Option<BTreeSet<String>>,
-    totals: Totals,
+    totals: SurveyTotals,
 }
 
-impl Survey {
+impl AclSurvey {
     /// Creates an empty survey. If `known` principals are given, entries for any other principal are reported
     /// as orphans.
-    pub fn new(known: Option<BTreeSet<String>>) -> Survey {
-        Survey { known, totals: Totals::default() }
+    pub fn new(known: Option<BTreeSet<String>>) -> AclSurvey {
+        AclSurvey { known, totals: SurveyTotals::default() }
     }
 
     pub fn add(&mut self, path: &str, acl: &[Acl]) {
         self.totals.znodes += 1;
-        let mut problems = self.judge(acl);
+        let mut problems = self.find_problems(acl);
         if path == CONFIG_PATH {
             // The server creates this znode with a read-only ACL on purpose, because only `reconfig` changes
             // it.
-            problems.remove(&Problem::NoAdmin);
+            problems.remove(&AclProblem::NoAdmin);
         }
         for problem in problems {
             let occurrences = self.totals.problems.entry(problem).or_default();
             occurrences.count += 1;
             if occurrences.examples.len() < AUDIT_EXAMPLES {
-                occurrences.examples.push(format!("{}  {}", path.escape_debug(), shown(acl)));
+                occurrences.examples.push(format!("{}  {}", path.escape_debug(), display_acl(acl)));
             }
         }
         for entry in acl {
@@ -124,12 +132,12 @@ impl Survey {
         }
     }
 
-    pub fn finish(self) -> Totals {
+    pub fn finish(self) -> SurveyTotals {
         self.totals
     }
 
     fn count_identity(&mut self, id: &Id) {
-        let name = format!("{}:{}", plain(&id.scheme), plain(id.name()));
+        let name = format!("{}:{}", sanitize(&id.scheme), sanitize(id.name()));
         let identities = &mut self.totals.identities;
         if identities.len() < AUDIT_IDENTITIES || identities.contains_key(&name) {
             *identities.entry(name).or_default() += 1;
@@ -138,40 +146,40 @@ impl Survey {
         }
     }
 
-    fn judge(&self, acl: &[Acl]) -> BTreeSet<Problem> {
+    fn find_problems(&self, acl: &[Acl]) -> BTreeSet<AclProblem> {
         let mut problems = BTreeSet::new();
         if acl.is_empty() {
-            problems.insert(Problem::Empty);
+            problems.insert(AclProblem::Empty);
             return problems;
         }
-        if !somebody_rules(acl) {
-            problems.insert(Problem::NoAdmin);
+        if !grants_admin(acl) {
+            problems.insert(AclProblem::NoAdmin);
         }
         let mut seen = BTreeSet::new();
         for entry in acl {
             let Id { scheme, id } = &entry.id;
             if !seen.insert(&entry.id) {
-                problems.insert(Problem::Twice);
+                problems.insert(AclProblem::DuplicateIdentity);
             }
             if entry.perms & perms::ALL == 0 {
-                problems.insert(Problem::NoPermission);
+                problems.insert(AclProblem::NoPermission);
             }
-            problems.extend(self.judge_id(scheme, id, lets_anybody_change(entry)));
+            problems.extend(self.find_id_problem(scheme, id, lets_anyone_modify(entry)));
         }
         problems
     }
 
     /// Returns the problem with the id of an entry, if there is one. `is_open` is whether the entry lets any
     /// client make changes.
-    fn judge_id(&self, scheme: &str, id: &str, is_open: bool) -> Option<Problem> {
+    fn find_id_problem(&self, scheme: &str, id: &str, is_open: bool) -> Option<AclProblem> {
         match scheme {
-            "world" if id != "anyone" => Some(Problem::BadId),
-            "world" => is_open.then_some(Problem::WorldWritable),
-            "ip" if is_open => Some(Problem::EveryAddress),
-            "digest" | "ip" | "sasl" | "x509" if !every_scheme().valid(scheme, id) => Some(Problem::BadId),
-            "sasl" | "x509" | "digest" if self.is_orphan(scheme, id) => Some(Problem::Orphan),
+            "world" if id != "anyone" => Some(AclProblem::BadId),
+            "world" => is_open.then_some(AclProblem::WorldWritable),
+            "ip" if is_open => Some(AclProblem::EveryAddress),
+            "digest" | "ip" | "sasl" | "x509" if !every_scheme().valid(scheme, id) => Some(AclProblem::BadId),
+            "sasl" | "x509" | "digest" if self.is_orphan(scheme, id) => Some(AclProblem::Orphan),
             "digest" | "ip" | "sasl" | "x509" | "super" => None,
-            _ => Some(Problem::UnknownScheme),
+            _ => Some(AclProblem::UnknownScheme),
         }
     }
 
@@ -193,27 +201,27 @@ fn every_scheme() -> Providers {
     Providers { digest: Some(DigestAlgorithm::Sha1), sasl: true, x509: true, ..Providers::default() }
 }
 
-fn lets_anybody_change(entry: &Acl) -> bool {
+fn lets_anyone_modify(entry: &Acl) -> bool {
     let Id { scheme, id } = &entry.id;
     // The server parses the prefix length as a number, so `/00` and `/+0` also match every address.
     let has_empty_mask = || id.split_once('/').is_some_and(|(_, bits)| bits.parse() == Ok(0_i64));
     let is_anybody = scheme == "world" || (scheme == "ip" && has_empty_mask());
-    is_anybody && entry.perms & CHANGES != 0
+    is_anybody && entry.perms & MODIFY_PERMS != 0
 }
 
 /// Returns whether this ACL lets any client change the znode.
 pub fn is_open(acl: &[Acl]) -> bool {
-    acl.is_empty() || acl.iter().any(lets_anybody_change)
+    acl.is_empty() || acl.iter().any(lets_anyone_modify)
 }
 
 /// Returns the replacement for an ACL that lets any client change the znode.
 ///
 /// `owner` gets all permissions. Entries that apply to every client keep only their read permission, and all
 /// other entries are unchanged.
-pub fn closed(acl: &[Acl], owner: &Id) -> Vec<Acl> {
+pub fn restricted_acl(acl: &[Acl], owner: &Id) -> Vec<Acl> {
     let mut list = vec![Acl { perms: perms::ALL, id: owner.clone() }];
     for entry in acl.iter().filter(|entry| entry.id.scheme != "world" && entry.id != *owner) {
-        if !lets_anybody_change(entry) {
+        if !lets_anyone_modify(entry) {
             list.push(entry.clone());
         } else if entry.perms & perms::READ != 0 {
             list.push(Acl { perms: perms::READ, id: entry.id.clone() });
@@ -235,7 +243,7 @@ pub struct BadOwner(String);
 pub fn parse_owner(text: &str) -> Result<Id, BadOwner> {
     match text.split_once(':') {
         Some((scheme, id)) if !id.is_empty() && scheme != "world" => Ok(Id::new(scheme, id)),
-        _ => Err(BadOwner(plain(text))),
+        _ => Err(BadOwner(sanitize(text))),
     }
 }
 
@@ -248,33 +256,36 @@ mod tests {
     }
 
     #[test]
-    fn each_finding_is_made_and_a_good_list_has_none() {
+    fn each_problem_is_detected_and_a_good_acl_has_none() {
         let known = ["hbase", "kafka/h@R"].map(str::to_owned).into();
-        let survey = Survey::new(Some(known));
-        let of = |list: &[Acl]| survey.judge(list).into_iter().collect::<Vec<_>>();
+        let survey = AclSurvey::new(Some(known));
+        let of = |list: &[Acl]| survey.find_problems(list).into_iter().collect::<Vec<_>>();
         assert_eq!(of(&[acl("sasl", "hbase/h@R", 31), Acl::read_only()]), []);
-        assert_eq!(of(&[]), [Problem::Empty]);
-        assert_eq!(of(&[Acl::open()]), [Problem::WorldWritable]);
-        assert_eq!(of(&[acl("sasl", "kafka/h@R", 15)]), [Problem::NoAdmin]);
-        assert_eq!(of(&[acl("sasl", "gone", 31)]), [Problem::Orphan]);
-        assert_eq!(of(&[acl("ip", "0.0.0.0/0", 31)]), [Problem::EveryAddress]);
-        assert_eq!(of(&[acl("krb", "x", 31)]), [Problem::UnknownScheme]);
-        assert_eq!(of(&[acl("digest", "nocolon", 31)]), [Problem::BadId]);
-        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("ip", "1.2.3.4", 0)]), [Problem::NoPermission]);
-        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("sasl", "hbase", 1)]), [Problem::Twice]);
+        assert_eq!(of(&[]), [AclProblem::Empty]);
+        assert_eq!(of(&[Acl::open()]), [AclProblem::WorldWritable]);
+        assert_eq!(of(&[acl("sasl", "kafka/h@R", 15)]), [AclProblem::NoAdmin]);
+        assert_eq!(of(&[acl("sasl", "gone", 31)]), [AclProblem::Orphan]);
+        assert_eq!(of(&[acl("ip", "0.0.0.0/0", 31)]), [AclProblem::EveryAddress]);
+        assert_eq!(of(&[acl("krb", "x", 31)]), [AclProblem::UnknownScheme]);
+        assert_eq!(of(&[acl("digest", "nocolon", 31)]), [AclProblem::BadId]);
+        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("ip", "1.2.3.4", 0)]), [AclProblem::NoPermission]);
+        assert_eq!(of(&[acl("sasl", "hbase", 31), acl("sasl", "hbase", 1)]), [AclProblem::DuplicateIdentity]);
     }
 
     #[test]
-    fn what_is_closed_keeps_its_readers_and_gets_an_owner() {
+    fn a_restricted_acl_keeps_its_readers_and_gets_an_owner() {
         let owner = Id::new("sasl", "hbase");
         let was = [Acl::open(), acl("sasl", "hbase", 1), acl("digest", "a:b", 1)];
         assert_eq!(
-            closed(&was, &owner),
+            restricted_acl(&was, &owner),
             [acl("sasl", "hbase", 31), acl("digest", "a:b", 1), Acl::read_only()]
         );
-        assert_eq!(closed(&[acl("world", "anyone", perms::WRITE)], &owner), [acl("sasl", "hbase", 31)]);
         assert_eq!(
-            closed(&[acl("ip", "0.0.0.0/0", 31), acl("ip", "10.0.0.0/8", 31)], &owner),
+            restricted_acl(&[acl("world", "anyone", perms::WRITE)], &owner),
+            [acl("sasl", "hbase", 31)]
+        );
+        assert_eq!(
+            restricted_acl(&[acl("ip", "0.0.0.0/0", 31), acl("ip", "10.0.0.0/8", 31)], &owner),
             [acl("sasl", "hbase", 31), acl("ip", "0.0.0.0/0", 1), acl("ip", "10.0.0.0/8", 31)]
         );
     }

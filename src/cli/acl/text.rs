@@ -1,6 +1,6 @@
 //! Formats ACLs as text, both for display and for commands that an operator can paste into a shell.
 
-use crate::cli::fault::plain;
+use crate::cli::fault::sanitize;
 use crate::cli::shell;
 use crate::types::{Acl, perms};
 
@@ -31,8 +31,8 @@ pub fn letters(bits: i32) -> String {
 }
 
 /// Formats an ACL for display, with ids escaped and password hashes omitted.
-pub fn shown(list: &[Acl]) -> String {
-    let one = |a: &Acl| format!("{}:{}:{}", plain(&a.id.scheme), plain(a.id.name()), letters(a.perms));
+pub fn display_acl(list: &[Acl]) -> String {
+    let one = |a: &Acl| format!("{}:{}:{}", sanitize(&a.id.scheme), sanitize(a.id.name()), letters(a.perms));
     if list.is_empty() { "(empty)".to_owned() } else { list.iter().map(one).collect::<Vec<_>>().join(",") }
 }
 
@@ -52,7 +52,7 @@ pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
 }
 
 /// Quotes text as a single word for a POSIX shell, if it needs quoting.
-pub fn quoted(text: &str) -> String {
+pub fn shell_quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
     if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }

@@ -7,7 +7,7 @@
 //! * A new file is durable before it gets its final name.
 
 use super::manifest::{FileSums, hex};
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{ARCHIVE_BLOCK, BACKUP_SYNC_BYTES};
 use crate::os::clock;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Incrementally computes the checksums of a member: a SHA-256 of the whole file, and a CRC-32 of each block.
-pub struct Sums {
+pub struct MemberHasher {
     sha: Sha256,
     block: crc32fast::Hasher,
     in_block: usize,
@@ -26,15 +26,21 @@ pub struct Sums {
     size: u64,
 }
 
-impl Default for Sums {
-    fn default() -> Sums {
-        Sums { sha: Sha256::new(), block: crc32fast::Hasher::new(), in_block: 0, blocks: Vec::new(), size: 0 }
+impl Default for MemberHasher {
+    fn default() -> MemberHasher {
+        MemberHasher {
+            sha: Sha256::new(),
+            block: crc32fast::Hasher::new(),
+            in_block: 0,
+            blocks: Vec::new(),
+            size: 0,
+        }
     }
 }
 
-impl Sums {
+impl MemberHasher {
     /// Adds the next bytes of the member.
-    pub fn take(&mut self, mut bytes: &[u8]) {
+    pub fn update(&mut self, mut bytes: &[u8]) {
         self.sha.update(bytes);
         self.size += bytes.len() as u64;
         while !bytes.is_empty() {
@@ -69,20 +75,20 @@ impl Sums {
 }
 
 /// Limits the average transfer rate by sleeping.
-pub struct Pace {
+pub struct CopyThrottle {
     rate: Option<u64>,
     begun: Instant,
     moved: u64,
 }
 
-impl Pace {
+impl CopyThrottle {
     /// Creates a throttle for `rate` bytes per second. `None` or zero means no limit.
-    pub fn new(rate: Option<u64>) -> Pace {
-        Pace { rate: rate.filter(|r| *r > 0), begun: clock::mono(), moved: 0 }
+    pub fn new(rate: Option<u64>) -> CopyThrottle {
+        CopyThrottle { rate: rate.filter(|r| *r > 0), begun: clock::mono(), moved: 0 }
     }
 
     /// Records that `bytes` were transferred, and sleeps if the transfer is ahead of the allowed rate.
-    pub fn by(&mut self, bytes: usize) {
+    pub fn consume(&mut self, bytes: usize) {
         self.moved += bytes as u64;
         let Some(rate) = self.rate else { return };
         let micros = u128::from(self.moved) * 1_000_000 / u128::from(rate);
@@ -102,25 +108,25 @@ pub fn copy<F: DiskFile>(
     path: &Path,
     at: u64,
     len: u64,
-    pace: &mut Pace,
-    to: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
-) -> Result<(), Fault> {
+    pace: &mut CopyThrottle,
+    to: &mut dyn FnMut(&[u8]) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
     let step = usize::try_from(len).unwrap_or(usize::MAX).min(ARCHIVE_BLOCK);
     let mut buf = vec![0; step];
     let mut done = 0;
     while done < len {
         let want = usize::try_from(len - done).unwrap_or(usize::MAX).min(step);
         let part = buf.get_mut(..want).unwrap_or(&mut []);
-        let n = from.read_at(part, at + done).map_err(|e| Fault::io("cannot read", path, &e))?;
+        let n = from.read_at(part, at + done).map_err(|e| CommandError::io("cannot read", path, &e))?;
         let Some(bytes) = part.get(..n).filter(|b| !b.is_empty()) else {
             let what = format!("{} was truncated while it was being read", path.display());
-            return Err(Fault::Refused(format!("{what}; run the command again")));
+            return Err(CommandError::Refused(format!("{what}; run the command again")));
         };
         to(bytes)?;
         // Drop the block from the page cache, so that it does not displace the server's data.
-        from.forget(at + done, n as u64);
+        from.evict_from_cache(at + done, n as u64);
         done += n as u64;
-        pace.by(n);
+        pace.consume(n);
     }
     Ok(())
 }
@@ -139,12 +145,15 @@ pub struct NewFile<D: Disk> {
 
 impl<D: Disk> NewFile<D> {
     /// Starts writing the file `path`, which must not exist yet.
-    pub fn begin(disk: &D, path: &Path) -> Result<NewFile<D>, Fault> {
+    pub fn begin(disk: &D, path: &Path) -> Result<NewFile<D>, CommandError> {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        let tmp = path.with_file_name(format!("{}{name}", crate::storage::names::UNDER_CONSTRUCTION));
-        let io = |e: io::Error| Fault::io("cannot create", &tmp, &e);
+        let tmp = path.with_file_name(format!("{}{name}", crate::storage::names::TEMP_PREFIX));
+        let io = |e: io::Error| CommandError::io("cannot create", &tmp, &e);
         if disk.exists(path).map_err(io)? {
-            return Err(Fault::Refused(format!("{} already exists; nothing was changed", path.display())));
+            return Err(CommandError::Refused(format!(
+                "{} already exists; nothing was changed",
+                path.display()
+            )));
         }
         // An interrupted run may have left its temporary file.
         if disk.exists(&tmp).map_err(io)? {
@@ -162,8 +171,10 @@ impl<D: Disk> NewFile<D> {
         })
     }
 
-    pub fn append(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        self.file.write_all_at(bytes, self.at).map_err(|e| Fault::io("cannot write", &self.tmp, &e))?;
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
+        self.file
+            .write_all_at(bytes, self.at)
+            .map_err(|e| CommandError::io("cannot write", &self.tmp, &e))?;
         self.at += bytes.len() as u64;
         // Sync often, so that a server's log sync on the same disk never has to wait for a large backlog of
         // writes.
@@ -173,18 +184,20 @@ impl<D: Disk> NewFile<D> {
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), Fault> {
-        let _so_far = self.file.sync().map_err(|e| Fault::io("cannot sync", &self.tmp, &e))?;
-        self.file.forget(self.synced_to, self.at - self.synced_to);
+    fn sync(&mut self) -> Result<(), CommandError> {
+        let _so_far = self.file.sync().map_err(|e| CommandError::io("cannot sync", &self.tmp, &e))?;
+        self.file.evict_from_cache(self.synced_to, self.at - self.synced_to);
         self.synced_to = self.at;
         Ok(())
     }
 
     /// Syncs the file and renames it to its final name. The caller must sync the directory, which it can do
     /// once for all of its files.
-    pub fn finish(mut self) -> Result<(), Fault> {
+    pub fn finish(mut self) -> Result<(), CommandError> {
         self.sync()?;
-        self.disk.rename(&self.tmp, &self.path).map_err(|e| Fault::io("cannot rename the temporary file to", &self.path, &e))?;
+        self.disk
+            .rename(&self.tmp, &self.path)
+            .map_err(|e| CommandError::io("cannot rename the temporary file to", &self.path, &e))?;
         self.complete = true;
         Ok(())
     }
@@ -200,8 +213,8 @@ impl<D: Disk> Drop for NewFile<D> {
 }
 
 /// Writes to an output stream, and reports a failure, such as a closed pipe, as an output error.
-pub fn write_all(to: &mut dyn Write, bytes: &[u8]) -> Result<(), Fault> {
-    to.write_all(bytes).map_err(Fault::Output)
+pub fn write_all(to: &mut dyn Write, bytes: &[u8]) -> Result<(), CommandError> {
+    to.write_all(bytes).map_err(CommandError::Output)
 }
 
 #[cfg(test)]
@@ -212,8 +225,8 @@ mod tests {
     fn sums_do_not_depend_on_how_bytes_arrive() {
         let bytes: Vec<u8> = (0..ARCHIVE_BLOCK * 2 + 100).map(|i| (i * 7) as u8).collect();
         let of = |step: usize| {
-            let mut sums = Sums::default();
-            bytes.chunks(step).for_each(|c| sums.take(c));
+            let mut sums = MemberHasher::default();
+            bytes.chunks(step).for_each(|c| sums.update(c));
             sums.finish("x".to_owned())
         };
         let whole = of(bytes.len());

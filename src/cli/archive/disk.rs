@@ -6,7 +6,7 @@
 //!
 //! * The disk contains only the archive's members, each with exactly the length that the archive specifies.
 
-use crate::disk::{DirEntry, Disk, DiskFile, Space, Synced};
+use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// The location of a member's bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Slot {
+pub struct MemberLocation {
     /// The file that contains the member.
     pub file: PathBuf,
     /// The offset of the member in that file.
@@ -26,14 +26,14 @@ pub struct Slot {
 /// A read-only disk whose files are the members of an archive.
 #[derive(Clone)]
 pub struct ArchiveDisk<D: Disk> {
-    under: D,
-    members: Arc<BTreeMap<PathBuf, Slot>>,
+    inner: D,
+    members: Arc<BTreeMap<PathBuf, MemberLocation>>,
 }
 
 impl<D: Disk> ArchiveDisk<D> {
     /// Creates a disk with the given members, whose bytes are stored on `under`.
-    pub fn new(under: D, members: BTreeMap<PathBuf, Slot>) -> ArchiveDisk<D> {
-        ArchiveDisk { under, members: Arc::new(members) }
+    pub fn new(under: D, members: BTreeMap<PathBuf, MemberLocation>) -> ArchiveDisk<D> {
+        ArchiveDisk { inner: under, members: Arc::new(members) }
     }
 }
 
@@ -42,21 +42,21 @@ fn read_only<T>() -> io::Result<T> {
 }
 
 impl<D: Disk> Disk for ArchiveDisk<D> {
-    type File = Member<D::File>;
+    type File = MemberFile<D::File>;
 
-    fn open_read(&self, path: &Path) -> io::Result<Member<D::File>> {
+    fn open_read(&self, path: &Path) -> io::Result<MemberFile<D::File>> {
         let Some(slot) = self.members.get(path) else {
             let what = format!("{}: no such file in the archive", path.display());
             return Err(io::Error::new(io::ErrorKind::NotFound, what));
         };
-        Ok(Member { file: self.under.open_read(&slot.file)?, at: slot.at, len: slot.len })
+        Ok(MemberFile { file: self.inner.open_read(&slot.file)?, at: slot.at, len: slot.len })
     }
 
-    fn open_write(&self, _: &Path) -> io::Result<Member<D::File>> {
+    fn open_write(&self, _: &Path) -> io::Result<MemberFile<D::File>> {
         read_only()
     }
 
-    fn create_new(&self, _: &Path) -> io::Result<Member<D::File>> {
+    fn create_new(&self, _: &Path) -> io::Result<MemberFile<D::File>> {
         read_only()
     }
 
@@ -98,19 +98,19 @@ impl<D: Disk> Disk for ArchiveDisk<D> {
         read_only()
     }
 
-    fn space(&self, _: &Path) -> io::Result<Option<Space>> {
+    fn space(&self, _: &Path) -> io::Result<Option<DiskSpace>> {
         Ok(None)
     }
 }
 
 /// An open member, which is a range of bytes in the underlying file.
-pub struct Member<F: DiskFile> {
+pub struct MemberFile<F: DiskFile> {
     file: F,
     at: u64,
     len: u64,
 }
 
-impl<F: DiskFile> DiskFile for Member<F> {
+impl<F: DiskFile> DiskFile for MemberFile<F> {
     fn len(&self) -> io::Result<u64> {
         Ok(self.len)
     }
@@ -138,8 +138,8 @@ impl<F: DiskFile> DiskFile for Member<F> {
 
     fn release(&mut self, _: u64) {}
 
-    fn forget(&self, at: u64, len: u64) {
-        self.file.forget(self.at + at, len);
+    fn evict_from_cache(&self, at: u64, len: u64) {
+        self.file.evict_from_cache(self.at + at, len);
     }
 
     fn sync(&mut self) -> io::Result<Synced> {

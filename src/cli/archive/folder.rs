@@ -6,23 +6,24 @@
 //! * At all times, every member that the manifest lists exists, is complete and is durable.
 //! * Members are never modified. A file left by an interrupted run is removed and written again from scratch.
 
-use super::checksum::{NewFile, Pace};
+use super::checksum::{CopyThrottle, NewFile};
 use super::manifest::{FOLDER, FileSums, LogMember, MANIFEST, Manifest, SnapshotMember, Source};
-use super::plan::{Piece, Plan};
-use crate::cli::fault::Fault;
+use super::plan::{BackupPlan, PlannedMember};
+use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::Disk;
 use crate::limits::ARCHIVE_MANIFEST_BYTES;
 use std::path::Path;
 
 /// Reads the manifest of a backup directory. Returns `None` if the directory has none yet.
-pub fn manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, Fault> {
+pub fn read_manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, CommandError> {
     let path = root.join(MANIFEST);
-    if !disk.exists(&path).map_err(|e| Fault::io("cannot access", &path, &e))? {
+    if !disk.exists(&path).map_err(|e| CommandError::io("cannot access", &path, &e))? {
         return Ok(None);
     }
-    let bytes =
-        disk.read_small(&path, ARCHIVE_MANIFEST_BYTES).map_err(|e| Fault::io("cannot read", &path, &e))?;
+    let bytes = disk
+        .read_small(&path, ARCHIVE_MANIFEST_BYTES)
+        .map_err(|e| CommandError::io("cannot read", &path, &e))?;
     Manifest::parse(&bytes).map(Some)
 }
 
@@ -33,47 +34,47 @@ pub fn add<D: Disk>(
     root: &Path,
     manifest: &mut Manifest,
     (made, source): (String, Source),
-    plan: Plan<D>,
-    pace: &mut Pace,
+    plan: BackupPlan<D>,
+    pace: &mut CopyThrottle,
     progress: &mut Progress,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     let inside = root.join(FOLDER.trim_end_matches('/'));
-    disk.create_dir_all(&inside).map_err(|e| Fault::io("cannot create", &inside, &e))?;
+    disk.create_dir_all(&inside).map_err(|e| CommandError::io("cannot create", &inside, &e))?;
     for (member, piece) in plan.snapshots {
-        let file = put(disk, root, manifest, &piece, pace, progress)?;
+        let file = write_member(disk, root, manifest, &piece, pace, progress)?;
         manifest.snapshots.push(SnapshotMember { file, ..member });
     }
     for (member, piece) in plan.logs {
-        let file = put(disk, root, manifest, &piece, pace, progress)?;
+        let file = write_member(disk, root, manifest, &piece, pace, progress)?;
         manifest.logs.push(LogMember { file, ..member });
     }
     (manifest.made, manifest.source) = (made, source);
     manifest.digest = plan.digest.or(manifest.digest.take());
     // The directory entries of the new members must be durable before the manifest refers to them.
     for dir in [&inside, root] {
-        let _names = disk.sync_dir(dir).map_err(|e| Fault::io("cannot sync", dir, &e))?;
+        let _names = disk.sync_dir(dir).map_err(|e| CommandError::io("cannot sync", dir, &e))?;
     }
     let path = root.join(MANIFEST);
     let _durable =
-        disk.replace(&path, &manifest.to_bytes()).map_err(|e| Fault::io("cannot write", &path, &e))?;
+        disk.replace(&path, &manifest.to_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     Ok(())
 }
 
 /// Copies one member into the directory and returns its checksums.
-fn put<D: Disk>(
+fn write_member<D: Disk>(
     disk: &D,
     root: &Path,
     manifest: &Manifest,
-    piece: &Piece<D>,
-    pace: &mut Pace,
+    piece: &PlannedMember<D>,
+    pace: &mut CopyThrottle,
     progress: &mut Progress,
-) -> Result<FileSums, Fault> {
+) -> Result<FileSums, CommandError> {
     let path = root.join(&piece.name);
-    let left = disk.exists(&path).map_err(|e| Fault::io("cannot access", &path, &e))?;
+    let left = disk.exists(&path).map_err(|e| CommandError::io("cannot access", &path, &e))?;
     // A file that the manifest does not list was left by an interrupted run. A listed file is kept, and makes
     // `NewFile::begin` fail.
     if left && manifest.files().all(|f| f.name != piece.name) {
-        disk.remove(&path).map_err(|e| Fault::io("cannot remove", &path, &e))?;
+        disk.remove(&path).map_err(|e| CommandError::io("cannot remove", &path, &e))?;
     }
     let mut file = NewFile::begin(disk, &path)?;
     let mut at = 0;
@@ -81,7 +82,7 @@ fn put<D: Disk>(
     let sums = piece.copy(pace, &mut |bytes| {
         file.append(bytes)?;
         at += bytes.len() as u64;
-        progress.at(at);
+        progress.set_offset(at);
         Ok(())
     })?;
     file.finish()?;

@@ -7,7 +7,7 @@
 //!   only valid snapshot and log file names, each once and in order, with a checksum for every block.
 //! * The manifest's own checksum covers all of its contents.
 
-use super::super::fault::Fault;
+use super::super::fault::CommandError;
 use crate::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::storage::log::follows;
 use crate::storage::names::{log_zxid, snapshot_zxid};
@@ -27,26 +27,26 @@ const VERSION: u32 = 1;
 
 /// A zxid that is serialized as a hexadecimal string with the prefix `0x`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Z(pub Zxid);
+pub struct HexZxid(pub Zxid);
 
-impl Serialize for Z {
+impl Serialize for HexZxid {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         s.collect_str(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Z {
-    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Z, D::Error> {
+impl<'de> Deserialize<'de> for HexZxid {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<HexZxid, D::Error> {
         let text = String::deserialize(d)?;
-        zxid(&text)
-            .map(Z)
-            .ok_or_else(|| serde::de::Error::custom("expected a zxid in the form 0x followed by hexadecimal digits"))
+        parse_zxid(&text).map(HexZxid).ok_or_else(|| {
+            serde::de::Error::custom("expected a zxid in the form 0x followed by hexadecimal digits")
+        })
     }
 }
 
 /// Parses a zxid in the form `0x…`. Returns `None` for any other form, and for a value that would be
 /// negative.
-pub fn zxid(text: &str) -> Option<Zxid> {
+pub fn parse_zxid(text: &str) -> Option<Zxid> {
     let digits = text.strip_prefix("0x")?;
     // `from_str_radix` alone would also accept a sign.
     let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_hexdigit());
@@ -74,10 +74,10 @@ pub struct SnapshotMember {
     pub file: FileSums,
     /// The zxid in the file name. Snapshots are fuzzy, so the transactions after this zxid must be replayed
     /// to get a consistent state.
-    pub zxid: Z,
+    pub zxid: HexZxid,
     /// The last transaction whose effects the snapshot may contain. This is absent if the file does not
     /// record it, which is the case for ZooKeeper 3.5 and older, and when digests are disabled.
-    pub reach: Option<Z>,
+    pub reach: Option<HexZxid>,
     /// The number of znodes in the snapshot.
     pub znodes: u64,
 }
@@ -88,9 +88,9 @@ pub struct SnapshotMember {
 pub struct LogMember {
     pub file: FileSums,
     /// The zxid of the first transaction.
-    pub first: Z,
+    pub first: HexZxid,
     /// The zxid of the last transaction.
-    pub last: Z,
+    pub last: HexZxid,
     /// The number of transactions.
     pub transactions: u64,
     /// The timestamp that the leader gave the first transaction, in milliseconds since the Unix epoch.
@@ -106,7 +106,7 @@ pub struct LogMember {
     /// so the zxids alone do not reveal a gap. Earlier releases refuse a manifest that has this field, which
     /// keeps them from restoring across the gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gap_after: Option<Z>,
+    pub gap_after: Option<HexZxid>,
 }
 
 impl LogMember {
@@ -133,7 +133,7 @@ pub struct Source {
 #[serde(deny_unknown_fields)]
 pub struct RecordedDigest {
     /// The transaction after which the tree had this digest.
-    pub zxid: Z,
+    pub zxid: HexZxid,
     /// The version of the digest algorithm.
     pub version: i32,
     /// The digest, in hexadecimal.
@@ -197,7 +197,7 @@ impl Manifest {
 
     /// Serializes the manifest and its checksum as the contents of `manifest.json`.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let envelope = Envelope { sha256: self.sum(), backup: self.clone() };
+        let envelope = Envelope { sha256: self.checksum(), backup: self.clone() };
         // Serialization cannot fail, because all values are strings or integers.
         let mut bytes = serde_json::to_vec_pretty(&envelope).unwrap_or_default();
         bytes.push(b'\n');
@@ -206,30 +206,38 @@ impl Manifest {
 
     /// Returns the SHA-256 of the manifest's compact JSON form, which does not depend on the file's
     /// whitespace.
-    fn sum(&self) -> String {
+    fn checksum(&self) -> String {
         hex(&Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
     }
 
     /// Parses and validates the contents of `manifest.json`.
-    pub fn parse(bytes: &[u8]) -> Result<Manifest, Fault> {
-        let wrong = |what: String| Fault::archive(MANIFEST, 0, what);
+    pub fn parse(bytes: &[u8]) -> Result<Manifest, CommandError> {
+        let wrong = |what: String| CommandError::archive(MANIFEST, 0, what);
         if bytes.len() > ARCHIVE_MANIFEST_BYTES {
             return Err(wrong(format!(
                 "the manifest has {} bytes, but the limit is {ARCHIVE_MANIFEST_BYTES}",
                 bytes.len()
             )));
         }
-        let envelope: Envelope = serde_json::from_slice(bytes)
-            .map_err(|e| Fault::archive(MANIFEST, offset(bytes, &e), format!("the manifest cannot be parsed: {e}")))?;
+        let envelope: Envelope = serde_json::from_slice(bytes).map_err(|e| {
+            CommandError::archive(
+                MANIFEST,
+                error_offset(bytes, &e),
+                format!("the manifest cannot be parsed: {e}"),
+            )
+        })?;
         let manifest = envelope.backup;
         if manifest.format != FORMAT {
             return Err(wrong("the file is not the manifest of an Oxkeeper backup".to_owned()));
         }
         if manifest.version > VERSION {
-            let read = format!("the manifest has format version {}, but this program only supports versions up to {VERSION}", manifest.version);
+            let read = format!(
+                "the manifest has format version {}, but this program only supports versions up to {VERSION}",
+                manifest.version
+            );
             return Err(wrong(format!("{read}: use the newer release of Oxkeeper that wrote it")));
         }
-        if envelope.sha256 != manifest.sum() {
+        if envelope.sha256 != manifest.checksum() {
             return Err(wrong("the manifest's checksum does not match its contents".to_owned()));
         }
         manifest.check().map_err(wrong)?;
@@ -272,20 +280,25 @@ impl Manifest {
 
 /// Validates the manifest entry of one member. `named` is whether its file name matches its kind and zxid.
 fn check_file(file: &FileSums, named: bool) -> Result<(), String> {
-    let shown = super::super::fault::plain(&file.name);
+    let shown = super::super::fault::sanitize(&file.name);
     if !named {
-        return Err(format!("{shown} is not a valid snapshot or log file name, or does not match the zxid in the manifest"));
+        return Err(format!(
+            "{shown} is not a valid snapshot or log file name, or does not match the zxid in the manifest"
+        ));
     }
     let blocks = usize::try_from(file.size.div_ceil(ARCHIVE_BLOCK as u64)).unwrap_or(usize::MAX);
     let digits = file.sha256.len() == 64 && file.sha256.bytes().all(|b| b.is_ascii_hexdigit());
     if file.size == 0 || file.blocks.len() != blocks || !digits {
-        return Err(format!("the checksums listed for {shown} are not valid for a file of {} bytes", file.size));
+        return Err(format!(
+            "the checksums listed for {shown} are not valid for a file of {} bytes",
+            file.size
+        ));
     }
     Ok(())
 }
 
 /// Converts the line and column of a JSON error to a byte offset.
-fn offset(bytes: &[u8], e: &serde_json::Error) -> u64 {
+fn error_offset(bytes: &[u8], e: &serde_json::Error) -> u64 {
     let before: usize =
         bytes.split_inclusive(|b| *b == b'\n').take(e.line().saturating_sub(1)).map(<[u8]>::len).sum();
     (before + e.column()) as u64
@@ -310,8 +323,8 @@ mod tests {
     fn log(first: i64, last: i64) -> LogMember {
         LogMember {
             file: file(&format!("version-2/log.{first:x}")),
-            first: Z(Zxid(first)),
-            last: Z(Zxid(last)),
+            first: HexZxid(Zxid(first)),
+            last: HexZxid(Zxid(last)),
             transactions: 1,
             first_time: 1,
             latest_time: 2,
@@ -324,14 +337,14 @@ mod tests {
     fn a_log_that_begins_an_epoch_continues_only_a_state_after_its_gap() {
         let whole = log(0x2_0000_0001, 0x2_0000_0009);
         assert!(whole.continues(Zxid(0x1_0000_0002)));
-        let after_gap = LogMember { gap_after: Some(Z(Zxid(0x1_0000_0002))), ..whole };
+        let after_gap = LogMember { gap_after: Some(HexZxid(Zxid(0x1_0000_0002))), ..whole };
         assert!(!after_gap.continues(Zxid(0x1_0000_0002)));
         assert!(after_gap.continues(Zxid(0x1_0000_0005)));
     }
 
     fn snapshot(zxid: i64) -> SnapshotMember {
         let name = format!("version-2/snapshot.{zxid:x}");
-        SnapshotMember { file: file(&name), zxid: Z(Zxid(zxid)), reach: None, znodes: 4 }
+        SnapshotMember { file: file(&name), zxid: HexZxid(Zxid(zxid)), reach: None, znodes: 4 }
     }
 
     fn manifest(snapshots: &[i64], logs: &[(i64, i64)]) -> Manifest {
@@ -342,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_no_changed_letter_goes_unseen() {
+    fn a_manifest_round_trips_and_any_corruption_is_detected() {
         let m = manifest(&[0, 9], &[(1, 5), (6, 12)]);
         let bytes = m.to_bytes();
         assert_eq!(Manifest::parse(&bytes).unwrap(), m);
@@ -356,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_order_is_refused() {
+    fn inconsistent_manifests_are_refused() {
         let fine = |m: &Manifest| Manifest::parse(&m.to_bytes()).is_ok();
         assert!(fine(&manifest(&[0], &[(1, 5)])));
         assert!(fine(&manifest(&[0, 20], &[(1, 5), (15, 25)])), "a gap that a snapshot bridges");

@@ -25,6 +25,6 @@ pub mod tar;
 pub mod verify;
 pub mod walk;
 
-pub use checksum::Pace;
+pub use checksum::CopyThrottle;
 pub use manifest::Manifest;
 pub use open::{Archive, open};

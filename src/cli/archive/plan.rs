@@ -10,17 +10,17 @@
 //!   a transaction that the server could still lose in a crash.
 //! * The plan keeps its files open, so a concurrent purge cannot remove data before it has been copied.
 
-use super::checksum::{Pace, Sums, copy};
-use super::manifest::{FOLDER, FileSums, LogMember, RecordedDigest, SnapshotMember, Z};
-use super::walk::{Step, walk};
-use crate::cli::fault::Fault;
+use super::checksum::{CopyThrottle, MemberHasher, copy};
+use super::manifest::{FOLDER, FileSums, HexZxid, LogMember, RecordedDigest, SnapshotMember};
+use super::walk::{WalkedRecord, walk};
+use crate::cli::fault::CommandError;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::SNAPSHOT_CANDIDATES;
 use crate::storage::log::follows;
 use crate::storage::log::format::{self, FRAME};
-use crate::storage::names::{self, Dirs, LogFile, SnapshotFile, log_name};
+use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile, log_name};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor, find_valid, read_snapshot};
-use crate::storage::{StorageError, Trouble};
+use crate::storage::{StorageError, StorageErrorKind};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
@@ -29,7 +29,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 /// The source of one archive member: an open file, and the byte ranges to copy from it.
-pub struct Piece<D: Disk> {
+pub struct PlannedMember<D: Disk> {
     file: D::File,
     path: PathBuf,
     /// Bytes to write before those from the file. This is the file header for a log, and empty for a
@@ -44,7 +44,7 @@ pub struct Piece<D: Disk> {
     pub name: String,
 }
 
-impl<D: Disk> Piece<D> {
+impl<D: Disk> PlannedMember<D> {
     /// Returns the length that the member will have in the archive.
     pub fn size(&self) -> u64 {
         self.head.len() as u64 + self.extents.iter().map(|(_, len)| len).sum::<u64>()
@@ -53,24 +53,24 @@ impl<D: Disk> Piece<D> {
     /// Passes the member's bytes to `to`, and returns its checksums.
     pub fn copy(
         &self,
-        pace: &mut Pace,
-        to: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
-    ) -> Result<FileSums, Fault> {
-        let mut sums = Sums::default();
-        sums.take(&self.head);
+        pace: &mut CopyThrottle,
+        to: &mut dyn FnMut(&[u8]) -> Result<(), CommandError>,
+    ) -> Result<FileSums, CommandError> {
+        let mut sums = MemberHasher::default();
+        sums.update(&self.head);
         if !self.head.is_empty() {
             to(&self.head)?;
         }
         for (at, len) in &self.extents {
             copy(&self.file, &self.path, *at, *len, pace, &mut |bytes| {
-                sums.take(bytes);
+                sums.update(bytes);
                 to(bytes)
             })?;
         }
         let found = sums.finish(self.name.clone());
         // The server may have truncated or rewritten the log since the plan was made.
         match &self.expected {
-            Some(expected) if *expected != found => Err(Fault::Refused(format!(
+            Some(expected) if *expected != found => Err(CommandError::Refused(format!(
                 "{} was truncated or rewritten while it was being read; run the backup again",
                 self.path.display()
             ))),
@@ -80,11 +80,11 @@ impl<D: Disk> Piece<D> {
 }
 
 /// Everything that one backup will copy.
-pub struct Plan<D: Disk> {
+pub struct BackupPlan<D: Disk> {
     /// The snapshots, oldest first. Their checksums are filled in when they are copied.
-    pub snapshots: Vec<(SnapshotMember, Piece<D>)>,
+    pub snapshots: Vec<(SnapshotMember, PlannedMember<D>)>,
     /// The parts of the log, oldest first.
-    pub logs: Vec<(LogMember, Piece<D>)>,
+    pub logs: Vec<(LogMember, PlannedMember<D>)>,
     /// The last digest that is recorded in the log.
     pub digest: Option<RecordedDigest>,
     /// Notes to print for the operator.
@@ -95,7 +95,7 @@ pub struct Plan<D: Disk> {
 
 /// The point at which the previous backup ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Known {
+pub struct PreviousBackup {
     /// The last zxid in the archive.
     pub last: Zxid,
     /// The checksum of that transaction, or `None` if the archive ends with a snapshot and does not contain
@@ -105,19 +105,24 @@ pub struct Known {
 
 /// Plans a full backup: the newest snapshot and the log after it or, with `all`, every snapshot and the log
 /// after the oldest one.
-pub fn first<D: Disk>(disk: &D, dirs: &Dirs, all: bool, pace: &mut Pace) -> Result<Plan<D>, Fault> {
+pub fn full<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    all: bool,
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
     let mut notices = Vec::new();
-    let snapshots = snapshots(disk, dirs, all, pace, &mut notices)?;
+    let snapshots = plan_snapshots(disk, dirs, all, pace, &mut notices)?;
     let oldest = snapshots.first().map(|(s, _)| s.zxid.0).unwrap_or_default();
-    let mut taken = logs(disk, dirs, oldest, None, pace)?;
+    let mut taken = plan_logs(disk, dirs, oldest, None, pace)?;
     taken.notices.splice(0..0, notices);
-    let plan = Plan { snapshots, ..taken };
+    let plan = BackupPlan { snapshots, ..taken };
     // A snapshot is fuzzy: it may contain effects of transactions after its own zxid. It can only be restored
     // to a consistent state if the log includes all of them.
     let reach = plan.snapshots.iter().filter_map(|(s, _)| Some(s.reach?.0)).max();
     let last = plan.logs.last().map_or(oldest, |(l, _)| l.last.0);
     match reach {
-        Some(reach) if reach > last && !plan.logs.is_empty() => Err(Fault::Refused(format!(
+        Some(reach) if reach > last && !plan.logs.is_empty() => Err(CommandError::Refused(format!(
             "a snapshot contains changes up to {reach}, but the logs end at {last}, because the \
              snapshot was still being written; run the backup again"
         ))),
@@ -131,19 +136,19 @@ pub fn first<D: Disk>(disk: &D, dirs: &Dirs, all: bool, pace: &mut Pace) -> Resu
 /// The plan contains the log after `known` and, if `anew` is set, the server's newest snapshot. If the
 /// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
 /// start after the gap.
-pub fn further<D: Disk>(
+pub fn incremental<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    known: Known,
+    known: PreviousBackup,
     have: Zxid,
     anew: bool,
-    pace: &mut Pace,
-) -> Result<Plan<D>, Fault> {
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
     // Read snapshots before the log. The log then extends at least as far as the snapshots do, with no gap in
     // between.
     let mut notices = Vec::new();
-    let mut newest = if anew { snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
-    let mut plan = logs(disk, dirs, known.last, Some(known), pace)?;
+    let mut newest = if anew { plan_snapshots(disk, dirs, false, pace, &mut notices)? } else { Vec::new() };
+    let mut plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
     // The first zxid of an epoch can follow any earlier zxid, so zxids alone do not reveal a gap at the start
     // of an epoch. A gap can only be ruled out if the server still has the backup's last transaction, either
     // in its log or as the zxid of a snapshot.
@@ -154,22 +159,25 @@ pub fn further<D: Disk>(
         .is_some_and(|next| !is_anchored && follows(known.last, next) && next.epoch() > known.last.epoch());
     let gap = hidden_gap || next.is_some_and(|next| !follows(known.last, next));
     // A member that was synchronized with a snapshot from the leader may have newer data, but no log for it.
-    let newer =
-        || Ok::<_, Fault>(names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last));
+    let newer = || {
+        Ok::<_, CommandError>(
+            names::snapshots(disk, &dirs.snap())?.first().is_some_and(|s| s.zxid > known.last),
+        )
+    };
     if !anew && (gap || plan.logs.is_empty() && newer()?) {
-        newest = snapshots(disk, dirs, false, pace, &mut notices)?;
+        newest = plan_snapshots(disk, dirs, false, pace, &mut notices)?;
         // Plan the log again, because it must be read after the snapshot.
-        plan = logs(disk, dirs, known.last, Some(known), pace)?;
+        plan = plan_logs(disk, dirs, known.last, Some(known), pace)?;
     }
     plan.snapshots = newest.into_iter().filter(|(s, _)| s.zxid.0 > have).collect();
     plan.notices.extend(notices);
     if let Some((first, _)) = plan.logs.first_mut().filter(|_| gap) {
-        first.gap_after = hidden_gap.then_some(Z(known.last));
+        first.gap_after = hidden_gap.then_some(HexZxid(known.last));
         let (from, to) = (known.last, first.first.0);
         let bridged =
             plan.snapshots.last().is_some_and(|(s, _)| s.zxid >= first.first || follows(s.zxid.0, to));
         if !bridged {
-            return Err(Fault::Refused(format!(
+            return Err(CommandError::Refused(format!(
                 "the server's logs start at {to}, but this backup ends at {from}, and no newer snapshot \
                  covers the gap; start a new backup directory, and run backups more often than \
                  autopurge deletes logs"
@@ -185,14 +193,14 @@ pub fn further<D: Disk>(
 
 /// Verifies and plans the newest valid snapshot or, with `all`, every valid snapshot, oldest first. Damaged
 /// snapshots are skipped with a notice.
-fn snapshots<D: Disk>(
+fn plan_snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     all: bool,
-    pace: &mut Pace,
+    pace: &mut CopyThrottle,
     notices: &mut Vec<String>,
-) -> Result<Vec<(SnapshotMember, Piece<D>)>, Fault> {
-    let mut found: Vec<(SnapshotMember, Piece<D>)> = Vec::new();
+) -> Result<Vec<(SnapshotMember, PlannedMember<D>)>, CommandError> {
+    let mut found: Vec<(SnapshotMember, PlannedMember<D>)> = Vec::new();
     for snapshot in find_valid(disk, &dirs.snap(), SNAPSHOT_CANDIDATES)? {
         if found.last().is_some_and(|(s, _)| s.zxid.0 == snapshot.zxid) {
             continue; // The same snapshot with a different compression.
@@ -200,17 +208,17 @@ fn snapshots<D: Disk>(
         // Open the file before verifying it, so that the verified file can still be copied if the server
         // purges it.
         let open = disk.open_read(&snapshot.path);
-        let file = open.map_err(|e| Fault::io("cannot open", &snapshot.path, &e))?;
-        let mut reach = Reach { pace, zxid: snapshot.zxid };
+        let file = open.map_err(|e| CommandError::io("cannot open", &snapshot.path, &e))?;
+        let mut reach = MaxZxidVisitor { pace, zxid: snapshot.zxid };
         match read_snapshot(disk, &snapshot, &mut reach) {
             Ok(info) => {
                 let seen = reach.zxid;
-                found.push(taken(file, snapshot, &info, seen)?);
+                found.push(snapshot_member(file, snapshot, &info, seen)?);
                 if !all {
                     break;
                 }
             }
-            Err(e) if e.trouble == Trouble::Damage => {
+            Err(e) if e.kind == StorageErrorKind::Damage => {
                 notices.push(format!("skipped a damaged snapshot: {e}"))
             }
             Err(e) => return Err(e.into()),
@@ -228,35 +236,35 @@ fn snapshots<D: Disk>(
 
 /// Builds the manifest entry and the copy source for a verified snapshot. `seen` is the highest zxid in its
 /// znodes.
-fn taken<D: Disk>(
+fn snapshot_member<D: Disk>(
     file: D::File,
     snapshot: SnapshotFile,
     info: &SnapshotInfo,
     seen: Zxid,
-) -> Result<(SnapshotMember, Piece<D>), Fault> {
-    let len = file.len().map_err(|e| Fault::io("cannot read", &snapshot.path, &e))?;
+) -> Result<(SnapshotMember, PlannedMember<D>), CommandError> {
+    let len = file.len().map_err(|e| CommandError::io("cannot read", &snapshot.path, &e))?;
     let name = snapshot.path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let name = format!("{FOLDER}{name}");
     let sums = FileSums { name: name.clone(), size: len, sha256: String::new(), blocks: Vec::new() };
     let told = info.last_zxid.or(info.digest.map(|d| d.zxid));
     let member = SnapshotMember {
         file: sums,
-        zxid: Z(snapshot.zxid),
-        reach: told.map(|z| Z(z.max(seen))),
+        zxid: HexZxid(snapshot.zxid),
+        reach: told.map(|z| HexZxid(z.max(seen))),
         znodes: info.nodes,
     };
     let extents = vec![(0, len)];
-    let piece = Piece { file, path: snapshot.path, head: Vec::new(), extents, expected: None, name };
+    let piece = PlannedMember { file, path: snapshot.path, head: Vec::new(), extents, expected: None, name };
     Ok((member, piece))
 }
 
 /// A snapshot visitor that finds the highest zxid in the stat of any znode, and throttles the reading.
-pub struct Reach<'p> {
-    pace: &'p mut Pace,
+pub struct MaxZxidVisitor<'p> {
+    pace: &'p mut CopyThrottle,
     zxid: Zxid,
 }
 
-impl SnapshotVisitor for Reach<'_> {
+impl SnapshotVisitor for MaxZxidVisitor<'_> {
     fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
         Ok(())
     }
@@ -265,38 +273,38 @@ impl SnapshotVisitor for Reach<'_> {
         let s = &node.stat;
         self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
         // This approximates the size of the znode's record, with 80 bytes for the fixed-size fields.
-        self.pace.by(node.path.len() + node.data.map_or(0, <[u8]>::len) + 80);
+        self.pace.consume(node.path.len() + node.data.map_or(0, <[u8]>::len) + 80);
         Ok(())
     }
 }
 
 /// Plans the copy of the log segments that may contain transactions after `after`. Transactions up to `known`
 /// are already in the archive and are left out.
-fn logs<D: Disk>(
+fn plan_logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     after: Zxid,
-    known: Option<Known>,
-    pace: &mut Pace,
-) -> Result<Plan<D>, Fault> {
+    known: Option<PreviousBackup>,
+    pace: &mut CopyThrottle,
+) -> Result<BackupPlan<D>, CommandError> {
     let all = names::logs(disk, &dirs.log())?;
     let segments = names::logs_after(&all, after).to_vec();
     // Open all segments first, so that they can still be copied if the server purges them.
     let mut files = Vec::with_capacity(segments.len());
     for s in &segments {
-        files.push(Some(disk.open_read(&s.path).map_err(|e| Fault::io("cannot open", &s.path, &e))?));
+        files.push(Some(disk.open_read(&s.path).map_err(|e| CommandError::io("cannot open", &s.path, &e))?));
     }
-    let mut taking = Taking {
+    let mut taking = LogPlanner {
         known,
-        seen_below: false,
-        met: false,
+        expects_previous_end: false,
+        found_previous_end: false,
         last: None,
         open: None,
         done: Vec::new(),
         digest: None,
     };
     let end = walk(disk, &segments, after, &mut |step| {
-        pace.by(step.entry.bytes.len() + FRAME);
+        pace.consume(step.entry.bytes.len() + FRAME);
         taking.step(step, &segments)?;
         Ok(ControlFlow::Continue(()))
     })?;
@@ -305,12 +313,12 @@ fn logs<D: Disk>(
         // newest segment so that the server cannot lose them in a crash.
         match newest.sync() {
             Err(e) if e.kind() != io::ErrorKind::ReadOnlyFilesystem => {
-                return Err(Fault::io("cannot sync", &log.path, &e));
+                return Err(CommandError::io("cannot sync", &log.path, &e));
             }
             _ => {}
         }
     }
-    taking.judge()?;
+    taking.check_same_history()?;
     taking.close();
     let mut logs = Vec::new();
     for built in taking.done {
@@ -324,56 +332,56 @@ fn logs<D: Disk>(
         let head = format::header().to_vec();
         logs.push((
             built.member,
-            Piece { file, path: log.path.clone(), head, extents: built.extents, expected, name },
+            PlannedMember { file, path: log.path.clone(), head, extents: built.extents, expected, name },
         ));
     }
-    Ok(Plan {
+    Ok(BackupPlan {
         snapshots: Vec::new(),
         logs,
         digest: taking.digest,
         notices: end.into_iter().collect(),
-        overlaps: taking.met,
+        overlaps: taking.found_previous_end,
     })
 }
 
 /// A log member to which transactions are still being added.
-struct Building {
+struct LogMemberBuilder {
     segment: usize,
     member: LogMember,
-    sums: Sums,
+    sums: MemberHasher,
     extents: Vec<(u64, u64)>,
 }
 
 /// A complete log member, with the byte ranges of its segment that it consists of.
-struct Built {
+struct FinishedLogMember {
     segment: usize,
     member: LogMember,
     extents: Vec<(u64, u64)>,
 }
 
 /// Receives the transactions of the log in order, and builds one archive member from each segment.
-struct Taking {
-    known: Option<Known>,
+struct LogPlanner {
+    known: Option<PreviousBackup>,
     /// Whether the log goes back to before the previous backup's last transaction, or has a different
     /// transaction with that zxid. In both cases, the histories match only if `found_previous_end` is set.
-    seen_below: bool,
+    expects_previous_end: bool,
     /// Whether the previous backup's last transaction was found, with a matching checksum if one is known.
-    met: bool,
+    found_previous_end: bool,
     last: Option<Zxid>,
-    open: Option<Building>,
-    done: Vec<Built>,
+    open: Option<LogMemberBuilder>,
+    done: Vec<FinishedLogMember>,
     digest: Option<RecordedDigest>,
 }
 
-impl Taking {
-    fn step(&mut self, step: &Step<'_>, segments: &[LogFile]) -> Result<(), StorageError> {
+impl LogPlanner {
+    fn step(&mut self, step: &WalkedRecord<'_>, segments: &[SegmentFile]) -> Result<(), StorageError> {
         let entry = &step.entry;
         self.last = Some(entry.zxid);
         if let Some(known) = self.known.filter(|k| entry.zxid <= k.last) {
-            self.seen_below |= entry.zxid < known.last;
+            self.expects_previous_end |= entry.zxid < known.last;
             if entry.zxid == known.last {
-                self.met = known.checksum.is_none_or(|sum| sum == entry.checksum);
-                self.seen_below |= !self.met;
+                self.found_previous_end = known.checksum.is_none_or(|sum| sum == entry.checksum);
+                self.expects_previous_end |= !self.found_previous_end;
             }
             return Ok(());
         }
@@ -383,12 +391,13 @@ impl Taking {
         if self.open.as_ref().is_some_and(|o| o.segment != step.segment) {
             self.close();
         }
-        let open =
-            self.open.get_or_insert_with(|| Building::new(step.segment, entry.zxid, record.header.time));
+        let open = self
+            .open
+            .get_or_insert_with(|| LogMemberBuilder::new(step.segment, entry.zxid, record.header.time));
         open.add(step, record.header.time);
         if let Some(TxnDigest { version, digest }) = record.digest {
             self.digest = Some(RecordedDigest {
-                zxid: Z(entry.zxid),
+                zxid: HexZxid(entry.zxid),
                 version,
                 digest: format!("0x{:x}", digest as u64),
             });
@@ -399,16 +408,20 @@ impl Taking {
     fn close(&mut self) {
         if let Some(mut open) = self.open.take() {
             open.member.file = open.sums.finish(open.member.file.name);
-            self.done.push(Built { segment: open.segment, member: open.member, extents: open.extents });
+            self.done.push(FinishedLogMember {
+                segment: open.segment,
+                member: open.member,
+                extents: open.extents,
+            });
         }
     }
 
     /// Checks that the server's log continues the history in the archive.
-    fn judge(&self) -> Result<(), Fault> {
+    fn check_same_history(&self) -> Result<(), CommandError> {
         let Some(known) = self.known else { return Ok(()) };
         let cure = "start a new backup directory for this server";
-        if self.seen_below && !self.met {
-            return Err(Fault::Refused(format!(
+        if self.expects_previous_end && !self.found_previous_end {
+            return Err(CommandError::Refused(format!(
                 "the server's history differs from this backup: transaction {} of the backup is missing \
                  or different on the server (either uncommitted transactions were rolled back, or this \
                  is a different server); {cure}",
@@ -419,28 +432,28 @@ impl Taking {
     }
 }
 
-impl Building {
-    fn new(segment: usize, first: Zxid, time: i64) -> Building {
-        let mut sums = Sums::default();
-        sums.take(&format::header());
+impl LogMemberBuilder {
+    fn new(segment: usize, first: Zxid, time: i64) -> LogMemberBuilder {
+        let mut sums = MemberHasher::default();
+        sums.update(&format::header());
         let name = format!("{FOLDER}{}", log_name(first));
         let member = LogMember {
             file: FileSums { name, size: 0, sha256: String::new(), blocks: Vec::new() },
-            first: Z(first),
-            last: Z(first),
+            first: HexZxid(first),
+            last: HexZxid(first),
             transactions: 0,
             first_time: time,
             latest_time: time,
             last_checksum: 0,
             gap_after: None,
         };
-        Building { segment, member, sums, extents: Vec::new() }
+        LogMemberBuilder { segment, member, sums, extents: Vec::new() }
     }
 
-    fn add(&mut self, step: &Step<'_>, time: i64) {
+    fn add(&mut self, step: &WalkedRecord<'_>, time: i64) {
         let mut frame = Vec::with_capacity(step.entry.bytes.len() + FRAME);
         format::frame(step.entry.bytes, &mut frame);
-        self.sums.take(&frame);
+        self.sums.update(&frame);
         let (from, len) = (step.entry.offset, step.end - step.entry.offset);
         // Records are normally adjacent and extend the current range. A skipped duplicate starts a new range.
         match self.extents.last_mut() {
@@ -448,7 +461,7 @@ impl Building {
             _ => self.extents.push((from, len)),
         }
         let m = &mut self.member;
-        (m.last, m.last_checksum) = (Z(step.entry.zxid), step.entry.checksum);
+        (m.last, m.last_checksum) = (HexZxid(step.entry.zxid), step.entry.checksum);
         m.latest_time = m.latest_time.max(time);
         m.transactions += 1;
     }

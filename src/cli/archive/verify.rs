@@ -8,15 +8,15 @@
 //! * An archive that passes is unchanged, bit for bit, and contains exactly the transactions and znodes that
 //!   its manifest describes.
 
-use super::checksum::Pace;
+use super::checksum::CopyThrottle;
 use super::manifest::{FileSums, LogMember, SnapshotMember, hex};
 use super::open::Archive;
 use super::walk::walk;
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::ARCHIVE_BLOCK;
-use crate::storage::names::{LogFile, snapshot_zxid};
+use crate::storage::names::{SegmentFile, snapshot_zxid};
 use crate::storage::snapshot::{SnapshotVisitor, read_snapshot};
 use crate::storage::{SnapshotFile, StorageError};
 use crate::txn;
@@ -27,62 +27,72 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 /// Verifies the checksums and the contents of every member.
-pub fn verify<D: Disk>(archive: &Archive<D>, pace: &mut Pace, progress: &mut Progress) -> Result<(), Fault> {
+pub fn verify<D: Disk>(
+    archive: &Archive<D>,
+    pace: &mut CopyThrottle,
+    progress: &mut Progress,
+) -> Result<(), CommandError> {
     for s in &archive.manifest.snapshots {
-        bytes(archive, &s.file, pace, progress)?;
-        snapshot(archive, s)?;
+        verify_checksums(archive, &s.file, pace, progress)?;
+        verify_snapshot(archive, s)?;
     }
     for l in &archive.manifest.logs {
-        bytes(archive, &l.file, pace, progress)?;
-        log(archive, l)?;
+        verify_checksums(archive, &l.file, pace, progress)?;
+        verify_log(archive, l)?;
     }
     Ok(())
 }
 
 /// Verifies the checksums of a member. The CRC of each block locates any damage, and the SHA-256 covers the
 /// whole file.
-fn bytes<D: Disk>(
+fn verify_checksums<D: Disk>(
     archive: &Archive<D>,
     f: &FileSums,
-    pace: &mut Pace,
+    pace: &mut CopyThrottle,
     progress: &mut Progress,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     let path = Path::new(&f.name);
-    let file = archive.disk.open_read(path).map_err(|e| Fault::io("cannot read", path, &e))?;
+    let file = archive.disk.open_read(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
     let step = usize::try_from(f.size).unwrap_or(usize::MAX).min(ARCHIVE_BLOCK);
     let (mut at, mut buf, mut sha) = (0, vec![0; step], Sha256::new());
     progress.begin(path, 0);
     for sum in &f.blocks {
-        let n = file.read_at(&mut buf, at).map_err(|e| Fault::io("cannot read", path, &e))?;
+        let n = file.read_at(&mut buf, at).map_err(|e| CommandError::io("cannot read", path, &e))?;
         let block = buf.get(..n).unwrap_or(&[]);
         if crc32fast::hash(block) != *sum {
-            let what = format!("the checksum of a block of {n} bytes does not match, so the file was damaged or modified");
-            return Err(Fault::archive(&f.name, at, what));
+            let what = format!(
+                "the checksum of a block of {n} bytes does not match, so the file was damaged or modified"
+            );
+            return Err(CommandError::archive(&f.name, at, what));
         }
         sha.update(block);
-        file.forget(at, n as u64);
+        file.evict_from_cache(at, n as u64);
         at += n as u64;
-        pace.by(n);
-        progress.at(at);
+        pace.consume(n);
+        progress.set_offset(at);
     }
     if at != f.size || hex(&sha.finalize()) != f.sha256.to_ascii_lowercase() {
-        return Err(Fault::archive(&f.name, 0, "the SHA-256 checksum does not match, so the file was damaged or modified"));
+        return Err(CommandError::archive(
+            &f.name,
+            0,
+            "the SHA-256 checksum does not match, so the file was damaged or modified",
+        ));
     }
     Ok(())
 }
 
 /// Converts a storage error that has a file offset into an archive error for the member `name`.
-fn inside(name: &str, e: StorageError) -> Fault {
-    match &e.place {
-        Some(place) => Fault::archive(name, place.offset, e.what.clone()),
-        None => Fault::Storage(e),
+fn member_error(name: &str, e: StorageError) -> CommandError {
+    match &e.location {
+        Some(place) => CommandError::archive(name, place.offset, e.message.clone()),
+        None => CommandError::Storage(e),
     }
 }
 
 /// A visitor that discards everything. `read_snapshot` itself validates and counts the znodes.
-struct Count;
+struct NoopVisitor;
 
-impl SnapshotVisitor for Count {
+impl SnapshotVisitor for NoopVisitor {
     fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
         Ok(())
     }
@@ -101,21 +111,22 @@ pub fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
 }
 
 /// Returns the log file on the archive's disk that corresponds to a manifest entry.
-pub fn log_file(l: &LogMember) -> LogFile {
-    LogFile { first: l.first.0, path: PathBuf::from(&l.file.name) }
+pub fn log_file(l: &LogMember) -> SegmentFile {
+    SegmentFile { first: l.first.0, path: PathBuf::from(&l.file.name) }
 }
 
-fn snapshot<D: Disk>(archive: &Archive<D>, s: &SnapshotMember) -> Result<(), Fault> {
+fn verify_snapshot<D: Disk>(archive: &Archive<D>, s: &SnapshotMember) -> Result<(), CommandError> {
     let name = &s.file.name;
-    let info = read_snapshot(&archive.disk, &snapshot_file(s), &mut Count).map_err(|e| inside(name, e))?;
+    let info = read_snapshot(&archive.disk, &snapshot_file(s), &mut NoopVisitor)
+        .map_err(|e| member_error(name, e))?;
     if info.nodes != s.znodes {
         let what = format!("the snapshot has {} znodes, but the manifest lists {}", info.nodes, s.znodes);
-        return Err(Fault::archive(name, 0, what));
+        return Err(CommandError::archive(name, 0, what));
     }
     Ok(())
 }
 
-fn log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), Fault> {
+fn verify_log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), CommandError> {
     let name = &l.file.name;
     let (mut first, mut last, mut count, mut end) = (None, (Zxid::ZERO, 0), 0, 0);
     let torn = walk(&archive.disk, &[log_file(l)], Zxid::ZERO, &mut |step| {
@@ -127,13 +138,16 @@ fn log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), Fault> {
         count += 1;
         Ok(ControlFlow::Continue(()))
     })
-    .map_err(|e| inside(name, e))?;
+    .map_err(|e| member_error(name, e))?;
     let stated = (Some(l.first.0), (l.last.0, l.last_checksum), l.transactions);
     // Unlike a server's log, an archived log has no padding and no torn write, so its last record must end
     // exactly at the end of the file.
     if torn.is_some() || (first, last, count) != stated || end != l.file.size {
-        let what = format!("the log has {count} transactions and ends at {}, which does not match the manifest", last.0);
-        return Err(Fault::archive(name, end, what));
+        let what = format!(
+            "the log has {count} transactions and ends at {}, which does not match the manifest",
+            last.0
+        );
+        return Err(CommandError::archive(name, end, what));
     }
     Ok(())
 }

@@ -18,9 +18,9 @@ use crate::disk::Disk;
 use crate::limits::{BACKUP_RESCANS, LOG_REPEATS};
 use crate::storage::log::follows;
 use crate::storage::log::format::{FRAME, HEADER, entry_kind};
-use crate::storage::log::read::{End, Entry, HeaderState, SegmentReader};
-use crate::storage::log::tail::look_behind;
-use crate::storage::names::LogFile;
+use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
+use crate::storage::log::tail::scan_tail;
+use crate::storage::names::SegmentFile;
 use crate::storage::{Result, StorageError};
 use crate::txn::kind;
 use crate::types::Zxid;
@@ -29,17 +29,17 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 /// A transaction record and its position in the log.
-pub struct Step<'a> {
+pub struct WalkedRecord<'a> {
     /// The index of the segment that contains the record.
     pub segment: usize,
     /// The record itself.
-    pub entry: Entry<'a>,
+    pub entry: SegmentRecord<'a>,
     /// The file offset directly after the record's terminating byte.
     pub end: u64,
 }
 
 /// A callback that is called for each transaction, and can stop the walk.
-pub type Visit<'v> = dyn FnMut(&Step<'_>) -> Result<ControlFlow<()>> + 'v;
+pub type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<()>> + 'v;
 
 /// Visits the transactions in `logs`, oldest first.
 ///
@@ -50,11 +50,11 @@ pub type Visit<'v> = dyn FnMut(&Step<'_>) -> Result<ControlFlow<()>> + 'v;
 /// operator.
 pub fn walk<D: Disk>(
     disk: &D,
-    logs: &[LogFile],
+    logs: &[SegmentFile],
     base: Zxid,
-    visit: &mut Visit<'_>,
+    visit: &mut RecordVisitor<'_>,
 ) -> Result<Option<String>> {
-    let mut order = Order { base, ..Order::default() };
+    let mut order = OrderChecker { base, ..OrderChecker::default() };
     for (segment, log) in logs.iter().enumerate() {
         // The offset at which a rescan of this segment resumes. Earlier records have already been visited.
         let mut from = 0;
@@ -64,17 +64,17 @@ pub fn walk<D: Disk>(
                 let what = "the file is not a transaction log: its magic number is wrong";
                 return Err(StorageError::damage(&log.path, 0, None, what));
             }
-            order.before = None;
+            order.previous = None;
             while let Some(entry) = reader.next_entry()? {
-                if entry.offset < from || !order.takes(&entry, &log.path)? {
+                if entry.offset < from || !order.accept(&entry, &log.path)? {
                     continue;
                 }
                 let end = entry.offset + (entry.bytes.len() + FRAME) as u64;
-                if visit(&Step { segment, entry, end })?.is_break() {
+                if visit(&WalkedRecord { segment, entry, end })?.is_break() {
                     return Ok(None);
                 }
             }
-            let end = reader.end().unwrap_or(End { offset: 0, flaw: None });
+            let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
             let last = order.last().unwrap_or_default();
             let next = logs.get(segment + 1).map(|l| l.first);
             if next.is_some() && last.next() == next {
@@ -84,12 +84,12 @@ pub fn walk<D: Disk>(
             }
             // Sequential reading has stopped. Search the rest of the file for valid records, to distinguish
             // the end of the log from damage in the middle of it.
-            let behind = look_behind(&reader, end.offset.max(HEADER as u64), last)?;
+            let behind = scan_tail(&reader, end.offset.max(HEADER as u64), last)?;
             let grew = attempt == 0 || end.offset > from;
             from = end.offset;
             match behind.first {
                 None if next.is_none() && (end.flaw.is_some() || behind.dirty) => {
-                    return Ok(Some(torn(&log.path, end.offset)));
+                    return Ok(Some(torn_write_notice(&log.path, end.offset)));
                 }
                 None => break,
                 // The server was probably writing at this offset while it was read, and has finished by now.
@@ -98,11 +98,14 @@ pub fn walk<D: Disk>(
                 // All valid records are close enough to belong to the same group commit, whose writes a crash
                 // can persist in any order. So this is a torn write too.
                 Some(_) if next.is_none() && behind.far.is_none() => {
-                    return Ok(Some(torn(&log.path, end.offset)));
+                    return Ok(Some(torn_write_notice(&log.path, end.offset)));
                 }
                 Some(hidden) => {
                     let why = end.flaw.map_or("there are zeros where a record should be", |f| f.text());
-                    let what = format!("{why}, but a valid record for {} follows at offset {}", hidden.zxid, hidden.offset);
+                    let what = format!(
+                        "{why}, but a valid record for {} follows at offset {}",
+                        hidden.zxid, hidden.offset
+                    );
                     return Err(StorageError::damage(&log.path, end.offset, last.next(), what));
                 }
             }
@@ -111,46 +114,46 @@ pub fn walk<D: Disk>(
     Ok(None)
 }
 
-fn torn(path: &Path, offset: u64) -> String {
+fn torn_write_notice(path: &Path, offset: u64) -> String {
     format!("{}: ignored an incomplete write after offset {offset}", path.display())
 }
 
 /// Checks that records are in zxid order without gaps, and detects duplicates.
 #[derive(Default)]
-struct Order {
+struct OrderChecker {
     /// The zxid of the snapshot. Transactions up to it may be missing from the log.
     base: Zxid,
     /// The zxids and checksums of the most recent records, in ascending order.
-    known: VecDeque<(Zxid, u32)>,
+    recent: VecDeque<(Zxid, u32)>,
     /// The zxid of the previous record in the current file.
-    before: Option<Zxid>,
+    previous: Option<Zxid>,
 }
 
-impl Order {
+impl OrderChecker {
     fn last(&self) -> Option<Zxid> {
-        self.known.back().map(|(zxid, _)| *zxid)
+        self.recent.back().map(|(zxid, _)| *zxid)
     }
 
     /// Returns `true` if the record is the next transaction, and `false` if it is a duplicate that must be
     /// skipped. Fails for a gap or any other violation of the order.
-    fn takes(&mut self, entry: &Entry<'_>, path: &Path) -> Result<bool> {
+    fn accept(&mut self, entry: &SegmentRecord<'_>, path: &Path) -> Result<bool> {
         let zxid = entry.zxid;
-        let before = self.before.replace(zxid);
+        let before = self.previous.replace(zxid);
         let Some(last) = self.last() else {
-            self.known.push_back((zxid, entry.checksum));
+            self.recent.push_back((zxid, entry.checksum));
             return Ok(true);
         };
         if zxid > last && (follows(last.max(self.base), zxid) || follows(last, zxid) || zxid <= self.base) {
-            if self.known.len() == LOG_REPEATS {
-                self.known.pop_front();
+            if self.recent.len() == LOG_REPEATS {
+                self.recent.pop_front();
             }
-            self.known.push_back((zxid, entry.checksum));
+            self.recent.push_back((zxid, entry.checksum));
             return Ok(true);
         }
         // ZooKeeper may log a failed request with the same zxid as the request before it.
         let failed = entry_kind(entry.bytes) == Some(kind::ERROR) && before == Some(zxid);
-        let place = self.known.binary_search_by_key(&zxid, |(z, _)| *z).ok();
-        let same = place.and_then(|i| self.known.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
+        let place = self.recent.binary_search_by_key(&zxid, |(z, _)| *z).ok();
+        let same = place.and_then(|i| self.recent.get(i)).is_some_and(|(_, sum)| *sum == entry.checksum);
         if zxid <= last && (failed || same) {
             return Ok(false);
         }
@@ -174,7 +177,7 @@ mod tests {
         e
     }
 
-    fn segment(disk: &MemDisk, first: i64, zxids: &[(i64, u8)], pad: usize) -> LogFile {
+    fn segment(disk: &MemDisk, first: i64, zxids: &[(i64, u8)], pad: usize) -> SegmentFile {
         let path = PathBuf::from(format!("/d/log.{first:x}"));
         let mut bytes = format::header().to_vec();
         for (zxid, body) in zxids {
@@ -182,10 +185,10 @@ mod tests {
         }
         bytes.resize(bytes.len() + pad, 0);
         disk.create_new(&path).unwrap().write_all_at(&bytes, 0).unwrap();
-        LogFile { first: Zxid(first), path }
+        SegmentFile { first: Zxid(first), path }
     }
 
-    fn all(disk: &MemDisk, logs: &[LogFile]) -> Result<(Vec<i64>, Option<String>)> {
+    fn all(disk: &MemDisk, logs: &[SegmentFile]) -> Result<(Vec<i64>, Option<String>)> {
         let mut seen = Vec::new();
         let end = walk(disk, logs, Zxid::ZERO, &mut |step| {
             seen.push(step.entry.zxid.0);
@@ -201,14 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn repeats_are_visited_once_and_gaps_are_named() {
+    fn duplicates_are_visited_once_and_gaps_are_reported() {
         let d = disk();
         let a = segment(&d, 1, &[(1, 1), (2, 2), (2, 2), (3, 3), (2, 2), (3, 3)], 100);
         let b = segment(&d, 4, &[(4, 4), (Zxid::new(1, 1).0, 5)], 100);
         assert_eq!(all(&d, &[a.clone(), b]).unwrap(), (vec![1, 2, 3, 4, Zxid::new(1, 1).0], None));
         let c = segment(&d, 6, &[(6, 6)], 0);
         let e = all(&d, &[a.clone(), c]).unwrap_err();
-        assert!(e.what.contains("0x6 stands behind 0x3"), "{e}");
+        assert!(e.message.contains("0x6 stands behind 0x3"), "{e}");
         let gap = segment(&d, 8, &[(8, 8), (12, 12), (13, 13), (16, 16)], 0);
         for (base, whole) in
             [(0, false), (10, false), (11, false), (12, false), (15, true), (16, true), (40, true)]
@@ -222,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_end_is_said_and_a_hidden_record_is_damage() {
+    fn a_torn_end_is_a_notice_and_a_bad_record_in_the_middle_is_damage() {
         let d = disk();
         let log = segment(&d, 1, &[(1, 1), (2, 2), (3, 3)], 0);
         d.damage(&log.path, |f| f.truncate(130));
@@ -232,6 +235,6 @@ mod tests {
         let big = segment(&d, 9, &(9..60_000).map(|z| (z, 1)).collect::<Vec<_>>(), 0);
         d.damage(&big.path, |f| f[16 + 53 * 10 + 20] ^= 1);
         let e = all(&d, &[big]).unwrap_err();
-        assert_eq!(e.place.map(|p| p.offset), Some(16 + 53 * 10));
+        assert_eq!(e.location.map(|p| p.offset), Some(16 + 53 * 10));
     }
 }

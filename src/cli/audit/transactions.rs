@@ -4,18 +4,18 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use crate::cli::archive::walk::walk;
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::names::{self, Dirs};
 use crate::txn::{self, Txn, TxnHeader, kind};
-use crate::types::decision::{Operation, Recorded, RecordsOfZnode};
+use crate::types::decision::{Operation, ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::rfc3339;
 use crate::types::{SessionId, Zxid};
 
 /// Returns up to `most` of the newest changes to `znode` in the logs of `dirs`, newest first. The server may
 /// be running.
-pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<RecordsOfZnode, Fault> {
+pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRecords, CommandError> {
     let disk = RealDisk::new();
     let logs = names::logs(&disk, &dirs.log())?;
     // A member that received a snapshot from the leader has a gap in its logs before that snapshot. Using the
@@ -35,7 +35,7 @@ pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<RecordsOfZnode,
         changes.truncate(most);
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(RecordsOfZnode { newest: changes.into(), cut })
+    Ok(ZnodeAuditRecords { newest: changes.into(), truncated: cut })
 }
 
 /// Returns the operations that a transaction performs on `znode`, in order.
@@ -58,12 +58,12 @@ fn operations(txn: &Txn, znode: &str) -> Vec<Operation> {
     }
 }
 
-fn describe(header: &TxnHeader, operation: Operation) -> Recorded {
+fn describe(header: &TxnHeader, operation: Operation) -> ParsedAuditRecord {
     let who = match header.client_id {
         0 => "the server".to_owned(),
         id => format!("session {}", SessionId(id)),
     };
-    Recorded {
+    ParsedAuditRecord {
         time: rfc3339(header.time),
         who,
         address: "-".to_owned(),

@@ -15,7 +15,7 @@ use crate::audit::layout::escaped;
 use crate::audit::records::of_znode_in_all_files;
 use crate::cli::directories::DataArgs;
 use crate::config::EXIT_BAD_CONFIG;
-use crate::types::decision::{Recorded, RecordsOfZnode};
+use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,8 +26,7 @@ const NO_RECORD: &str = "these audit files contain no record of this znode. A wr
      client was connected to, so run this command on the other members too, or pass copies of their \
      audit files. Older records may also have been deleted by log rotation";
 
-const ADD_THE_LOG: &str =
-    "add --config ZOO_CFG to also read the transaction log, which has the writes of all members and \
+const ADD_THE_LOG: &str = "add --config ZOO_CFG to also read the transaction log, which has the writes of all members and \
      their zxids";
 
 /// Arguments of `oxkeeper audit znode`.
@@ -52,60 +51,60 @@ pub struct ZnodeArgs {
 pub fn run(args: &ZnodeArgs) -> i32 {
     let mut found = match audit_records(args) {
         Ok(found) => found,
-        Err(e) => return unreadable(&e),
+        Err(e) => return report_read_error(&e),
     };
     let hints = hints(args, &found);
     if args.data.is_given() {
         match args.data.dirs().and_then(|dirs| transactions::of_znode(&dirs, &args.path, args.most)) {
             Ok(logged) => add_transactions(&mut found, logged),
-            Err(e) => return unreadable(&e),
+            Err(e) => return report_read_error(&e),
         }
     }
     // The sort is stable, so records with the same millisecond keep their order from the file.
     found.newest.sort_by(|a, b| b.time.cmp(&a.time));
     let out = &mut io::stdout().lock();
     for record in found.newest.iter().take(args.most) {
-        let Recorded { time, who, address, operation, result, zxid } = record;
+        let ParsedAuditRecord { time, who, address, operation, result, zxid } = record;
         let zxid = zxid.as_deref().unwrap_or("-");
         if writeln!(out, "{time}\t{who}\t{address}\t{operation}\t{result}\t{zxid}").is_err() {
             return 0; // The reader has closed the pipe (`| head`).
         }
     }
-    if found.cut || found.newest.len() > args.most {
+    if found.truncated || found.newest.len() > args.most {
         eprintln!("there are older records: raise --most to see them");
     }
     hints.iter().for_each(|hint| eprintln!("{hint}"));
     0
 }
 
-fn audit_records(args: &ZnodeArgs) -> io::Result<RecordsOfZnode> {
-    let mut all = RecordsOfZnode::default();
+fn audit_records(args: &ZnodeArgs) -> io::Result<ZnodeAuditRecords> {
+    let mut all = ZnodeAuditRecords::default();
     for file in &args.files {
         let found = of_znode_in_all_files(file, &args.path, args.most)?;
         all.newest.extend(found.newest);
-        all.cut |= found.cut;
+        all.truncated |= found.truncated;
     }
     Ok(all)
 }
 
 /// Adds the logged transactions whose zxid does not already appear in an audit record.
-fn add_transactions(found: &mut RecordsOfZnode, logged: RecordsOfZnode) {
+fn add_transactions(found: &mut ZnodeAuditRecords, logged: ZnodeAuditRecords) {
     let named: HashSet<Option<String>> = found.newest.iter().map(|record| record.zxid.clone()).collect();
     found.newest.extend(logged.newest.into_iter().filter(|transaction| !named.contains(&transaction.zxid)));
-    found.cut |= logged.cut;
+    found.truncated |= logged.truncated;
 }
 
 /// Returns hints about information that the audit records may be missing, and where to find it.
-fn hints(args: &ZnodeArgs, audited: &RecordsOfZnode) -> Vec<String> {
+fn hints(args: &ZnodeArgs, audited: &ZnodeAuditRecords) -> Vec<String> {
     let mut hints = Vec::new();
-    if audited.newest.is_empty() && !audited.cut {
+    if audited.newest.is_empty() && !audited.truncated {
         hints.push(NO_RECORD.to_owned());
     }
     if !args.data.is_given() && audited.newest.iter().all(|record| record.zxid.is_none()) {
         hints.push(ADD_THE_LOG.to_owned());
     }
     if let Some(prefix) = sequential_prefix(&args.path)
-        && !audited.cut
+        && !audited.truncated
         && !audited.newest.iter().any(|record| record.operation.starts_with("create"))
     {
         let prefix = escaped(prefix, '\t');
@@ -123,7 +122,7 @@ fn sequential_prefix(path: &str) -> Option<&str> {
     number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)
 }
 
-fn unreadable(error: &impl std::fmt::Display) -> i32 {
+fn report_read_error(error: &impl std::fmt::Display) -> i32 {
     eprintln!("oxkeeper audit znode: {}", escaped(&error.to_string(), '\t'));
     EXIT_BAD_CONFIG
 }

@@ -8,54 +8,54 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::config::settings::IpStack;
-use crate::config::{Loaded, Place};
+use crate::config::{ConfigLocation, LoadedConfig};
 use crate::net::sockets::{Sockets, resolve};
 
 #[derive(Debug, PartialEq, Eq)]
-enum Problem {
+enum HostNameProblem {
     OnlyLoopback(IpAddr),
     FirstNotLocal(IpAddr),
     NoIpv4,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for HostNameProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Problem::OnlyLoopback(ip) => {
+            HostNameProblem::OnlyLoopback(ip) => {
                 write!(
                     f,
                     "resolves only to {ip} on this machine, so members on other machines cannot connect"
                 )
             }
-            Problem::FirstNotLocal(ip) => write!(
+            HostNameProblem::FirstNotLocal(ip) => write!(
                 f,
                 "resolves first to {ip}, which is not an address of this machine; ZooKeeper members connect only to \
                  the first address"
             ),
-            Problem::NoIpv4 => f.write_str(
+            HostNameProblem::NoIpv4 => f.write_str(
                 "has no IPv4 address, so this server listens on IPv6 despite java.net.preferIPv4Stack",
             ),
         }
     }
 }
 
-impl Problem {
+impl HostNameProblem {
     fn remedy(&self) -> &'static str {
         match self {
-            Problem::OnlyLoopback(_) => {
+            HostNameProblem::OnlyLoopback(_) => {
                 "map the name to the machine's real address in /etc/hosts, or set quorumListenOnAllIPs=true"
             }
-            Problem::FirstNotLocal(_) => {
+            HostNameProblem::FirstNotLocal(_) => {
                 "correct the host name, or set quorumListenOnAllIPs=true if that address is forwarded \
                  to this machine"
             }
-            Problem::NoIpv4 => "give the name an IPv4 address, or remove java.net.preferIPv4Stack",
+            HostNameProblem::NoIpv4 => "give the name an IPv4 address, or remove java.net.preferIPv4Stack",
         }
     }
 }
 
 /// Adds a warning for each host name of this member at which other members may be unable to reach it.
-pub fn check(loaded: &mut Loaded) {
+pub fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let quorum = &settings.quorum;
     let members = &quorum.ensemble.members;
@@ -65,8 +65,10 @@ pub fn check(loaded: &mut Loaded) {
     }
     let key = format!("server.{id}");
     let line = loaded.keys.iter().rfind(|line| line.key == key);
-    let place = line
-        .map_or_else(|| Place::whole("start"), |line| Place { source: line.source.clone(), line: line.line });
+    let place = line.map_or_else(
+        || ConfigLocation::whole("start"),
+        |line| ConfigLocation { source: line.source.clone(), line: line.line },
+    );
     for host in own.addresses.iter().map(|address| address.host.as_str()) {
         // An IP address is taken to be intentional. If all members have the same host name, the ensemble runs
         // on one machine, where a loopback address works.
@@ -90,15 +92,15 @@ pub fn check(loaded: &mut Loaded) {
 ///
 /// `resolved` contains all addresses of `host`, IPv4 first. `local` contains those that the server can listen
 /// on.
-fn problem(host: &str, resolved: &[IpAddr], local: &[IpAddr], stack: IpStack) -> Option<Problem> {
+fn problem(host: &str, resolved: &[IpAddr], local: &[IpAddr], stack: IpStack) -> Option<HostNameProblem> {
     let first = *resolved.first()?;
     // Debian and Ubuntu map the machine's own host name to 127.0.1.1 in `/etc/hosts`.
     if resolved.iter().all(IpAddr::is_loopback) && !host.starts_with("localhost") {
-        Some(Problem::OnlyLoopback(first))
+        Some(HostNameProblem::OnlyLoopback(first))
     } else if !local.contains(&first) {
-        Some(Problem::FirstNotLocal(first))
+        Some(HostNameProblem::FirstNotLocal(first))
     } else if stack == IpStack::PreferIpv4 && first.is_ipv6() {
-        Some(Problem::NoIpv4)
+        Some(HostNameProblem::NoIpv4)
     } else {
         None
     }
@@ -119,13 +121,13 @@ mod tests {
         let dual = |resolved: &[IpAddr], local: &[IpAddr]| problem("zk1", resolved, local, IpStack::Dual);
         assert_eq!(
             dual(&[DEBIAN_OWN_NAME], &[DEBIAN_OWN_NAME]),
-            Some(Problem::OnlyLoopback(DEBIAN_OWN_NAME))
+            Some(HostNameProblem::OnlyLoopback(DEBIAN_OWN_NAME))
         );
         assert_eq!(dual(&[DEBIAN_OWN_NAME, ipv4], &[DEBIAN_OWN_NAME, ipv4]), None);
-        assert_eq!(dual(&[ipv4, ipv6], &[ipv6]), Some(Problem::FirstNotLocal(ipv4)));
+        assert_eq!(dual(&[ipv4, ipv6], &[ipv6]), Some(HostNameProblem::FirstNotLocal(ipv4)));
         assert_eq!(dual(&[ipv4, ipv6], &[ipv4]), None);
         assert_eq!(dual(&[ipv6], &[ipv6]), None);
-        assert_eq!(problem("zk1", &[ipv6], &[ipv6], IpStack::PreferIpv4), Some(Problem::NoIpv4));
+        assert_eq!(problem("zk1", &[ipv6], &[ipv6], IpStack::PreferIpv4), Some(HostNameProblem::NoIpv4));
         assert_eq!(problem("localhost", &loopback, &loopback, IpStack::Dual), None);
     }
 }

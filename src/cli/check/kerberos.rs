@@ -5,16 +5,16 @@
 //! is duplicated here.
 
 use crate::auth::names::NamePolicy;
-use crate::config::{Loaded, Place, Settings};
+use crate::config::{ConfigLocation, LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::quorum;
 
 /// Maximum number of realms to report on.
-const MOST: usize = 32;
+const MAX_REALMS: usize = 32;
 
 /// Adds a note for each realm that appears in `krb5.conf`, in the name mapping rules or in
 /// `kerberos.allowedRealms`.
-pub fn realms(loaded: &mut Loaded) {
+pub fn report_realms(loaded: &mut LoadedConfig) {
     let Some(settings) = loaded.settings.as_ref().filter(|settings| accepts_kerberos(settings)) else {
         return;
     };
@@ -27,11 +27,11 @@ pub fn realms(loaded: &mut Loaded) {
             realms.push(realm);
         }
     }
-    let place = Place::whole("Kerberos");
-    for realm in realms.into_iter().take(MOST) {
-        loaded.findings.note(&place, "", told(&names, realm), "");
+    let place = ConfigLocation::whole("Kerberos");
+    for realm in realms.into_iter().take(MAX_REALMS) {
+        loaded.findings.note(&place, "", describe_realm(&names, realm), "");
     }
-    if names.takes_other_realms() {
+    if names.allows_other_realms() {
         let what = "users of any other realm that the KDC trusts can authenticate, and their id is the full \
              principal";
         loaded.findings.note(&place, "", what, "set kerberos.allowedRealms to reject them");
@@ -39,16 +39,16 @@ pub fn realms(loaded: &mut Loaded) {
 }
 
 /// Warns if members with the same configuration would reject this server's quorum authentication.
-pub fn members(loaded: &mut Loaded) {
+pub fn check_quorum_auth(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     // An unusable JAAS section, principal or keytab has already been reported as an error.
-    let Ok(Some(doubt)) = quorum::doubt(settings) else { return };
+    let Ok(Some(doubt)) = quorum::config_warning(settings) else { return };
     let file = settings.auth.login_config.as_deref().map(|file| file.display().to_string());
-    loaded.findings.warn(&Place::whole(file.as_deref().unwrap_or("JAAS")), "", doubt, "");
+    loaded.findings.warn(&ConfigLocation::whole(file.as_deref().unwrap_or("JAAS")), "", doubt, "");
 }
 
 /// Describes how users of `realm` are treated, using the principal `alice@<realm>` as an example.
-fn told(names: &NamePolicy, realm: &str) -> String {
+fn describe_realm(names: &NamePolicy, realm: &str) -> String {
     match names.id_of(&format!("alice@{realm}")) {
         Ok(id) => format!("users of {realm} can authenticate: alice@{realm} is sasl:{id} in ACLs"),
         Err(refusal) => format!("users of {realm} are refused: {}", refusal.detail),
@@ -64,15 +64,18 @@ pub fn accepts_kerberos(settings: &Settings) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::settings::Auth;
+    use crate::config::settings::AuthSettings;
 
     #[test]
-    fn each_realm_is_told_by_example() {
-        let told_of = |auth: &Auth, realm: &str| told(&NamePolicy::new(auth, Some("OWN")).unwrap(), realm);
-        let bare = Auth { kerberos_remove_realm_from_principal: true, ..Auth::default() };
+    fn each_realm_is_described_with_an_example_user() {
+        let told_of = |auth: &AuthSettings, realm: &str| {
+            describe_realm(&NamePolicy::new(auth, Some("OWN")).unwrap(), realm)
+        };
+        let bare = AuthSettings { kerberos_remove_realm_from_principal: true, ..AuthSettings::default() };
         assert_eq!(told_of(&bare, "OWN"), "users of OWN log in: alice@OWN is sasl:alice in ACLs");
         assert_eq!(told_of(&bare, "FAR"), "users of FAR log in: alice@FAR is sasl:alice@FAR in ACLs");
-        let listed = Auth { kerberos_allowed_realms: vec!["OWN".to_owned()], ..Auth::default() };
+        let listed =
+            AuthSettings { kerberos_allowed_realms: vec!["OWN".to_owned()], ..AuthSettings::default() };
         assert_eq!(told_of(&listed, "FAR"), "users of FAR are refused: kerberos.allowedRealms is OWN");
     }
 }

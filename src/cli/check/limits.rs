@@ -4,9 +4,9 @@
 //! client. A rule is therefore reported only if the form of its id rules out every principal.
 
 use crate::auth::names::NamePolicy;
-use crate::config::fair_share::Subject;
+use crate::config::fair_share::LimitSubject;
 use crate::config::settings::ClientAuth;
-use crate::config::{Loaded, Place, Settings};
+use crate::config::{ConfigLocation, LoadedConfig, Settings};
 use crate::kerberos::krb5_conf::Krb5Conf;
 
 use super::kerberos::accepts_kerberos;
@@ -25,26 +25,31 @@ impl Mismatch {
 }
 
 /// Adds a warning for each rule that can never apply to a client.
-pub fn check(loaded: &mut Loaded) {
+pub fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let conf = Krb5Conf::of_process();
     // Invalid mapping rules have already been reported as an error.
     let Ok(names) = NamePolicy::new(&settings.auth, conf.default_realm()) else { return };
     for limit in &settings.fair_share {
         let found = match &limit.subject {
-            Subject::Who(who) => unavailable_scheme(settings, who.scheme())
+            LimitSubject::Identity(who) => unavailable_scheme(settings, who.scheme())
                 .or_else(|| impossible_id(settings, &names, who.scheme(), who.id().reveal())),
-            Subject::Each(scheme) => unavailable_scheme(settings, scheme),
-            Subject::Path(_) => None,
+            LimitSubject::EachIdentity(scheme) => unavailable_scheme(settings, scheme),
+            LimitSubject::Path(_) => None,
         };
         let Some(Mismatch { reason, remedy }) = found else { continue };
         let key = format!("limit.{}.who", limit.name);
         // Search from the end, because the last occurrence of a key is the one in effect.
         let place = match loaded.keys.iter().rfind(|report| report.key.ends_with(&key)) {
-            Some(report) => Place { source: report.source.clone(), line: report.line },
-            None => Place::whole("limits"),
+            Some(report) => ConfigLocation { source: report.source.clone(), line: report.line },
+            None => ConfigLocation::whole("limits"),
         };
-        loaded.findings.warn(&place, &key, format!("this limit does not apply to any client: {reason}"), remedy);
+        loaded.findings.warn(
+            &place,
+            &key,
+            format!("this limit does not apply to any client: {reason}"),
+            remedy,
+        );
     }
 }
 
@@ -70,9 +75,10 @@ fn unavailable_scheme(settings: &Settings, scheme: &str) -> Option<Mismatch> {
 /// Returns a mismatch if no client of `scheme` can have the id `id`.
 fn impossible_id(settings: &Settings, names: &NamePolicy, scheme: &str, id: &str) -> Option<Mismatch> {
     match scheme {
-        "digest" if !id.contains(':') => {
-            Some(Mismatch::new("a digest id must include the password hash", "write digest:user:hash, as in an ACL"))
-        }
+        "digest" if !id.contains(':') => Some(Mismatch::new(
+            "a digest id must include the password hash",
+            "write digest:user:hash, as in an ACL",
+        )),
         "sasl" => impossible_sasl_id(settings, names, id),
         _ => None,
     }
@@ -93,7 +99,10 @@ fn impossible_sasl_id(settings: &Settings, names: &NamePolicy, id: &str) -> Opti
         return None;
     }
     if !accepts_kerberos(settings) {
-        return Some(Mismatch::new("the JAAS file has no such user", "use one of the users in the JAAS file"));
+        return Some(Mismatch::new(
+            "the JAAS file has no such user",
+            "use one of the users in the JAAS file",
+        ));
     }
     // Treat the id as a principal, adding a realm if it has none, and see which id the server would map it
     // to.

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use crate::client::HostPort;
 use crate::config::Settings;
-use crate::config::quorum::{Ensemble, Member};
+use crate::config::quorum::{ConfiguredMember, Ensemble};
 
 /// Whether a connection to a client port uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Transport {
 impl Transport {
     /// Chooses TLS if the configuration has only a secure port, or if every address in `servers` uses the
     /// secure port.
-    pub(super) fn of(settings: &Settings, servers: &[HostPort]) -> Transport {
+    pub(super) fn infer(settings: &Settings, servers: &[HostPort]) -> Transport {
         let Some(secure) = settings.client.secure_client_port else { return Transport::Plain };
         let names_secure_port = !servers.is_empty() && servers.iter().all(|server| server.port == secure);
         if settings.client.client_port.is_none() || names_secure_port {
@@ -48,12 +48,12 @@ fn is_wildcard(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
-fn host_of(member: &Member) -> Option<&str> {
+fn host_of(member: &ConfiguredMember) -> Option<&str> {
     member.addresses.first().map(|address| address.host.as_str())
 }
 
 /// Returns the client address of the local member.
-fn own(settings: &Settings, transport: Transport) -> Option<HostPort> {
+fn local_address(settings: &Settings, transport: Transport) -> Option<HostPort> {
     let (port, bound) = transport.listener(settings)?;
     let bound = bound.filter(|host| !is_wildcard(host));
     let line = settings.quorum.my_id.and_then(|id| settings.quorum.ensemble.members.get(&id));
@@ -76,13 +76,13 @@ pub fn member_addresses(
     transport: Transport,
     usual_port: Option<u16>,
 ) -> BTreeMap<u64, HostPort> {
-    let own = settings.and_then(|settings| own(settings, transport));
+    let own = settings.and_then(|settings| local_address(settings, transport));
     let my_id = settings.and_then(|settings| settings.quorum.my_id);
     let usual_port = usual_port.or(own.as_ref().map(|own| own.port));
     let listener = settings.and_then(|settings| transport.listener(settings));
     let listens_everywhere =
         listener.is_some_and(|(port, bound)| Some(port) == usual_port && bound.is_none_or(is_wildcard));
-    let address_of = |id: u64, member: &Member| {
+    let address_of = |id: u64, member: &ConfiguredMember| {
         if Some(id) == my_id && own.is_some() {
             return own.clone();
         }
@@ -102,8 +102,8 @@ pub fn member_addresses(
 }
 
 /// Returns the address of the local member, followed by the known addresses of the other members.
-pub(super) fn all(settings: &Settings, transport: Transport) -> Vec<HostPort> {
-    let own = own(settings, transport);
+pub(super) fn all_addresses(settings: &Settings, transport: Transport) -> Vec<HostPort> {
+    let own = local_address(settings, transport);
     let members = member_addresses(&settings.quorum.ensemble, Some(settings), transport, None);
     let others = members.into_values().filter(|address| Some(address) != own.as_ref());
     own.clone().into_iter().chain(others).collect()
@@ -112,7 +112,7 @@ pub(super) fn all(settings: &Settings, transport: Transport) -> Vec<HostPort> {
 /// Returns the id of the member that accepts clients at `address`, if the server lines identify one.
 pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
     let is_host = |host: &str| host.eq_ignore_ascii_case(&address.host);
-    let on_host: Vec<(&u64, &Member)> = ensemble
+    let on_host: Vec<(&u64, &ConfiguredMember)> = ensemble
         .members
         .iter()
         .filter(|(_, member)| {
@@ -124,6 +124,7 @@ pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
         return Some(**id);
     }
     // If several members share the host, only a client port in the server line can distinguish them.
-    let has_port = |member: &Member| member.client.as_ref().is_some_and(|client| client.port == address.port);
+    let has_port =
+        |member: &ConfiguredMember| member.client.as_ref().is_some_and(|client| client.port == address.port);
     on_host.into_iter().find(|(_, member)| has_port(member)).map(|(id, _)| *id)
 }

@@ -7,9 +7,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::client::{ClientError, LoginOptions};
-use crate::config::jaas::Section;
+use crate::config::jaas::JaasSection;
 use crate::config::{Secret, Settings};
-use crate::kerberos::initiator::Outward;
+use crate::kerberos::initiator::InitiatorConfig;
 use crate::kerberos::{keytab, keytab_of};
 
 const JAAS_FILE: &str = "java.security.auth.login.config";
@@ -17,14 +17,14 @@ const SERVICE: &str = "zookeeper.sasl.client.username";
 const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
 
 /// Returns the SASL credentials for a session, or `None` if the session should not use SASL.
-pub(super) fn outward(
+pub(super) fn sasl_credentials(
     given: &LoginOptions,
     settings: Option<&Settings>,
-) -> Result<Option<Outward>, ClientError> {
+) -> Result<Option<InitiatorConfig>, ClientError> {
     let read = |path: &Path| std::fs::read(path);
     let Some(settings) = settings else { return given.outward(&read) };
     let mut login = given.clone();
-    let identity = ServerIdentity::of(settings);
+    let identity = ServerIdentity::from_settings(settings);
     // The server's service name need not be `zookeeper`, and the client must request a ticket for the right
     // one.
     if let Some(identity) = &identity {
@@ -39,7 +39,7 @@ pub(super) fn outward(
     let has_client_section = settings.jaas.as_ref().is_some_and(|jaas| jaas.section("Client").is_some());
     match (&settings.auth.login_config, &identity) {
         (Some(file), _) if has_client_section => set_default(&mut login, JAAS_FILE, &file.to_string_lossy()),
-        (_, Some(identity)) => identity.lend(&mut login, settings),
+        (_, Some(identity)) => identity.apply_to(&mut login, settings),
         (_, None) => {}
     }
     login.outward(&read)
@@ -63,10 +63,10 @@ struct ServerIdentity {
 }
 
 impl ServerIdentity {
-    fn of(settings: &Settings) -> Option<ServerIdentity> {
+    fn from_settings(settings: &Settings) -> Option<ServerIdentity> {
         let auth = &settings.auth;
         let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig));
-        let (keytab, principal) = match section.and_then(Section::kerberos) {
+        let (keytab, principal) = match section.and_then(JaasSection::kerberos) {
             Some(module) => (keytab_of(&module)?, module.principal),
             None => (auth.kerberos_keytab.clone()?, auth.kerberos_principal.clone()),
         };
@@ -82,13 +82,14 @@ impl ServerIdentity {
     /// or it has no matching key.
     fn readable_principal(&self) -> Option<String> {
         let keytab = keytab::read(&self.keytab).ok()?;
-        let entry = keytab.named(&self.principal).or_else(|| keytab.of_service(self.service()).next())?;
+        let entry =
+            keytab.find_principal(&self.principal).or_else(|| keytab.of_service(self.service()).next())?;
         Some(entry.principal())
     }
 
     /// Configures `login` to authenticate as the server, or with the user's own tickets if the keytab is not
     /// readable.
-    fn lend(&self, login: &mut LoginOptions, settings: &Settings) {
+    fn apply_to(&self, login: &mut LoginOptions, settings: &Settings) {
         let Some(principal) = self.readable_principal() else {
             login.kerberos = true;
             return;

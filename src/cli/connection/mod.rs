@@ -84,7 +84,11 @@ impl ConnectionArgs {
     /// # Errors
     ///
     /// Fails in the same cases as [`ConnectionConfig::load`].
-    pub fn resolve(&self, config: Option<&Path>, properties: &[String]) -> Result<Connection, ClientError> {
+    pub fn resolve(
+        &self,
+        config: Option<&Path>,
+        properties: &[String],
+    ) -> Result<ConnectionConfig, ClientError> {
         self.with_settings(None, properties).load(config)
     }
 
@@ -95,7 +99,7 @@ impl ConnectionArgs {
 
     /// Like [`ConnectionArgs::resolve`], but for a command that has already loaded the configuration and
     /// selected `krb5.conf`.
-    pub fn with_settings(&self, settings: Option<Settings>, properties: &[String]) -> Connection {
+    pub fn with_settings(&self, settings: Option<Settings>, properties: &[String]) -> ConnectionConfig {
         let login = LoginOptions {
             kerberos: self.kerberos,
             keytab: self.keytab.clone(),
@@ -111,14 +115,14 @@ impl ConnectionArgs {
                 .collect(),
         };
         let connection =
-            Connection::new(self.server.clone(), self.tls.clone(), login, self.auth_file.clone());
-        Connection { settings, ..connection }
+            ConnectionConfig::new(self.server.clone(), self.tls.clone(), login, self.auth_file.clone());
+        ConnectionConfig { settings, ..connection }
     }
 }
 
 /// The addresses, TLS settings and credentials needed to connect to the servers.
 #[derive(Debug, Clone)]
-pub struct Connection {
+pub struct ConnectionConfig {
     server: Option<String>,
     tls: TlsArgs,
     login: LoginOptions,
@@ -126,15 +130,15 @@ pub struct Connection {
     settings: Option<Settings>,
 }
 
-impl Connection {
+impl ConnectionConfig {
     /// Creates a configuration without a `zoo.cfg`, for a command that parses its own arguments.
     pub fn new(
         server: Option<String>,
         tls: TlsArgs,
         login: LoginOptions,
         auth_file: Option<PathBuf>,
-    ) -> Connection {
-        Connection { server, tls, login, auth_file, settings: None }
+    ) -> ConnectionConfig {
+        ConnectionConfig { server, tls, login, auth_file, settings: None }
     }
 
     /// Loads the `zoo.cfg` at `config`, and selects the `krb5.conf` given by the property
@@ -146,7 +150,7 @@ impl Connection {
     /// # Errors
     ///
     /// Fails if the configuration is invalid or `krb5.conf` cannot be selected.
-    pub fn load(mut self, config: Option<&Path>) -> Result<Connection, ClientError> {
+    pub fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
         self.settings = config.map(read_settings).transpose()?;
         let configured = self.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
         if let Some(path) = self.login.property("java.security.krb5.conf").map(Path::new).or(configured) {
@@ -176,7 +180,7 @@ impl Connection {
             return server.clone();
         }
         let transport = self.transport(&[]);
-        let configured = self.settings.as_ref().map(|settings| addresses::all(settings, transport));
+        let configured = self.settings.as_ref().map(|settings| addresses::all_addresses(settings, transport));
         match configured.filter(|servers| !servers.is_empty()) {
             Some(servers) => join(&servers),
             None => format!("localhost:{DEFAULT_PORT}"),
@@ -189,7 +193,7 @@ impl Connection {
         match (self.tls.requested().or(property), &self.settings) {
             (Some(true), _) => Transport::Tls,
             (Some(false), _) | (None, None) => Transport::Plain,
-            (None, Some(settings)) => Transport::of(settings, servers),
+            (None, Some(settings)) => Transport::infer(settings, servers),
         }
     }
 
@@ -202,7 +206,7 @@ impl Connection {
         match transport {
             Transport::Plain => Ok(Arc::new(Tcp)),
             Transport::Tls => {
-                let side = self.tls.side(&self.login, self.settings.as_ref())?;
+                let side = self.tls.client_settings(&self.login, self.settings.as_ref())?;
                 Ok(Arc::new(TlsConnector::new(&side)?.0))
             }
         }
@@ -219,7 +223,7 @@ impl Connection {
         // Do not shuffle a list that comes from `zoo.cfg`: it starts with the local member, which is the most
         // likely to be reachable.
         config.shuffle = self.server.is_some() || self.settings.is_none();
-        let outward = credentials::outward(&self.login, self.settings.as_ref())?;
+        let outward = credentials::sasl_credentials(&self.login, self.settings.as_ref())?;
         config.sasl = outward.map(|outward| Arc::new(OutwardSasl::new(outward)) as Arc<_>);
         Ok(config)
     }
@@ -234,7 +238,9 @@ impl Connection {
         let wrong = |what: &dyn std::fmt::Display| ClientError::Config(format!("{}: {what}", file.display()));
         let text = Secret::new(std::fs::read_to_string(file).map_err(|error| wrong(&error))?);
         let (scheme, auth) =
-            text.reveal().trim_end().split_once(':').ok_or_else(|| wrong(&"expected the form scheme:credentials, such as digest:user:password"))?;
+            text.reveal().trim_end().split_once(':').ok_or_else(|| {
+                wrong(&"expected the form scheme:credentials, such as digest:user:password")
+            })?;
         Ok(Some((scheme.to_owned(), Secret::new(auth))))
     }
 

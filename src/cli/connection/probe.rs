@@ -17,23 +17,23 @@ use std::time::{Duration, Instant};
 
 use serde::{Serialize, Serializer};
 
-use super::Connection;
+use super::ConnectionConfig;
 use crate::client::{ClientError, Connector, HostPort, four_letter_word_by, pairs, plain};
 use crate::config::quorum::Ensemble;
-use crate::config::{Findings, Place};
+use crate::config::{ConfigLocation, Findings};
 use crate::error::Code;
 use crate::types::Zxid;
 
 /// The reason why a server did not report its role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Trouble {
+pub enum ProbeFailure {
     #[error("does not answer: {0}")]
     Unreachable(String),
     #[error("is running but not serving requests")]
     NotServing,
 }
 
-impl Serialize for Trouble {
+impl Serialize for ProbeFailure {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -41,7 +41,7 @@ impl Serialize for Trouble {
 
 /// One server's replies to the four-letter words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Probe {
+pub struct ProbeResult {
     /// The address that was queried.
     pub server: String,
     /// The fields of the `srvr` reply by name. Empty if the server is not serving requests.
@@ -52,10 +52,10 @@ pub struct Probe {
     pub mntr: BTreeMap<String, String>,
     /// Set if the server is unreachable or is not serving requests.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<ProbeFailure>,
 }
 
-impl Probe {
+impl ProbeResult {
     /// Returns the `Mode` field of `srvr`, or an empty string if the server is not serving requests.
     pub fn mode(&self) -> &str {
         self.srvr.get("Mode").map_or("", String::as_str)
@@ -99,18 +99,18 @@ impl Prober {
     }
 
     /// Sends `srvr` to each server. The results are in the same order as `servers`.
-    pub fn roles(&self, servers: &[HostPort]) -> Vec<Probe> {
+    pub fn roles(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
         let answers = self.ask_all(servers, "srvr");
-        servers.iter().zip(answers).map(|(server, answer)| of_srvr(server, answer)).collect()
+        servers.iter().zip(answers).map(|(server, answer)| parse_srvr_reply(server, answer)).collect()
     }
 
     /// Like [`Prober::roles`], but also sends `conf` and `mntr` to the servers that are reachable.
-    pub fn details(&self, servers: &[HostPort]) -> Vec<Probe> {
+    pub fn details(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
         let mut probes = self.roles(servers);
-        let (running, addresses): (Vec<&mut Probe>, Vec<HostPort>) = probes
+        let (running, addresses): (Vec<&mut ProbeResult>, Vec<HostPort>) = probes
             .iter_mut()
             .zip(servers.iter().cloned())
-            .filter(|(probe, _)| !matches!(probe.trouble, Some(Trouble::Unreachable(_))))
+            .filter(|(probe, _)| !matches!(probe.trouble, Some(ProbeFailure::Unreachable(_))))
             .unzip();
         let answers = self.ask_all(&addresses, "conf").into_iter().zip(self.ask_all(&addresses, "mntr"));
         for (probe, (conf, mntr)) in running.into_iter().zip(answers) {
@@ -153,12 +153,12 @@ impl Prober {
     }
 }
 
-fn of_srvr(server: &HostPort, answer: io::Result<String>) -> Probe {
-    let mut probe = Probe { server: server.to_string(), ..Probe::default() };
-    let unreachable = |why: &str| Some(Trouble::Unreachable(why.to_owned()));
+fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResult {
+    let mut probe = ProbeResult { server: server.to_string(), ..ProbeResult::default() };
+    let unreachable = |why: &str| Some(ProbeFailure::Unreachable(why.to_owned()));
     probe.trouble = match answer {
         Err(error) => unreachable(&error.to_string()),
-        Ok(text) if text.contains("not currently serving") => Some(Trouble::NotServing),
+        Ok(text) if text.contains("not currently serving") => Some(ProbeFailure::NotServing),
         Ok(text) if text.contains("Mode: ") => {
             probe.srvr = pairs(&text, ": ");
             None
@@ -174,7 +174,7 @@ fn of_srvr(server: &HostPort, answer: io::Result<String>) -> Probe {
 /// # Errors
 ///
 /// Returns a message that says why the znode could not be read or parsed.
-pub fn read_members(connection: &Connection, servers: &str) -> Result<Option<Ensemble>, String> {
+pub fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
     let read = || -> Result<Vec<u8>, ClientError> {
         let session = connection.open(servers)?;
         let answer = session.wait(session.client().config(false));
@@ -198,7 +198,7 @@ pub fn parse_members(text: &str) -> Result<Ensemble, String> {
 }
 
 fn read_ensemble<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Ensemble, String> {
-    let place = Place::whole("znode /zookeeper/config");
+    let place = ConfigLocation::whole("znode /zookeeper/config");
     let entries: Vec<(&str, &str)> = entries.collect();
     let mut findings = Findings::default();
     let ensemble =

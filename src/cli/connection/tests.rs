@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use super::probe::{Prober, Trouble, parse_members};
+use super::probe::{ProbeFailure, Prober, parse_members};
 use super::*;
 use crate::config::settings::ClientAuth;
 
@@ -17,7 +17,7 @@ fn settings(members: &str, plain: Option<u16>, secure: Option<u16>) -> Settings 
     settings
 }
 
-fn connection(options: &[&str], settings: &Settings) -> Connection {
+fn connection(options: &[&str], settings: &Settings) -> ConnectionConfig {
     let command = ConnectionArgs::augment_args(clap::Command::new("test").no_binary_name(true));
     let args: ConnectionArgs =
         clap::FromArgMatches::from_arg_matches(&command.get_matches_from(options)).unwrap();
@@ -60,7 +60,7 @@ fn the_servers_key_is_presented_only_where_a_certificate_is_required() {
     settings.tls.quorum.trust_store.location = Some("/ca.pem".into());
     let stores = |options: &[&str], settings: &Settings| {
         let connection = connection(options, settings);
-        let side = connection.tls.side(&connection.login, Some(settings)).unwrap();
+        let side = connection.tls.client_settings(&connection.login, Some(settings)).unwrap();
         (side.trust_store.location, side.key_store.location)
     };
     assert_eq!(stores(&[], &settings), (Some("/ca.pem".into()), Some("/server.pem".into())));
@@ -71,7 +71,7 @@ fn the_servers_key_is_presented_only_where_a_certificate_is_required() {
 }
 
 #[test]
-fn tls_without_an_authority_is_an_error() {
+fn tls_without_a_trusted_ca_is_an_error() {
     let result = connection(&["--tls"], &settings(THREE, Some(2181), None)).client_config("zk1:2181");
     assert!(result.err().unwrap().to_string().contains("--tls-ca"));
 }
@@ -81,8 +81,9 @@ fn the_configuration_supplies_credentials_only_if_it_requires_them() {
     let mut settings = settings(THREE, Some(2181), None);
     settings.auth.kerberos_keytab = Some("/no/such.keytab".into());
     settings.auth.kerberos_principal = Some("zk".to_owned());
-    let outward =
-        |settings: &Settings| credentials::outward(&LoginOptions::default(), Some(settings)).unwrap();
+    let outward = |settings: &Settings| {
+        credentials::sasl_credentials(&LoginOptions::default(), Some(settings)).unwrap()
+    };
     assert!(outward(&settings).is_none());
     settings.auth.session_require_client_sasl_auth = true;
     assert_eq!(outward(&settings).unwrap().service.username, "zk");
@@ -97,5 +98,8 @@ fn silent_servers_time_out() {
     let probes =
         Prober::new(Arc::new(Tcp), Duration::from_millis(200)).details(&servers(&addresses.join(",")));
     assert_eq!(probes.len(), 3);
-    assert!(probes.iter().all(|probe| matches!(probe.trouble, Some(Trouble::Unreachable(_)))), "{probes:?}");
+    assert!(
+        probes.iter().all(|probe| matches!(probe.trouble, Some(ProbeFailure::Unreachable(_)))),
+        "{probes:?}"
+    );
 }

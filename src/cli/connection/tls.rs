@@ -7,7 +7,7 @@ use clap::Args;
 use super::HEADING;
 use crate::client::{ClientError, LoginOptions};
 use crate::config::Settings;
-use crate::config::settings::{ClientAuth, Store, TlsSide};
+use crate::config::settings::{ClientAuth, TlsSide, TlsStoreSettings};
 
 /// Options that enable TLS and select its files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -58,21 +58,22 @@ impl TlsArgs {
     ///
     /// If any `zookeeper.ssl.*` property is set, the TLS settings in `zoo.cfg` are ignored entirely. In
     /// either case, `--tls-ca` and `--tls-cert` override the corresponding store.
-    pub(super) fn side(
+    pub(super) fn client_settings(
         &self,
         login: &LoginOptions,
         settings: Option<&Settings>,
     ) -> Result<TlsSide, ClientError> {
         let has_properties = login.properties.keys().any(|name| name.starts_with("zookeeper.ssl."));
         let mut side = match settings.filter(|_| !has_properties) {
-            Some(settings) => of_server(settings),
-            None => TlsSide::of_properties("ssl.", &|name| login.property(name).map(str::to_owned))
+            Some(settings) => from_server_settings(settings),
+            None => TlsSide::from_properties("ssl.", &|name| login.property(name).map(str::to_owned))
                 .map_err(ClientError::Config)?,
         };
         for (file, store) in [(&self.tls_ca, &mut side.trust_store), (&self.tls_cert, &mut side.key_store)] {
             if file.is_some() {
                 let password_path = self.tls_password_file.clone();
-                *store = Store { location: file.clone(), password_path, ..Store::default() };
+                *store =
+                    TlsStoreSettings { location: file.clone(), password_path, ..TlsStoreSettings::default() };
             }
         }
         if side.trust_store.location.is_none() {
@@ -87,7 +88,7 @@ impl TlsArgs {
 }
 
 /// Derives a client's TLS settings from those of a server.
-fn of_server(settings: &Settings) -> TlsSide {
+fn from_server_settings(settings: &Settings) -> TlsSide {
     let mut side = settings.tls.client.clone();
     if side.trust_store.location.is_none() {
         side.trust_store = settings.tls.quorum.trust_store.clone();
@@ -97,7 +98,7 @@ fn of_server(settings: &Settings) -> TlsSide {
     let enforces_x509 = settings.auth.enforce_auth_enabled
         && settings.auth.enforce_auth_schemes.iter().any(|scheme| scheme == "x509");
     if side.client_auth != ClientAuth::Need && !enforces_x509 {
-        side.key_store = Store::default();
+        side.key_store = TlsStoreSettings::default();
     }
     side
 }

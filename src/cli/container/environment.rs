@@ -3,82 +3,82 @@
 //!
 //! This module only produces text. The `setup` module writes the files.
 
-use super::layout::Image;
+use super::layout::ImageFlavor;
 use super::members::server_lines;
-use super::report::{SetupError, Warning};
-use super::variables::{Variables, one_line};
+use super::report::{ContainerError, ContainerWarning};
+use super::variables::{ContainerEnv, one_line};
 use crate::config::shell::unquote;
 
 /// How the value of a variable is parsed.
 #[derive(Clone, Copy)]
-enum Kind {
+enum ValueKind {
     Text,
     Boolean,
     Secret,
 }
 
 /// A `zoo.cfg` key, the variables that set it, and its default in each image.
-struct Key {
+struct KeyMapping {
     name: &'static str,
-    kind: Kind,
+    kind: ValueKind,
     /// The variables in order of precedence: the first one that is set is used.
     variables: &'static [&'static str],
     official_default: Option<&'static str>,
     bitnami_default: Option<&'static str>,
 }
 
-const fn text(name: &'static str, variables: &'static [&'static str]) -> Key {
-    Key { name, kind: Kind::Text, variables, official_default: None, bitnami_default: None }
+const fn text(name: &'static str, variables: &'static [&'static str]) -> KeyMapping {
+    KeyMapping { name, kind: ValueKind::Text, variables, official_default: None, bitnami_default: None }
 }
 
-const fn boolean(name: &'static str, variables: &'static [&'static str]) -> Key {
-    Key { kind: Kind::Boolean, ..text(name, variables) }
+const fn boolean(name: &'static str, variables: &'static [&'static str]) -> KeyMapping {
+    KeyMapping { kind: ValueKind::Boolean, ..text(name, variables) }
 }
 
-const fn secret(name: &'static str, variables: &'static [&'static str]) -> Key {
-    Key { kind: Kind::Secret, ..text(name, variables) }
+const fn secret(name: &'static str, variables: &'static [&'static str]) -> KeyMapping {
+    KeyMapping { kind: ValueKind::Secret, ..text(name, variables) }
 }
 
 /// A key that always has `value` and that no variable changes.
-const fn fixed(name: &'static str, value: &'static str) -> Key {
+const fn fixed(name: &'static str, value: &'static str) -> KeyMapping {
     text(name, &[]).both(value)
 }
 
-impl Key {
-    const fn official(self, default: &'static str) -> Key {
-        Key { official_default: Some(default), ..self }
+impl KeyMapping {
+    const fn official(self, default: &'static str) -> KeyMapping {
+        KeyMapping { official_default: Some(default), ..self }
     }
 
-    const fn bitnami(self, default: &'static str) -> Key {
-        Key { bitnami_default: Some(default), ..self }
+    const fn bitnami(self, default: &'static str) -> KeyMapping {
+        KeyMapping { bitnami_default: Some(default), ..self }
     }
 
-    const fn both(self, default: &'static str) -> Key {
+    const fn both(self, default: &'static str) -> KeyMapping {
         self.official(default).bitnami(default)
     }
 
     /// Returns the value from the variables or else the default for `image`. `None` means that the key is
     /// omitted.
-    fn value(&self, variables: &Variables, image: Image) -> Result<Option<String>, SetupError> {
+    fn value(&self, variables: &ContainerEnv, image: ImageFlavor) -> Result<Option<String>, ContainerError> {
         for name in self.variables {
             let value = match self.kind {
-                Kind::Text => variables.text(name)?,
-                Kind::Boolean => variables.boolean(name)?.map(|value| value.to_string()),
-                Kind::Secret => variables.secret(name)?,
+                ValueKind::Text => variables.text(name)?,
+                ValueKind::Boolean => variables.boolean(name)?.map(|value| value.to_string()),
+                ValueKind::Secret => variables.secret(name)?,
             };
             if value.is_some() {
                 return Ok(value);
             }
         }
         let default = match image {
-            Image::Official => self.official_default,
-            Image::Bitnami => self.bitnami_default,
+            ImageFlavor::Official => self.official_default,
+            ImageFlavor::Bitnami => self.bitnami_default,
         };
         Ok(default.map(str::to_owned))
     }
 }
 
-const KEYS: &[Key] = &[
+const KEYS: &[KeyMapping] = &[
     text("tickTime", &["ZOO_TICK_TIME"]).both("2000"),
     text("initLimit", &["ZOO_INIT_LIMIT"]).official("5").bitnami("10"),
     text("syncLimit", &["ZOO_SYNC_LIMIT"]).official("2").bitnami("5"),
@@ -106,7 +106,7 @@ const KEYS: &[Key] = &[
 ];
 
 /// Variables that enable a feature, each with the keys that are written only if the feature is enabled.
-const FEATURES: &[(&str, &[Key])] = &[
+const FEATURES: &[(&str, &[KeyMapping])] = &[
     (
         "ZOO_TLS_CLIENT_ENABLE",
         &[
@@ -165,8 +165,8 @@ const FEATURES: &[(&str, &[Key])] = &[
 ];
 
 /// Returns the contents of `zoo.cfg`, without the keys for the data directories and the JAAS file.
-pub fn zoo_cfg(variables: &Variables, image: Image) -> Result<String, SetupError> {
-    let mut keys: Vec<&Key> = KEYS.iter().collect();
+pub fn zoo_cfg(variables: &ContainerEnv, image: ImageFlavor) -> Result<String, ContainerError> {
+    let mut keys: Vec<&KeyMapping> = KEYS.iter().collect();
     for (switch, of_feature) in FEATURES {
         if variables.is_enabled(switch)? {
             keys.extend(*of_feature);
@@ -200,55 +200,55 @@ pub fn zoo_cfg(variables: &Variables, image: Image) -> Result<String, SetupError
 /// Whether a JAAS section lists the users that may authenticate (`Server`) or holds one user's credentials
 /// (`Client`).
 #[derive(Clone, Copy)]
-enum Side {
+enum SectionRole {
     Server,
     Client,
 }
 
 /// A section of the JAAS file, and the names of the variables that enable it and provide its users and
 /// passwords.
-struct Section {
+struct SectionMapping {
     name: &'static str,
-    side: Side,
+    side: SectionRole,
     switch: &'static str,
     users: &'static str,
     passwords: &'static str,
 }
 
-const SECTIONS: [Section; 4] = [
-    Section {
+const SECTIONS: [SectionMapping; 4] = [
+    SectionMapping {
         name: "Server",
-        side: Side::Server,
+        side: SectionRole::Server,
         switch: "ZOO_ENABLE_AUTH",
         users: "ZOO_SERVER_USERS",
         passwords: "ZOO_SERVER_PASSWORDS",
     },
-    Section {
+    SectionMapping {
         name: "Client",
-        side: Side::Client,
+        side: SectionRole::Client,
         switch: "ZOO_ENABLE_AUTH",
         users: "ZOO_CLIENT_USER",
         passwords: "ZOO_CLIENT_PASSWORD",
     },
-    Section {
+    SectionMapping {
         name: "QuorumServer",
-        side: Side::Server,
+        side: SectionRole::Server,
         switch: "ZOO_ENABLE_QUORUM_AUTH",
         users: "ZOO_QUORUM_SERVER_USERS",
         passwords: "ZOO_QUORUM_SERVER_PASSWORDS",
     },
-    Section {
+    SectionMapping {
         name: "QuorumLearner",
-        side: Side::Client,
+        side: SectionRole::Client,
         switch: "ZOO_ENABLE_QUORUM_AUTH",
         users: "ZOO_QUORUM_LEARNER_USER",
         passwords: "ZOO_QUORUM_LEARNER_PASSWORD",
     },
 ];
 
-impl Section {
+impl SectionMapping {
     /// Returns the options of the login module, or an empty string if the section has no user.
-    fn options(&self, variables: &Variables) -> Result<String, SetupError> {
+    fn options(&self, variables: &ContainerEnv) -> Result<String, ContainerError> {
         let written = variables.secret(self.users)?.unwrap_or_default();
         let users = unquote(&written);
         let passwords = variables.secret(self.passwords)?.unwrap_or_default();
@@ -256,12 +256,14 @@ impl Section {
         // that the operator quotes all values.
         let passwords = if users == written.trim() { &passwords } else { unquote(&passwords) };
         match self.side {
-            Side::Client if users.is_empty() => Ok(String::new()),
-            Side::Client => Ok(format!("\n  username={}\n  password={}", quoted(users), quoted(passwords))),
-            Side::Server if split(users).count() != split(passwords).count() => {
-                Err(SetupError::UnpairedUsers { users: self.users, passwords: self.passwords })
+            SectionRole::Client if users.is_empty() => Ok(String::new()),
+            SectionRole::Client => {
+                Ok(format!("\n  username={}\n  password={}", quoted(users), quoted(passwords)))
             }
-            Side::Server => {
+            SectionRole::Server if split(users).count() != split(passwords).count() => {
+                Err(ContainerError::UnpairedUsers { users: self.users, passwords: self.passwords })
+            }
+            SectionRole::Server => {
                 let option = |(user, password)| format!("\n  user_{user}={}", quoted(password));
                 Ok(split(users).zip(split(passwords)).map(option).collect())
             }
@@ -275,7 +277,7 @@ fn split(list: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the contents of the JAAS file for Bitnami's user and password variables, or `None` if they define
 /// no users.
-pub fn jaas(variables: &Variables) -> Result<Option<String>, SetupError> {
+pub fn jaas(variables: &ContainerEnv) -> Result<Option<String>, ContainerError> {
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let mut text = String::new();
     for section in &SECTIONS {
@@ -285,20 +287,21 @@ pub fn jaas(variables: &Variables) -> Result<Option<String>, SetupError> {
                 text.push_str(&format!("{} {{\n  {MODULE}{options};\n}};\n", section.name));
             }
         } else if matches!(variables.raw(section.users), Ok(Some(_))) {
-            variables.warn(Warning::UsersNotEnabled { users: section.users, switch: section.switch });
+            variables
+                .warn(ContainerWarning::UsersNotEnabled { users: section.users, switch: section.switch });
         }
     }
     if text.is_empty() {
         return Ok(None);
     }
     if variables.is_enabled("ZOO_FIPS_MODE")? {
-        return Err(SetupError::PasswordsInFipsMode);
+        return Err(ContainerError::PasswordsInFipsMode);
     }
     Ok(Some(text))
 }
 
 /// Returns whether a variable enables password authentication, either for clients or between members.
-pub fn enables_passwords(variables: &Variables) -> bool {
+pub fn enables_passwords(variables: &ContainerEnv) -> bool {
     SECTIONS.iter().any(|section| variables.is_enabled(section.switch).unwrap_or(false))
 }
 

@@ -9,12 +9,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use super::report::SetupError;
-use super::variables::Variables;
+use super::report::ContainerError;
+use super::variables::ContainerEnv;
 
 /// The image whose defaults apply. The variables of both images are accepted either way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Image {
+pub enum ImageFlavor {
     /// The official ZooKeeper image, which uses `/data`, `/datalog` and `/conf`.
     Official,
     /// The Bitnami image, which uses `/bitnami/zookeeper`.
@@ -23,8 +23,8 @@ pub enum Image {
 
 /// The data directories to write into a generated `zoo.cfg`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Layout {
-    pub image: Image,
+pub struct ContainerLayout {
+    pub image: ImageFlavor,
     pub data: PathBuf,
     pub data_log: Option<PathBuf>,
 }
@@ -48,7 +48,7 @@ impl Volumes {
 
     /// Chooses the data directories. Variables take precedence, then the location of existing data, then the
     /// mounted volumes.
-    pub fn layout(&self, variables: &Variables) -> Result<Layout, SetupError> {
+    pub fn layout(&self, variables: &ContainerEnv) -> Result<ContainerLayout, ContainerError> {
         let official_data = self.root.join("data");
         let official_log = self.root.join("datalog");
         let bitnami_data = self.root.join("bitnami/zookeeper/data");
@@ -56,17 +56,18 @@ impl Volumes {
         // directories. Keep using them, because switching to the volume would start such a container with an
         // empty tree.
         let stays = official_data.join("version-2").is_dir() && !bitnami_data.exists();
-        let image = if self.has_bitnami_volume() && !stays { Image::Bitnami } else { Image::Official };
+        let image =
+            if self.has_bitnami_volume() && !stays { ImageFlavor::Bitnami } else { ImageFlavor::Official };
         let data = variables.text("ZOO_DATA_DIR")?.map(PathBuf::from).unwrap_or(match image {
-            Image::Official => official_data,
-            Image::Bitnami => bitnami_data,
+            ImageFlavor::Official => official_data,
+            ImageFlavor::Bitnami => bitnami_data,
         });
         // For the same reason, keep using existing transaction logs in `/datalog`. A container that set only
         // `ZOO_DATA_DIR` wrote them there.
         let logs_stay = has_logs(&official_log) && data.join("version-2").is_dir() && !has_logs(&data);
-        let default_log = (image == Image::Official || logs_stay).then_some(official_log);
+        let default_log = (image == ImageFlavor::Official || logs_stay).then_some(official_log);
         let data_log = variables.text("ZOO_DATA_LOG_DIR")?.map(PathBuf::from).or(default_log);
-        Ok(Layout { image, data, data_log })
+        Ok(ContainerLayout { image, data, data_log })
     }
 
     /// Returns whether the Bitnami volume is mounted but `data` is outside it.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::layout::Image;
-use super::report::{SetupError, Warning};
-use super::variables::Variables;
+use super::layout::ImageFlavor;
+use super::report::{ContainerError, ContainerWarning};
+use super::variables::ContainerEnv;
 use crate::config::finding::clip;
 
 /// Returns the `zoo.cfg` lines for the members and the client port.
@@ -13,7 +13,7 @@ use crate::config::finding::clip;
 /// `ZOO_SERVERS` has two formats. The official image copies each word into `zoo.cfg` as a line, whatever its
 /// key. The Bitnami image expects a list of `host:port:port[:role][::id]`, and runs a standalone server if
 /// the list has only one entry.
-pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, SetupError> {
+pub fn server_lines(variables: &ContainerEnv, image: ImageFlavor) -> Result<Vec<String>, ContainerError> {
     let list = variables.list("ZOO_SERVERS")?;
     if list.contains('=') || list.starts_with("server.") {
         return Ok(list.split_whitespace().map(str::to_owned).collect());
@@ -23,8 +23,8 @@ pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, 
     let entries: Vec<&str> = list.split(is_separator).filter(|entry| !entry.is_empty()).collect();
     if entries.len() < 2 {
         return Ok(match image {
-            Image::Official => vec![format!("server.1=localhost:2888:3888;{port}")],
-            Image::Bitnami => vec![format!("clientPort={port}")],
+            ImageFlavor::Official => vec![format!("server.1=localhost:2888:3888;{port}")],
+            ImageFlavor::Bitnami => vec![format!("clientPort={port}")],
         });
     }
     let mut servers = BTreeMap::new();
@@ -33,20 +33,20 @@ pub fn server_lines(variables: &Variables, image: Image) -> Result<Vec<String>, 
         let with_id = entry.rsplit_once("::").and_then(|(address, id)| Some((address, id.parse().ok()?)));
         let (address, id) = with_id.unwrap_or((entry, position));
         if address.matches(':').count() < 2 {
-            return Err(SetupError::BadServer { entry: clip(entry) });
+            return Err(ContainerError::BadServer { entry: clip(entry) });
         }
         if servers.insert(id, address).is_some() {
-            return Err(SetupError::DuplicateServer { id });
+            return Err(ContainerError::DuplicateServer { id });
         }
     }
     Ok(servers.iter().map(|(id, address)| format!("server.{id}={address};{port}")).collect())
 }
 
 /// The id and host of each `server.N` line in a configuration.
-pub struct Members(Vec<(u64, String)>);
+pub struct MemberHosts(Vec<(u64, String)>);
 
-impl Members {
-    pub fn of(config: &BTreeMap<String, String>) -> Self {
+impl MemberHosts {
+    pub fn from_config(config: &BTreeMap<String, String>) -> Self {
         let member = |(key, address): (&String, &String)| {
             let id = key.strip_prefix("server.")?.parse().ok()?;
             let host = match address.strip_prefix('[') {
@@ -55,18 +55,18 @@ impl Members {
             };
             Some((id, normalize(host)))
         };
-        Members(config.iter().filter_map(member).collect())
+        MemberHosts(config.iter().filter_map(member).collect())
     }
 
     /// Returns this container's server id, from `ZOO_MY_ID` or `ZOO_SERVER_ID`, or else by matching
     /// `HOSTNAME` against the server lines.
-    pub fn own_id(&self, variables: &Variables) -> Result<Option<u64>, SetupError> {
+    pub fn own_id(&self, variables: &ContainerEnv) -> Result<Option<u64>, ContainerError> {
         for variable in ["ZOO_MY_ID", "ZOO_SERVER_ID"] {
             let Some(value) = variables.text(variable)? else { continue };
             match value.parse() {
                 Ok(id) => return Ok(Some(id)),
                 Err(_) if self.is_ensemble() => {
-                    return Err(SetupError::BadServerId { variable, value: clip(&value) });
+                    return Err(ContainerError::BadServerId { variable, value: clip(&value) });
                 }
                 // A standalone server does not use its id, so an invalid one is ignored.
                 Err(_) => {}
@@ -77,10 +77,10 @@ impl Members {
 
     /// Returns the id to write to a new `myid` file. Both images default to 1, and the first member of an
     /// existing deployment may rely on that.
-    pub fn own_id_or_default(&self, variables: &Variables) -> Result<u64, SetupError> {
+    pub fn own_id_or_default(&self, variables: &ContainerEnv) -> Result<u64, ContainerError> {
         let id = self.own_id(variables)?;
         if id.is_none() && self.is_ensemble() {
-            variables.warn(Warning::DefaultServerId);
+            variables.warn(ContainerWarning::DefaultServerId);
         }
         Ok(id.unwrap_or(1))
     }

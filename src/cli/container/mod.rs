@@ -13,12 +13,12 @@ mod variables;
 use std::path::{Path, PathBuf};
 
 use layout::Volumes;
-use report::SetupError;
+use report::ContainerError;
 use setup::{JAAS_FILE, JAAS_PROPERTY, config_directory, prepare};
-use variables::Variables;
+use variables::ContainerEnv;
 
 use super::configuration::ConfigArgs;
-use super::serve::{self, Additions, ServeArgs};
+use super::serve::{self, ContainerOverrides, ServeArgs};
 use super::{shell, status};
 use crate::config::EXIT_BAD_CONFIG;
 use crate::config::jaas::parse_jaas;
@@ -31,13 +31,13 @@ const COMMANDS: &str = "the available commands are zkServer.sh start-foreground 
 
 /// Runs the command that the container was started with, and returns the exit status.
 pub fn run(words: &[String]) -> i32 {
-    dispatch(words, Variables::of_process()).unwrap_or_else(|error| {
+    dispatch(words, ContainerEnv::of_process()).unwrap_or_else(|error| {
         eprintln!("oxkeeper container: {error}");
         EXIT_BAD_CONFIG
     })
 }
 
-fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
+fn dispatch(words: &[String], variables: ContainerEnv) -> Result<i32, ContainerError> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     // Manifests often refer to a script by its full path in the original image, so compare only the file
     // name.
@@ -53,16 +53,18 @@ fn dispatch(words: &[String], variables: Variables) -> Result<i32, SetupError> {
             serve(&config_file(&directory, file), variables)
         }
         (Some("zkServer.sh"), ["status", file @ ..]) if file.len() < 2 => {
-            Ok(status::of_server(config_file(&directory, file)))
+            Ok(status::run_for_config(config_file(&directory, file)))
         }
         (Some("zkCli.sh"), rest) => {
-            let login = client_login(&directory, &variables);
+            let login = client_jaas_flag(&directory, &variables);
             let words: Vec<String> =
                 login.into_iter().chain(rest.iter().map(|word| (*word).to_owned())).collect();
             Ok(shell::run(&words))
         }
         (Some("--help" | "-h"), []) => {
-            println!("The entry point of the container image. Without a command it starts the server; {COMMANDS}.");
+            println!(
+                "The entry point of the container image. Without a command it starts the server; {COMMANDS}."
+            );
             Ok(0)
         }
         _ => {
@@ -86,7 +88,7 @@ fn config_file(directory: &Path, argument: &[&str]) -> PathBuf {
 
 /// Returns the `-D` flag that makes the shell authenticate as `ZOO_CLIENT_USER`. Returns `None` if the JVM
 /// flags already select a JAAS file, or if the container's JAAS file has no `Client` section.
-fn client_login(directory: &Path, variables: &Variables) -> Option<String> {
+fn client_jaas_flag(directory: &Path, variables: &ContainerEnv) -> Option<String> {
     let names_a_file = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
     if ["JVMFLAGS", "CLIENT_JVMFLAGS"].into_iter().any(names_a_file) {
         return None;
@@ -97,8 +99,8 @@ fn client_login(directory: &Path, variables: &Variables) -> Option<String> {
 }
 
 /// Generates any missing files and runs the server until it stops.
-fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
-    let mut additions = Additions::default();
+fn serve(config: &Path, variables: ContainerEnv) -> Result<i32, ContainerError> {
+    let mut additions = ContainerOverrides::default();
     for name in FLAG_VARIABLES {
         additions.environment.extend(variables.flags(name)?.map(|flags| (name.to_owned(), flags)));
     }
@@ -107,7 +109,7 @@ fn serve(config: &Path, variables: Variables) -> Result<i32, SetupError> {
         level => level,
     };
     prepare(config, &variables, &Volumes::of_process())?;
-    let jaas = setup::unnamed_jaas_file(config, &variables)?;
+    let jaas = setup::implicit_jaas_file(config, &variables)?;
     let property = Vec::from_iter(jaas.map(|path| format!("{JAAS_PROPERTY}={}", path.display())));
     // Logging is not set up yet, so the warnings are passed to the server, which logs them at startup.
     additions.warnings = variables.into_warnings().iter().map(ToString::to_string).collect();

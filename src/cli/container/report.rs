@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 /// The reason why the container cannot start.
 #[derive(Debug)]
-pub enum SetupError {
+pub enum ContainerError {
     /// A value contains a line break, which would add an extra line to a generated file.
     LineBreak {
         variable: String,
@@ -48,12 +48,17 @@ pub enum SetupError {
     },
 }
 
-impl fmt::Display for SetupError {
+impl fmt::Display for ContainerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LineBreak { variable } => write!(f, "{variable} contains a line break; write the value on a single line"),
+            Self::LineBreak { variable } => {
+                write!(f, "{variable} contains a line break; write the value on a single line")
+            }
             Self::UnreadableVariable { variable, path, cause } => {
-                write!(f, "cannot read {variable}_FILE: {path}: {cause}; mount the file, or set {variable} instead")
+                write!(
+                    f,
+                    "cannot read {variable}_FILE: {path}: {cause}; mount the file, or set {variable} instead"
+                )
             }
             Self::NotBoolean { variable, value } => {
                 write!(f, "{variable} is {value:?}, which is not a boolean; set it to yes or no")
@@ -64,12 +69,18 @@ impl fmt::Display for SetupError {
                  host:2888:3888[:observer][::id] or as server.1=host:2888:3888;2181"
             ),
             Self::DuplicateServer { id } => {
-                write!(f, "ZOO_SERVERS has two servers with the id {id}; give each server a unique id, as in \
-                     host:2888:3888::1")
+                write!(
+                    f,
+                    "ZOO_SERVERS has two servers with the id {id}; give each server a unique id, as in \
+                     host:2888:3888::1"
+                )
             }
             Self::BadServerId { variable, value } => {
-                write!(f, "{variable} is {value:?}, which is not a number; set it to the N of this member's \
-                     server.N line")
+                write!(
+                    f,
+                    "{variable} is {value:?}, which is not a number; set it to the N of this member's \
+                     server.N line"
+                )
             }
             Self::UnpairedUsers { users, passwords } => {
                 write!(f, "{users} and {passwords} differ in length; list exactly one password for each user")
@@ -88,11 +99,11 @@ impl fmt::Display for SetupError {
     }
 }
 
-impl std::error::Error for SetupError {}
+impl std::error::Error for ContainerError {}
 
 /// A setup that is probably not what the operator intended. The server starts anyway.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Warning {
+pub enum ContainerWarning {
     /// The file given in a `_FILE` variable cannot be read, so the plain variable is used instead.
     UnreadableVariable { variable: String },
     /// The Bitnami volume is mounted, but the data directory is outside it.
@@ -114,7 +125,7 @@ pub enum Warning {
     OtherServerId { path: PathBuf, expected: u64 },
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for ContainerWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::UnreadableVariable { variable } => {

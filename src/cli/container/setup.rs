@@ -13,10 +13,10 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::environment::{enables_passwords, jaas, zoo_cfg};
-use super::layout::{Image, Layout, Volumes};
-use super::members::Members;
-use super::report::{SetupError, Warning};
-use super::variables::Variables;
+use super::layout::{ContainerLayout, ImageFlavor, Volumes};
+use super::members::MemberHosts;
+use super::report::{ContainerError, ContainerWarning};
+use super::variables::ContainerEnv;
 use crate::config::properties::parse_properties;
 use crate::config::sources::FLAG_VARIABLES;
 
@@ -26,13 +26,13 @@ pub const JAAS_PROPERTY: &str = "java.security.auth.login.config";
 const BITNAMI_CONFIG: &str = "/opt/bitnami/zookeeper/conf/zoo.cfg";
 
 /// Returns the directory for the generated configuration files.
-pub fn config_directory(variables: &Variables) -> Result<PathBuf, SetupError> {
+pub fn config_directory(variables: &ContainerEnv) -> Result<PathBuf, ContainerError> {
     Ok(variables.text("ZOO_CONF_DIR")?.unwrap_or_else(|| "/conf".to_owned()).into())
 }
 
 /// Creates the files and directories needed to start a server from `config`. A missing `config` is generated
 /// only if it is the default `zoo.cfg`.
-pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Result<(), SetupError> {
+pub fn prepare(config: &Path, variables: &ContainerEnv, volumes: &Volumes) -> Result<(), ContainerError> {
     let directory = config_directory(variables)?;
     let layout = volumes.layout(variables)?;
     let is_default = config == directory.join("zoo.cfg");
@@ -40,7 +40,7 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
         warn_of_unused_configs(config, variables)?;
     }
     if config.exists() {
-        compare(config, &directory, variables, layout.image);
+        warn_of_ignored_variables(config, &directory, variables, layout.image);
     } else if is_default {
         generate(config, &directory, variables, &layout)?;
     }
@@ -54,7 +54,7 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
         return Ok(());
     };
     if volumes.is_outside_bitnami_volume(data) {
-        variables.warn(Warning::DataOutsideVolume { data: data.to_owned() });
+        variables.warn(ContainerWarning::DataOutsideVolume { data: data.to_owned() });
     }
     // Create only the data directory that the entry point chose. Any other is left to the server, which
     // respects `datadir.autocreate`.
@@ -63,14 +63,17 @@ pub fn prepare(config: &Path, variables: &Variables, volumes: &Volumes) -> Resul
     } else if !data.is_dir() {
         return Ok(());
     }
-    prepare_id(&data.join("myid"), &Members::of(&keys), variables)
+    prepare_id(&data.join("myid"), &MemberHosts::from_config(&keys), variables)
 }
 
 /// Returns the path of the container's JAAS file if the variables enable password authentication but neither
 /// `config` nor the JVM flags select a JAAS file. The file is generated if it is missing.
 ///
 /// This handles containers that mount only one of `zoo.cfg` and the JAAS file.
-pub fn unnamed_jaas_file(config: &Path, variables: &Variables) -> Result<Option<PathBuf>, SetupError> {
+pub fn implicit_jaas_file(
+    config: &Path,
+    variables: &ContainerEnv,
+) -> Result<Option<PathBuf>, ContainerError> {
     let in_flags = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
     let is_named = read_keys(config).contains_key(JAAS_PROPERTY) || FLAG_VARIABLES.into_iter().any(in_flags);
     if is_named || !enables_passwords(variables) {
@@ -88,9 +91,9 @@ pub fn unnamed_jaas_file(config: &Path, variables: &Variables) -> Result<Option<
 fn generate(
     config: &Path,
     directory: &Path,
-    variables: &Variables,
-    layout: &Layout,
-) -> Result<(), SetupError> {
+    variables: &ContainerEnv,
+    layout: &ContainerLayout,
+) -> Result<(), ContainerError> {
     // Validate all variables before writing the first file. A file left by a failed start would be used
     // unchanged by the next start.
     let settings = zoo_cfg(variables, layout.image)?;
@@ -105,11 +108,11 @@ fn generate(
     if let Some(users) = users {
         let path = directory.join(JAAS_FILE);
         create_file(&path, &users)?;
-        compare_users(&path, &users, variables);
+        warn_of_ignored_users(&path, &users, variables);
         text.push_str(&format!("{JAAS_PROPERTY}={}\n", path.display()));
     }
     if variables.is_enabled("ZOO_ENABLE_AUTH")? && !layout.data.join("version-2").exists() {
-        variables.warn(Warning::OpenRoot);
+        variables.warn(ContainerWarning::OpenRoot);
     }
     create_file(config, &(text + &settings))
 }
@@ -118,7 +121,7 @@ fn generate(
 ///
 /// Unlike in the other images, `/conf` is a volume here, so a generated file can outlive the variables that
 /// it was generated from.
-fn compare(config: &Path, directory: &Path, variables: &Variables, image: Image) {
+fn warn_of_ignored_variables(config: &Path, directory: &Path, variables: &ContainerEnv, image: ImageFlavor) {
     // The variables are not used when the file exists, so an invalid one must not prevent the server from
     // starting.
     let keys_of = |variables| zoo_cfg(variables, image).map(|text| parse_keys(text.as_bytes()));
@@ -136,23 +139,23 @@ fn compare(config: &Path, directory: &Path, variables: &Variables, image: Image)
             .filter(|key| !(is_dynamic && (key.starts_with("server.") || key == "clientPort")))
             .collect();
         if !keys.is_empty() {
-            variables.warn(Warning::KeysNotApplied { config: config.to_owned(), keys });
+            variables.warn(ContainerWarning::KeysNotApplied { config: config.to_owned(), keys });
         }
     }
     if let Ok(Some(users)) = jaas(variables) {
-        compare_users(&directory.join(JAAS_FILE), &users, variables);
+        warn_of_ignored_users(&directory.join(JAAS_FILE), &users, variables);
     }
 }
 
-fn compare_users(path: &Path, users: &str, variables: &Variables) {
+fn warn_of_ignored_users(path: &Path, users: &str, variables: &ContainerEnv) {
     if fs::read_to_string(path).is_ok_and(|existing| existing != users) {
-        variables.warn(Warning::UsersNotApplied { jaas: path.to_owned() });
+        variables.warn(ContainerWarning::UsersNotApplied { jaas: path.to_owned() });
     }
 }
 
 /// Warns about a configuration file that the official image or the Bitnami image would have used instead of
 /// `config`.
-fn warn_of_unused_configs(config: &Path, variables: &Variables) -> Result<(), SetupError> {
+fn warn_of_unused_configs(config: &Path, variables: &ContainerEnv) -> Result<(), ContainerError> {
     let mut named = config.to_owned();
     if let Some(directory) = variables.text("ZOOCFGDIR")? {
         named = Path::new(&directory).join("zoo.cfg");
@@ -162,14 +165,14 @@ fn warn_of_unused_configs(config: &Path, variables: &Variables) -> Result<(), Se
     }
     for path in [named, PathBuf::from(BITNAMI_CONFIG)] {
         if path != config && path.exists() {
-            variables.warn(Warning::UnusedConfig { path });
+            variables.warn(ContainerWarning::UnusedConfig { path });
         }
     }
     Ok(())
 }
 
 /// Creates the `myid` file if it is missing. Otherwise warns if it contradicts the variables.
-fn prepare_id(path: &Path, members: &Members, variables: &Variables) -> Result<(), SetupError> {
+fn prepare_id(path: &Path, members: &MemberHosts, variables: &ContainerEnv) -> Result<(), ContainerError> {
     if !path.exists() {
         return create_file(path, &format!("{}\n", members.own_id_or_default(variables)?));
     }
@@ -177,7 +180,7 @@ fn prepare_id(path: &Path, members: &Members, variables: &Variables) -> Result<(
     if let (Some(existing), Ok(Some(expected))) = (existing, members.own_id(variables))
         && existing != expected
     {
-        variables.warn(Warning::OtherServerId { path: path.to_owned(), expected });
+        variables.warn(ContainerWarning::OtherServerId { path: path.to_owned(), expected });
     }
     Ok(())
 }
@@ -191,15 +194,15 @@ fn parse_keys(bytes: &[u8]) -> BTreeMap<String, String> {
     parse_properties(bytes).unwrap_or_default().into_iter().map(|entry| (entry.key, entry.value)).collect()
 }
 
-fn create_directory(path: &Path) -> Result<(), SetupError> {
-    fs::create_dir_all(path).map_err(|cause| SetupError::Unwritable { path: path.to_owned(), cause })
+fn create_directory(path: &Path) -> Result<(), ContainerError> {
+    fs::create_dir_all(path).map_err(|cause| ContainerError::Unwritable { path: path.to_owned(), cause })
 }
 
 /// Creates a file with the contents `text`. An existing file is left unchanged.
-fn create_file(path: &Path, text: &str) -> Result<(), SetupError> {
+fn create_file(path: &Path, text: &str) -> Result<(), ContainerError> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     match file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all())) {
         Err(cause) if cause.kind() == ErrorKind::AlreadyExists => Ok(()),
-        done => done.map_err(|cause| SetupError::Unwritable { path: path.to_owned(), cause }),
+        done => done.map_err(|cause| ContainerError::Unwritable { path: path.to_owned(), cause }),
     }
 }

@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::layout::Volumes;
-use super::report::{SetupError, Warning};
-use super::setup::{JAAS_FILE, prepare, read_keys, unnamed_jaas_file};
-use super::variables::Variables;
-use super::{client_login, config_file};
+use super::report::{ContainerError, ContainerWarning};
+use super::setup::{JAAS_FILE, implicit_jaas_file, prepare, read_keys};
+use super::variables::ContainerEnv;
+use super::{client_jaas_flag, config_file};
 use crate::cli::configuration::OnDisk;
-use crate::config::{Request, load};
+use crate::config::{LoadRequest, load};
 
 const THREE: &str = "zk-0.zk:2888:3888,zk-1.zk:2888:3888,zk-2.zk:2888:3888";
 
-fn variables(given: &[(&str, &str)]) -> Variables {
+fn variables(given: &[(&str, &str)]) -> ContainerEnv {
     let values = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Variables::new(values.collect(), |path| match path {
+    ContainerEnv::new(values.collect(), |path| match path {
         "/run/secrets/p" => Ok("s3\"cret\n".to_owned()),
         _ => Err(ErrorKind::NotFound.into()),
     })
@@ -52,7 +52,7 @@ impl Container {
         fs::write(self.path(name), text).unwrap();
     }
 
-    fn start(&self, given: &[(&str, &str)]) -> Result<Vec<Warning>, SetupError> {
+    fn start(&self, given: &[(&str, &str)]) -> Result<Vec<ContainerWarning>, ContainerError> {
         let conf = self.path("conf");
         let variables = variables(&[given, &[("ZOO_CONF_DIR", conf.to_str().unwrap())]].concat());
         prepare(&conf.join("zoo.cfg"), &variables, &Volumes::new(self.root.path(), &self.mount_table))?;
@@ -76,7 +76,7 @@ impl Container {
     }
 
     fn assert_loads(&self) {
-        let loaded = load(&Request::file(self.path("conf/zoo.cfg")), &OnDisk);
+        let loaded = load(&LoadRequest::file(self.path("conf/zoo.cfg")), &OnDisk);
         let findings: Vec<String> = loaded.findings.iter().map(ToString::to_string).collect();
         assert!(loaded.settings.is_some(), "{findings:?}");
         assert!(
@@ -101,7 +101,7 @@ fn passwords_are_used_when_only_one_of_the_two_files_is_mounted() {
         let conf = container.path("conf");
         let given = [more, &[("ZOO_ENABLE_AUTH", "yes"), ("ZOO_CONF_DIR", conf.to_str().unwrap())]].concat();
         container.start(&given).unwrap();
-        let jaas = unnamed_jaas_file(&conf.join("zoo.cfg"), &variables(&given)).unwrap();
+        let jaas = implicit_jaas_file(&conf.join("zoo.cfg"), &variables(&given)).unwrap();
         assert_eq!(jaas, Some(conf.join(JAAS_FILE)), "{mounted}");
         assert!(conf.join(JAAS_FILE).exists());
     }
@@ -157,7 +157,7 @@ fn data_outside_of_bitnamis_volume_is_still_found() {
     for keeps_config in [true, false, true] {
         assert_eq!(
             container.start(&[]).unwrap(),
-            [Warning::DataOutsideVolume { data: container.path("data") }]
+            [ContainerWarning::DataOutsideVolume { data: container.path("data") }]
         );
         assert_eq!(container.directories(), ["data", "datalog"]);
         if !keeps_config {
@@ -203,7 +203,7 @@ fn every_boolean_takes_every_spelling_and_refuses_other_words() {
             assert_eq!(used, Some(meant), "{variable}={word}");
         }
         let refused = Container::new(&[]).start(&[(variable, "yse")]);
-        assert!(matches!(refused, Err(SetupError::NotBoolean { .. })), "{variable}");
+        assert!(matches!(refused, Err(ContainerError::NotBoolean { .. })), "{variable}");
     }
 }
 
@@ -280,7 +280,7 @@ fn a_member_finds_its_id_by_its_short_or_full_host_name() {
         let container = Container::new(&[]);
         let warnings = container.start(&[("ZOO_SERVERS", list), ("HOSTNAME", host)]).unwrap();
         assert_eq!(container.id(), id.unwrap_or("1"), "{host}");
-        assert_eq!(warnings.contains(&Warning::DefaultServerId), id.is_none(), "{host}");
+        assert_eq!(warnings.contains(&ContainerWarning::DefaultServerId), id.is_none(), "{host}");
     }
     let explicit = [("ZOO_SERVERS", THREE), ("HOSTNAME", "zk-1"), ("ZOO_SERVER_ID", "3")];
     assert_eq!(started(&[], &explicit).id(), "3");
@@ -298,17 +298,19 @@ fn users_come_from_variables_and_secret_files() {
         ("ZOO_QUORUM_SERVER_USERS", "peer"),
     ];
     let container = Container::new(&[]);
-    let disabled =
-        Warning::UsersNotEnabled { users: "ZOO_QUORUM_SERVER_USERS", switch: "ZOO_ENABLE_QUORUM_AUTH" };
-    assert_eq!(container.start(&given).unwrap(), [disabled, Warning::OpenRoot]);
+    let disabled = ContainerWarning::UsersNotEnabled {
+        users: "ZOO_QUORUM_SERVER_USERS",
+        switch: "ZOO_ENABLE_QUORUM_AUTH",
+    };
+    assert_eq!(container.start(&given).unwrap(), [disabled, ContainerWarning::OpenRoot]);
     container.assert_loads();
     let conf = container.path("conf");
     let jaas = fs::read_to_string(conf.join(JAAS_FILE)).unwrap();
     assert!(jaas.contains("user_bob=\"s3\\\"cret\";\n};\n"), "{jaas}");
     assert!(jaas.contains("username=\"bob\"\n  password=\"quoted\";"), "{jaas}");
-    assert!(client_login(&conf, &variables(&[])).is_some_and(|flag| flag.ends_with(JAAS_FILE)));
+    assert!(client_jaas_flag(&conf, &variables(&[])).is_some_and(|flag| flag.ends_with(JAAS_FILE)));
     let own = variables(&[("CLIENT_JVMFLAGS", "-Djava.security.auth.login.config=/own")]);
-    assert_eq!(client_login(&conf, &own), None);
+    assert_eq!(client_jaas_flag(&conf, &own), None);
 
     let both = variables(&[("ZOO_TICK_TIME", "1"), ("ZOO_TICK_TIME_FILE", "/none")]);
     assert_eq!(both.text("ZOO_TICK_TIME").unwrap().as_deref(), Some("1"));
@@ -325,15 +327,18 @@ fn existing_files_are_kept_and_contradicting_variables_are_reported() {
     let warnings =
         container.start(&[("ZOO_SERVERS", THREE), ("HOSTNAME", "zk-1.zk"), ("ZOO_TICK_TIME", "9")]);
     let expected = [
-        Warning::KeysNotApplied { config: container.path("conf/zoo.cfg"), keys: vec!["tickTime".to_owned()] },
-        Warning::OtherServerId { path: container.path("data/myid"), expected: 2 },
+        ContainerWarning::KeysNotApplied {
+            config: container.path("conf/zoo.cfg"),
+            keys: vec!["tickTime".to_owned()],
+        },
+        ContainerWarning::OtherServerId { path: container.path("data/myid"), expected: 2 },
     ];
     assert_eq!(warnings.unwrap(), expected);
     assert_eq!(container.keys(), before);
     assert_eq!(container.id(), "1");
 
     container.write("conf/own.cfg", "");
-    let unused = Warning::UnusedConfig { path: container.path("conf/own.cfg") };
+    let unused = ContainerWarning::UnusedConfig { path: container.path("conf/own.cfg") };
     assert_eq!(container.start(&[("ZOOCFG", "own.cfg")]).unwrap(), [unused]);
 }
 

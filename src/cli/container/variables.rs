@@ -7,33 +7,33 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 
-use super::report::{SetupError, Warning};
+use super::report::{ContainerError, ContainerWarning};
 use crate::config::finding::clip;
 use crate::config::shell::unquote;
 
 /// A container's environment variables, and the warnings collected while processing them.
-pub struct Variables {
+pub struct ContainerEnv {
     values: BTreeMap<String, String>,
     read_file: fn(&str) -> io::Result<String>,
-    warnings: RefCell<Vec<Warning>>,
+    warnings: RefCell<Vec<ContainerWarning>>,
 }
 
-impl Variables {
+impl ContainerEnv {
     /// Creates an environment from `values`. `read_file` is used to read the file given in a variable with
     /// the suffix `_FILE`.
     pub fn new(values: BTreeMap<String, String>, read_file: fn(&str) -> io::Result<String>) -> Self {
-        Variables { values, read_file, warnings: RefCell::default() }
+        ContainerEnv { values, read_file, warnings: RefCell::default() }
     }
 
     pub fn of_process() -> Self {
         let values = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        Variables::new(values.collect(), |path| std::fs::read_to_string(path))
+        ContainerEnv::new(values.collect(), |path| std::fs::read_to_string(path))
     }
 
     /// Returns an empty environment that reads files in the same way.
     pub fn cleared(&self) -> Self {
-        Variables::new(BTreeMap::new(), self.read_file)
+        ContainerEnv::new(BTreeMap::new(), self.read_file)
     }
 
     /// Returns the variables whose names start with `prefix`. The prefix is removed from each name, and the
@@ -44,7 +44,7 @@ impl Variables {
 
     /// Returns a variable's value without removing quotes. As in the Bitnami image, `<name>_FILE` takes
     /// precedence and an empty value counts as unset.
-    pub fn raw(&self, name: &str) -> Result<Option<String>, SetupError> {
+    pub fn raw(&self, name: &str) -> Result<Option<String>, ContainerError> {
         let set = |name: &str| self.values.get(name).filter(|value| !value.is_empty());
         let direct = set(name).cloned();
         let Some(path) = set(&format!("{name}_FILE")).map(|path| unquote(path)) else { return Ok(direct) };
@@ -53,10 +53,10 @@ impl Variables {
                 Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned()).filter(|text| !text.is_empty()))
             }
             Err(_) if direct.is_some() => {
-                self.warn(Warning::UnreadableVariable { variable: name.to_owned() });
+                self.warn(ContainerWarning::UnreadableVariable { variable: name.to_owned() });
                 Ok(direct)
             }
-            Err(cause) => Err(SetupError::UnreadableVariable {
+            Err(cause) => Err(ContainerError::UnreadableVariable {
                 variable: name.to_owned(),
                 path: path.to_owned(),
                 cause,
@@ -65,40 +65,40 @@ impl Variables {
     }
 
     /// Returns a password. Quotes and spaces are kept, because they may be part of it.
-    pub fn secret(&self, name: &str) -> Result<Option<String>, SetupError> {
+    pub fn secret(&self, name: &str) -> Result<Option<String>, ContainerError> {
         self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()
     }
 
     /// Returns a value that may span several lines, without surrounding quotes. The result is empty if the
     /// variable is unset.
-    pub fn list(&self, name: &str) -> Result<String, SetupError> {
+    pub fn list(&self, name: &str) -> Result<String, ContainerError> {
         Ok(self.raw(name)?.map(|value| unquote(&value).to_owned()).unwrap_or_default())
     }
 
     /// Returns a single-line value without surrounding quotes.
-    pub fn text(&self, name: &str) -> Result<Option<String>, SetupError> {
+    pub fn text(&self, name: &str) -> Result<Option<String>, ContainerError> {
         let value = self.list(name)?;
         Ok(Some(one_line(name, &value)?).filter(|value| !value.is_empty()))
     }
 
     /// Parses a boolean. An unrecognized word is an error, because treating it as "no" could silently disable
     /// authentication or TLS.
-    pub fn boolean(&self, name: &'static str) -> Result<Option<bool>, SetupError> {
+    pub fn boolean(&self, name: &'static str) -> Result<Option<bool>, ContainerError> {
         let Some(value) = self.text(name)? else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
             "yes" | "y" | "true" | "on" | "1" => Ok(Some(true)),
             "no" | "n" | "false" | "off" | "0" => Ok(Some(false)),
-            _ => Err(SetupError::NotBoolean { variable: name, value: clip(&value) }),
+            _ => Err(ContainerError::NotBoolean { variable: name, value: clip(&value) }),
         }
     }
 
-    pub fn is_enabled(&self, name: &'static str) -> Result<bool, SetupError> {
+    pub fn is_enabled(&self, name: &'static str) -> Result<bool, ContainerError> {
         Ok(self.boolean(name)? == Some(true))
     }
 
     /// Returns JVM flags. Quotes that enclose several flags are removed, because they would turn them into a
     /// single flag.
-    pub fn flags(&self, name: &str) -> Result<Option<String>, SetupError> {
+    pub fn flags(&self, name: &str) -> Result<Option<String>, ContainerError> {
         Ok(self.raw(name)?.map(|value| {
             let inner = unquote(&value);
             if inner.split_whitespace().skip(1).any(|word| word.starts_with('-')) {
@@ -110,23 +110,23 @@ impl Variables {
     }
 
     /// Records a warning, unless the same warning has already been recorded.
-    pub fn warn(&self, warning: Warning) {
+    pub fn warn(&self, warning: ContainerWarning) {
         let mut warnings = self.warnings.borrow_mut();
         if !warnings.contains(&warning) {
             warnings.push(warning);
         }
     }
 
-    pub fn into_warnings(self) -> Vec<Warning> {
+    pub fn into_warnings(self) -> Vec<ContainerWarning> {
         self.warnings.into_inner()
     }
 }
 
 /// Returns `value`, or an error if it contains a line break, which would add an extra line to a generated
 /// file.
-pub fn one_line(name: &str, value: &str) -> Result<String, SetupError> {
+pub fn one_line(name: &str, value: &str) -> Result<String, ContainerError> {
     if value.contains(['\n', '\r']) {
-        return Err(SetupError::LineBreak { variable: name.to_owned() });
+        return Err(ContainerError::LineBreak { variable: name.to_owned() });
     }
     Ok(value.to_owned())
 }

@@ -4,11 +4,11 @@
 //! the others are rebuilt in memory by replaying the log, so memory use depends on the number of paths in the
 //! log and not on the size of the tree.
 
-use super::row::{Kind, Numbers, Row};
-use super::sort::{Sorted, Sorter};
-use crate::cli::archive::{Pace, open, verify};
-use crate::cli::fault::Fault;
-use crate::cli::point_in_time::{Base, Touched, Wanted, each, rebuild};
+use super::row::{StatFields, ZnodeKind, ZnodeSummary};
+use super::sort::{SortedZnodes, Sorter};
+use crate::cli::archive::{CopyThrottle, open, verify};
+use crate::cli::fault::CommandError;
+use crate::cli::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use crate::cli::progress::Progress;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
@@ -24,45 +24,61 @@ pub fn znodes(
     log: Option<&Path>,
     tmp: PathBuf,
     progress: &mut Progress,
-) -> Result<Sorted, Fault> {
+) -> Result<SortedZnodes, CommandError> {
     let disk = RealDisk::new();
     let backup = path.is_file() || crate::cli::archive::open::is_folder(&disk, path)?;
     if backup {
         let archive = open(&disk, path)?;
-        verify::verify(&archive, &mut Pace::new(None), progress)?;
-        return of(&archive.disk, &Base::newest(&archive.disk, &archive.dirs)?, tmp, progress);
+        verify::verify(&archive, &mut CopyThrottle::new(None), progress)?;
+        return sorted_znodes(
+            &archive.disk,
+            &ReplayRange::newest(&archive.disk, &archive.dirs)?,
+            tmp,
+            progress,
+        );
     }
     let dirs = Dirs::new(path, log.unwrap_or(path));
     for dir in [dirs.snap(), dirs.log()] {
         if !dir.is_dir() {
             let what = format!("{} does not exist", dir.display());
-            return Err(Fault::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "{what}; specify a dataDir, a backup, or an ensemble as host:port"
             )));
         }
     }
-    of(&disk, &Base::newest(&disk, &dirs)?, tmp, progress)
+    sorted_znodes(&disk, &ReplayRange::newest(&disk, &dirs)?, tmp, progress)
 }
 
-fn of<D: Disk>(disk: &D, base: &Base, tmp: PathBuf, progress: &mut Progress) -> Result<Sorted, Fault> {
-    let touched = Touched::by(disk, base)?;
-    let mut rest = Rest { touched, sorter: Sorter::new(tmp), failed: None };
+fn sorted_znodes<D: Disk>(
+    disk: &D,
+    base: &ReplayRange,
+    tmp: PathBuf,
+    progress: &mut Progress,
+) -> Result<SortedZnodes, CommandError> {
+    let touched = TouchedPaths::collect(disk, base)?;
+    let mut rest = UntouchedZnodeSink { touched, sorter: Sorter::new(tmp), failed: None };
     let rebuilt = rebuild(disk, base, &mut rest, progress);
-    let Rest { mut sorter, failed, .. } = rest;
+    let UntouchedZnodeSink { mut sorter, failed, .. } = rest;
     // `rebuild` only sees a sorter error as text, so report the original error first.
     if let Some(fault) = failed {
         return Err(fault);
     }
     let (tree, _) = rebuilt?;
-    each(&tree, &mut |path, node| {
-        let kind = Kind::from(node.owner());
-        sorter.put(Row::new(path.to_owned(), kind, node.data(), node.acl(), numbers(&node.persisted())))
+    for_each_znode(&tree, &mut |path, node| {
+        let kind = ZnodeKind::from(node.owner());
+        sorter.push(ZnodeSummary::new(
+            path.to_owned(),
+            kind,
+            node.data(),
+            node.acl(),
+            numbers(&node.persisted()),
+        ))
     })?;
     sorter.finish()
 }
 
-fn numbers(s: &StatPersisted) -> Numbers {
-    Numbers {
+fn numbers(s: &StatPersisted) -> StatFields {
+    StatFields {
         czxid: s.czxid,
         mzxid: s.mzxid,
         pzxid: s.pzxid,
@@ -74,25 +90,25 @@ fn numbers(s: &StatPersisted) -> Numbers {
 }
 
 /// Sends the snapshot's znodes that the log does not modify directly to the sorter.
-struct Rest {
-    touched: Touched,
+struct UntouchedZnodeSink {
+    touched: TouchedPaths,
     sorter: Sorter,
-    failed: Option<Fault>,
+    failed: Option<CommandError>,
 }
 
-impl Wanted for Rest {
+impl ZnodeSelector for UntouchedZnodeSink {
     fn wants(&self, path: &str) -> bool {
-        self.touched.has(path)
+        self.touched.contains(path)
     }
 
-    fn concerns(&self, _: &str) -> bool {
+    fn is_affected_by(&self, _: &str) -> bool {
         true
     }
 
-    fn pass(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String> {
-        let kind = Kind::from(Owner::decode(node.stat.ephemeral_owner, true, false));
-        let row = Row::new(node.path.to_owned(), kind, node.data, acl, numbers(&node.stat));
-        self.sorter.put(row).map_err(|fault| {
+    fn visit_unselected(&mut self, node: &SnapshotNode<'_>, acl: &[Acl]) -> Result<(), String> {
+        let kind = ZnodeKind::from(Owner::decode(node.stat.ephemeral_owner, true, false));
+        let row = ZnodeSummary::new(node.path.to_owned(), kind, node.data, acl, numbers(&node.stat));
+        self.sorter.push(row).map_err(|fault| {
             let what = fault.to_string();
             self.failed = Some(fault);
             what

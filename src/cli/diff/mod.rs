@@ -13,15 +13,15 @@ mod row;
 mod sort;
 
 use super::connection::{ConnectionArgs, HEADING};
-use super::fault::Fault;
+use super::fault::CommandError;
 use super::progress::Progress;
-use super::walking::{Ask, Walk};
+use super::walking::{Walk, WalkOptions};
 use crate::cli::output;
 use crate::client::Blocking;
 use clap::Args;
-use row::{Kind, Numbers, Row, is_own, order};
+use row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths, is_server_managed};
 use serde_json::json;
-use sort::Sorted;
+use sort::SortedZnodes;
 use std::cmp::Ordering;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -80,25 +80,25 @@ pub fn run(args: &DiffArgs) -> i32 {
 }
 
 /// The source of znodes for one side of the comparison.
-enum Side<'s> {
-    Files(Sorted),
+enum ZnodeSource<'s> {
+    Files(SortedZnodes),
     Live(Box<Walk<'s>>),
 }
 
-impl Side<'_> {
-    fn next(&mut self) -> Result<Option<Row>, Fault> {
+impl ZnodeSource<'_> {
+    fn next(&mut self) -> Result<Option<ZnodeSummary>, CommandError> {
         match self {
-            Side::Files(sorted) => sorted.next(),
-            Side::Live(walk) => Ok(walk.step()?.map(|z| {
+            ZnodeSource::Files(sorted) => sorted.next(),
+            ZnodeSource::Live(walk) => Ok(walk.step()?.map(|z| {
                 let kind = match z.stat.ephemeral_owner {
-                    0 => Kind::Persistent,
-                    id => Kind::Ephemeral(id),
+                    0 => ZnodeKind::Persistent,
+                    id => ZnodeKind::Ephemeral(id),
                 };
                 let s = &z.stat;
                 let (czxid, mzxid, pzxid) = (s.czxid, s.mzxid, s.pzxid);
                 let (ctime, mtime, version, aversion) = (s.ctime, s.mtime, s.version, s.aversion);
-                let numbers = Numbers { czxid, mzxid, pzxid, ctime, mtime, version, aversion };
-                Row::new(z.path, kind, z.data.as_deref(), &z.acl, numbers)
+                let numbers = StatFields { czxid, mzxid, pzxid, ctime, mtime, version, aversion };
+                ZnodeSummary::new(z.path, kind, z.data.as_deref(), &z.acl, numbers)
             })),
         }
     }
@@ -106,23 +106,23 @@ impl Side<'_> {
     /// Returns the number of znodes that could not be read because of their ACLs.
     fn forbidden(&self) -> u64 {
         match self {
-            Side::Files(_) => 0,
-            Side::Live(walk) => walk.forbidden,
+            ZnodeSource::Files(_) => 0,
+            ZnodeSource::Live(walk) => walk.forbidden,
         }
     }
 }
 
 /// Returns whether `name` is a local path and not a connect string. That is the case if the path exists, or
 /// if `name` cannot be a `host:port` address.
-fn is_file(name: &str) -> bool {
+fn is_local_path(name: &str) -> bool {
     Path::new(name).exists() || name.starts_with('/') || name.starts_with('.') || !name.contains(':')
 }
 
 /// Compares both sides, prints the differences, and returns whether the trees are equal.
-fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
+fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CommandError> {
     let connection = args.connection.resolve(args.config.as_deref(), &args.property)?;
-    let connect = |name: &String| -> Result<Option<Blocking>, Fault> {
-        if is_file(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
+    let connect = |name: &String| -> Result<Option<Blocking>, CommandError> {
+        if is_local_path(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
     };
     let (link_a, link_b) = (connect(&args.a)?, connect(&args.b)?);
     let mut progress = Progress::on_terminal();
@@ -135,41 +135,46 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, Fault> {
     };
     let a = side(&args.a, &args.log_dir_a, link_a.as_ref())?;
     let b = side(&args.b, &args.log_dir_b, link_b.as_ref())?;
-    let mut a = either(a, link_a.as_ref())?;
-    let mut b = either(b, link_b.as_ref())?;
+    let mut a = znode_source(a, link_a.as_ref())?;
+    let mut b = znode_source(b, link_b.as_ref())?;
     let found = merge(args, &mut a, &mut b, out, &mut progress)?;
     let forbidden = a.forbidden() + b.forbidden();
     [&link_a, &link_b].into_iter().flatten().for_each(Blocking::close);
     out.flush()?;
     // Unreadable znodes could hide differences, so the result is an error even if none were found.
     if forbidden > 0 {
-        return Err(Fault::Refused(format!(
+        return Err(CommandError::Refused(format!(
             "the ACLs of {forbidden} znodes deny reading them; authenticate as a user who can read all \
              znodes, such as the superuser"
         )));
     }
-    Ok(found.same())
+    Ok(found.trees_are_equal())
 }
 
-fn either<'s>(files: Option<Sorted>, link: Option<&'s Blocking>) -> Result<Side<'s>, Fault> {
+fn znode_source<'s>(
+    files: Option<SortedZnodes>,
+    link: Option<&'s Blocking>,
+) -> Result<ZnodeSource<'s>, CommandError> {
     match (files, link) {
-        (Some(sorted), _) => Ok(Side::Files(sorted)),
-        (None, Some(link)) => Ok(Side::Live(Box::new(Walk::new(link, "/", Ask { data: true })))),
-        (None, None) => Err(Fault::Usage("specify two trees to compare".to_owned())),
+        (Some(sorted), _) => Ok(ZnodeSource::Files(sorted)),
+        (None, Some(link)) => {
+            Ok(ZnodeSource::Live(Box::new(Walk::new(link, "/", WalkOptions { data: true }))))
+        }
+        (None, None) => Err(CommandError::Usage("specify two trees to compare".to_owned())),
     }
 }
 
 /// Counts of znodes by comparison result. `differ` is a subset of `both`.
 #[derive(Default)]
-struct Found {
+struct DiffCounts {
     both: u64,
     only_a: u64,
     only_b: u64,
     differ: u64,
 }
 
-impl Found {
-    fn same(&self) -> bool {
+impl DiffCounts {
+    fn trees_are_equal(&self) -> bool {
         self.only_a + self.only_b + self.differ == 0
     }
 }
@@ -177,28 +182,28 @@ impl Found {
 /// Merges the two sorted streams of znodes, and prints each difference and a summary.
 fn merge(
     args: &DiffArgs,
-    a: &mut Side<'_>,
-    b: &mut Side<'_>,
+    a: &mut ZnodeSource<'_>,
+    b: &mut ZnodeSource<'_>,
     out: &mut dyn Write,
     progress: &mut Progress,
-) -> Result<Found, Fault> {
-    let next = |side: &mut Side<'_>| -> Result<Option<Row>, Fault> {
+) -> Result<DiffCounts, CommandError> {
+    let next = |side: &mut ZnodeSource<'_>| -> Result<Option<ZnodeSummary>, CommandError> {
         while let Some(row) = side.next()? {
-            let left_out = args.no_ephemerals && matches!(row.kind, Kind::Ephemeral(_));
-            if !left_out && !is_own(&row.path) {
+            let left_out = args.no_ephemerals && matches!(row.kind, ZnodeKind::Ephemeral(_));
+            if !left_out && !is_server_managed(&row.path) {
                 return Ok(Some(row));
             }
         }
         Ok(None)
     };
-    let mut found = Found::default();
+    let mut found = DiffCounts::default();
     let (mut x, mut y) = (next(a)?, next(b)?);
     loop {
         let which = match (&x, &y) {
             (None, None) => break,
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
-            (Some(x), Some(y)) => order(&x.path, &y.path),
+            (Some(x), Some(y)) => compare_paths(&x.path, &y.path),
         };
         match which {
             Ordering::Less => {
@@ -233,10 +238,10 @@ fn merge(
 fn print(
     args: &DiffArgs,
     mark: char,
-    row: Option<&Row>,
+    row: Option<&ZnodeSummary>,
     what: &[&str],
     out: &mut dyn Write,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     let Some(row) = row else { return Ok(()) };
     if args.json {
         writeln!(out, "{}", json!({ "in": mark.to_string(), "path": row.path, "differs": what }))?;
@@ -247,8 +252,8 @@ fn print(
     Ok(())
 }
 
-fn summary(args: &DiffArgs, f: &Found, out: &mut dyn Write) -> Result<(), Fault> {
-    let Found { both, only_a, only_b, differ } = f;
+fn summary(args: &DiffArgs, f: &DiffCounts, out: &mut dyn Write) -> Result<(), CommandError> {
+    let DiffCounts { both, only_a, only_b, differ } = f;
     if args.json {
         writeln!(
             out,

@@ -11,27 +11,27 @@ use std::cmp::Ordering;
 
 /// The type of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum ZnodeKind {
     Persistent,
     /// An ephemeral znode, with the id of the session that owns it.
     Ephemeral(i64),
     /// A container or TTL znode. The client protocol reports both as persistent.
-    Owned,
+    ContainerOrTtl,
 }
 
-impl From<Owner> for Kind {
-    fn from(owner: Owner) -> Kind {
+impl From<Owner> for ZnodeKind {
+    fn from(owner: Owner) -> ZnodeKind {
         match owner {
-            Owner::Persistent => Kind::Persistent,
-            Owner::Session(id) => Kind::Ephemeral(id),
-            Owner::Container | Owner::Ttl(_) => Kind::Owned,
+            Owner::Persistent => ZnodeKind::Persistent,
+            Owner::Session(id) => ZnodeKind::Ephemeral(id),
+            Owner::Container | Owner::Ttl(_) => ZnodeKind::ContainerOrTtl,
         }
     }
 }
 
 /// The `Stat` fields that are available both from data files and through the client protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Numbers {
+pub struct StatFields {
     /// The zxid of the transaction that created the znode.
     pub czxid: i64,
     /// The zxid of the last change to its data.
@@ -50,45 +50,51 @@ pub struct Numbers {
 
 /// A znode with its data and ACL replaced by hashes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Row {
+pub struct ZnodeSummary {
     pub path: String,
-    pub kind: Kind,
+    pub kind: ZnodeKind,
     /// Length of the data in bytes, or -1 if the data is null.
     pub len: i64,
     /// The first 16 bytes of the SHA-256 hash of the data.
     pub data: [u8; 16],
     /// The first 16 bytes of the SHA-256 hash of the ACL.
     pub acl: [u8; 16],
-    pub numbers: Numbers,
+    pub numbers: StatFields,
 }
 
-impl Row {
+impl ZnodeSummary {
     /// Summarizes a znode by hashing its data and ACL.
-    pub fn new(path: String, kind: Kind, data: Option<&[u8]>, acl: &[Acl], numbers: Numbers) -> Row {
+    pub fn new(
+        path: String,
+        kind: ZnodeKind,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        numbers: StatFields,
+    ) -> ZnodeSummary {
         let len = data.map_or(-1, |d| i64::try_from(d.len()).unwrap_or(i64::MAX));
-        Row {
+        ZnodeSummary {
             path,
             kind,
             len,
-            data: short(Sha256::digest(data.unwrap_or(&[])).as_slice()),
-            acl: acl_sum(acl),
+            data: truncate_hash(Sha256::digest(data.unwrap_or(&[])).as_slice()),
+            acl: hash_acl(acl),
             numbers,
         }
     }
 
     /// Returns the approximate memory use in bytes.
-    pub fn cost(&self) -> usize {
-        self.path.len() + size_of::<Row>() + 16
+    pub fn memory_size(&self) -> usize {
+        self.path.len() + size_of::<ZnodeSummary>() + 16
     }
 
     /// Returns the names of the fields in which two znodes with the same path differ. The `Stat` fields and
     /// the owning session are compared only if `numbers` is set.
-    pub fn differences(&self, other: &Row, numbers: bool) -> Vec<&'static str> {
+    pub fn differences(&self, other: &ZnodeSummary, numbers: bool) -> Vec<&'static str> {
         let n = |differs: bool| differs && numbers;
         let (a, b) = (&self.numbers, &other.numbers);
         // A client cannot distinguish container and TTL znodes from persistent ones, so compare only whether
         // the znodes are ephemeral.
-        let ephemeral = |k: Kind| matches!(k, Kind::Ephemeral(_));
+        let ephemeral = |k: ZnodeKind| matches!(k, ZnodeKind::Ephemeral(_));
         let kind = ephemeral(self.kind) != ephemeral(other.kind)
             || n(ephemeral(self.kind) && self.kind != other.kind);
         let all = [
@@ -107,12 +113,12 @@ impl Row {
     }
 }
 
-fn short(sum: &[u8]) -> [u8; 16] {
+fn truncate_hash(sum: &[u8]) -> [u8; 16] {
     sum.first_chunk().copied().unwrap_or_default()
 }
 
 /// Hashes an ACL. The order of the entries affects the result.
-fn acl_sum(acl: &[Acl]) -> [u8; 16] {
+fn hash_acl(acl: &[Acl]) -> [u8; 16] {
     let mut sha = Sha256::new();
     for Acl { perms, id: Id { scheme, id } } in acl {
         sha.update(perms.to_be_bytes());
@@ -121,11 +127,11 @@ fn acl_sum(acl: &[Acl]) -> [u8; 16] {
             sha.update(text.as_bytes());
         }
     }
-    short(sha.finalize().as_slice())
+    truncate_hash(sha.finalize().as_slice())
 }
 
 /// Compares two paths in depth-first order.
-pub fn order(a: &str, b: &str) -> Ordering {
+pub fn compare_paths(a: &str, b: &str) -> Ordering {
     // Treat the root as the empty path, which is a prefix of every other path.
     let of = |path: &'_ str| if path == "/" { 0 } else { path.len() };
     let key = |c: u8| if c == b'/' { 0 } else { c };
@@ -134,7 +140,7 @@ pub fn order(a: &str, b: &str) -> Ordering {
 
 /// Returns whether the znode is maintained by the server itself, and is therefore never compared. This
 /// applies to the member list and the quota usage counters.
-pub fn is_own(path: &str) -> bool {
+pub fn is_server_managed(path: &str) -> bool {
     path == "/zookeeper/config"
         || (path.starts_with("/zookeeper/quota/") && path.ends_with("/zookeeper_stats"))
 }
@@ -144,21 +150,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn znodes_come_right_before_what_is_below_them() {
+    fn znodes_sort_directly_before_their_descendants() {
         let mut paths = vec!["/a-b", "/a/b", "/", "/a", "/a/b/c", "/b", "/a.x"];
-        paths.sort_by(|a, b| order(a, b));
+        paths.sort_by(|a, b| compare_paths(a, b));
         assert_eq!(paths, ["/", "/a", "/a/b", "/a/b/c", "/a-b", "/a.x", "/b"]);
     }
 
     #[test]
-    fn numbers_count_only_when_they_are_asked_for() {
+    fn stat_fields_are_compared_only_on_request() {
         let row = |version, data: &[u8]| {
-            let numbers = Numbers { version, ..Numbers::default() };
-            Row::new("/a".into(), Kind::Persistent, Some(data), &[Acl::open()], numbers)
+            let numbers = StatFields { version, ..StatFields::default() };
+            ZnodeSummary::new("/a".into(), ZnodeKind::Persistent, Some(data), &[Acl::open()], numbers)
         };
         assert_eq!(row(1, b"x").differences(&row(2, b"x"), false), Vec::<&str>::new());
         assert_eq!(row(1, b"x").differences(&row(2, b"y"), true), ["data", "version"]);
-        let null = Row::new("/a".into(), Kind::Owned, None, &[Acl::open()], Numbers::default());
+        let null = ZnodeSummary::new(
+            "/a".into(),
+            ZnodeKind::ContainerOrTtl,
+            None,
+            &[Acl::open()],
+            StatFields::default(),
+        );
         assert_eq!(null.differences(&row(0, b""), true), ["data"]);
     }
 }

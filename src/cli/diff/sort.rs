@@ -8,8 +8,8 @@
 //! * Memory use is limited to one run, plus one znode and one read buffer for each run on disk.
 //! * Temporary files are unlinked as soon as they are created, so they disappear when the process exits.
 
-use super::row::{Kind, Numbers, Row, order};
-use crate::cli::fault::Fault;
+use super::row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths};
+use crate::cli::fault::CommandError;
 use crate::limits::DIFF_RUN_BYTES;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 /// Collects znodes in any order and sorts them.
 pub struct Sorter {
     folder: PathBuf,
-    rows: Vec<Row>,
+    rows: Vec<ZnodeSummary>,
     bytes: usize,
     limit: usize,
     runs: Vec<File>,
@@ -34,26 +34,26 @@ impl Sorter {
     }
 
     /// Adds a znode. Writes a run to disk if the memory limit is reached.
-    pub fn put(&mut self, row: Row) -> Result<(), Fault> {
-        self.bytes += row.cost();
+    pub fn push(&mut self, row: ZnodeSummary) -> Result<(), CommandError> {
+        self.bytes += row.memory_size();
         self.rows.push(row);
         if self.bytes >= self.limit { self.spill() } else { Ok(()) }
     }
 
     fn sort(&mut self) {
-        self.rows.sort_unstable_by(|a, b| order(&a.path, &b.path));
+        self.rows.sort_unstable_by(|a, b| compare_paths(&a.path, &b.path));
     }
 
     /// Sorts the znodes in memory and writes them to a new temporary file.
-    fn spill(&mut self) -> Result<(), Fault> {
+    fn spill(&mut self) -> Result<(), CommandError> {
         self.sort();
-        let file = unnamed(&self.folder)?;
+        let file = unlinked_temp_file(&self.folder)?;
         let write = |file: &File| -> io::Result<()> {
             let mut out = BufWriter::with_capacity(1 << 18, file);
             self.rows.iter().try_for_each(|row| encode(row, &mut out))?;
             out.flush()
         };
-        write(&file).map_err(|e| Fault::io("cannot write a temporary file in", &self.folder, &e))?;
+        write(&file).map_err(|e| CommandError::io("cannot write a temporary file in", &self.folder, &e))?;
         self.runs.push(file);
         self.rows.clear();
         self.bytes = 0;
@@ -61,110 +61,116 @@ impl Sorter {
     }
 
     /// Returns a reader that yields all znodes in sorted order.
-    pub fn finish(mut self) -> Result<Sorted, Fault> {
-        let mut sorted = Sorted { folder: self.folder.clone(), runs: Vec::new(), heap: BinaryHeap::new() };
+    pub fn finish(mut self) -> Result<SortedZnodes, CommandError> {
+        let mut sorted =
+            SortedZnodes { folder: self.folder.clone(), runs: Vec::new(), heap: BinaryHeap::new() };
         if self.runs.is_empty() {
             self.sort();
-            sorted.add(Run::Memory(std::mem::take(&mut self.rows).into_iter()))?;
+            sorted.add(SortedRun::Memory(std::mem::take(&mut self.rows).into_iter()))?;
             return Ok(sorted);
         }
         self.spill()?;
         for mut file in self.runs {
-            file.seek(SeekFrom::Start(0)).map_err(|e| Fault::io("cannot read a temporary file in", &self.folder, &e))?;
-            sorted.add(Run::File(BufReader::with_capacity(1 << 16, file)))?;
+            file.seek(SeekFrom::Start(0))
+                .map_err(|e| CommandError::io("cannot read a temporary file in", &self.folder, &e))?;
+            sorted.add(SortedRun::File(BufReader::with_capacity(1 << 16, file)))?;
         }
         Ok(sorted)
     }
 }
 
 /// Creates a temporary file in `folder` and unlinks it, so that only the returned handle refers to it.
-fn unnamed(folder: &Path) -> Result<File, Fault> {
+fn unlinked_temp_file(folder: &Path) -> Result<File, CommandError> {
     let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|e| Fault::Refused(format!("cannot generate a random name for a temporary file: {e}")))?;
+    getrandom::fill(&mut random).map_err(|e| {
+        CommandError::Refused(format!("cannot generate a random name for a temporary file: {e}"))
+    })?;
     let path = folder.join(format!(".oxkeeper-diff-{:016x}", u64::from_be_bytes(random)));
     let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
-    let file = file.map_err(|e| Fault::io("cannot create the temporary file", &path, &e))?;
-    std::fs::remove_file(&path).map_err(|e| Fault::io("cannot remove", &path, &e))?;
+    let file = file.map_err(|e| CommandError::io("cannot create the temporary file", &path, &e))?;
+    std::fs::remove_file(&path).map_err(|e| CommandError::io("cannot remove", &path, &e))?;
     Ok(file)
 }
 
 /// A sorted sequence of znodes.
-enum Run {
-    Memory(std::vec::IntoIter<Row>),
+enum SortedRun {
+    Memory(std::vec::IntoIter<ZnodeSummary>),
     File(BufReader<File>),
 }
 
-impl Run {
-    fn next(&mut self) -> io::Result<Option<Row>> {
+impl SortedRun {
+    fn next(&mut self) -> io::Result<Option<ZnodeSummary>> {
         match self {
-            Run::Memory(rows) => Ok(rows.next()),
-            Run::File(file) => decode(file),
+            SortedRun::Memory(rows) => Ok(rows.next()),
+            SortedRun::File(file) => decode(file),
         }
     }
 }
 
 /// The next znode of a run, and the index of that run. The ordering is reversed, so that `BinaryHeap`, a
 /// max-heap, yields the smallest path first.
-struct Head(Row, usize);
+struct RunHead(ZnodeSummary, usize);
 
-impl PartialEq for Head {
-    fn eq(&self, other: &Head) -> bool {
+impl PartialEq for RunHead {
+    fn eq(&self, other: &RunHead) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for Head {}
+impl Eq for RunHead {}
 
-impl PartialOrd for Head {
-    fn partial_cmp(&self, other: &Head) -> Option<Ordering> {
+impl PartialOrd for RunHead {
+    fn partial_cmp(&self, other: &RunHead) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Head {
-    fn cmp(&self, other: &Head) -> Ordering {
-        order(&other.0.path, &self.0.path)
+impl Ord for RunHead {
+    fn cmp(&self, other: &RunHead) -> Ordering {
+        compare_paths(&other.0.path, &self.0.path)
     }
 }
 
 /// Yields znodes in sorted order by merging the runs.
-pub struct Sorted {
+pub struct SortedZnodes {
     folder: PathBuf,
-    runs: Vec<Run>,
-    heap: BinaryHeap<Head>,
+    runs: Vec<SortedRun>,
+    heap: BinaryHeap<RunHead>,
 }
 
-impl Sorted {
-    fn add(&mut self, run: Run) -> Result<(), Fault> {
+impl SortedZnodes {
+    fn add(&mut self, run: SortedRun) -> Result<(), CommandError> {
         self.runs.push(run);
         self.pull(self.runs.len() - 1)
     }
 
     /// Moves the next znode of the run with index `at` into the heap.
-    fn pull(&mut self, at: usize) -> Result<(), Fault> {
-        let next = self.runs.get_mut(at).map_or(Ok(None), Run::next);
-        if let Some(row) = next.map_err(|e| Fault::io("cannot read a temporary file in", &self.folder, &e))? {
-            self.heap.push(Head(row, at));
+    fn pull(&mut self, at: usize) -> Result<(), CommandError> {
+        let next = self.runs.get_mut(at).map_or(Ok(None), SortedRun::next);
+        if let Some(row) =
+            next.map_err(|e| CommandError::io("cannot read a temporary file in", &self.folder, &e))?
+        {
+            self.heap.push(RunHead(row, at));
         }
         Ok(())
     }
 
     /// Returns the next znode, or `None` at the end.
-    pub fn next(&mut self) -> Result<Option<Row>, Fault> {
-        let Some(Head(row, at)) = self.heap.pop() else { return Ok(None) };
+    pub fn next(&mut self) -> Result<Option<ZnodeSummary>, CommandError> {
+        let Some(RunHead(row, at)) = self.heap.pop() else { return Ok(None) };
         self.pull(at)?;
         Ok(Some(row))
     }
 }
 
-fn encode(row: &Row, out: &mut dyn Write) -> io::Result<()> {
+fn encode(row: &ZnodeSummary, out: &mut dyn Write) -> io::Result<()> {
     let n = &row.numbers;
     out.write_all(&(row.path.len() as u32).to_be_bytes())?;
     out.write_all(row.path.as_bytes())?;
     let (kind, owner) = match row.kind {
-        Kind::Persistent => (0, 0),
-        Kind::Owned => (1, 0),
-        Kind::Ephemeral(id) => (2, id),
+        ZnodeKind::Persistent => (0, 0),
+        ZnodeKind::ContainerOrTtl => (1, 0),
+        ZnodeKind::Ephemeral(id) => (2, id),
     };
     for number in [kind, owner, row.len, n.czxid, n.mzxid, n.pzxid, n.ctime, n.mtime] {
         out.write_all(&number.to_be_bytes())?;
@@ -175,7 +181,7 @@ fn encode(row: &Row, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&row.acl)
 }
 
-fn decode(from: &mut dyn Read) -> io::Result<Option<Row>> {
+fn decode(from: &mut dyn Read) -> io::Result<Option<ZnodeSummary>> {
     let mut len = [0; 4];
     match from.read_exact(&mut len) {
         Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
@@ -197,11 +203,11 @@ fn decode(from: &mut dyn Read) -> io::Result<Option<Row>> {
     from.read_exact(&mut data)?;
     from.read_exact(&mut acl)?;
     let kind = match kind {
-        0 => Kind::Persistent,
-        1 => Kind::Owned,
-        _ => Kind::Ephemeral(owner),
+        0 => ZnodeKind::Persistent,
+        1 => ZnodeKind::ContainerOrTtl,
+        _ => ZnodeKind::Ephemeral(owner),
     };
-    let numbers = Numbers {
+    let numbers = StatFields {
         czxid,
         mzxid,
         pzxid,
@@ -210,7 +216,7 @@ fn decode(from: &mut dyn Read) -> io::Result<Option<Row>> {
         version: (versions >> 32) as i32,
         aversion: versions as i32,
     };
-    Ok(Some(Row { path, kind, len, data, acl, numbers }))
+    Ok(Some(ZnodeSummary { path, kind, len, data, acl, numbers }))
 }
 
 #[cfg(test)]
@@ -219,19 +225,21 @@ mod tests {
     use crate::types::Acl;
 
     #[test]
-    fn runs_on_disk_and_rows_in_memory_come_in_one_order() {
+    fn sorting_on_disk_and_in_memory_gives_the_same_order() {
         let folder = tempfile::tempdir().unwrap();
-        let rows: Vec<Row> = (0..500)
+        let rows: Vec<ZnodeSummary> = (0..500)
             .map(|i| {
-                let numbers = Numbers { czxid: i, version: i as i32 - 9, aversion: -1, ..Numbers::default() };
-                let kind = [Kind::Persistent, Kind::Owned, Kind::Ephemeral(-i)][(i % 3) as usize];
+                let numbers =
+                    StatFields { czxid: i, version: i as i32 - 9, aversion: -1, ..StatFields::default() };
+                let kind = [ZnodeKind::Persistent, ZnodeKind::ContainerOrTtl, ZnodeKind::Ephemeral(-i)]
+                    [(i % 3) as usize];
                 let path = format!("/n{}/{}", i * 7 % 50, i);
-                Row::new(path, kind, Some(&i.to_be_bytes()), &[Acl::open()], numbers)
+                ZnodeSummary::new(path, kind, Some(&i.to_be_bytes()), &[Acl::open()], numbers)
             })
             .collect();
         let sorted = |limit: usize| {
             let mut sorter = Sorter { limit, ..Sorter::new(folder.path().to_owned()) };
-            rows.iter().for_each(|r| sorter.put(r.clone()).unwrap());
+            rows.iter().for_each(|r| sorter.push(r.clone()).unwrap());
             let mut sorted = sorter.finish().unwrap();
             let mut all = Vec::new();
             while let Some(row) = sorted.next().unwrap() {
@@ -241,7 +249,7 @@ mod tests {
         };
         let all = sorted(usize::MAX);
         assert_eq!(all.len(), 500);
-        assert!(all.is_sorted_by(|a, b| order(&a.path, &b.path) == Ordering::Less));
+        assert!(all.is_sorted_by(|a, b| compare_paths(&a.path, &b.path) == Ordering::Less));
         assert_eq!(sorted(5000), all);
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "temporary files must be unlinked");
     }

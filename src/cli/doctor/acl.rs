@@ -8,20 +8,20 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::link::{self, Link};
-use super::report::{Finding, Report};
+use super::link::{self, DoctorSession};
+use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
-use crate::cli::acl::access::{Access, Subject, SubjectError};
-use crate::cli::acl::plan::somebody_rules;
-use crate::cli::acl::text::{PERMISSIONS, letters, quoted, set_acl_argument, shown};
+use crate::cli::acl::access::{Access, AclSubject, SubjectError};
+use crate::cli::acl::plan::grants_admin;
+use crate::cli::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument, shell_quote};
 use crate::cli::connection::ConnectionArgs;
 use crate::types::{Acl, Id, perms};
 
 /// Maximum number of distinct ACL ids to list.
-const LISTED: usize = 40;
+const MAX_LISTED_IDS: usize = 40;
 
 /// Explain what a znode's ACL allows a principal to do, like oxkeeper acl can
 #[derive(Debug, Clone, Args)]
@@ -50,15 +50,15 @@ pub fn run(
     args: &AclArgs,
     properties: &[String],
     here: &DoctorContext,
-    report: &mut Report,
-) -> Result<(), Usage> {
-    ways_around(here, report);
-    let Some(held) = identity(&args.who, here, report)? else { return Ok(()) };
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
+    check_acl_bypasses(here, report);
+    let Some(held) = resolve_identity(&args.who, here, report)? else { return Ok(()) };
     let Some(link) = link::open(&args.link, properties, here, report) else { return Ok(()) };
     let list = match link.acl(&args.path) {
         Ok(list) => list,
         Err(error) => {
-            link::unreadable(&args.path, &error, report);
+            link::report_unreadable_acl(&args.path, &error, report);
             return Ok(());
         }
     };
@@ -66,39 +66,44 @@ pub fn run(
     // ACL would deny.
     let access = Access::new(held, here).enforced();
     let diagnosis = Diagnosis { path: &args.path, access: &access, list: &list };
-    let lacks = diagnosis.bits(&args.need, report);
-    diagnosis.reasons(lacks, report);
+    let lacks = diagnosis.report_permissions(&args.need, report);
+    diagnosis.report_causes(lacks, report);
     list_ids(&access, &link, report);
     Ok(())
 }
 
 /// Warns about settings that bypass ACL checks.
-fn ways_around(here: &DoctorContext, report: &mut Report) {
+fn check_acl_bypasses(here: &DoctorContext, report: &mut DoctorReport) {
     let auth = &here.settings.auth;
     let set = [
         (auth.skip_acl, "skipACL=yes is set, so ACLs are not checked"),
         (auth.super_digest.is_some(), "DigestAuthenticationProvider.superDigest is set"),
     ];
     for (_, what) in set.iter().filter(|(set, _)| *set) {
-        report.find(Finding::warning(Doc::SuperSet, *what));
+        report.add_finding(Finding::warning(Doc::SuperSet, *what));
     }
 }
 
 /// Resolves the value of `--as` to an ACL id. Returns `None`, and adds a finding, if the server would refuse
 /// the principal.
-fn identity(who: &str, here: &DoctorContext, report: &mut Report) -> Result<Option<Id>, Usage> {
-    match Subject::parse(who, here) {
-        Ok(Subject { id, principal }) => {
+fn resolve_identity(
+    who: &str,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<Option<Id>, DoctorUsageError> {
+    match AclSubject::parse(who, here) {
+        Ok(AclSubject { id, principal }) => {
             if let Some(principal) = principal {
-                report.fact(principal, id.to_string());
+                report.add_fact(principal, id.to_string());
             }
             Ok(Some(id))
         }
-        Err(SubjectError::Rules(what)) => Err(Usage(what)),
+        Err(SubjectError::Rules(what)) => Err(DoctorUsageError(what)),
         Err(SubjectError::Unmapped { principal, refusal }) => {
             let what = format!("{principal}: {}", refusal.detail);
-            report
-                .find(Finding::error(refusal.reason, what).cure(format!("oxkeeper doctor map {principal}")));
+            report.add_finding(
+                Finding::error(refusal.reason, what).with_remedy(format!("oxkeeper doctor map {principal}")),
+            );
             Ok(None)
         }
     }
@@ -113,9 +118,9 @@ struct Diagnosis<'a> {
 
 impl Diagnosis<'_> {
     /// Reports whether each permission is granted. Returns the permission bits that are needed but denied.
-    fn bits(&self, need: &str, report: &mut Report) -> i32 {
+    fn report_permissions(&self, need: &str, report: &mut DoctorReport) -> i32 {
         for entry in self.list.chunks(1) {
-            report.fact(format!("ACL of {}", self.path), shown(entry));
+            report.add_fact(format!("ACL of {}", self.path), display_acl(entry));
         }
         let mut lacks = 0;
         for permission in &PERMISSIONS {
@@ -124,7 +129,7 @@ impl Diagnosis<'_> {
                 lacks |= permission.bit;
             }
             let name = format!("{} {}", permission.letter, permission.allows);
-            report.fact(name, format!("{}, {verdict}", verdict.answer()));
+            report.add_fact(name, format!("{}, {verdict}", verdict.answer()));
         }
         lacks
     }
@@ -134,10 +139,10 @@ impl Diagnosis<'_> {
     /// them to the user at all.
     ///
     /// Also reports an ACL that no client can change any more.
-    fn reasons(&self, lacks: i32, report: &mut Report) {
-        if !self.list.is_empty() && !somebody_rules(self.list) {
+    fn report_causes(&self, lacks: i32, report: &mut DoctorReport) {
+        if !self.list.is_empty() && !grants_admin(self.list) {
             let what = format!("{}: no ACL entry grants the ADMIN permission (a)", self.path);
-            report.find(Finding::error(Doc::NoAdmin, what).cure(
+            report.add_finding(Finding::error(Doc::NoAdmin, what).with_remedy(
                 "if rescue.socket is configured, run as root on the server's host: oxkeeper rescue \
                  --session <0x...> --minutes 5, then run setAcl in that session; otherwise restart the \
                  server once with skipACL=yes and run setAcl",
@@ -152,24 +157,23 @@ impl Diagnosis<'_> {
         let fence = perms::CREATE | perms::DELETE;
         if lacks & fence != 0 && self.list.iter().any(|e| e.id.scheme == "digest" && e.perms == fence) {
             let what = format!("{what}; only the digest id of the active ResourceManager has c and d");
-            return report.find(Finding::error(Doc::Fencing, what).cure(format!(
+            return report.add_finding(Finding::error(Doc::Fencing, what).with_remedy(format!(
                 "start the ResourceManager that owns this state store; if it no longer exists, run as \
                  its user, who needs the ADMIN permission: {} (never run deleteall without saving the \
                  data first: oxkeeper dump)",
-                self.grant(&[])
+                self.grant_command(&[])
             )));
         }
-        let grant = self.grant(self.list);
-        report.find(
+        let grant = self.grant_command(self.list);
+        report.add_finding(
             match self.list.iter().find(|e| e.id.scheme == "sasl" && self.access.is_other_form(&e.id)) {
                 Some(entry) => {
-                    let what = format!("{what}; the ACL has {}", shown(std::slice::from_ref(entry)));
+                    let what = format!("{what}; the ACL has {}", display_acl(std::slice::from_ref(entry)));
                     Finding::error(Doc::IdShape, what)
-                        .cure(format!("{grant}; or set in zoo.cfg: {}", self.settings_for(entry)))
+                        .with_remedy(format!("{grant}; or set in zoo.cfg: {}", self.settings_for(entry)))
                 }
-                None => {
-                    Finding::error(Reason::AclDenied, what).cure(format!("as a user with the ADMIN permission, run: {grant}"))
-                }
+                None => Finding::error(Reason::AclDenied, what)
+                    .with_remedy(format!("as a user with the ADMIN permission, run: {grant}")),
             },
         );
     }
@@ -193,16 +197,19 @@ impl Diagnosis<'_> {
     }
 
     /// Returns a command that grants the identity all permissions and retains the entries in `kept`.
-    fn grant(&self, kept: &[Acl]) -> String {
+    fn grant_command(&self, kept: &[Acl]) -> String {
         let id = self.access.id();
         let mut list: Vec<Acl> = kept.iter().filter(|entry| entry.id != *id).cloned().collect();
         list.push(Acl { perms: perms::ALL, id: id.clone() });
         // Some ACLs cannot be written as a `setAcl` argument, such as those with a digest id or an id that
         // contains a comma.
         match set_acl_argument(&list) {
-            Some(argument) => format!("setAcl {} {}", quoted(self.path), quoted(&argument)),
+            Some(argument) => format!("setAcl {} {}", shell_quote(self.path), shell_quote(&argument)),
             None => {
-                format!("grant {id} the permissions cdrwa on {} by writing a plan for oxkeeper acl apply", self.path)
+                format!(
+                    "grant {id} the permissions cdrwa on {} by writing a plan for oxkeeper acl apply",
+                    self.path
+                )
             }
         }
     }
@@ -210,7 +217,7 @@ impl Diagnosis<'_> {
 
 /// Lists the most frequent ACL ids in the upper levels of the tree, and whether each one matches the
 /// identity.
-fn list_ids(access: &Access, link: &Link, report: &mut Report) {
+fn list_ids(access: &Access, link: &DoctorSession, report: &mut DoctorReport) {
     let mut seen: BTreeMap<Id, usize> = BTreeMap::new();
     let whole = link.walk("/", |_, list| {
         for entry in list {
@@ -219,11 +226,15 @@ fn list_ids(access: &Access, link: &Link, report: &mut Report) {
     });
     let mut ids: Vec<(Id, usize)> = seen.into_iter().collect();
     ids.sort_by_key(|(_, znodes)| Reverse(*znodes));
-    for (id, znodes) in ids.into_iter().take(LISTED) {
+    for (id, znodes) in ids.into_iter().take(MAX_LISTED_IDS) {
         let matches = if access.matches(&id) { "matches" } else { "does not match" };
-        report.fact(format!("id {}", id.to_string().escape_debug()), format!("{znodes} znodes, {matches}"));
+        report
+            .add_fact(format!("id {}", id.to_string().escape_debug()), format!("{znodes} znodes, {matches}"));
     }
     if !whole {
-        report.fact("ids", "counted for the upper levels only, because the tree is too large to scan completely");
+        report.add_fact(
+            "ids",
+            "counted for the upper levels only, because the tree is too large to scan completely",
+        );
     }
 }

@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::link;
-use super::report::{Finding, Report};
-use crate::cli::acl::survey::{Survey, closed, is_open, parse_owner};
-use crate::cli::acl::text::{quoted, set_acl_argument};
+use super::report::{DoctorReport, Finding};
+use crate::cli::acl::survey::{AclSurvey, is_open, parse_owner, restricted_acl};
+use crate::cli::acl::text::{set_acl_argument, shell_quote};
 use crate::cli::connection::ConnectionArgs;
-use crate::cli::tree_args::of_session;
+use crate::cli::tree_args::visit_live_tree;
 use crate::limits::AUDIT_IDENTITIES;
 use crate::types::text::is_control;
 use crate::types::{Acl, Id, perms};
 
 /// Maximum number of znodes for which commands are printed.
-const BATCH: usize = 1000;
+const MAX_BATCH_ZNODES: usize = 1000;
 /// Maximum number of top-level znodes for which the count of open znodes is listed.
-const WORST: usize = 10;
+const MAX_LISTED_PREFIXES: usize = 10;
 
 /// Find znodes that any client may modify, like oxkeeper acl audit
 #[derive(Debug, Clone, Args)]
@@ -51,35 +51,41 @@ pub fn run(
     args: &AclAuditArgs,
     properties: &[String],
     here: &DoctorContext,
-    report: &mut Report,
-) -> Result<(), Usage> {
-    let owner = args.owner.as_deref().map(parse_owner).transpose().map_err(|e| Usage(e.to_string()))?;
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
+    let owner =
+        args.owner.as_deref().map(parse_owner).transpose().map_err(|e| DoctorUsageError(e.to_string()))?;
     let Some(link) = link::open(&args.link, properties, here, report) else { return Ok(()) };
     if let Err(error) = link.acl(&args.prefix) {
-        link::unreadable(&args.prefix, &error, report);
+        link::report_unreadable_acl(&args.prefix, &error, report);
         return Ok(());
     }
-    let mut survey = Survey::new(None);
+    let mut survey = AclSurvey::new(None);
     let mut open = OpenZnodes::default();
-    let walked = of_session(link.session(), &args.prefix, &mut |seen| {
+    let walked = visit_live_tree(link.session(), &args.prefix, &mut |seen| {
         survey.add(seen.path, seen.acl);
         open.add(seen.path, seen.acl);
         Ok(())
     });
     match walked {
         Ok(0) => {}
-        Ok(forbidden) => report.fact("could not be read", format!("{forbidden} znodes; authenticate as the superuser to audit all of them")),
+        Ok(forbidden) => report.add_fact(
+            "could not be read",
+            format!("{forbidden} znodes; authenticate as the superuser to audit all of them"),
+        ),
         Err(fault) => {
-            report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {fault}", link.server)))
+            report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{}: {fault}", link.server)))
         }
     }
     let totals = survey.finish();
-    report.fact("znodes", totals.znodes.to_string());
-    report
-        .fact("anybody may change", format!("{} ({}%)", open.count, 100 * open.count / totals.znodes.max(1)));
+    report.add_fact("znodes", totals.znodes.to_string());
+    report.add_fact(
+        "anybody may change",
+        format!("{} ({}%)", open.count, 100 * open.count / totals.znodes.max(1)),
+    );
     for (problem, found) in &totals.problems {
         let (name, meaning, _) = problem.text();
-        report.fact(name, format!("{} znodes; {meaning}", found.count));
+        report.add_fact(name, format!("{} znodes; {meaning}", found.count));
     }
     if open.count > 0 {
         let owner = owner.unwrap_or_else(|| open.usual_owner());
@@ -114,7 +120,7 @@ impl OpenZnodes {
         if is_open(acl) {
             self.count += 1;
             count_bounded(&mut self.by_prefix, format!("/{}", path.split('/').nth(1).unwrap_or_default()));
-            if self.first.len() < BATCH {
+            if self.first.len() < MAX_BATCH_ZNODES {
                 self.first.push((path.to_owned(), acl.to_vec()));
             }
         }
@@ -126,11 +132,11 @@ impl OpenZnodes {
         usual.map_or_else(|| Id::new("sasl", "<owner>"), |(owner, _)| owner.clone())
     }
 
-    fn describe(&self, znodes: u64, owner: &Id, report: &mut Report) {
+    fn describe(&self, znodes: u64, owner: &Id, report: &mut DoctorReport) {
         let mut worst: Vec<(&String, &u64)> = self.by_prefix.iter().collect();
         worst.sort_by_key(|(_, count)| Reverse(**count));
-        for (prefix, count) in worst.iter().take(WORST) {
-            report.fact(format!("below {prefix}"), count.to_string());
+        for (prefix, count) in worst.iter().take(MAX_LISTED_PREFIXES) {
+            report.add_fact(format!("below {prefix}"), count.to_string());
         }
         let examples: Vec<&str> = self.first.iter().take(3).map(|(path, _)| path.as_str()).collect();
         let what = format!("{} of {znodes} znodes, such as {}", self.count, examples.join(" "));
@@ -138,41 +144,43 @@ impl OpenZnodes {
             "review the current ACLs with the dry run below, check that {owner} is the right owner \
              (change it with --owner), then run the setAcl commands"
         );
-        report.find(Finding::error(Doc::WorldWritable, what).cure(cure));
+        report.add_finding(Finding::error(Doc::WorldWritable, what).with_remedy(cure));
     }
 
     /// Adds the commands that show and then restrict the ACLs of the open znodes.
-    fn paste_batch(&self, prefix: &str, server: &str, owner: &Id, report: &mut Report) {
-        let server = quoted(server);
+    fn paste_batch(&self, prefix: &str, server: &str, owner: &Id, report: &mut DoctorReport) {
+        let server = shell_quote(server);
         let batch: Vec<(String, String)> = self
             .first
             .iter()
             // The report replaces control characters, so the printed command would refer to a different
             // znode.
             .filter(|(path, _)| !path.contains(is_control))
-            .filter_map(|(path, acl)| Some((quoted(path), quoted(&set_acl_argument(&closed(acl, owner))?))))
+            .filter_map(|(path, acl)| {
+                Some((shell_quote(path), shell_quote(&set_acl_argument(&restricted_acl(acl, owner))?)))
+            })
             .collect();
-        report.paste("# dry run: show the current ACLs");
+        report.add_snippet("# dry run: show the current ACLs");
         for (path, _) in &batch {
-            report.paste(format!("oxkeeper shell -server {server} getAcl {path}"));
+            report.add_snippet(format!("oxkeeper shell -server {server} getAcl {path}"));
         }
-        report.paste("# restrict the ACLs; existing read access is kept");
+        report.add_snippet("# restrict the ACLs; existing read access is kept");
         for (path, acl) in &batch {
-            report.paste(format!("oxkeeper shell -server {server} setAcl {path} {acl}"));
+            report.add_snippet(format!("oxkeeper shell -server {server} setAcl {path} {acl}"));
         }
         let left = self.count - batch.len() as u64;
         if left > 0 {
             let hash = if owner.scheme == "digest" { ":<hash>" } else { "" };
-            let owner = quoted(&format!("{owner}{hash}"));
-            let prefix = quoted(prefix);
-            report.paste(format!(
-                "# {left} more znodes need a plan, because they exceed the limit of {BATCH} or involve \
+            let owner = shell_quote(&format!("{owner}{hash}"));
+            let prefix = shell_quote(prefix);
+            report.add_snippet(format!(
+                "# {left} more znodes need a plan, because they exceed the limit of {MAX_BATCH_ZNODES} or involve \
                  a digest id, an id with a comma, or a control character"
             ));
-            report.paste(format!(
+            report.add_snippet(format!(
                 "oxkeeper acl audit {prefix} --server {server} --owner {owner} --plan close.jsonl"
             ));
-            report.paste(format!("oxkeeper acl apply close.jsonl --server {server} --undo undo.jsonl"));
+            report.add_snippet(format!("oxkeeper acl apply close.jsonl --server {server} --undo undo.jsonl"));
         }
     }
 }

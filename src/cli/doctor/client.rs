@@ -10,21 +10,21 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::kdc::Kdc;
 use super::kdcs;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
 use crate::client::{ConnectString, HostPort};
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::{kdc::addresses, keytab, krb5_ffi, resolver};
 
 /// Timeout for a DNS lookup or a connection attempt.
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of servers in a connect string to check.
-const MOST: usize = 9;
+const MAX_SERVERS: usize = 9;
 
 /// Show which service principal the Java, C and kazoo clients would request a ticket for
 #[derive(Debug, Clone, Args)]
@@ -47,30 +47,33 @@ pub fn run(
     args: &ClientArgs,
     properties: &[String],
     here: &DoctorContext,
-    report: &mut Report,
-) -> Result<(), Usage> {
-    let servers = ConnectString::parse(&args.servers).map_err(|e| Usage(e.to_string()))?.servers;
-    here.judge_krb5(report);
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
+    let servers = ConnectString::parse(&args.servers).map_err(|e| DoctorUsageError(e.to_string()))?.servers;
+    here.check_krb5_conf(report);
     let Some(realm) = here.krb5.default_realm() else { return Ok(()) };
     let keytab = args.keytab.clone().or_else(|| here.keytab());
     let held = keytab.as_ref().and_then(|file| super::keytab::open(file, report));
     let held = held.map(|keytab: keytab::Keytab| keytab.principals());
     let kdc = kdcs::find(here, realm);
-    if kdc.is_none() && kdcs::by_dns(here, realm) {
-        report.fact("names at the KDC", "not checked: the KDCs are located through DNS");
+    if kdc.is_none() && kdcs::located_by_dns(here, realm) {
+        report.add_fact("names at the KDC", "not checked: the KDCs are located through DNS");
     } else if kdc.is_none() {
-        let what = format!("the principals were not checked against the KDC, because no KDC of {realm} answers");
-        report.find(Finding::warning(Doc::KdcUnreachable, what).cure("oxkeeper doctor kerberos"));
+        let what =
+            format!("the principals were not checked against the KDC, because no KDC of {realm} answers");
+        report
+            .add_finding(Finding::warning(Doc::KdcUnreachable, what).with_remedy("oxkeeper doctor kerberos"));
     }
-    let rule = rule(properties);
-    for server in servers.iter().take(MOST) {
-        Look { server, realm, held: held.as_deref(), kdc, rule: &rule, here }.run(report);
+    let rule = java_service_rule(properties);
+    for server in servers.iter().take(MAX_SERVERS) {
+        ServiceNameCheck { server, realm, keytab_principals: held.as_deref(), kdc, rule: &rule, here }
+            .run(report);
     }
     Ok(())
 }
 
 /// Builds the Java client's rule for the service principal from the `-D` properties.
-fn rule(properties: &[String]) -> ServiceRule {
+fn java_service_rule(properties: &[String]) -> ServiceRule {
     let of = |name: &str| {
         let found = properties.iter().filter_map(|p| p.split_once('=')).find(|(n, _)| *n == name);
         found.map(|(_, value)| value.to_owned())
@@ -85,54 +88,61 @@ fn rule(properties: &[String]) -> ServiceRule {
 }
 
 /// Checks the service principals that clients would use for one server.
-struct Look<'a> {
+struct ServiceNameCheck<'a> {
     server: &'a HostPort,
     realm: &'a str,
     /// The principals in the server's keytab, if it could be read.
-    held: Option<&'a [String]>,
+    keytab_principals: Option<&'a [String]>,
     kdc: Option<Kdc>,
     rule: &'a ServiceRule,
     here: &'a DoctorContext,
 }
 
-impl Look<'_> {
-    fn run(&self, report: &mut Report) {
+impl ServiceNameCheck<'_> {
+    fn run(&self, report: &mut DoctorReport) {
         let HostPort { host, port } = self.server;
-        let found = addresses(host, *port, LIMIT);
+        let found = addresses(host, *port, TIMEOUT);
         let address = found.as_ref().ok().and_then(|all| all.first().copied());
         match (&found, address) {
             (Ok(_), Some(address)) => {
-                if let Err(why) = TcpStream::connect_timeout(&address, LIMIT) {
-                    report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
+                if let Err(why) = TcpStream::connect_timeout(&address, TIMEOUT) {
+                    report.add_finding(Finding::error(
+                        Doc::ServerUnreachable,
+                        format!("{}: {why}", self.server),
+                    ));
                 }
             }
             (found, _) => {
                 let why = found.as_ref().err().cloned().unwrap_or_default();
-                report.find(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
+                report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{}: {why}", self.server)));
             }
         }
         // The Java client does a reverse lookup of the address, regardless of the settings in `krb5.conf`.
-        let java = address.and_then(|a| bounded(move || resolver::name_of(a)));
+        let java = address.and_then(|a| resolve_with_timeout(move || resolver::reverse_lookup(a)));
         let realm_of = |host: &str| self.here.krb5.realm_of(host).unwrap_or(self.realm).to_owned();
         let java = self.rule.name(host, java.as_deref(), realm_of);
         let typed = host.clone();
-        let native = bounded(move || krb5_ffi::canonical_host(&typed).ok()).unwrap_or_else(|| host.clone());
+        let native = resolve_with_timeout(move || krb5_ffi::canonical_host(&typed).ok())
+            .unwrap_or_else(|| host.clone());
         let native = format!("zookeeper/{native}@{}", self.here.krb5.realm_of(&native).unwrap_or(self.realm));
-        report.fact(format!("{} Java", self.server), &java);
-        report.fact(format!("{} C, kazoo", self.server), &native);
+        report.add_fact(format!("{} Java", self.server), &java);
+        report.add_fact(format!("{} C, kazoo", self.server), &native);
         for (clients, name) in [("Java", &java), ("C and kazoo", &native)] {
-            self.judge(clients, name, report);
+            self.check_principal(clients, name, report);
         }
     }
 
     /// Adds a finding if the keytab or the KDC lacks the principal `name` that `clients` would request.
-    fn judge(&self, clients: &str, name: &str, report: &mut Report) {
+    fn check_principal(&self, clients: &str, name: &str, report: &mut DoctorReport) {
         let (local, realm) = name.rsplit_once('@').unwrap_or((name, self.realm));
-        let held = self.held.map(|held| held.iter().any(|h| h == name));
+        let held = self.keytab_principals.map(|held| held.iter().any(|h| h == name));
         let known = self.kdc.and_then(|kdc| kdc.knows(local, realm));
         let what = match (held, known) {
             (Some(false), _) => {
-                format!("{}: {clients} clients request a ticket for {name}, which is not in the keytab", self.server)
+                format!(
+                    "{}: {clients} clients request a ticket for {name}, which is not in the keytab",
+                    self.server
+                )
             }
             (None, Some(false)) => format!(
                 "{}: {clients} clients request a ticket for {name}, which the KDC does not know (Server \
@@ -140,24 +150,27 @@ impl Look<'_> {
                 self.server
             ),
             (Some(true), Some(false)) => {
-                format!("{}: the keytab contains {name}, but the KDC does not know that principal", self.server)
+                format!(
+                    "{}: the keytab contains {name}, but the KDC does not know that principal",
+                    self.server
+                )
             }
             _ => return,
         };
         let finding = Finding::error(Reason::KrbWrongService, what);
-        report.find(match (self.better(), clients) {
-            (None, _) => finding.cure(format!(
+        report.add_finding(match (self.likely_server_principal(), clients) {
+            (None, _) => finding.with_remedy(format!(
                 "on the KDC, run kadmin.local -q 'addprinc -randkey {name}', then add the principal to \
                  the server's keytab with ktadd"
             )),
-            (Some(better), "Java") => finding.cure(format!("-Dzookeeper.server.principal={better}")),
+            (Some(better), "Java") => finding.with_remedy(format!("-Dzookeeper.server.principal={better}")),
             (Some(better), _) => {
                 let host = better.split(['/', '@']).nth(1).unwrap_or_default();
                 let address = match self.server.host.parse::<IpAddr>() {
                     Ok(ip) => ip.to_string(),
                     Err(_) => "<address>".to_owned(),
                 };
-                finding.cure(format!(
+                finding.with_remedy(format!(
                     "connect to {host} (add to /etc/hosts: {address} {host}; set in krb5.conf: \
                      dns_canonicalize_hostname = false), or add the principal to the server's keytab \
                      with ktadd -norandkey {name}"
@@ -168,9 +181,9 @@ impl Look<'_> {
 
     /// Returns the principal that the server probably uses. This is the first `zookeeper/` principal in the
     /// keytab, or else the conventional name on FusionInsight and MRS if the KDC knows it.
-    fn better(&self) -> Option<String> {
+    fn likely_server_principal(&self) -> Option<String> {
         let of_service = |name: &&String| name.starts_with("zookeeper/");
-        if let Some(name) = self.held.and_then(|held| held.iter().find(of_service)) {
+        if let Some(name) = self.keytab_principals.and_then(|held| held.iter().find(of_service)) {
             return Some(name.clone());
         }
         let mrs = format!("zookeeper/hadoop.{}", self.realm.to_lowercase());
@@ -180,10 +193,10 @@ impl Look<'_> {
 }
 
 /// Runs a blocking DNS lookup on its own thread, and returns `None` if it does not finish within `TIMEOUT`.
-fn bounded(ask: impl FnOnce() -> Option<String> + Send + 'static) -> Option<String> {
+fn resolve_with_timeout(ask: impl FnOnce() -> Option<String> + Send + 'static) -> Option<String> {
     let (sender, receiver) = std::sync::mpsc::channel();
     let resolver = std::thread::Builder::new().name("resolver".to_owned());
     // Sending fails if the caller has already timed out, which is harmless.
     resolver.spawn(move || drop(sender.send(ask()))).ok()?;
-    receiver.recv_timeout(LIMIT).ok().flatten()
+    receiver.recv_timeout(TIMEOUT).ok().flatten()
 }

@@ -187,48 +187,48 @@ codes! {
 
 /// The code of a finding, from either of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Code {
+pub enum FindingCode {
     /// A reason for which the server would refuse a client.
     Refusal(Reason),
     /// Any other problem.
     Doc(Doc),
 }
 
-impl Code {
+impl FindingCode {
     /// Returns the stable name of the code, such as `DOC_NO_KDC`.
     pub const fn name(self) -> &'static str {
         match self {
-            Code::Refusal(reason) => reason.code(),
-            Code::Doc(doc) => doc.text().0,
+            FindingCode::Refusal(reason) => reason.code(),
+            FindingCode::Doc(doc) => doc.text().0,
         }
     }
 
     /// Returns a one-sentence description of the problem.
     pub const fn cause(self) -> &'static str {
         match self {
-            Code::Refusal(reason) => reason.cause(),
-            Code::Doc(doc) => doc.text().1,
+            FindingCode::Refusal(reason) => reason.cause(),
+            FindingCode::Doc(doc) => doc.text().1,
         }
     }
 
     /// Returns the default remedy, which is used if the finding has no more specific one.
-    pub const fn cure(self) -> &'static str {
+    pub const fn remedy(self) -> &'static str {
         match self {
-            Code::Refusal(reason) => reason.cure(),
-            Code::Doc(doc) => doc.text().2,
+            FindingCode::Refusal(reason) => reason.remedy(),
+            FindingCode::Doc(doc) => doc.text().2,
         }
     }
 }
 
-impl From<Reason> for Code {
-    fn from(reason: Reason) -> Code {
-        Code::Refusal(reason)
+impl From<Reason> for FindingCode {
+    fn from(reason: Reason) -> FindingCode {
+        FindingCode::Refusal(reason)
     }
 }
 
-impl From<Doc> for Code {
-    fn from(doc: Doc) -> Code {
-        Code::Doc(doc)
+impl From<Doc> for FindingCode {
+    fn from(doc: Doc) -> FindingCode {
+        FindingCode::Doc(doc)
     }
 }
 
@@ -238,13 +238,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn codes_differ_and_each_has_cause_and_cure() {
-        let all = Doc::ALL.iter().map(|&doc| Code::from(doc));
-        let all: Vec<Code> = all.chain(Reason::ALL.iter().map(|&r| Code::from(r))).collect();
+    fn codes_are_unique_and_each_has_a_cause_and_a_remedy() {
+        let all = Doc::ALL.iter().map(|&doc| FindingCode::from(doc));
+        let all: Vec<FindingCode> = all.chain(Reason::ALL.iter().map(|&r| FindingCode::from(r))).collect();
         let names: BTreeSet<&str> = all.iter().map(|c| c.name()).collect();
         assert_eq!(names.len(), all.len());
         for code in all {
-            assert!(code.cause().len() > 10 && code.cure().len() > 10, "{code:?}");
+            assert!(code.cause().len() > 10 && code.remedy().len() > 10, "{code:?}");
         }
         assert!(Doc::ALL.iter().all(|doc| doc.text().0.starts_with("DOC_")));
     }

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 
 use super::codes::Doc;
 use super::kdc::Kdc;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::cli::configuration::ConfigArgs;
 use crate::config::jaas;
-use crate::config::{Loaded, Settings, Severity};
+use crate::config::{LoadedConfig, Settings, Severity};
 use crate::kerberos::keytab_of;
 use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
 
@@ -32,12 +32,12 @@ pub struct DoctorContext {
     /// The paths from which `krb5.conf` was to be read. They may not exist.
     pub krb5_paths: Vec<PathBuf>,
     /// Why those paths were chosen, for the report.
-    pub krb5_why: String,
+    pub krb5_source: String,
     /// The result of each KDC search, by realm. It is cached so that an unreachable KDC costs its timeout
     /// only once.
-    pub found: RefCell<BTreeMap<String, Option<Kdc>>>,
+    pub kdc_cache: RefCell<BTreeMap<String, Option<Kdc>>>,
     /// The first error in the configuration, if it is invalid.
-    refused: Option<String>,
+    config_error: Option<String>,
 }
 
 impl DoctorContext {
@@ -53,9 +53,18 @@ impl DoctorContext {
         let refused = loaded.settings.is_none().then(|| first_error(&loaded));
         let jaas = loaded.jaas.take();
         let settings = loaded.settings.unwrap_or_else(|| Settings { jaas, ..Settings::default() });
-        let (krb5_paths, krb5_why) = choose(krb5_conf, settings.auth.krb5_conf.as_deref().map(PathBuf::from));
+        let (krb5_paths, krb5_why) =
+            choose_krb5_conf(krb5_conf, settings.auth.krb5_conf.as_deref().map(PathBuf::from));
         let krb5 = Krb5Conf::read(&krb5_paths);
-        DoctorContext { config, settings, krb5, krb5_paths, krb5_why, found: RefCell::default(), refused }
+        DoctorContext {
+            config,
+            settings,
+            krb5,
+            krb5_paths,
+            krb5_source: krb5_why,
+            kdc_cache: RefCell::default(),
+            config_error: refused,
+        }
     }
 
     /// Makes libkrb5 read the same `krb5.conf`. This must be called before the process starts any thread.
@@ -70,34 +79,33 @@ impl DoctorContext {
     }
 
     /// Adds a finding if the server's configuration is invalid.
-    pub fn judge(&self, report: &mut Report) {
-        if let Some(why) = &self.refused {
-            report.find(Finding::error(Doc::Config, why));
+    pub fn check_config(&self, report: &mut DoctorReport) {
+        if let Some(why) = &self.config_error {
+            report.add_finding(Finding::error(Doc::Config, why));
         }
     }
 
     /// Reports which `krb5.conf` is used, and adds a finding for each problem in it.
-    pub fn judge_krb5(&self, report: &mut Report) {
+    pub fn check_krb5_conf(&self, report: &mut DoctorReport) {
         let paths: Vec<String> = self.krb5_paths.iter().map(|p| p.display().to_string()).collect();
-        report.fact("krb5.conf", format!("{} ({})", paths.join(":"), self.krb5_why));
-        for complaint in &self.krb5.complaints {
+        report.add_fact("krb5.conf", format!("{} ({})", paths.join(":"), self.krb5_source));
+        for complaint in &self.krb5.problems {
             let finding = if self.krb5.files.is_empty() {
                 Finding::error(Doc::Krb5Conf, complaint)
             } else {
                 Finding::warning(Doc::Krb5Conf, complaint)
             };
-            report.find(finding);
+            report.add_finding(finding);
         }
         match self.krb5.default_realm() {
-            Some(realm) => report.fact("default realm", realm),
-            None => report.find(
-                Finding::error(Doc::NoRealm, format!("{} has no default_realm", paths.join(":"))).cure(
-                    format!(
+            Some(realm) => report.add_fact("default realm", realm),
+            None => report.add_finding(
+                Finding::error(Doc::NoRealm, format!("{} has no default_realm", paths.join(":")))
+                    .with_remedy(format!(
                         "add to {}: [libdefaults] default_realm = {}",
                         paths.join(":"),
                         self.likely_realm()
-                    ),
-                ),
+                    )),
             ),
         }
     }
@@ -110,19 +118,19 @@ impl DoctorContext {
     pub fn keytab(&self) -> Option<PathBuf> {
         let auth = &self.settings.auth;
         let section = self.settings.jaas.as_ref().and_then(|j| j.section(&auth.sasl_serverconfig));
-        let of_jaas = section.and_then(jaas::Section::kerberos);
+        let of_jaas = section.and_then(jaas::JaasSection::kerberos);
         of_jaas.and_then(|k| keytab_of(&k)).or_else(|| auth.kerberos_keytab.clone())
     }
 }
 
-fn first_error(loaded: &Loaded) -> String {
+fn first_error(loaded: &LoadedConfig) -> String {
     let mut errors = loaded.findings.iter().filter(|f| f.severity == Severity::Error);
     errors.next().map(ToString::to_string).unwrap_or_default()
 }
 
 /// Returns the `krb5.conf` paths to read and the reason for the choice. `flag` is the value of `--krb5-conf`,
 /// and `java` is the value of the Java property.
-fn choose(flag: Option<PathBuf>, java: Option<PathBuf>) -> (Vec<PathBuf>, String) {
+fn choose_krb5_conf(flag: Option<PathBuf>, java: Option<PathBuf>) -> (Vec<PathBuf>, String) {
     if let Some(path) = flag {
         return (vec![path], "--krb5-conf".to_owned());
     }
@@ -130,7 +138,10 @@ fn choose(flag: Option<PathBuf>, java: Option<PathBuf>) -> (Vec<PathBuf>, String
         return (vec![path], format!("set by {JAVA_KRB5_CONF} in the configuration"));
     }
     match std::env::var_os("KRB5_CONFIG").filter(|v| !v.is_empty()) {
-        Some(value) => (std::env::split_paths(&value).collect(), "set by the environment variable KRB5_CONFIG".to_owned()),
+        Some(value) => (
+            std::env::split_paths(&value).collect(),
+            "set by the environment variable KRB5_CONFIG".to_owned(),
+        ),
         None => (vec![PathBuf::from(DEFAULT_PATH)], "the default location".to_owned()),
     }
 }

@@ -30,7 +30,7 @@ fn parse(list: &str) -> Vec<i32> {
             Some(name) => (false, name),
             None => (true, word.strip_prefix('+').unwrap_or(word)),
         };
-        for enctype in named(name) {
+        for enctype in types_for_name(name) {
             match (take, found.contains(&enctype)) {
                 (true, false) => found.push(enctype),
                 (false, _) => found.retain(|&e| e != enctype),
@@ -42,7 +42,7 @@ fn parse(list: &str) -> Vec<i32> {
 }
 
 /// Returns the types that a name, alias or family name stands for.
-fn named(name: &str) -> Vec<i32> {
+fn types_for_name(name: &str) -> Vec<i32> {
     match name.to_ascii_lowercase().as_str() {
         "default" => DEFAULT.to_vec(),
         "aes" => vec![18, 17, 20, 19],
@@ -60,7 +60,7 @@ fn named(name: &str) -> Vec<i32> {
 }
 
 /// Formats the names of `types` as a comma-separated list, or as `none` if there are none.
-pub fn listed(types: &[i32]) -> String {
+pub fn format_types(types: &[i32]) -> String {
     match types {
         [] => "none".to_owned(),
         types => types.iter().map(|&e| enctype_name(e)).collect::<Vec<_>>().join(", "),
@@ -75,7 +75,7 @@ mod tests {
     fn lists_are_read_as_libkrb5_reads_them() {
         assert_eq!(parse("aes256-cts, aes128-cts"), [18, 17]);
         assert_eq!(parse("DEFAULT -aes128-cts +rc4 unheard-of"), [18, 20, 19, 25, 26, 23]);
-        assert_eq!(listed(&[]), "none");
-        assert_eq!(listed(&[18]), "aes256-cts-hmac-sha1-96");
+        assert_eq!(format_types(&[]), "none");
+        assert_eq!(format_types(&[18]), "aes256-cts-hmac-sha1-96");
     }
 }

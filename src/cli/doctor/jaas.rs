@@ -10,12 +10,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use super::{kdcs, keytab};
-use crate::config::jaas::{Jaas, Kerberos, LoginModule, Module, Section, parse_jaas};
+use crate::config::jaas::{
+    Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
+};
 use crate::config::suggest::nearest;
 use crate::kerberos::keytab_of;
 
@@ -48,12 +50,13 @@ pub struct JaasArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a JAAS file.
-pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
+pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut DoctorReport) -> Result<(), DoctorUsageError> {
     let auth = &here.settings.auth;
     let file = args.file.clone().or_else(|| auth.login_config.clone());
-    let file =
-        file.ok_or_else(|| Usage("specify a JAAS file, or use --config with a configuration that sets one".into()))?;
-    report.fact("JAAS file", file.display().to_string());
+    let file = file.ok_or_else(|| {
+        DoctorUsageError("specify a JAAS file, or use --config with a configuration that sets one".into())
+    })?;
+    report.add_fact("JAAS file", file.display().to_string());
     let Some(jaas) = read(&file, report) else { return Ok(()) };
     let wanted =
         args.section.as_deref().or_else(|| here.config.is_some().then_some(auth.sasl_serverconfig.as_str()));
@@ -65,20 +68,20 @@ pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut Report) -> Result
     });
     if let Some(wanted) = wanted.filter(|wanted| jaas.section(wanted).is_none()) {
         let key = if wanted == auth.sasl_serverconfig { "serverconfig" } else { "clientconfig" };
-        missing(wanted, key, &jaas, &file, report);
+        report_missing_section(wanted, key, &jaas, &file, report);
     }
     for section in &jaas.sections {
         let server = section.name == auth.sasl_serverconfig || section.name.ends_with("Server");
-        Judge { file: &file, section, server, vendor: args.vendor, here }.section(report);
+        SectionCheck { file: &file, section, server, vendor: args.vendor, here }.run(report);
     }
     Ok(())
 }
 
-fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
+fn read(file: &Path, report: &mut DoctorReport) -> Option<Jaas> {
     let text = match fs::read(file) {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         Err(why) => {
-            report.find(Finding::error(Doc::JaasFile, format!("{}: {why}", file.display())));
+            report.add_finding(Finding::error(Doc::JaasFile, format!("{}: {why}", file.display())));
             return None;
         }
     };
@@ -86,8 +89,10 @@ fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
     match parse_jaas(&text, &|name| Some(format!("${{{name}}}"))) {
         Ok(jaas) => Some(jaas),
         Err(bad) => {
-            let what = format!("{}:{}: expected {}", file.display(), bad.line, bad.what);
-            report.find(Finding::error(Doc::JaasFile, what).cure(format!("correct line {}", bad.line)));
+            let what = format!("{}:{}: expected {}", file.display(), bad.line, bad.expected);
+            report.add_finding(
+                Finding::error(Doc::JaasFile, what).with_remedy(format!("correct line {}", bad.line)),
+            );
             None
         }
     }
@@ -95,7 +100,7 @@ fn read(file: &Path, report: &mut Report) -> Option<Jaas> {
 
 /// Reports that the section `wanted` is missing. `key` is the last part of the property that selects the
 /// section.
-fn missing(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut Report) {
+fn report_missing_section(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut DoctorReport) {
     let had: Vec<&str> = jaas.sections.iter().map(|s| s.name.as_str()).collect();
     let near = nearest(wanted, had.iter().copied());
     let listed = if had.is_empty() { "none".to_owned() } else { had.join(", ") };
@@ -106,94 +111,106 @@ fn missing(wanted: &str, key: &str, jaas: &Jaas, file: &Path, report: &mut Repor
         }
         None => format!("add the section {wanted} {{ ... }}; to {}", file.display()),
     };
-    report.find(Finding::error(Doc::JaasSection, what).cure(cure));
+    report.add_finding(Finding::error(Doc::JaasSection, what).with_remedy(cure));
 }
 
 /// Checks one section of a JAAS file.
-struct Judge<'a> {
+struct SectionCheck<'a> {
     file: &'a Path,
-    section: &'a Section,
+    section: &'a JaasSection,
     /// Whether the section configures a server and not a client.
     server: bool,
     vendor: Vendor,
     here: &'a DoctorContext,
 }
 
-impl Judge<'_> {
-    fn place(&self, line: usize) -> String {
+impl SectionCheck<'_> {
+    fn location(&self, line: usize) -> String {
         format!("{}:{line}: section {}", self.file.display(), self.section.name)
     }
 
-    fn section(&self, report: &mut Report) {
+    fn run(&self, report: &mut DoctorReport) {
         let Some(module) = self.section.login_module() else {
-            let what = format!("{}: no login module", self.place(self.section.line));
-            return report.find(Finding::error(Doc::JaasModule, what));
+            let what = format!("{}: no login module", self.location(self.section.line));
+            return report.add_finding(Finding::error(Doc::JaasModule, what));
         };
-        let at = self.place(module.line);
-        report.fact(format!("section {}", self.section.name), &module.class);
-        match module.module() {
-            Module::Other => {
-                report.find(Finding::error(Doc::JaasModule, format!("{at}: unknown login module {}", module.class)));
+        let at = self.location(module.line);
+        report.add_fact(format!("section {}", self.section.name), &module.class);
+        match module.kind() {
+            LoginModuleKind::Other => {
+                report.add_finding(Finding::error(
+                    Doc::JaasModule,
+                    format!("{at}: unknown login module {}", module.class),
+                ));
             }
-            Module::Digest => self.digest(module, &at, report),
-            Module::Kerberos | Module::IbmKerberos => {
-                self.vendor(module, &at, report);
-                self.kerberos(module, &module.kerberos().unwrap_or_default(), &at, report);
+            LoginModuleKind::Digest => self.check_digest(module, &at, report),
+            LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
+                self.check_vendor(module, &at, report);
+                self.check_kerberos(module, &module.kerberos().unwrap_or_default(), &at, report);
             }
         }
     }
 
-    fn digest(&self, module: &LoginModule, at: &str, report: &mut Report) {
+    fn check_digest(&self, module: &LoginModule, at: &str, report: &mut DoctorReport) {
         let users = module.digest_users().count();
         if self.server && users == 0 {
             let cure = "add user_<name>=\"<password>\" lines to the login module";
-            report.find(Finding::error(Doc::JaasModule, format!("{at}: no users are defined")).cure(cure));
+            report.add_finding(
+                Finding::error(Doc::JaasModule, format!("{at}: no users are defined")).with_remedy(cure),
+            );
         }
         if !self.server && module.digest_login().is_none() {
             let cure = "add username=\"<name>\" password=\"<password>\" to the login module";
-            report
-                .find(Finding::error(Doc::JaasModule, format!("{at}: username or password is missing")).cure(cure));
+            report.add_finding(
+                Finding::error(Doc::JaasModule, format!("{at}: username or password is missing"))
+                    .with_remedy(cure),
+            );
         }
     }
 
     /// Reports a login module or options that belong to the other Java vendor.
-    fn vendor(&self, module: &LoginModule, at: &str, report: &mut Report) {
+    fn check_vendor(&self, module: &LoginModule, at: &str, report: &mut DoctorReport) {
         let has = |name: &str| module.options.contains_key(name);
         let suns = ["useKeyTab", "keyTab", "useTicketCache", "ticketCache", "storeKey"];
         let ibms = ["useKeytab", "credsType", "useCcache", "useDefaultCcache"];
         let kerberos = module.kerberos().unwrap_or_default();
-        match (self.vendor, module.module()) {
-            (Vendor::Ibm, Module::Kerberos) => {
-                report.find(Finding::error(
+        match (self.vendor, module.kind()) {
+            (Vendor::Ibm, LoginModuleKind::Kerberos) => {
+                report.add_finding(Finding::error(
                     Doc::JaasIbm,
                     format!("{at}: {} does not exist in IBM Java", module.class),
                 ));
-                self.template(module, &kerberos, report);
+                self.suggest_section(module, &kerberos, report);
             }
             (Vendor::Ibm, _) if suns.iter().any(|o| has(o)) => {
                 let wrong: Vec<&str> = suns.into_iter().filter(|o| has(o)).collect();
                 let what = format!("{at}: IBM's login module does not support {}", wrong.join(", "));
-                report.find(Finding::error(Doc::JaasIbm, what));
-                self.template(module, &kerberos, report);
+                report.add_finding(Finding::error(Doc::JaasIbm, what));
+                self.suggest_section(module, &kerberos, report);
             }
             // Oxkeeper accepts IBM's module, so it is not a problem in the server section of an Oxkeeper
             // configuration.
-            (Vendor::Sun, Module::IbmKerberos) if !(self.server && self.here.config.is_some()) => {
-                report.find(Finding::error(Doc::JaasSun, format!("{at}: {}", module.class)));
-                self.template(module, &kerberos, report);
+            (Vendor::Sun, LoginModuleKind::IbmKerberos) if !(self.server && self.here.config.is_some()) => {
+                report.add_finding(Finding::error(Doc::JaasSun, format!("{at}: {}", module.class)));
+                self.suggest_section(module, &kerberos, report);
             }
-            (Vendor::Sun, Module::Kerberos) if ibms.iter().any(|o| has(o)) => {
+            (Vendor::Sun, LoginModuleKind::Kerberos) if ibms.iter().any(|o| has(o)) => {
                 let wrong: Vec<&str> = ibms.into_iter().filter(|o| has(o)).collect();
                 let what = format!("{at}: {} does not support {}", module.class, wrong.join(", "));
-                report.find(Finding::error(Doc::JaasSun, what));
-                self.template(module, &kerberos, report);
+                report.add_finding(Finding::error(Doc::JaasSun, what));
+                self.suggest_section(module, &kerberos, report);
             }
             _ => {}
         }
     }
 
     /// Adds a corrected section for the selected Java vendor to the report.
-    fn template(&self, module: &LoginModule, kerberos: &Kerberos, report: &mut Report) {
+    fn suggest_section(
+        &self,
+        module: &LoginModule,
+        kerberos: &KerberosLoginOptions,
+        report: &mut DoctorReport,
+    ) {
         let text = |names: [&str; 2]| {
             names.into_iter().find_map(|n| module.options.get(n)).map(|v| v.reveal().to_owned())
         };
@@ -201,39 +218,49 @@ impl Judge<'_> {
             text(["keyTab", "useKeytab"]).map(|k| crate::config::jaas::path(&k).display().to_string());
         let keytab = keytab.unwrap_or_else(|| "/path/to/keytab".to_owned());
         let principal = kerberos.principal.clone().unwrap_or_else(|| "name@REALM".to_owned());
-        report.paste(format!("{} {{", self.section.name));
+        report.add_snippet(format!("{} {{", self.section.name));
         match self.vendor {
             Vendor::Ibm => {
-                report.paste("  com.ibm.security.auth.module.Krb5LoginModule required");
-                report.paste(format!("  useKeytab=\"file://{keytab}\""));
-                report.paste("  credsType=both");
-                report.paste(format!("  principal=\"{principal}\";"));
+                report.add_snippet("  com.ibm.security.auth.module.Krb5LoginModule required");
+                report.add_snippet(format!("  useKeytab=\"file://{keytab}\""));
+                report.add_snippet("  credsType=both");
+                report.add_snippet(format!("  principal=\"{principal}\";"));
             }
             Vendor::Sun => {
-                report.paste("  com.sun.security.auth.module.Krb5LoginModule required");
-                report.paste(format!(
+                report.add_snippet("  com.sun.security.auth.module.Krb5LoginModule required");
+                report.add_snippet(format!(
                     "  useKeyTab=true keyTab=\"{keytab}\" storeKey=true useTicketCache=false"
                 ));
-                report.paste(format!("  principal=\"{principal}\";"));
+                report.add_snippet(format!("  principal=\"{principal}\";"));
             }
         }
-        report.paste("};");
+        report.add_snippet("};");
     }
 
-    fn kerberos(&self, module: &LoginModule, kerberos: &Kerberos, at: &str, report: &mut Report) {
+    fn check_kerberos(
+        &self,
+        module: &LoginModule,
+        kerberos: &KerberosLoginOptions,
+        at: &str,
+        report: &mut DoctorReport,
+    ) {
         let principal = kerberos.principal.as_deref();
         if let Some(principal) = principal {
-            report.fact(format!("section {} principal", self.section.name), principal);
-            keytab::shape(principal, report);
+            report.add_fact(format!("section {} principal", self.section.name), principal);
+            keytab::check_host_part(principal, report);
         }
         match (&keytab_of(kerberos), principal) {
-            (Some(file), Some(principal)) => self.keytab(file, principal, report),
+            (Some(file), Some(principal)) => self.check_keytab(file, principal, report),
             (Some(file), None) => {
-                let what = format!("{at}: a keytab is set but no principal (Java reports: Unable to obtain Principal Name)");
+                let what = format!(
+                    "{at}: a keytab is set but no principal (Java reports: Unable to obtain Principal Name)"
+                );
                 let finding = Finding::error(Doc::JaasPrincipal, what);
                 let names = keytab::open(file, report).map(|k| k.principals()).unwrap_or_default();
-                report.find(match names.first() {
-                    Some(name) => finding.cure(format!("add principal=\"{name}\" to the login module")),
+                report.add_finding(match names.first() {
+                    Some(name) => {
+                        finding.with_remedy(format!("add principal=\"{name}\" to the login module"))
+                    }
                     None => finding,
                 });
             }
@@ -243,15 +270,16 @@ impl Judge<'_> {
                     true => format!("{at}: keyTab is set, but useKeyTab=true is missing"),
                     false => format!("{at}: no keytab"),
                 };
-                report.find(Finding::error(Doc::JaasKeytab, what));
+                report.add_finding(Finding::error(Doc::JaasKeytab, what));
             }
             (None, _) if !kerberos.use_ticket_cache => {
-                let what =
-                    format!("{at}: neither a keytab nor a ticket cache is configured, and the client cannot \
-                         prompt for a password");
+                let what = format!(
+                    "{at}: neither a keytab nor a ticket cache is configured, and the client cannot \
+                         prompt for a password"
+                );
                 let cure =
                     "add useKeyTab=true keyTab=\"<path>\" principal=\"<name>@<REALM>\" to the login module";
-                report.find(Finding::error(Doc::JaasModule, what).cure(cure));
+                report.add_finding(Finding::error(Doc::JaasModule, what).with_remedy(cure));
             }
             (None, _) => {}
         }
@@ -265,7 +293,7 @@ impl Judge<'_> {
                 "set useTicketCache=false useKeyTab=true keyTab=\"<path>\" principal=\"{principal}\", \
                  and create the keytab in kadmin.local with ktadd -norandkey -k <path> {principal}"
             );
-            report.find(Finding::warning(Doc::JaasKinit, what).cure(cure));
+            report.add_finding(Finding::warning(Doc::JaasKinit, what).with_remedy(cure));
         }
         if self.server
             && let Some(principal) = principal
@@ -278,20 +306,20 @@ impl Judge<'_> {
                 "in kadmin, run addprinc -randkey {service}/<host>@{realm} and add it to the keytab \
                  with ktadd, then set principal=\"{service}/<host>@{realm}\""
             );
-            report.find(Finding::warning(Doc::ServerNoHost, what).cure(cure));
+            report.add_finding(Finding::warning(Doc::ServerNoHost, what).with_remedy(cure));
         }
     }
 
     /// Checks that the keytab has a key for `principal` and that the KDC knows the principal.
-    fn keytab(&self, file: &Path, principal: &str, report: &mut Report) {
+    fn check_keytab(&self, file: &Path, principal: &str, report: &mut DoctorReport) {
         let name = keytab::qualified(principal, self.here);
         // Java reports an unreadable keytab as "Unable to obtain password from user".
         let Some(keytab) = keytab::open(file, report) else { return };
         // Java matches principal names in a keytab case-insensitively.
-        let name = match keytab.named(&name) {
+        let name = match keytab.find_principal(&name) {
             Some(entry) => entry.principal(),
             None => {
-                keytab::missing(&name, &keytab, file, report);
+                keytab::report_missing_principal(&name, &keytab, file, report);
                 name
             }
         };
@@ -301,10 +329,9 @@ impl Judge<'_> {
             // In Active Directory, a service principal name is not known as a client, so this is not an
             // error.
             Some(false) if keytab::account_of(&name, &keytab, self.here).is_some() => {}
-            Some(false) => keytab::unknown(&name, &kdc, report),
-            Some(true) => {
-                report.fact(format!("{name} at the KDC"), "known; check its keys with oxkeeper doctor keytab")
-            }
+            Some(false) => keytab::report_unknown_principal(&name, &kdc, report),
+            Some(true) => report
+                .add_fact(format!("{name} at the KDC"), "known; check its keys with oxkeeper doctor keytab"),
             None => {}
         }
     }

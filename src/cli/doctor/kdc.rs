@@ -3,17 +3,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::kerberos::kdc::{Answer, Question, Transport, ask};
+use crate::kerberos::kdc::{AsRequest, KdcResponse, KdcTransport, ask};
 use crate::os::clock;
 
 /// Timeout for a DNS lookup, a connection attempt or a reply.
-pub(super) const LIMIT: Duration = Duration::from_secs(3);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A KDC that has answered a probe, and the transport over which it did.
 #[derive(Clone, Copy, Debug)]
 pub struct Kdc {
     pub(super) address: SocketAddr,
-    pub(super) transport: Transport,
+    pub(super) transport: KdcTransport,
     /// The KDC's clock minus the local clock, in seconds.
     pub offset: i64,
 }
@@ -25,9 +25,9 @@ impl Kdc {
     /// # Errors
     ///
     /// Returns a message that says why no reply was received.
-    pub fn ask(&self, question: &Question<'_>) -> Result<Answer, String> {
+    pub fn ask(&self, question: &AsRequest<'_>) -> Result<KdcResponse, String> {
         let message = question.encode(now() + self.offset);
-        ask(self.address, self.transport, &message, LIMIT).answer
+        ask(self.address, self.transport, &message, TIMEOUT).answer
     }
 
     /// Returns whether the realm's database contains the principal `name`, or `None` if the KDC gives no
@@ -35,12 +35,13 @@ impl Kdc {
     pub fn knows(&self, name: &str, realm: &str) -> Option<bool> {
         let krbtgt = format!("krbtgt/{realm}");
         let enctypes = &super::enctypes::ALL;
-        let question = Question { client: name, service: &krbtgt, realm, enctypes, proof: None, filler: 0 };
+        let question =
+            AsRequest { client: name, service: &krbtgt, realm, enctypes, preauth: None, filler: 0 };
         // Error 6 is `KDC_ERR_C_PRINCIPAL_UNKNOWN` and error 68 is `KDC_ERR_WRONG_REALM`. Any other reply,
         // such as a demand for pre-authentication, is taken to mean that the principal exists.
         match self.ask(&question) {
-            Ok(Answer::Error(e)) if e.code == 6 => Some(false),
-            Ok(Answer::Error(e)) if e.code == 68 => None,
+            Ok(KdcResponse::Error(e)) if e.code == 6 => Some(false),
+            Ok(KdcResponse::Error(e)) if e.code == 68 => None,
             Ok(_) => Some(true),
             Err(_) => None,
         }

@@ -10,45 +10,48 @@ use std::net::SocketAddr;
 
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::kdc::{Kdc, LIMIT, now};
-use super::report::{Finding, Report};
+use super::kdc::{Kdc, TIMEOUT, now};
+use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
-use crate::kerberos::kdc::{AES, Answer, Asked, Question, Transport, addresses, ask, error_text};
+use crate::kerberos::kdc::{
+    AES, AsRequest, KdcProbeResult, KdcResponse, KdcTransport, addresses, ask, error_text,
+};
 
 /// The Kerberos port to use if `krb5.conf` does not give one.
-const PORT: u16 = 88;
+const DEFAULT_PORT: u16 = 88;
 /// Maximum number of KDCs to probe per realm.
-const MOST: usize = 16;
+const MAX_KDCS: usize = 16;
 /// Clock offset, in seconds, from which a finding is reported.
-const WARN_S: i64 = 60;
+const SKEW_WARNING_SECS: i64 = 60;
 /// Bytes of padding that make a request larger than one Ethernet frame, to detect networks that drop
 /// fragmented UDP.
 const LONG: usize = 1600;
 /// The client name used in probes, which is not expected to exist at the KDC.
-const NOBODY: &str = "oxkeeper-doctor";
+const PROBE_CLIENT: &str = "oxkeeper-doctor";
 
 /// The host and port from a `kdc` line in `krb5.conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Named {
+struct KdcEntry {
     host: String,
     port: u16,
 }
 
 /// The results of probing one KDC over each transport.
-struct Probe {
-    named: Named,
+struct KdcProbe {
+    named: KdcEntry,
     address: Result<SocketAddr, String>,
-    tcp: Option<Asked>,
-    udp: Option<Asked>,
-    udp_long: Option<Asked>,
+    tcp: Option<KdcProbeResult>,
+    udp: Option<KdcProbeResult>,
+    udp_long: Option<KdcProbeResult>,
 }
 
 /// Probes all KDCs of `realm` and reports the results. Returns the first KDC that answered.
-pub fn examine(here: &DoctorContext, realm: &str, report: &mut Report) -> Option<Kdc> {
-    let named = named(here, realm);
-    if named.is_empty() && by_dns(here, realm) {
-        let record = format!("located through the DNS record _kerberos._udp.{realm}, which libkrb5 and Java look up");
-        report.fact(format!("KDCs of {realm}"), record);
+pub fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorReport) -> Option<Kdc> {
+    let named = configured_kdcs(here, realm);
+    if named.is_empty() && located_by_dns(here, realm) {
+        let record =
+            format!("located through the DNS record _kerberos._udp.{realm}, which libkrb5 and Java look up");
+        report.add_fact(format!("KDCs of {realm}"), record);
         return None;
     }
     if named.is_empty() {
@@ -57,42 +60,42 @@ pub fn examine(here: &DoctorContext, realm: &str, report: &mut Report) -> Option
         let cure = format!(
             "add to {file}: [realms] {realm} = {{ kdc = <host>:88 }} (FusionInsight and MRS: port 21732)"
         );
-        report.find(Finding::error(Doc::NoKdc, what).cure(cure));
+        report.add_finding(Finding::error(Doc::NoKdc, what).with_remedy(cure));
         return None;
     }
-    let probes = probes(named, realm, true);
-    let alive: Vec<Kdc> = probes.iter().filter_map(alive).collect();
+    let probes = probe_all(named, realm, true);
+    let alive: Vec<Kdc> = probes.iter().filter_map(reachable_kdc).collect();
     for probe in &probes {
-        tell(probe, !alive.is_empty(), here, realm, report);
+        report_probe(probe, !alive.is_empty(), here, realm, report);
     }
     let kdc = alive.first().copied()?;
-    clocks(here, kdc, report);
+    check_clock_skew(here, kdc, report);
     Some(kdc)
 }
 
 /// Returns whether the realm's KDCs are located through DNS. This is usual for Active Directory domains,
 /// which have no `kdc` lines.
-pub fn by_dns(here: &DoctorContext, realm: &str) -> bool {
-    named(here, realm).is_empty() && here.krb5.switch("dns_lookup_kdc", true)
+pub fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
+    configured_kdcs(here, realm).is_empty() && here.krb5.bool_setting("dns_lookup_kdc", true)
 }
 
 /// Returns a KDC of `realm` that answers over TCP, without reporting on any of them. The result is cached.
 pub fn find(here: &DoctorContext, realm: &str) -> Option<Kdc> {
-    if let Some(found) = here.found.borrow().get(realm) {
+    if let Some(found) = here.kdc_cache.borrow().get(realm) {
         return *found;
     }
-    let found = probes(named(here, realm), realm, false).iter().find_map(alive);
-    here.found.borrow_mut().insert(realm.to_owned(), found);
+    let found = probe_all(configured_kdcs(here, realm), realm, false).iter().find_map(reachable_kdc);
+    here.kdc_cache.borrow_mut().insert(realm.to_owned(), found);
     found
 }
 
-fn named(here: &DoctorContext, realm: &str) -> Vec<Named> {
-    here.krb5.all(&["realms", realm, "kdc"]).filter_map(split).take(MOST).collect()
+fn configured_kdcs(here: &DoctorContext, realm: &str) -> Vec<KdcEntry> {
+    here.krb5.all(&["realms", realm, "kdc"]).filter_map(parse_kdc_entry).take(MAX_KDCS).collect()
 }
 
 /// Parses `host`, `host:port` or `[::1]:port`, optionally prefixed with `tcp/` or `udp/`. Returns `None` for
 /// an invalid port or for the URL of a KDC proxy.
-fn split(text: &str) -> Option<Named> {
+fn parse_kdc_entry(text: &str) -> Option<KdcEntry> {
     let text = text.strip_prefix("tcp/").or_else(|| text.strip_prefix("udp/")).unwrap_or(text);
     if text.starts_with("http") {
         return None;
@@ -104,12 +107,12 @@ fn split(text: &str) -> Option<Named> {
             _ => (text, None),
         },
     };
-    let port = port.map_or(Some(PORT), |p| p.parse().ok())?;
-    Some(Named { host: host.to_owned(), port })
+    let port = port.map_or(Some(DEFAULT_PORT), |p| p.parse().ok())?;
+    Some(KdcEntry { host: host.to_owned(), port })
 }
 
 /// Probes all KDCs in parallel over TCP, and also over UDP if `udp` is set.
-fn probes(named: Vec<Named>, realm: &str, udp: bool) -> Vec<Probe> {
+fn probe_all(named: Vec<KdcEntry>, realm: &str, udp: bool) -> Vec<KdcProbe> {
     std::thread::scope(|scope| {
         let running: Vec<_> =
             named.into_iter().map(|named| scope.spawn(move || probe(named, realm, udp))).collect();
@@ -117,66 +120,74 @@ fn probes(named: Vec<Named>, realm: &str, udp: bool) -> Vec<Probe> {
     })
 }
 
-fn probe(named: Named, realm: &str, udp: bool) -> Probe {
-    let address = addresses(&named.host, named.port, LIMIT).map(|found| {
+fn probe(named: KdcEntry, realm: &str, udp: bool) -> KdcProbe {
+    let address = addresses(&named.host, named.port, TIMEOUT).map(|found| {
         // Prefer IPv4, because KDCs rarely listen on both address families.
         found.iter().find(|a| a.is_ipv4()).or(found.first()).copied()
     });
     let address = address.and_then(|a| a.ok_or_else(|| "no address".to_owned()));
-    let Ok(kdc) = address else { return Probe { named, address, tcp: None, udp: None, udp_long: None } };
+    let Ok(kdc) = address else { return KdcProbe { named, address, tcp: None, udp: None, udp_long: None } };
     let krbtgt = format!("krbtgt/{realm}");
     let message = |filler| {
         let enctypes = &AES;
-        Question { client: NOBODY, service: &krbtgt, realm, enctypes, proof: None, filler }.encode(now())
+        AsRequest { client: PROBE_CLIENT, service: &krbtgt, realm, enctypes, preauth: None, filler }
+            .encode(now())
     };
     let (short, long) = (message(0), message(LONG));
     let twice = |message: &[u8]| {
         // Retry once, so that a single lost datagram is not reported as a problem.
-        let half = LIMIT / 2;
-        let first = ask(kdc, Transport::Udp, message, half);
-        if first.answer.is_ok() { first } else { ask(kdc, Transport::Udp, message, half) }
+        let half = TIMEOUT / 2;
+        let first = ask(kdc, KdcTransport::Udp, message, half);
+        if first.answer.is_ok() { first } else { ask(kdc, KdcTransport::Udp, message, half) }
     };
     std::thread::scope(|scope| {
         let small = udp.then(|| scope.spawn(|| twice(&short)));
         let large = udp.then(|| scope.spawn(|| twice(&long)));
-        let tcp = Some(ask(kdc, Transport::Tcp, &short, LIMIT));
-        let join =
-            |thread: Option<std::thread::ScopedJoinHandle<'_, Asked>>| thread.and_then(|t| t.join().ok());
-        Probe { named, address, tcp, udp: join(small), udp_long: join(large) }
+        let tcp = Some(ask(kdc, KdcTransport::Tcp, &short, TIMEOUT));
+        let join = |thread: Option<std::thread::ScopedJoinHandle<'_, KdcProbeResult>>| {
+            thread.and_then(|t| t.join().ok())
+        };
+        KdcProbe { named, address, tcp, udp: join(small), udp_long: join(large) }
     })
 }
 
 /// Returns the KDC if it answered, preferring TCP. The clock offset comes from the server time in its error
 /// reply.
-fn alive(probe: &Probe) -> Option<Kdc> {
+fn reachable_kdc(probe: &KdcProbe) -> Option<Kdc> {
     let address = *probe.address.as_ref().ok()?;
-    let of = |asked: &Option<Asked>, transport| match &asked.as_ref()?.answer {
-        Ok(Answer::Error(error)) if error.time != 0 => {
+    let of = |asked: &Option<KdcProbeResult>, transport| match &asked.as_ref()?.answer {
+        Ok(KdcResponse::Error(error)) if error.time != 0 => {
             Some(Kdc { address, transport, offset: error.time - now() })
         }
         Ok(_) => Some(Kdc { address, transport, offset: 0 }),
         Err(_) => None,
     };
-    of(&probe.tcp, Transport::Tcp).or_else(|| of(&probe.udp, Transport::Udp))
+    of(&probe.tcp, KdcTransport::Tcp).or_else(|| of(&probe.udp, KdcTransport::Udp))
 }
 
 /// Reports the results for one KDC. `others` is whether any KDC of the realm answered.
-fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: &mut Report) {
-    let Named { host, port } = &probe.named;
+fn report_probe(
+    probe: &KdcProbe,
+    others: bool,
+    here: &DoctorContext,
+    realm: &str,
+    report: &mut DoctorReport,
+) {
+    let KdcEntry { host, port } = &probe.named;
     let kdc = format!("{host}:{port}");
-    let said = |asked: &Option<Asked>| match asked {
-        Some(Asked { answer: Ok(Answer::Error(e)), took }) if e.code == 68 => {
+    let said = |asked: &Option<KdcProbeResult>| match asked {
+        Some(KdcProbeResult { answer: Ok(KdcResponse::Error(e)), elapsed: took }) if e.code == 68 => {
             format!("{} ms, but {}", took.as_millis(), error_text(68))
         }
-        Some(Asked { answer: Ok(_), took }) => format!("{} ms", took.as_millis()),
-        Some(Asked { answer: Err(why), .. }) => why.clone(),
+        Some(KdcProbeResult { answer: Ok(_), elapsed: took }) => format!("{} ms", took.as_millis()),
+        Some(KdcProbeResult { answer: Err(why), .. }) => why.clone(),
         None => "not tested".to_owned(),
     };
-    let answered = |asked: &Option<Asked>| asked.as_ref().is_some_and(|a| a.answer.is_ok());
+    let answered = |asked: &Option<KdcProbeResult>| asked.as_ref().is_some_and(|a| a.answer.is_ok());
     if let Err(why) = &probe.address {
-        return report.find(Finding::error(Doc::KdcHost, format!("realm {realm}: KDC {kdc}: {why}")));
+        return report.add_finding(Finding::error(Doc::KdcHost, format!("realm {realm}: KDC {kdc}: {why}")));
     }
-    report.fact(
+    report.add_fact(
         format!("KDC {kdc}"),
         format!(
             "TCP {}, UDP {}, UDP with {LONG} bytes {}",
@@ -187,8 +198,8 @@ fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: 
     );
     let what = format!("realm {realm}: KDC {kdc}: TCP {}, UDP {}", said(&probe.tcp), said(&probe.udp));
     match (answered(&probe.tcp), answered(&probe.udp), answered(&probe.udp_long)) {
-        (false, false, _) if others => report.find(Finding::warning(Doc::KdcSome, what)),
-        (false, false, _) => report.find(Finding::error(Doc::KdcUnreachable, what)),
+        (false, false, _) if others => report.add_finding(Finding::warning(Doc::KdcSome, what)),
+        (false, false, _) => report.add_finding(Finding::error(Doc::KdcUnreachable, what)),
         (true, true, true) => {}
         // With `udp_preference_limit = 1`, clients try TCP first, so problems with UDP do not matter.
         (true, _, _) if here.krb5.first(&["libdefaults", "udp_preference_limit"]) == Some("1") => {}
@@ -199,33 +210,33 @@ fn tell(probe: &Probe, others: bool, here: &DoctorContext, realm: &str, report: 
             };
             let file = here.krb5_paths.first().map(|p| p.display().to_string()).unwrap_or_default();
             let cure = format!("add to [libdefaults] of {file}: udp_preference_limit = 1");
-            report.find(Finding::warning(Doc::UdpLost, what).cure(cure));
+            report.add_finding(Finding::warning(Doc::UdpLost, what).with_remedy(cure));
         }
-        (false, true, _) => report.find(
+        (false, true, _) => report.add_finding(
             Finding::warning(Doc::KdcSome, format!("{what}; large tickets require TCP"))
-                .cure(format!("open TCP port {port} to {host}")),
+                .with_remedy(format!("open TCP port {port} to {host}")),
         ),
     }
 }
 
 /// Reports the offset between the local clock and the KDC's, with a finding if it is large.
-fn clocks(here: &DoctorContext, kdc: Kdc, report: &mut Report) {
+fn check_clock_skew(here: &DoctorContext, kdc: Kdc, report: &mut DoctorReport) {
     let limit = here.krb5.clock_skew();
     let words = match kdc.offset {
         0 => "in sync with the KDC".to_owned(),
         offset if offset > 0 => format!("{offset} s behind the KDC"),
         offset => format!("{} s ahead of the KDC", -offset),
     };
-    report.fact("this clock", format!("{words} (limit {limit} s)"));
-    if kdc.offset.abs() < WARN_S {
+    report.add_fact("this clock", format!("{words} (limit {limit} s)"));
+    if kdc.offset.abs() < SKEW_WARNING_SECS {
         return;
     }
     let what = format!("this machine's clock is {words}; the allowed skew is {limit} s");
     let cure = "on the machine with the wrong time, run chronyc makestep (or ntpdate <server>), then verify \
          with chronyc tracking";
-    report.find(match kdc.offset.abs() > limit {
-        true => Finding::error(Reason::KrbSkew, what).cure(cure),
-        false => Finding::warning(Reason::KrbSkew, what).cure(cure),
+    report.add_finding(match kdc.offset.abs() > limit {
+        true => Finding::error(Reason::KrbSkew, what).with_remedy(cure),
+        false => Finding::warning(Reason::KrbSkew, what).with_remedy(cure),
     });
 }
 
@@ -234,8 +245,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kdcs_are_written_in_many_ways() {
-        let of = |text| split(text).map(|n| (n.host, n.port));
+    fn every_form_of_a_kdc_entry_is_parsed() {
+        let of = |text| parse_kdc_entry(text).map(|n| (n.host, n.port));
         assert_eq!(of("kdc"), Some(("kdc".into(), 88)));
         assert_eq!(of("kdc:21732"), Some(("kdc".into(), 21732)));
         assert_eq!(of("tcp/kdc:1"), Some(("kdc".into(), 1)));

@@ -8,7 +8,7 @@ use super::codes::Doc;
 use super::context::DoctorContext;
 use super::kdc::now;
 use super::kdcs;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::kerberos::krb5_ffi;
 
 /// Check krb5.conf, the KDCs, the clock and the encryption types
@@ -25,32 +25,33 @@ pub struct KerberosArgs {
 }
 
 /// Runs the checks and adds the results to `report`.
-pub fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut Report) {
-    here.judge_krb5(report);
-    replay_cache(report);
+pub fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut DoctorReport) {
+    here.check_krb5_conf(report);
+    check_replay_cache(report);
     let (permitted, set) = super::enctypes::permitted(&here.krb5);
     let whence = if set { "permitted_enctypes" } else { "libkrb5's default list" };
-    report.fact("encryption types", format!("{} ({whence})", super::enctypes::listed(&permitted)));
+    report.add_fact("encryption types", format!("{} ({whence})", super::enctypes::format_types(&permitted)));
     if let Some(realm) = args.realm.as_deref().or(here.krb5.default_realm()) {
         kdcs::examine(here, realm, report);
     }
-    tickets(args.ccache.as_deref(), report);
+    check_ticket_cache(args.ccache.as_deref(), report);
 }
 
 /// Checks that the ticket-granting ticket in `cache` is valid and can be renewed.
-fn tickets(cache: Option<&str>, report: &mut Report) {
+fn check_ticket_cache(cache: Option<&str>, report: &mut DoctorReport) {
     let named = cache.unwrap_or("default");
-    let tgt = match krb5_ffi::look(cache) {
+    let tgt = match krb5_ffi::read_tgt(cache) {
         Ok(tgt) => tgt,
         // It is normal for the default cache to be empty or missing. That is an error only for a cache that
         // the user specified.
-        Err(why) if cache.is_none() => return report.fact("ticket cache", format!("{named}: {why}")),
-        Err(why) => return report.find(Finding::error(Doc::NoTicket, format!("{named}: {why}"))),
+        Err(why) if cache.is_none() => return report.add_fact("ticket cache", format!("{named}: {why}")),
+        Err(why) => return report.add_finding(Finding::error(Doc::NoTicket, format!("{named}: {why}"))),
     };
     let (left, principal) = (tgt.end - now(), &tgt.principal);
     if left <= 0 {
         let what = format!("the ticket of {principal} expired {} s ago", -left);
-        return report.find(Finding::error(Doc::NoTicket, what).cure(format!("kinit {principal}")));
+        return report
+            .add_finding(Finding::error(Doc::NoTicket, what).with_remedy(format!("kinit {principal}")));
     }
     // A ticket counts as renewable only if renewing would extend its lifetime.
     let renewable = tgt.renew_till.map(|till| till - now()).filter(|renew| *renew > left);
@@ -58,7 +59,7 @@ fn tickets(cache: Option<&str>, report: &mut Report) {
         Some(renew) => format!("renewable for {renew} s"),
         None => "not renewable".to_owned(),
     };
-    report.fact("ticket cache", format!("{named}: {principal}, valid for {left} s, {renewal}"));
+    report.add_fact("ticket cache", format!("{named}: {principal}, valid for {left} s, {renewal}"));
     if renewable.is_none() {
         let realm = principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let what = format!("the ticket of {principal} expires in {left} s and cannot be renewed beyond that");
@@ -68,19 +69,19 @@ fn tickets(cache: Option<&str>, report: &mut Report) {
              -maxrenewlife 7d {principal}' (FusionInsight and MRS: set kdc_renew_lifetime and \
              kdc_max_renewable_life in KrbServer)"
         );
-        report.find(Finding::warning(Doc::NotRenewable, what).cure(cure));
+        report.add_finding(Finding::warning(Doc::NotRenewable, what).with_remedy(cure));
     }
 }
 
 /// Warns about environment variables and JVM flags that disable the Kerberos replay cache.
-fn replay_cache(report: &mut Report) {
+fn check_replay_cache(report: &mut DoctorReport) {
     let off = |value: &str| value == "none" || value.starts_with("none:");
     for name in ["KRB5RCACHETYPE", "KRB5RCACHENAME"] {
         if let Ok(value) = std::env::var(name)
             && off(&value)
         {
             let what = format!("{name}={value} is set in the environment");
-            report.find(Finding::warning(Doc::ReplayOff, what).cure(format!("unset {name}")));
+            report.add_finding(Finding::warning(Doc::ReplayOff, what).with_remedy(format!("unset {name}")));
         }
     }
     for name in ["JVMFLAGS", "SERVER_JVMFLAGS"] {
@@ -88,7 +89,7 @@ fn replay_cache(report: &mut Report) {
         if flags.contains("-Dsun.security.krb5.rcache=none") {
             let what = format!("{name} contains -Dsun.security.krb5.rcache=none");
             let cure = format!("remove -Dsun.security.krb5.rcache=none from {name}");
-            report.find(Finding::warning(Doc::ReplayOff, what).cure(cure));
+            report.add_finding(Finding::warning(Doc::ReplayOff, what).with_remedy(cure));
         }
     }
 }

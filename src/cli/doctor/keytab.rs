@@ -16,22 +16,22 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::enctypes::{ALL, WEAK, listed, permitted};
+use super::enctypes::{ALL, WEAK, format_types, permitted};
 use super::kdc::{Kdc, now};
 use super::kdcs;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
 use crate::config::suggest::nearest;
-use crate::kerberos::kdc::{Answer, KdcError, Question, Reply, TicketTimes, error_text};
-use crate::kerberos::keytab::{self, Entry, Keytab, enctype_name};
+use crate::kerberos::kdc::{AsReply, AsRequest, KdcError, KdcResponse, TicketTimes, error_text};
+use crate::kerberos::keytab::{self, Keytab, KeytabEntry, enctype_name};
 
 /// A warning is reported if a key expires within this many days.
 const WARN_DAYS: i64 = 30;
 /// Maximum number of principals in a keytab to check.
-const MOST: usize = 32;
+const MAX_PRINCIPALS: usize = 32;
 const DAY_S: i64 = 86_400;
 
 /// Compare a keytab's principals, key version numbers and encryption types with the KDC
@@ -51,34 +51,45 @@ pub struct KeytabArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a keytab.
-pub fn run(args: &KeytabArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
+pub fn run(
+    args: &KeytabArgs,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
     let file = args.file.clone().or_else(|| here.keytab());
-    let file =
-        file.ok_or_else(|| Usage("specify a keytab, or use --config with a configuration that sets one".into()))?;
-    here.judge_krb5(report);
+    let file = file.ok_or_else(|| {
+        DoctorUsageError("specify a keytab, or use --config with a configuration that sets one".into())
+    })?;
+    here.check_krb5_conf(report);
     let Some(keytab) = open(&file, report) else { return Ok(()) };
     let names = match &args.principal {
         Some(name) => vec![qualified(name, here)],
         None => keytab.principals(),
     };
-    for name in names.iter().take(MOST) {
-        let entries: Vec<&Entry> = keytab.entries.iter().filter(|e| e.principal() == *name).collect();
+    for name in names.iter().take(MAX_PRINCIPALS) {
+        let entries: Vec<&KeytabEntry> = keytab.entries.iter().filter(|e| e.principal() == *name).collect();
         if entries.is_empty() {
-            missing(name, &keytab, &file, report);
+            report_missing_principal(name, &keytab, &file, report);
         } else {
             let held: Vec<String> =
                 entries.iter().map(|e| format!("kvno {} {}", e.kvno, enctype_name(e.enctype))).collect();
-            report.fact(name, held.join(", "));
+            report.add_fact(name, held.join(", "));
         }
-        shape(name, report);
+        check_host_part(name, report);
         if !entries.is_empty() && entries.iter().all(|e| WEAK.contains(&e.enctype)) {
-            report.find(Finding::error(Doc::WeakKeys, format!("{name}: {}", listed(&types(&entries)))));
+            report.add_finding(Finding::error(
+                Doc::WeakKeys,
+                format!("{name}: {}", format_types(&types(&entries))),
+            ));
         }
         if let Some(account) = account_of(name, &keytab, here) {
-            report.fact(format!("{name} at the KDC"), format!("a service principal name of the account {account}, which is used to authenticate"));
+            report.add_fact(
+                format!("{name} at the KDC"),
+                format!("a service principal name of the account {account}, which is used to authenticate"),
+            );
             continue;
         }
-        at_the_kdc(name, &entries, &file, here, report);
+        check_against_kdc(name, &entries, &file, here, report);
     }
     Ok(())
 }
@@ -90,7 +101,8 @@ pub fn run(args: &KeytabArgs, here: &DoctorContext, report: &mut Report) -> Resu
 /// `name` itself.
 pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<String> {
     let (local, realm) = name.rsplit_once('@')?;
-    let mut accounts = keytab.sharing(name).into_iter().filter(|other| !other.contains('/')).peekable();
+    let mut accounts =
+        keytab.principals_sharing_key(name).into_iter().filter(|other| !other.contains('/')).peekable();
     accounts.peek()?;
     let kdc = kdcs::find(here, realm).filter(|_| local.contains('/'))?;
     let knows = |name: &str| kdc.knows(name.rsplit_once('@').map_or(name, |(local, _)| local), realm);
@@ -98,21 +110,22 @@ pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<S
 }
 
 /// Reads a keytab. Adds a finding if it is unreadable, empty or accessible to other users.
-pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
-    report.fact("keytab", file.display().to_string());
+pub fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
+    report.add_fact("keytab", file.display().to_string());
     match keytab::read(file) {
         Ok(keytab) => {
             if let Ok(data) = fs::metadata(file)
                 && data.mode() & 0o077 != 0
             {
                 let what = format!("{} has mode {:o}", file.display(), data.mode() & 0o777);
-                report.find(
-                    Finding::warning(Doc::FileOpen, what).cure(format!("chmod 600 {}", file.display())),
+                report.add_finding(
+                    Finding::warning(Doc::FileOpen, what)
+                        .with_remedy(format!("chmod 600 {}", file.display())),
                 );
             }
             if keytab.entries.is_empty() {
                 let what = format!("{} contains no keys", file.display());
-                report.find(Finding::error(Reason::KrbKeytab, what));
+                report.add_finding(Finding::error(Reason::KrbKeytab, what));
             }
             Some(keytab)
         }
@@ -120,12 +133,18 @@ pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
             let what = format!("{}: {why}", file.display());
             let cure = match file.strip_prefix("~") {
                 Ok(rest) => {
-                    format!("~ is expanded only by a shell; use the absolute path instead, as printed by: \
-                         echo $HOME/{}", rest.display())
+                    format!(
+                        "~ is expanded only by a shell; use the absolute path instead, as printed by: \
+                         echo $HOME/{}",
+                        rest.display()
+                    )
                 }
-                Err(_) => format!("check the file as the user who authenticates with it: ls -l {0} && klist -kte {0}", file.display()),
+                Err(_) => format!(
+                    "check the file as the user who authenticates with it: ls -l {0} && klist -kte {0}",
+                    file.display()
+                ),
             };
-            report.find(Finding::error(Reason::KrbKeytab, what).cure(cure));
+            report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(cure));
             None
         }
     }
@@ -133,24 +152,28 @@ pub fn open(file: &Path, report: &mut Report) -> Option<Keytab> {
 
 /// Reports a principal whose host part no client would request: a literal `_HOST`, or a name with upper-case
 /// letters.
-pub fn shape(name: &str, report: &mut Report) {
+pub fn check_host_part(name: &str, report: &mut DoctorReport) {
     let (local, _) = name.rsplit_once('@').unwrap_or((name, ""));
     let Some((service, host)) = local.split_once('/') else { return };
     if host == "_HOST" {
-        let cure = format!("use {service}/<fully qualified host name in lower case>; hostname -f prints the name");
-        let what =
-            format!("{name}: _HOST is substituted only for authentication between servers, never in a \
-                 keytab or a Server section");
-        report.find(Finding::error(Doc::HostName, what).cure(cure));
+        let cure =
+            format!("use {service}/<fully qualified host name in lower case>; hostname -f prints the name");
+        let what = format!(
+            "{name}: _HOST is substituted only for authentication between servers, never in a \
+                 keytab or a Server section"
+        );
+        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(cure));
     } else if host.chars().any(char::is_uppercase) {
         let cure = format!("{service}/{}", host.to_lowercase());
-        let what = format!("{name}: clients request the host name in lower case, and principal names are case-sensitive");
-        report.find(Finding::error(Doc::HostName, what).cure(cure));
+        let what = format!(
+            "{name}: clients request the host name in lower case, and principal names are case-sensitive"
+        );
+        report.add_finding(Finding::error(Doc::HostName, what).with_remedy(cure));
     }
 }
 
 /// Reports that the keytab has no key for `name`, and suggests a similar principal if it has one.
-pub fn missing(name: &str, keytab: &Keytab, file: &Path, report: &mut Report) {
+pub fn report_missing_principal(name: &str, keytab: &Keytab, file: &Path, report: &mut DoctorReport) {
     let had = keytab.principals();
     let near = nearest(name, had.iter().map(String::as_str));
     let what = format!("{} has no key for {name}; it contains {}", file.display(), had.join(", "));
@@ -158,10 +181,10 @@ pub fn missing(name: &str, keytab: &Keytab, file: &Path, report: &mut Report) {
         Some(near) => format!("use principal {near}"),
         None => format!("on the KDC, run: kadmin.local -q 'ktadd -norandkey -k {} {name}'", file.display()),
     };
-    report.find(Finding::error(Reason::KrbKeytab, what).cure(cure));
+    report.add_finding(Finding::error(Reason::KrbKeytab, what).with_remedy(cure));
 }
 
-fn types(entries: &[&Entry]) -> Vec<i32> {
+fn types(entries: &[&KeytabEntry]) -> Vec<i32> {
     let mut types: Vec<i32> = entries.iter().map(|e| e.enctype).collect();
     types.dedup();
     types
@@ -176,61 +199,72 @@ pub fn qualified(name: &str, here: &DoctorContext) -> String {
 }
 
 /// Checks a principal and its keys against the KDC.
-fn at_the_kdc(name: &str, entries: &[&Entry], file: &Path, here: &DoctorContext, report: &mut Report) {
+fn check_against_kdc(
+    name: &str,
+    entries: &[&KeytabEntry],
+    file: &Path,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) {
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let Some(kdc) = kdcs::find(here, realm) else {
-        if kdcs::by_dns(here, realm) {
-            return report.fact(format!("{name} at the KDC"), "not checked: the KDCs are located through DNS");
+        if kdcs::located_by_dns(here, realm) {
+            return report
+                .add_fact(format!("{name} at the KDC"), "not checked: the KDCs are located through DNS");
         }
         let what = format!("{name}: the keys were not compared, because no KDC of {realm} answers");
-        return report.find(
+        return report.add_finding(
             Finding::warning(Doc::KdcUnreachable, what)
-                .cure(format!("oxkeeper doctor kerberos --realm {realm}")),
+                .with_remedy(format!("oxkeeper doctor kerberos --realm {realm}")),
         );
     };
     let (permitted, _) = permitted(&here.krb5);
-    let look = Look { name, local, realm, entries, file, kdc, permitted };
+    let look = PrincipalCheck { name, local, realm, entries, file, kdc, permitted };
     // Start without pre-authentication. If the KDC requires it, it replies with error 25
     // (`KDC_ERR_PREAUTH_REQUIRED`) and lists the encryption types of the principal's keys.
-    let answer = look.question(None, &look.permitted);
+    let answer = look.request_tgt(None, &look.permitted);
     match answer {
-        Ok(Answer::Error(error)) if error.code == 25 => look.prove(&error, report),
-        Ok(Answer::Error(error)) => look.refused(&error, report),
-        Ok(Answer::Reply(reply)) => look.compare(&reply, report),
-        Err(why) => report.find(Finding::warning(Doc::KdcUnreachable, format!("{name}: {why}"))),
+        Ok(KdcResponse::Error(error)) if error.code == 25 => look.preauthenticate(&error, report),
+        Ok(KdcResponse::Error(error)) => look.report_kdc_error(&error, report),
+        Ok(KdcResponse::Reply(reply)) => look.compare_keys(&reply, report),
+        Err(why) => report.add_finding(Finding::warning(Doc::KdcUnreachable, format!("{name}: {why}"))),
     }
 }
 
 /// Compares one principal's keytab entries with the KDC.
-struct Look<'a> {
+struct PrincipalCheck<'a> {
     name: &'a str,
     /// The principal without its realm.
     local: &'a str,
     realm: &'a str,
-    entries: &'a [&'a Entry],
+    entries: &'a [&'a KeytabEntry],
     file: &'a Path,
     kdc: Kdc,
     permitted: Vec<i32>,
 }
 
-impl Look<'_> {
-    fn question(&self, proof: Option<(&Entry, i64)>, enctypes: &[i32]) -> Result<Answer, String> {
-        self.question_for(&format!("krbtgt/{}", self.realm), proof, enctypes)
+impl PrincipalCheck<'_> {
+    fn request_tgt(
+        &self,
+        proof: Option<(&KeytabEntry, i64)>,
+        enctypes: &[i32],
+    ) -> Result<KdcResponse, String> {
+        self.request_ticket(&format!("krbtgt/{}", self.realm), proof, enctypes)
     }
 
-    fn question_for(
+    fn request_ticket(
         &self,
         service: &str,
-        proof: Option<(&Entry, i64)>,
+        proof: Option<(&KeytabEntry, i64)>,
         enctypes: &[i32],
-    ) -> Result<Answer, String> {
+    ) -> Result<KdcResponse, String> {
         let question =
-            Question { client: self.local, service, realm: self.realm, enctypes, proof, filler: 0 };
+            AsRequest { client: self.local, service, realm: self.realm, enctypes, preauth: proof, filler: 0 };
         self.kdc.ask(&question)
     }
 
     /// Returns the remedy that tells the operator to export the keytab again.
-    fn export(&self) -> String {
+    fn export_remedy(&self) -> String {
         format!(
             "export the keytab again on the KDC: kadmin.local -q 'ktadd -norandkey -k {} {}' \
              (FusionInsight and MRS: download the user's credentials again)",
@@ -241,9 +275,10 @@ impl Look<'_> {
 
     /// Repeats the request with pre-authentication, using the newest key whose type both the KDC and this
     /// machine support.
-    fn prove(&self, error: &KdcError, report: &mut Report) {
-        report.fact(format!("{} at the KDC", self.name), listed(&error.enctypes));
-        let fits = |e: &&&Entry| error.enctypes.contains(&e.enctype) && self.permitted.contains(&e.enctype);
+    fn preauthenticate(&self, error: &KdcError, report: &mut DoctorReport) {
+        report.add_fact(format!("{} at the KDC", self.name), format_types(&error.enctypes));
+        let fits =
+            |e: &&&KeytabEntry| error.enctypes.contains(&e.enctype) && self.permitted.contains(&e.enctype);
         let best = self.entries.iter().filter(fits).max_by_key(|e| e.kvno);
         let Some(key) = best else {
             if self.entries.is_empty() {
@@ -252,60 +287,61 @@ impl Look<'_> {
             let what = format!(
                 "{}: the KDC has keys of type {}, but the keytab has {}",
                 self.name,
-                listed(&error.enctypes),
-                listed(&types(self.entries))
+                format_types(&error.enctypes),
+                format_types(&types(self.entries))
             );
-            return report.find(Finding::error(Reason::KrbNoKey, what).cure(self.export()));
+            return report
+                .add_finding(Finding::error(Reason::KrbNoKey, what).with_remedy(self.export_remedy()));
         };
-        match self.question(Some((key, error.time)), &[key.enctype]) {
-            Ok(Answer::Reply(reply)) => self.compare(&reply, report),
+        match self.request_tgt(Some((key, error.time)), &[key.enctype]) {
+            Ok(KdcResponse::Reply(reply)) => self.compare_keys(&reply, report),
             // Error 24 is `KDC_ERR_PREAUTH_FAILED`: the key differs from the KDC's.
-            Ok(Answer::Error(error)) if error.code == 24 => {
+            Ok(KdcResponse::Error(error)) if error.code == 24 => {
                 let what = format!(
                     "{}: the KDC rejects the keytab's key (kvno {} {})",
                     self.name,
                     key.kvno,
                     enctype_name(key.enctype)
                 );
-                report.find(Finding::error(Doc::KeytabStale, what).cure(self.export()));
+                report.add_finding(Finding::error(Doc::KeytabStale, what).with_remedy(self.export_remedy()));
             }
-            Ok(Answer::Error(error)) => self.refused(&error, report),
+            Ok(KdcResponse::Error(error)) => self.report_kdc_error(&error, report),
             Err(why) => {
-                report.find(Finding::warning(Doc::KdcUnreachable, format!("{}: {why}", self.name)));
+                report.add_finding(Finding::warning(Doc::KdcUnreachable, format!("{}: {why}", self.name)));
             }
         }
     }
 
     /// Reports a KDC error other than a failed pre-authentication.
-    fn refused(&self, error: &KdcError, report: &mut Report) {
+    fn report_kdc_error(&self, error: &KdcError, report: &mut DoctorReport) {
         let what = format!("{}: {} ({})", self.name, error_text(error.code), error.code);
         // The codes are from RFC 4120: 6 is an unknown client, 14 an unsupported encryption type, 18 revoked
         // credentials, 23 an expired password and 37 clock skew.
         match error.code {
-            6 => unknown(self.name, &self.kdc, report),
-            14 => self.no_common_type(report),
-            18 => report.find(
-                Finding::error(Doc::PrincipalLocked, what)
-                    .cure(format!("on the KDC, run: kadmin.local -q 'modprinc -unlock +allow_tix {}'", self.name)),
-            ),
-            23 => report.find(Finding::error(Doc::KeyExpired, what).cure(format!(
+            6 => report_unknown_principal(self.name, &self.kdc, report),
+            14 => self.report_no_common_enctype(report),
+            18 => report.add_finding(Finding::error(Doc::PrincipalLocked, what).with_remedy(format!(
+                "on the KDC, run: kadmin.local -q 'modprinc -unlock +allow_tix {}'",
+                self.name
+            ))),
+            23 => report.add_finding(Finding::error(Doc::KeyExpired, what).with_remedy(format!(
                 "on the KDC, run kadmin.local -q 'modprinc -pwexpire never {}', or change the password \
                  and then {}; for jobs, use a service account whose password does not expire \
                  (FusionInsight and MRS: a machine-machine user)",
                 self.name,
-                self.export()
+                self.export_remedy()
             ))),
-            37 => report.find(Finding::error(Reason::KrbSkew, what)),
-            _ => report.find(Finding::error(Doc::KdcRefuses, what)),
+            37 => report.add_finding(Finding::error(Reason::KrbSkew, what)),
+            _ => report.add_finding(Finding::error(Doc::KdcRefuses, what)),
         }
     }
 
     /// Reports that there is no common encryption type. Each type is offered to the KDC separately, so that
     /// the finding can list the KDC's types next to those of this machine and the keytab.
-    fn no_common_type(&self, report: &mut Report) {
-        let has = |e: &i32| match self.question(None, &[*e]) {
-            Ok(Answer::Error(error)) => error.code != 14,
-            Ok(Answer::Reply(_)) => true,
+    fn report_no_common_enctype(&self, report: &mut DoctorReport) {
+        let has = |e: &i32| match self.request_tgt(None, &[*e]) {
+            Ok(KdcResponse::Error(error)) => error.code != 14,
+            Ok(KdcResponse::Reply(_)) => true,
             Err(_) => false,
         };
         let kdc: Vec<i32> = ALL.into_iter().filter(has).collect();
@@ -315,35 +351,35 @@ impl Look<'_> {
         let what = format!(
             "{}: this machine allows {}; the KDC has keys of type {}; the keytab has {}; in common: {}",
             self.name,
-            listed(&self.permitted),
-            listed(&kdc),
-            listed(&keytab),
-            listed(&common)
+            format_types(&self.permitted),
+            format_types(&kdc),
+            format_types(&keytab),
+            format_types(&common)
         );
         let strong: Vec<i32> = kdc.iter().copied().filter(|e| !WEAK.contains(e)).collect();
         let cure = match strong.as_slice() {
             [] => format!(
                 "create AES keys on the KDC (kadmin.local -q 'cpw -randkey {}'), then {}",
                 self.name,
-                self.export()
+                self.export_remedy()
             ),
             strong => format!(
                 "set in [libdefaults] of krb5.conf: permitted_enctypes = {}",
-                listed(strong).replace(", ", " ")
+                format_types(strong).replace(", ", " ")
             ),
         };
-        report.find(Finding::error(Reason::KrbEnctype, what).cure(cure));
+        report.add_finding(Finding::error(Reason::KrbEnctype, what).with_remedy(cure));
     }
 
     /// Tries to decrypt the KDC's reply with each key in the keytab, and reports the mismatch if none works.
-    fn compare(&self, reply: &Reply, report: &mut Report) {
-        if let Some(times) = self.entries.iter().find_map(|entry| reply.open(entry)) {
-            return self.lives(times, report);
+    fn compare_keys(&self, reply: &AsReply, report: &mut DoctorReport) {
+        if let Some(times) = self.entries.iter().find_map(|entry| reply.decrypt(entry)) {
+            return self.check_key_expiry(times, report);
         }
-        let (kvno, enctype) = self.own_key(reply);
+        let (kvno, enctype) = self.kdc_key_version(reply);
         let number = kvno.map_or_else(|| "no kvno".to_owned(), |k| format!("kvno {k}"));
         let has = format!("{number} {}", enctype_name(enctype));
-        report.fact(format!("{} at the KDC", self.name), &has);
+        report.add_fact(format!("{} at the KDC", self.name), &has);
         if self.entries.is_empty() {
             return;
         }
@@ -352,31 +388,31 @@ impl Look<'_> {
         let what = format!("{}: the KDC has {has}, but the keytab has {}", self.name, held.join(", "));
         // If the keytab has an entry with the same version and type, the key itself is wrong. Otherwise the
         // key is missing.
-        let same = |e: &&&Entry| e.enctype == enctype && kvno.is_none_or(|k| k == e.kvno);
+        let same = |e: &&&KeytabEntry| e.enctype == enctype && kvno.is_none_or(|k| k == e.kvno);
         let reason = match self.entries.iter().find(same) {
             Some(_) => Reason::KrbWrongKey,
             None => Reason::KrbNoKey,
         };
-        report.find(Finding::error(reason, what).cure(self.export()));
+        report.add_finding(Finding::error(reason, what).with_remedy(self.export_remedy()));
     }
 
     /// Returns the version number and encryption type of the principal's key at the KDC.
     ///
     /// The MIT KDC omits the version number from the client's part of a reply, but includes it in tickets. So
     /// if it is missing, this requests a ticket with the principal itself as the service.
-    fn own_key(&self, reply: &Reply) -> (Option<u32>, i32) {
+    fn kdc_key_version(&self, reply: &AsReply) -> (Option<u32>, i32) {
         if reply.client_kvno.is_some() {
             return (reply.client_kvno, reply.client_enctype);
         }
-        match self.question_for(self.local, None, &self.permitted) {
-            Ok(Answer::Reply(own)) => (own.service_kvno, own.service_enctype),
+        match self.request_ticket(self.local, None, &self.permitted) {
+            Ok(KdcResponse::Reply(own)) => (own.service_kvno, own.service_enctype),
             _ => (None, reply.client_enctype),
         }
     }
 
     /// Reports that the key matches the KDC's, and adds a finding if it has expired or expires soon.
-    fn lives(&self, times: TicketTimes, report: &mut Report) {
-        report.fact(format!("{} key", self.name), "matches the KDC's key");
+    fn check_key_expiry(&self, times: TicketTimes, report: &mut DoctorReport) {
+        report.add_fact(format!("{} key", self.name), "matches the KDC's key");
         let Some(ends) = times.key_ends else { return };
         let left = ends - now();
         let what = match left {
@@ -384,25 +420,25 @@ impl Look<'_> {
             left => format!("{}: expires in {} days", self.name, left / DAY_S),
         };
         if left <= 0 {
-            report.find(Finding::error(Doc::KeyExpired, what));
+            report.add_finding(Finding::error(Doc::KeyExpired, what));
         } else if left < WARN_DAYS * DAY_S {
-            report.find(Finding::warning(Doc::KeyExpires, what));
+            report.add_finding(Finding::warning(Doc::KeyExpires, what));
         }
     }
 }
 
 /// Reports that the KDC does not know `name`. Suggests the lower-case form or the form without a host if the
 /// KDC knows one of those.
-pub fn unknown(name: &str, kdc: &Kdc, report: &mut Report) {
+pub fn report_unknown_principal(name: &str, kdc: &Kdc, report: &mut DoctorReport) {
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let lower = local.to_lowercase();
     let short = local.split('/').next().unwrap_or(local);
     let others = [lower.as_str(), short].into_iter().filter(|other| *other != local);
     let near = others.map(str::to_owned).find(|other| kdc.knows(other, realm) == Some(true));
     let finding = Finding::error(Doc::PrincipalUnknown, format!("{name}: not in the KDC's database"));
-    report.find(match near {
-        Some(near) => finding.cure(format!("use {near}@{realm}, which the KDC knows")),
-        None => finding.cure(format!(
+    report.add_finding(match near {
+        Some(near) => finding.with_remedy(format!("use {near}@{realm}, which the KDC knows")),
+        None => finding.with_remedy(format!(
             "on the KDC, list similar principals with kadmin.local -q 'listprincs {short}*', or add \
              this one with kadmin.local -q 'addprinc -randkey {name}'"
         )),

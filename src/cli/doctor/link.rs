@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::cli::connection::ConnectionArgs;
 use crate::client::{Blocking, ClientError};
 use crate::error::Code;
 use crate::types::Acl;
 
 /// How long to wait for the session to be established.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of znodes that a walk visits.
-pub const MOST: usize = 20_000;
+pub const MAX_WALK_ZNODES: usize = 20_000;
 /// Maximum duration of a walk.
-const WALK: Duration = Duration::from_secs(5);
+const MAX_WALK_TIME: Duration = Duration::from_secs(5);
 
 /// A session with the server under examination. It is closed on drop.
-pub struct Link {
+pub struct DoctorSession {
     session: Blocking,
     /// The connect string, for use in messages.
     pub server: String,
@@ -34,26 +34,26 @@ pub fn open(
     args: &ConnectionArgs,
     properties: &[String],
     here: &DoctorContext,
-    report: &mut Report,
-) -> Option<Link> {
+    report: &mut DoctorReport,
+) -> Option<DoctorSession> {
     let settings = here.config.is_some().then(|| here.settings.clone());
     let connection = args.with_settings(settings, properties);
     let server = connection.connect_string();
-    report.fact("server", &server);
-    match connection.open_within(&server, CONNECT) {
-        Ok(session) => Some(Link { session, server }),
+    report.add_fact("server", &server);
+    match connection.open_within(&server, CONNECT_TIMEOUT) {
+        Ok(session) => Some(DoctorSession { session, server }),
         Err(error @ (ClientError::AuthFailed(_) | ClientError::Config(_))) => {
-            report.find(Finding::error(Doc::ServerRefused, format!("{server}: {error}")));
+            report.add_finding(Finding::error(Doc::ServerRefused, format!("{server}: {error}")));
             None
         }
         Err(error) => {
-            report.find(Finding::error(Doc::ServerUnreachable, format!("{server}: {error}")));
+            report.add_finding(Finding::error(Doc::ServerUnreachable, format!("{server}: {error}")));
             None
         }
     }
 }
 
-impl Link {
+impl DoctorSession {
     pub fn session(&self) -> &Blocking {
         &self.session
     }
@@ -76,7 +76,7 @@ impl Link {
         let begun = Instant::now();
         let (mut paths, mut at) = (vec![root.to_owned()], 0);
         while let Some(path) = paths.get(at).cloned() {
-            if at >= MOST || begun.elapsed() > WALK {
+            if at >= MAX_WALK_ZNODES || begun.elapsed() > MAX_WALK_TIME {
                 return false;
             }
             at += 1;
@@ -92,16 +92,16 @@ impl Link {
     }
 }
 
-impl Drop for Link {
+impl Drop for DoctorSession {
     fn drop(&mut self) {
         self.session.close();
     }
 }
 
 /// Adds a finding that explains why the ACL of `path` could not be read.
-pub fn unreadable(path: &str, error: &ClientError, report: &mut Report) {
+pub fn report_unreadable_acl(path: &str, error: &ClientError, report: &mut DoctorReport) {
     let what = format!("{path}: {error}");
-    report.find(match error.code() {
+    report.add_finding(match error.code() {
         Code::NoNode => Finding::error(Doc::NoNode, what),
         Code::NoAuth | Code::AuthFailed | Code::SessionClosedRequireSaslAuth => {
             Finding::error(Doc::ServerRefused, what)

@@ -4,9 +4,9 @@
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::context::DoctorContext;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::auth::names::NamePolicy;
 use crate::auth::reason::Reason;
 
@@ -24,41 +24,44 @@ pub struct MapArgs {
 /// # Errors
 ///
 /// Fails if the name mapping rules are invalid.
-pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
+pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut DoctorReport) -> Result<(), DoctorUsageError> {
     let realm = here.krb5.default_realm();
-    let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| Usage(e.to_string()))?;
+    let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| DoctorUsageError(e.to_string()))?;
     let explained = policy.explain(&args.principal);
-    report.fact("principal", &explained.principal);
-    report.fact("default realm", realm.unwrap_or("none"));
-    report.fact("realms that rules map", explained.mapped_realms.join(", "));
-    let others = if policy.takes_other_realms() { "accepted, with the full principal as their id" } else { "refused" };
-    report.fact("users of other realms", others);
+    report.add_fact("principal", &explained.principal);
+    report.add_fact("default realm", realm.unwrap_or("none"));
+    report.add_fact("realms that rules map", explained.mapped_realms.join(", "));
+    let others = if policy.allows_other_realms() {
+        "accepted, with the full principal as their id"
+    } else {
+        "refused"
+    };
+    report.add_fact("users of other realms", others);
     for (rule, became) in &explained.tried {
-        report.fact(rule, became.to_string());
+        report.add_fact(rule, became.to_string());
     }
     match &explained.outcome {
-        Ok(id) => report.fact("ACL id", format!("sasl:{id}")),
+        Ok(id) => report.add_fact("ACL id", format!("sasl:{id}")),
         Err(refusal) => {
             let what = format!("{}: {}", args.principal, refusal.detail);
             let finding = Finding::error(refusal.reason, what);
-            report.find(match cure(refusal.reason, &args.principal, explained.mapped_realms) {
-                Some(cure) => finding.cure(cure),
-                None => finding,
-            });
+            report.add_finding(
+                match allowed_realms_remedy(refusal.reason, &args.principal, explained.mapped_realms) {
+                    Some(cure) => finding.with_remedy(cure),
+                    None => finding,
+                },
+            );
         }
     }
     Ok(())
 }
 
 /// Returns the `zoo.cfg` line that would admit `principal`, if it was refused because of its realm.
-fn cure(reason: Reason, principal: &str, mut realms: Vec<String>) -> Option<String> {
+fn allowed_realms_remedy(reason: Reason, principal: &str, mut realms: Vec<String>) -> Option<String> {
     if reason != Reason::NameRealm {
         return None;
     }
     let (_, realm) = principal.rsplit_once('@')?;
     realms.push(realm.to_owned());
-    Some(format!(
-        "if you trust {realm}, set in zoo.cfg: kerberos.allowedRealms={}",
-        realms.join(",")
-    ))
+    Some(format!("if you trust {realm}, set in zoo.cfg: kerberos.allowedRealms={}", realms.join(",")))
 }

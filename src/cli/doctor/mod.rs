@@ -32,14 +32,14 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use context::DoctorContext;
-use report::Report;
+use report::DoctorReport;
 
 /// Exit status for a usage error.
 const WRONG_USAGE: i32 = 2;
 
 /// The check cannot run because an argument is missing or invalid. Holds the message for the user.
 #[derive(Debug)]
-pub struct Usage(pub String);
+pub struct DoctorUsageError(pub String);
 
 /// Diagnose problems with Kerberos, TLS and ACLs
 ///
@@ -60,11 +60,11 @@ pub struct DoctorArgs {
     #[arg(long, global = true)]
     json: bool,
     #[command(subcommand)]
-    what: What,
+    what: DoctorCommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum DoctorCommand {
     Kerberos(kerberos::KerberosArgs),
     Keytab(keytab::KeytabArgs),
     Jaas(jaas::JaasArgs),
@@ -81,26 +81,26 @@ pub fn run(args: &DoctorArgs) -> i32 {
     let here = DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone());
     // This changes the environment, so it must happen before any check starts a thread.
     here.adopt_krb5_conf();
-    let mut report = Report::default();
-    here.judge(&mut report);
+    let mut report = DoctorReport::default();
+    here.check_config(&mut report);
     let properties = &args.property;
     let looked = match &args.what {
-        What::Kerberos(args) => {
+        DoctorCommand::Kerberos(args) => {
             kerberos::run(args, &here, &mut report);
             Ok(())
         }
-        What::Keytab(args) => keytab::run(args, &here, &mut report),
-        What::Jaas(args) => jaas::run(args, &here, &mut report),
-        What::Map(args) => map::run(args, &here, &mut report),
-        What::Client(args) => client::run(args, properties, &here, &mut report),
-        What::Acl(args) => acl::run(args, properties, &here, &mut report),
-        What::Sessions(args) => sessions::run(args, &here, &mut report),
-        What::Tls(args) => tls::run(args, &here, &mut report),
-        What::AclAudit(args) => acl_audit::run(args, properties, &here, &mut report),
+        DoctorCommand::Keytab(args) => keytab::run(args, &here, &mut report),
+        DoctorCommand::Jaas(args) => jaas::run(args, &here, &mut report),
+        DoctorCommand::Map(args) => map::run(args, &here, &mut report),
+        DoctorCommand::Client(args) => client::run(args, properties, &here, &mut report),
+        DoctorCommand::Acl(args) => acl::run(args, properties, &here, &mut report),
+        DoctorCommand::Sessions(args) => sessions::run(args, &here, &mut report),
+        DoctorCommand::Tls(args) => tls::run(args, &here, &mut report),
+        DoctorCommand::AclAudit(args) => acl_audit::run(args, properties, &here, &mut report),
     };
     match looked {
-        Ok(()) => report.end(args.json),
-        Err(Usage(what)) => {
+        Ok(()) => report.finish(args.json),
+        Err(DoctorUsageError(what)) => {
             eprintln!("oxkeeper doctor: {what}");
             WRONG_USAGE
         }

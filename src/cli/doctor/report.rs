@@ -12,11 +12,11 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use super::codes::Code;
+use super::codes::FindingCode;
 use crate::config::Severity;
 
 /// Exit status if at least one problem was found.
-const FOUND: i32 = 1;
+const EXIT_PROBLEM_FOUND: i32 = 1;
 
 /// One problem that a check found.
 #[derive(Clone, Debug, Serialize)]
@@ -36,21 +36,21 @@ pub struct Finding {
 
 impl Finding {
     /// Creates a finding for a problem that already causes failures.
-    pub fn error(code: impl Into<Code>, what: impl Into<String>) -> Finding {
+    pub fn error(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Error, code.into(), what.into())
     }
 
     /// Creates a finding for a problem that may cause failures later, or that weakens security.
-    pub fn warning(code: impl Into<Code>, what: impl Into<String>) -> Finding {
+    pub fn warning(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Warning, code.into(), what.into())
     }
 
-    fn new(severity: Severity, code: Code, what: String) -> Finding {
-        Finding { severity, code: code.name(), what, cause: code.cause(), cure: code.cure().to_owned() }
+    fn new(severity: Severity, code: FindingCode, what: String) -> Finding {
+        Finding { severity, code: code.name(), what, cause: code.cause(), cure: code.remedy().to_owned() }
     }
 
     /// Replaces the code's default remedy with one that is specific to this case.
-    pub fn cure(mut self, cure: impl Into<String>) -> Finding {
+    pub fn with_remedy(mut self, cure: impl Into<String>) -> Finding {
         self.cure = cure.into();
         self
     }
@@ -65,7 +65,7 @@ struct Fact {
 
 /// The findings and facts that a doctor command has collected.
 #[derive(Debug, Default, Serialize)]
-pub struct Report {
+pub struct DoctorReport {
     findings: Vec<Finding>,
     facts: Vec<Fact>,
     /// Lines for the operator to copy verbatim, such as commands or a JAAS section.
@@ -73,19 +73,19 @@ pub struct Report {
     paste: Vec<String>,
 }
 
-impl Report {
+impl DoctorReport {
     /// Adds a problem.
-    pub fn find(&mut self, finding: Finding) {
+    pub fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
 
     /// Adds an observation.
-    pub fn fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
+    pub fn add_fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.facts.push(Fact { name: name.into(), value: value.into() });
     }
 
     /// Adds a line for the operator to copy. These lines are printed at the end of the report.
-    pub fn paste(&mut self, line: impl Into<String>) {
+    pub fn add_snippet(&mut self, line: impl Into<String>) {
         self.paste.push(line.into());
     }
 
@@ -95,7 +95,7 @@ impl Report {
     }
 
     /// Prints the report and returns the exit status: 0 if no problem was found, and 1 otherwise.
-    pub fn end(mut self, json: bool) -> i32 {
+    pub fn finish(mut self, json: bool) -> i32 {
         self.findings.sort_by_key(|f| Reverse(f.severity));
         let out = &mut crate::cli::output::stdout();
         let written = match json {
@@ -106,7 +106,7 @@ impl Report {
         };
         // Ignore write errors: a closed pipe, as with `| head`, must not change the exit status.
         let _ = written.and_then(|()| out.flush());
-        if self.is_healthy() { 0 } else { FOUND }
+        if self.is_healthy() { 0 } else { EXIT_PROBLEM_FOUND }
     }
 
     fn print(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -117,23 +117,33 @@ impl Report {
                 Severity::Warning => "warning",
                 Severity::Note => "note",
             };
-            writeln!(out, "{severity:<7}  {:<width$}  {}", finding.code, clean(&finding.what))?;
+            writeln!(
+                out,
+                "{severity:<7}  {:<width$}  {}",
+                finding.code,
+                replace_control_chars(&finding.what)
+            )?;
             writeln!(out, "         cause:  {}", finding.cause)?;
-            writeln!(out, "         remedy: {}", clean(&finding.cure))?;
+            writeln!(out, "         remedy: {}", replace_control_chars(&finding.cure))?;
         }
         if self.is_healthy() {
             writeln!(out, "healthy")?;
         }
         let width = self.facts.iter().map(|f| f.name.chars().count()).max().unwrap_or(0);
         for fact in &self.facts {
-            writeln!(out, "{:<width$}  {}", clean(&fact.name), clean(&fact.value))?;
+            writeln!(
+                out,
+                "{:<width$}  {}",
+                replace_control_chars(&fact.name),
+                replace_control_chars(&fact.value)
+            )?;
         }
-        self.paste.iter().try_for_each(|line| writeln!(out, "{}", clean(line)))
+        self.paste.iter().try_for_each(|line| writeln!(out, "{}", replace_control_chars(line)))
     }
 }
 
 /// Replaces each control character with `?`.
-fn clean(text: &str) -> String {
+fn replace_control_chars(text: &str) -> String {
     text.chars().map(|c| if crate::types::text::is_control(c) { '?' } else { c }).collect()
 }
 
@@ -145,11 +155,11 @@ mod tests {
 
     #[test]
     fn the_worst_comes_first_and_columns_are_aligned() {
-        let mut report = Report::default();
-        report.find(Finding::warning(Doc::UdpLost, "KDC\u{1b}[2J"));
-        report.find(Finding::error(Reason::KrbSkew, "412 s").cure("chronyc makestep"));
-        report.fact("a", "1");
-        report.fact("long name", "2");
+        let mut report = DoctorReport::default();
+        report.add_finding(Finding::warning(Doc::UdpLost, "KDC\u{1b}[2J"));
+        report.add_finding(Finding::error(Reason::KrbSkew, "412 s").with_remedy("chronyc makestep"));
+        report.add_fact("a", "1");
+        report.add_fact("long name", "2");
         report.findings.sort_by_key(|f| Reverse(f.severity));
         let mut out = Vec::new();
         report.print(&mut out).unwrap();

@@ -11,16 +11,16 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::Usage;
+use super::DoctorUsageError;
 use super::codes::Doc;
 use super::context::DoctorContext;
-use super::report::{Finding, Report};
+use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
-use crate::limits::{RESCUE_PATIENCE_MS, SESSION_ROW_BYTES, SESSIONS_TOLD};
+use crate::limits::{RESCUE_TIMEOUT_MS, SESSION_ROW_BYTES, SESSIONS_LISTED};
 use crate::server::telemetry::sessions::{SessionRow, Sessions};
 
 /// Maximum number of sessions to list individually.
-const LISTED: usize = 200;
+const MAX_LISTED_SESSIONS: usize = 200;
 
 /// List sessions and when their tickets expire (run as root on the server's host)
 #[derive(Debug, Clone, Args)]
@@ -37,42 +37,49 @@ pub struct SessionsArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a rescue socket.
-pub fn run(args: &SessionsArgs, here: &DoctorContext, report: &mut Report) -> Result<(), Usage> {
+pub fn run(
+    args: &SessionsArgs,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
     let socket = args.socket.clone().or_else(|| here.settings.safety.rescue_socket.clone());
     let socket = socket.ok_or_else(|| {
-        Usage("this command needs the server's rescue socket; set rescue.socket in zoo.cfg, then pass \
-             that file with --config or the socket with --socket".into())
+        DoctorUsageError(
+            "this command needs the server's rescue socket; set rescue.socket in zoo.cfg, then pass \
+             that file with --config or the socket with --socket"
+                .into(),
+        )
     })?;
-    let told = match ask(&socket) {
+    let told = match request_sessions(&socket) {
         Ok(told) => told,
         Err(why) => {
             let what = format!("{}: {why}", socket.display());
             let cure = "run this command as root on the server's host, and check that the server is running \
                  with rescue.socket set";
-            report.find(Finding::error(Doc::ServerUnreachable, what).cure(cure));
+            report.add_finding(Finding::error(Doc::ServerUnreachable, what).with_remedy(cure));
             return Ok(());
         }
     };
-    report.fact("sessions", (told.sessions.len() + told.more).to_string());
+    report.add_fact("sessions", (told.sessions.len() + told.more).to_string());
     // A session without SASL is worth a warning only if the server has a keytab or other sessions do use
     // SASL.
     let logins = here.keytab().is_some() || told.sessions.iter().any(|row| row.mechanism.is_some());
-    for row in told.sessions.iter().take(LISTED) {
-        session(row, told.now_ms, logins, report);
+    for row in told.sessions.iter().take(MAX_LISTED_SESSIONS) {
+        report_session(row, told.now_ms, logins, report);
     }
-    refusals(&told, report);
+    report_refusals(&told, report);
     Ok(())
 }
 
-fn ask(socket: &Path) -> Result<Sessions, String> {
+fn request_sessions(socket: &Path) -> Result<Sessions, String> {
     let wrong = |e: std::io::Error| e.to_string();
     let mut stream = UnixStream::connect(socket).map_err(wrong)?;
-    let patience = Some(Duration::from_millis(RESCUE_PATIENCE_MS));
+    let patience = Some(Duration::from_millis(RESCUE_TIMEOUT_MS));
     stream.set_read_timeout(patience).map_err(wrong)?;
     stream.set_write_timeout(patience).map_err(wrong)?;
     stream.write_all(b"sessions\n").map_err(wrong)?;
     let mut answer = String::new();
-    let most = u64::try_from(SESSIONS_TOLD * SESSION_ROW_BYTES).unwrap_or(u64::MAX);
+    let most = u64::try_from(SESSIONS_LISTED * SESSION_ROW_BYTES).unwrap_or(u64::MAX);
     stream.take(most).read_to_string(&mut answer).map_err(wrong)?;
     match answer.split_once(' ') {
         Some(("ok", json)) => serde_json::from_str(json).map_err(|e| format!("invalid reply: {e}")),
@@ -81,7 +88,7 @@ fn ask(socket: &Path) -> Result<Sessions, String> {
     }
 }
 
-fn session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Report) {
+fn report_session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut DoctorReport) {
     let since = (now_ms - row.since_ms).max(0) / 1000;
     let who = row.principal.as_deref().unwrap_or("client without SASL");
     let mut value = format!("{who} from {}, connected for {since} s", row.peer);
@@ -94,22 +101,25 @@ fn session(row: &SessionRow, now_ms: i64, logins: bool, report: &mut Report) {
                     "{}: {who} from {} authenticated {since} s ago, and its ticket expired {} s ago",
                     row.session, row.peer, -left
                 );
-                report.find(Finding::warning(Doc::TicketEnded, what));
+                report.add_finding(Finding::warning(Doc::TicketEnded, what));
             }
         }
     }
     if row.mechanism.is_none() && logins {
         let what = format!("{} from {} has not authenticated with SASL", row.session, row.peer);
-        report.find(Finding::warning(Doc::Stranger, what));
+        report.add_finding(Finding::warning(Doc::Stranger, what));
     }
-    report.fact(&row.session, value);
+    report.add_fact(&row.session, value);
 }
 
-fn refusals(told: &Sessions, report: &mut Report) {
+fn report_refusals(told: &Sessions, report: &mut DoctorReport) {
     for (code, count) in &told.refusals {
-        report.fact(format!("refused {code}"), count.to_string());
+        report.add_fact(format!("refused {code}"), count.to_string());
         if code == Reason::KrbReplay.code() {
-            report.find(Finding::warning(Doc::Replays, format!("{count} attempts refused since the server started")));
+            report.add_finding(Finding::warning(
+                Doc::Replays,
+                format!("{count} attempts refused since the server started"),
+            ));
         }
     }
 }

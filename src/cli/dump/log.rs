@@ -6,12 +6,12 @@
 //!   English locale. The only difference is that control characters are escaped: always in paths and ids, and
 //!   on a terminal also in znode data and in the raw operations of a multi.
 
-use super::Stop;
+use super::DumpError;
 use crate::cli::output::Destination;
 use crate::disk::{Disk, DiskFile};
 use crate::os::disk::RealDisk;
 use crate::proto::OpCode;
-use crate::storage::log::read::{Entry, HeaderState, SegmentReader};
+use crate::storage::log::read::{HeaderState, SegmentReader, SegmentRecord};
 use crate::txn::{self, CreateTxn, Record, SubTxn, Txn, kind};
 use crate::types::java::java_iso8601;
 use crate::types::text::escape;
@@ -29,11 +29,11 @@ pub(super) fn dump(
     as_json: bool,
     destination: Destination,
     out: &mut dyn Write,
-) -> Result<(), Stop> {
+) -> Result<(), DumpError> {
     let disk = RealDisk::new();
-    let mut reader = SegmentReader::open(&disk, path).map_err(|e| Stop::File(e.to_string()))?;
+    let mut reader = SegmentReader::open(&disk, path).map_err(|e| DumpError::File(e.to_string()))?;
     if reader.header() != HeaderState::Good {
-        return Err(Stop::File(format!("{} is not a transaction log", path.display())));
+        return Err(DumpError::File(format!("{} is not a transaction log", path.display())));
     }
     if !as_json {
         let (version, database) = header(&disk, path)?;
@@ -44,14 +44,14 @@ pub(super) fn dump(
     }
     let mut count = 0u64;
     let mut last = None;
-    while let Some(entry) = reader.next_entry().map_err(|e| Stop::File(e.to_string()))? {
+    while let Some(entry) = reader.next_entry().map_err(|e| DumpError::File(e.to_string()))? {
         print(path, &entry, as_json, destination, out)?;
         last = Some(entry.zxid);
         count += 1;
     }
     let end = reader.end();
     if let Some((at, flaw)) = end.and_then(|e| Some((e.offset, e.flaw?))) {
-        return Err(Stop::File(format!(
+        return Err(DumpError::File(format!(
             "{}: {} at offset {at}, after {count} transactions; the last valid zxid is {}",
             path.display(),
             flaw.text(),
@@ -65,10 +65,10 @@ pub(super) fn dump(
 }
 
 /// Reads the format version and the database id from the file header.
-fn header(disk: &RealDisk, path: &Path) -> Result<(i32, i64), Stop> {
+fn header(disk: &RealDisk, path: &Path) -> Result<(i32, i64), DumpError> {
     let mut head = [0; 16];
     let read = disk.open_read(path).and_then(|f| f.read_at(&mut head, 0));
-    read.map_err(|e| Stop::File(e.to_string()))?;
+    read.map_err(|e| DumpError::File(e.to_string()))?;
     // The header is a 4-byte magic number, a 4-byte version and an 8-byte database id, all big-endian.
     let [_, _, _, _, version @ .., _, _, _, _, _, _, _, _] = head;
     let [.., a, b, c, d, e, f, g, h] = head;
@@ -77,16 +77,16 @@ fn header(disk: &RealDisk, path: &Path) -> Result<(i32, i64), Stop> {
 
 fn print(
     path: &Path,
-    entry: &Entry<'_>,
+    entry: &SegmentRecord<'_>,
     as_json: bool,
     destination: Destination,
     out: &mut dyn Write,
-) -> Result<(), Stop> {
+) -> Result<(), DumpError> {
     let record = txn::decode(entry.bytes).map_err(|e| {
-        Stop::File(format!("{}: {e} (offset {}, zxid {})", path.display(), entry.offset, entry.zxid))
+        DumpError::File(format!("{}: {e} (offset {}, zxid {})", path.display(), entry.offset, entry.zxid))
     })?;
     if as_json {
-        writeln!(out, "{}", object(&record, entry.offset))?;
+        writeln!(out, "{}", txn_json(&record, entry.offset))?;
     } else {
         let line = line(&record, destination);
         let end = if line.ends_with('\n') { "" } else { "\n" };
@@ -105,7 +105,7 @@ pub(in crate::cli) fn line(record: &Record, destination: Destination) -> String 
         h.cxid,
         h.zxid.0,
         kind_name(h.kind),
-        text(&record.txn, destination)
+        body_text(&record.txn, destination)
     )
 }
 
@@ -133,7 +133,7 @@ fn kind_name(number: i32) -> String {
 ///
 /// That method has custom formats for create, setData and multi. For all other types it uses the record's
 /// `toString`, whose result ends with a line feed.
-fn text(txn: &Txn, destination: Destination) -> String {
+fn body_text(txn: &Txn, destination: Destination) -> String {
     match txn {
         Txn::Create(c) => format!("{},{},{}", create(c, destination), c.ephemeral, c.parent_cversion),
         Txn::CreateContainer(c) => format!("{},{}", create(c, destination), c.parent_cversion),
@@ -196,7 +196,7 @@ fn quoted(s: &str) -> String {
 }
 
 /// Converts a transaction to a JSON object. `offset` is its position in the file.
-fn object(record: &Record, offset: u64) -> Value {
+fn txn_json(record: &Record, offset: u64) -> Value {
     let h = &record.header;
     let mut o = json!({
         "zxid": hex(h.zxid.0), "offset": offset, "session": hex(h.client_id), "cxid": h.cxid,

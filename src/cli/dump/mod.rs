@@ -25,11 +25,11 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Clone, Args)]
 pub struct DumpArgs {
     #[command(subcommand)]
-    what: What,
+    what: DumpCommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum What {
+enum DumpCommand {
     /// Print the transactions of a log file
     #[command(after_help = "Examples:
   oxkeeper dump log version-2/log.100000001")]
@@ -60,16 +60,16 @@ enum What {
 
 /// The reason why a dump ended early.
 #[derive(Debug)]
-enum Stop {
+enum DumpError {
     /// The file is unreadable or damaged. Holds the message for the user.
     File(String),
     /// Writing the output failed, for example because the pipe was closed.
     Output(io::Error),
 }
 
-impl From<io::Error> for Stop {
-    fn from(e: io::Error) -> Stop {
-        Stop::Output(e)
+impl From<io::Error> for DumpError {
+    fn from(e: io::Error) -> DumpError {
+        DumpError::Output(e)
     }
 }
 
@@ -78,23 +78,25 @@ pub fn run(args: &DumpArgs) -> i32 {
     let destination = Destination::of_stdout();
     let mut out = BufWriter::new(match args.what {
         // The text format of a log is the only one that prints znode data unencoded. The others use Base64.
-        What::Log { json: false, .. } => destination.stdout(),
+        DumpCommand::Log { json: false, .. } => destination.stdout(),
         _ => Box::new(output::stdout()),
     });
     let done = match &args.what {
-        What::Log { file, json } => log::dump(file, *json, destination, &mut out),
-        What::Snapshot { file, ncdu: true, .. } => snapshot::ncdu(file, clock::wall_ms(), &mut out),
-        What::Snapshot { file, data, json, ncdu: false } => snapshot::dump(file, *data, *json, &mut out),
+        DumpCommand::Log { file, json } => log::dump(file, *json, destination, &mut out),
+        DumpCommand::Snapshot { file, ncdu: true, .. } => snapshot::ncdu(file, clock::wall_ms(), &mut out),
+        DumpCommand::Snapshot { file, data, json, ncdu: false } => {
+            snapshot::dump(file, *data, *json, &mut out)
+        }
     };
-    match done.and_then(|()| out.flush().map_err(Stop::Output)) {
+    match done.and_then(|()| out.flush().map_err(DumpError::Output)) {
         Ok(()) => 0,
         // The reader has seen enough, as with `| head`. This is not a failure.
-        Err(Stop::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 0,
-        Err(Stop::Output(e)) => {
+        Err(DumpError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(DumpError::Output(e)) => {
             eprintln!("cannot write the output: {e}");
             1
         }
-        Err(Stop::File(text)) => {
+        Err(DumpError::File(text)) => {
             let _ = out.flush();
             eprintln!("{text}");
             1

@@ -7,8 +7,8 @@
 //! wrong.
 
 use super::log::{acl_json, hex};
-use super::{Stop, snapshot_file};
-use crate::cli::point_in_time::each;
+use super::{DumpError, snapshot_file};
+use crate::cli::point_in_time::for_each_znode;
 use crate::os::disk::RealDisk;
 use crate::storage::snapshot::{SnapshotVisitor, read_snapshot};
 use crate::tree::{NodeView, Tree, TreeBuilder, TreeConfig};
@@ -22,12 +22,12 @@ use std::io::Write;
 use std::path::Path;
 
 /// Collects the tree and the sessions while a snapshot is read.
-struct Load {
+struct SnapshotContents {
     tree: TreeBuilder,
     sessions: Vec<(i64, i32)>,
 }
 
-impl SnapshotVisitor for Load {
+impl SnapshotVisitor for SnapshotContents {
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.sessions = head.sessions;
         for (id, list) in head.acls {
@@ -42,21 +42,23 @@ impl SnapshotVisitor for Load {
 }
 
 /// The ID and the timeout in milliseconds of each session.
-type Sessions = Vec<(i64, i32)>;
+type SessionTimeouts = Vec<(i64, i32)>;
 
 /// Reads a snapshot and returns its tree, its sessions and its zxid.
-fn load(path: &Path) -> Result<(Tree, Sessions, Zxid), Stop> {
+fn load(path: &Path) -> Result<(Tree, SessionTimeouts, Zxid), DumpError> {
     let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
-    let mut load = Load { tree: TreeBuilder::new(config), sessions: Vec::new() };
+    let mut load = SnapshotContents { tree: TreeBuilder::new(config), sessions: Vec::new() };
     let file = snapshot_file(path);
-    let info = read_snapshot(&RealDisk::new(), &file, &mut load).map_err(|e| Stop::File(e.to_string()))?;
-    let tree = load.tree.finish(info.zxid).map_err(|e| Stop::File(format!("{}: {e}", path.display())))?;
+    let info =
+        read_snapshot(&RealDisk::new(), &file, &mut load).map_err(|e| DumpError::File(e.to_string()))?;
+    let tree =
+        load.tree.finish(info.zxid).map_err(|e| DumpError::File(format!("{}: {e}", path.display())))?;
     Ok((tree, load.sessions, info.zxid))
 }
 
 /// Prints the name and data size of every znode in the JSON format that `ncdu` imports, like
 /// `SnapshotFormatter.printSnapshotJson`.
-pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), Stop> {
+pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), DumpError> {
     /// An entry on the stack of the depth-first traversal: a znode to print, or the closing bracket of a
     /// parent.
     enum Step {
@@ -97,23 +99,23 @@ pub(super) fn ncdu(path: &Path, now_ms: i64, out: &mut dyn Write) -> Result<(), 
 
 /// Prints all znodes and sessions of a snapshot. In the text format, `data` selects the Base64-encoded data
 /// of each znode instead of its length. The JSON format always includes the data.
-pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) -> Result<(), Stop> {
+pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) -> Result<(), DumpError> {
     let (tree, mut sessions, at) = load(path)?;
     sessions.sort_unstable();
     if as_json {
         for (id, timeout) in &sessions {
             writeln!(out, "{}", json!({ "session": hex(*id), "timeout": timeout }))?;
         }
-        return each(&tree, &mut |path, node| Ok(writeln!(out, "{}", object(path, node))?));
+        return for_each_znode(&tree, &mut |path, node| Ok(writeln!(out, "{}", node_json(path, node))?));
     }
     writeln!(out, "ZNode Details (count={}):", tree.node_count())?;
     // A snapshot is written while transactions are applied, so its znodes can carry zxids that are higher
     // than the zxid of the snapshot itself.
     let mut last = at;
-    each(&tree, &mut |path, node| {
+    for_each_znode(&tree, &mut |path, node| {
         let stat = node.persisted();
         last = last.max(Zxid(stat.mzxid.max(stat.pzxid)));
-        text(path, node, &stat, data, out)
+        print_node(path, node, &stat, data, out)
     })?;
     writeln!(out, "----\nSession Details (sid, timeout, ephemeralCount):")?;
     for (id, timeout) in &sessions {
@@ -124,7 +126,7 @@ pub(super) fn dump(path: &Path, data: bool, as_json: bool, out: &mut dyn Write) 
 }
 
 /// Prints one znode in the text format of `SnapshotFormatter`.
-fn text(
+fn print_node(
     path: &str,
     node: &NodeView<'_>,
     stat: &StatPersisted,
@@ -144,7 +146,7 @@ fn text(
     }
 }
 
-fn object(path: &str, node: &NodeView<'_>) -> serde_json::Value {
+fn node_json(path: &str, node: &NodeView<'_>) -> serde_json::Value {
     let stat = node.persisted();
     json!({
         "path": path,

@@ -5,7 +5,7 @@ use std::fs;
 
 /// Replaces everything except printable ASCII with question marks, as was done for the stored ZooKeeper
 /// listings. As in Java's UTF-16 strings, a character above U+FFFF counts as two.
-fn clean(text: &str) -> String {
+fn to_printable_ascii(text: &str) -> String {
     let lines = text.split([
         '\n', '\r', '\u{b}', '\u{c}', '\u{1c}', '\u{1d}', '\u{1e}', '\u{85}', '\u{2028}', '\u{2029}',
     ]);
@@ -48,15 +48,15 @@ fn logs_are_listed_as_txn_log_toolkit_lists_them() {
         let mut out = Vec::new();
         log::dump(&file, false, Destination::Program, &mut out)
             .unwrap_or_else(|e| panic!("{}: {e:?}", file.display()));
-        let ours = clean(&String::from_utf8(out).unwrap());
+        let ours = to_printable_ascii(&String::from_utf8(out).unwrap());
         let expected = expected.replace("createTtl", "createTTL");
         let lines = |t: &str| t.lines().filter(|l| !l.is_empty()).map(str::to_owned).collect::<Vec<_>>();
-        same(&file, &lines(&ours), &lines(&expected));
+        assert_same_listing(&file, &lines(&ours), &lines(&expected));
     }
 }
 
 /// Asserts that the listings are equal, and reports only the first difference.
-fn same(file: &Path, ours: &[String], expected: &[String]) {
+fn assert_same_listing(file: &Path, ours: &[String], expected: &[String]) {
     for (a, b) in ours.iter().zip(expected) {
         assert_eq!(a, b, "{}", file.display());
     }
@@ -69,7 +69,7 @@ fn snapshots_are_listed_as_snapshot_formatter_lists_them() {
         let data = !file.to_string_lossy().contains("3.4");
         let mut out = Vec::new();
         snapshot::dump(&file, data, false, &mut out).unwrap_or_else(|e| panic!("{}: {e:?}", file.display()));
-        let ours = clean(&String::from_utf8(out).unwrap());
+        let ours = to_printable_ascii(&String::from_utf8(out).unwrap());
         // ZooKeeper prints children in hash table order, so the blocks are sorted before they are compared.
         let blocks = |t: &str| {
             let mut b: Vec<String> = t.split("----\n").map(|b| b.trim().to_owned()).collect();
@@ -82,12 +82,12 @@ fn snapshots_are_listed_as_snapshot_formatter_lists_them() {
             ours.retain(|b| !b.starts_with("Last zxid"));
         }
         // ZooKeeper 3.4 prints "no data" for null data.
-        same(&file, &ours, &blocks(&expected.replace("  no data", "  dataLength = 0")));
+        assert_same_listing(&file, &ours, &blocks(&expected.replace("  no data", "  dataLength = 0")));
     }
 }
 
 #[test]
-fn json_is_one_object_a_line() {
+fn json_output_has_one_object_per_line() {
     for (file, _) in listings("log.") {
         let mut out = Vec::new();
         log::dump(&file, true, Destination::Program, &mut out).unwrap();
@@ -115,7 +115,7 @@ fn a_damaged_log_is_printed_up_to_the_damage() {
     fs::write(&path, bytes).unwrap();
     let mut out = Vec::new();
     match log::dump(&path, false, Destination::Program, &mut out) {
-        Err(Stop::File(text)) => assert!(text.contains("checksum") && text.contains("offset"), "{text}"),
+        Err(DumpError::File(text)) => assert!(text.contains("checksum") && text.contains("offset"), "{text}"),
         other => panic!("{other:?}"),
     }
 }

@@ -6,13 +6,13 @@
 
 use crate::cli::progress::Progress;
 use crate::replica::{DigestDifference, Rebuild};
-use crate::storage::{Fresh, Loader, SnapshotFile, SnapshotInfo, SnapshotVisitor};
+use crate::storage::{DatabaseLoader, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor};
 use crate::tree::TreeConfig;
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 
 /// A database that is being rebuilt, with an optional progress display.
-pub(super) struct Load<'a> {
+pub(super) struct FsckLoader<'a> {
     rebuild: Rebuild,
     /// Number of sessions in the snapshot.
     pub(super) sessions: usize,
@@ -22,16 +22,16 @@ pub(super) struct Load<'a> {
     nodes: u64,
 }
 
-impl<'a> Load<'a> {
+impl<'a> FsckLoader<'a> {
     /// Creates a loader for a complete recovery: a snapshot and the transactions after it.
-    pub(super) fn new() -> Load<'a> {
+    pub(super) fn new() -> FsckLoader<'a> {
         let config = TreeConfig { digest: true, extended_types: true, ..TreeConfig::default() };
-        Load { rebuild: Rebuild::new(config), sessions: 0, progress: None, bytes: 0, nodes: 0 }
+        FsckLoader { rebuild: Rebuild::new(config), sessions: 0, progress: None, bytes: 0, nodes: 0 }
     }
 
     /// Creates a loader that verifies a single snapshot and reports its progress.
-    pub(super) fn watched(progress: &'a mut Progress) -> Load<'a> {
-        let mut load = Load::new();
+    pub(super) fn for_snapshot(progress: &'a mut Progress) -> FsckLoader<'a> {
+        let mut load = FsckLoader::new();
         load.rebuild.begin_snapshot();
         load.progress = Some(progress);
         load
@@ -40,13 +40,16 @@ impl<'a> Load<'a> {
     /// Returns a message for each recorded digest that differs from the digest of the rebuilt tree.
     pub(super) fn differences(&self) -> Vec<String> {
         let text = |d: &DigestDifference| {
-            format!("the digest after transaction {} is {:#x}, but the recorded digest is {:#x}", d.zxid, d.computed, d.recorded)
+            format!(
+                "the digest after transaction {} is {:#x}, but the recorded digest is {:#x}",
+                d.zxid, d.computed, d.recorded
+            )
         };
         self.rebuild.differences().iter().map(text).collect()
     }
 }
 
-impl SnapshotVisitor for Load<'_> {
+impl SnapshotVisitor for FsckLoader<'_> {
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.sessions = head.sessions.len();
         self.rebuild.head(head);
@@ -60,13 +63,13 @@ impl SnapshotVisitor for Load<'_> {
         if self.nodes.is_multiple_of(4096)
             && let Some(progress) = self.progress.as_deref_mut()
         {
-            progress.at(self.bytes);
+            progress.set_offset(self.bytes);
         }
         self.rebuild.node(node)
     }
 }
 
-impl Loader for Load<'_> {
+impl DatabaseLoader for FsckLoader<'_> {
     fn begin(&mut self, _: &SnapshotFile) {
         self.rebuild.begin_snapshot();
     }
@@ -76,9 +79,9 @@ impl Loader for Load<'_> {
         self.rebuild.end_snapshot(info.zxid, trailer)
     }
 
-    fn fresh(&mut self) -> Fresh {
+    fn fresh(&mut self) -> EmptySnapshot {
         let (head, nodes, _) = self.rebuild.fresh();
-        Fresh { head, nodes, digest: None }
+        EmptySnapshot { head, nodes, digest: None }
     }
 
     fn txn(&mut self, record: Record) -> Result<(), String> {

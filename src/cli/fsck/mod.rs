@@ -19,11 +19,11 @@ use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::names::{self, Dirs};
-use crate::storage::recover::{Rules, examine, lock_dirs};
-use crate::storage::verify::{Finding, LogReport, verify_log, verify_snapshot};
+use crate::storage::recover::{StorageRules, examine, lock_dirs};
+use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::types::Zxid;
 use clap::Args;
-use loader::Load;
+use loader::FsckLoader;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -57,12 +57,12 @@ pub fn run(args: &FsckArgs) -> i32 {
     match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::to_stderr()) {
         Ok(true) => 0,
         Ok(false) => 1,
-        Err(Trouble::Storage(e)) => {
+        Err(FsckError::Storage(e)) => {
             eprintln!("{e}");
             e.exit_code().number()
         }
-        Err(Trouble::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 1,
-        Err(Trouble::Output(e)) => {
+        Err(FsckError::Output(e)) if e.kind() == io::ErrorKind::BrokenPipe => 1,
+        Err(FsckError::Output(e)) => {
             eprintln!("cannot write the output: {e}");
             1
         }
@@ -71,20 +71,20 @@ pub fn run(args: &FsckArgs) -> i32 {
 
 /// An error that aborts the check. Damage in a file is reported in the output instead.
 #[derive(Debug)]
-enum Trouble {
+enum FsckError {
     Storage(StorageError),
     Output(io::Error),
 }
 
-impl From<StorageError> for Trouble {
-    fn from(e: StorageError) -> Trouble {
-        Trouble::Storage(e)
+impl From<StorageError> for FsckError {
+    fn from(e: StorageError) -> FsckError {
+        FsckError::Storage(e)
     }
 }
 
-impl From<io::Error> for Trouble {
-    fn from(e: io::Error) -> Trouble {
-        Trouble::Output(e)
+impl From<io::Error> for FsckError {
+    fn from(e: io::Error) -> FsckError {
+        FsckError::Output(e)
     }
 }
 
@@ -97,11 +97,15 @@ fn check<D: Disk>(
     backup: Option<&Path>,
     out: &mut dyn Write,
     progress: &mut Progress,
-) -> std::result::Result<bool, Trouble> {
+) -> std::result::Result<bool, FsckError> {
     for dir in [dirs.snap(), dirs.log()] {
         if !disk.exists(&dir).map_err(|e| StorageError::io("cannot access", &dir, &e))? {
             let what = format!("{} does not exist", dir.display());
-            return Err(StorageError::directory(what, "pass the dataDir that is set in the server's configuration").into());
+            return Err(StorageError::directory(
+                what,
+                "pass the dataDir that is set in the server's configuration",
+            )
+            .into());
         }
     }
     // Only a repair takes the lock, because it must not change the files of a running server.
@@ -109,11 +113,13 @@ fn check<D: Disk>(
         lock_dirs(disk, dirs)?;
     }
     // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
-    let (mut whole, bases) = snapshots(disk, dirs, out, progress)?;
-    whole &= logs(disk, dirs, &bases, out, progress)?;
-    whole &= verdict(disk, dirs, out)?;
+    let (mut whole, bases) = check_snapshots(disk, dirs, out, progress)?;
+    whole &= check_logs(disk, dirs, &bases, out, progress)?;
+    whole &= check_startup(disk, dirs, out)?;
     match backup {
-        Some(backup) if !whole => Ok(repair::repair(disk, dirs, backup, out)? && verdict(disk, dirs, out)?),
+        Some(backup) if !whole => {
+            Ok(repair::repair(disk, dirs, backup, out)? && check_startup(disk, dirs, out)?)
+        }
         Some(_) => {
             writeln!(out, "Nothing to repair.")?;
             Ok(true)
@@ -122,36 +128,38 @@ fn check<D: Disk>(
     }
 }
 
-fn name(path: &Path) -> String {
+fn file_name_of(path: &Path) -> String {
     path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default()
 }
 
 /// Verifies every snapshot and prints a line for each. Returns whether none is damaged, and the zxids of the
 /// intact ones.
-fn snapshots<D: Disk>(
+fn check_snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     out: &mut dyn Write,
     progress: &mut Progress,
-) -> std::result::Result<(bool, Vec<Zxid>), Trouble> {
+) -> std::result::Result<(bool, Vec<Zxid>), FsckError> {
     let (mut whole, mut bases) = (true, Vec::new());
     for snapshot in names::snapshots(disk, &dirs.snap())?.iter().rev() {
         progress.begin(&snapshot.path, 0);
-        let mut load = Load::watched(progress);
+        let mut load = FsckLoader::for_snapshot(progress);
         let report = verify_snapshot(disk, snapshot, &mut load)?;
-        let label = name(&snapshot.path);
+        let label = file_name_of(&snapshot.path);
         match (&report.info, &report.finding) {
             (Some(i), _) => {
                 bases.push(snapshot.zxid);
                 let sessions = load.sessions;
                 writeln!(out, "{label}: intact, {} znodes, {sessions} sessions, {} bytes", i.nodes, i.bytes)?;
             }
-            (None, Finding::Interrupted(what)) => writeln!(out, "{label}: {what}; the server skips this file at startup")?,
-            (None, Finding::Damaged(e)) => {
+            (None, FileCondition::Interrupted(what)) => {
+                writeln!(out, "{label}: {what}; the server skips this file at startup")?
+            }
+            (None, FileCondition::Damaged(e)) => {
                 writeln!(out, "{label}: DAMAGED: {e}")?;
                 whole = false;
             }
-            (None, Finding::Whole) => {}
+            (None, FileCondition::Intact) => {}
         }
     }
     Ok((whole, bases))
@@ -159,23 +167,23 @@ fn snapshots<D: Disk>(
 
 /// Verifies every log and prints a line for each. Returns whether none is damaged. `bases` holds the zxids of
 /// the intact snapshots.
-fn logs<D: Disk>(
+fn check_logs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     bases: &[Zxid],
     out: &mut dyn Write,
     progress: &mut Progress,
-) -> std::result::Result<bool, Trouble> {
+) -> std::result::Result<bool, FsckError> {
     let mut whole = true;
     for log in names::logs(disk, &dirs.log())? {
         progress.begin(&log.path, 0);
-        let report = verify_log(disk, &log.path, bases, &mut |at| progress.at(at))?;
-        let label = name(&log.path);
-        let content = content(&report);
+        let report = verify_log(disk, &log.path, bases, &mut |at| progress.set_offset(at))?;
+        let label = file_name_of(&log.path);
+        let content = describe_log(&report);
         match &report.finding {
-            Finding::Whole => writeln!(out, "{label}: intact, {content}")?,
-            Finding::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
-            Finding::Damaged(e) => {
+            FileCondition::Intact => writeln!(out, "{label}: intact, {content}")?,
+            FileCondition::Interrupted(what) => writeln!(out, "{label}: {content}; {what}")?,
+            FileCondition::Damaged(e) => {
                 writeln!(out, "{label}: DAMAGED: {e}. Intact before the damage: {content}")?;
                 whole = false;
             }
@@ -185,7 +193,7 @@ fn logs<D: Disk>(
 }
 
 /// Describes the valid part of a log: its transactions and the bytes that they occupy.
-fn content(r: &LogReport) -> String {
+fn describe_log(r: &LogReport) -> String {
     let range = match (r.first, r.last) {
         (Some(a), Some(b)) => format!(" from {a} to {b}"),
         _ => String::new(),
@@ -198,9 +206,13 @@ fn content(r: &LogReport) -> String {
 
 /// Runs the server's recovery without changing any file, and prints the outcome. Returns whether a server
 /// would start.
-fn verdict<D: Disk>(disk: &D, dirs: &Dirs, out: &mut dyn Write) -> std::result::Result<bool, Trouble> {
-    let mut load = Load::new();
-    match examine(disk, dirs, &Rules::default(), &mut load) {
+fn check_startup<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    out: &mut dyn Write,
+) -> std::result::Result<bool, FsckError> {
+    let mut load = FsckLoader::new();
+    match examine(disk, dirs, &StorageRules::default(), &mut load) {
         Ok(x) => {
             for n in &x.notices {
                 writeln!(out, "note: {n}")?;

@@ -7,41 +7,46 @@
 //! * Every change is printed before it is made.
 //! * The repair terminates, because each iteration truncates or removes a file.
 
-use super::loader::Load;
-use super::{Trouble, name};
+use super::loader::FsckLoader;
+use super::{FsckError, file_name_of};
 use crate::disk::{Disk, DiskFile};
-use crate::storage::error::Place;
+use crate::storage::error::DamageLocation;
 use crate::storage::log::format::HEADER;
 use crate::storage::names::{self, Dirs, log_zxid, snapshot_zxid};
-use crate::storage::recover::{Rules, examine};
+use crate::storage::recover::{StorageRules, examine};
 use crate::storage::{Result, StorageError};
 use std::io::Write;
 use std::path::Path;
 
-type Done<T> = std::result::Result<T, Trouble>;
+type RepairResult<T> = std::result::Result<T, FsckError>;
 
 /// Size in bytes of the buffer used to copy a file.
-const COPY_STEP: usize = 1 << 20;
+const COPY_BUFFER_SIZE: usize = 1 << 20;
 
 /// Backs up all files, then discards damaged data until a server would start. Returns `false` if that cannot
 /// be achieved.
-pub(super) fn repair<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> Done<bool> {
+pub(super) fn repair<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    backup: &Path,
+    out: &mut dyn Write,
+) -> RepairResult<bool> {
     copy_all(disk, dirs, backup, out)?;
     let most = names::logs(disk, &dirs.log())?.len() + names::snapshots(disk, &dirs.snap())?.len() + 2;
     let mut last_place = None;
     for _ in 0..=most {
-        let e = match examine(disk, dirs, &Rules::default(), &mut Load::new()) {
+        let e = match examine(disk, dirs, &StorageRules::default(), &mut FsckLoader::new()) {
             Ok(_) => return Ok(true),
             Err(e) => e,
         };
         // Stop if the error does not point to a file, or if it points to the same location as last time,
         // which means that the previous step did not help.
-        let Some(place) = e.place.clone().filter(|p| Some(p) != last_place.as_ref()) else {
+        let Some(place) = e.location.clone().filter(|p| Some(p) != last_place.as_ref()) else {
             writeln!(out, "fsck cannot repair this problem: {e}")?;
             return Ok(false);
         };
         writeln!(out, "repairing: {e}")?;
-        give_up(disk, dirs, &place, out)?;
+        discard_damage(disk, dirs, &place, out)?;
         last_place = Some(place);
     }
     Ok(false)
@@ -49,15 +54,20 @@ pub(super) fn repair<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dy
 
 /// Discards the damage at `place`. A damaged snapshot is removed. A damaged log is truncated at the damage,
 /// and all later logs are removed.
-fn give_up<D: Disk>(disk: &D, dirs: &Dirs, place: &Place, out: &mut dyn Write) -> Done<()> {
+fn discard_damage<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    place: &DamageLocation,
+    out: &mut dyn Write,
+) -> RepairResult<()> {
     // The marks record how far the logs were synced. Recovery would report the discarded transactions as lost
     // if the marks were kept.
-    for mark in ["mark.0", "mark.1"].map(|m| dirs.own().join(m)) {
+    for mark in ["mark.0", "mark.1"].map(|m| dirs.oxkeeper().join(m)) {
         if disk.exists(&mark).map_err(|e| StorageError::io("cannot access", &mark, &e))? {
             remove(disk, &mark, out)?;
         }
     }
-    let file = name(&place.file);
+    let file = file_name_of(&place.file);
     if snapshot_zxid(&file).is_some() {
         remove(disk, &place.file, out)?;
     } else if let Some(first) = log_zxid(&file) {
@@ -68,7 +78,7 @@ fn give_up<D: Disk>(disk: &D, dirs: &Dirs, place: &Place, out: &mut dyn Write) -
         if place.offset <= HEADER as u64 {
             remove(disk, &place.file, out)?;
         } else {
-            cut(disk, &place.file, place.offset, out)?;
+            truncate(disk, &place.file, place.offset, out)?;
         }
     }
     for dir in [dirs.log(), dirs.snap()] {
@@ -77,13 +87,13 @@ fn give_up<D: Disk>(disk: &D, dirs: &Dirs, place: &Place, out: &mut dyn Write) -
     Ok(())
 }
 
-fn remove<D: Disk>(disk: &D, path: &Path, out: &mut dyn Write) -> Done<()> {
+fn remove<D: Disk>(disk: &D, path: &Path, out: &mut dyn Write) -> RepairResult<()> {
     writeln!(out, "removing {}", path.display())?;
     disk.remove(path).map_err(|e| StorageError::io("cannot remove", path, &e))?;
     Ok(())
 }
 
-fn cut<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> Done<()> {
+fn truncate<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> RepairResult<()> {
     writeln!(out, "truncating {} at offset {at}", path.display())?;
     let io = |e: std::io::Error| StorageError::io("cannot truncate", path, &e);
     let mut file = disk.open_write(path).map_err(io)?;
@@ -94,14 +104,16 @@ fn cut<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> Done<()>
 
 /// Copies the `version-2` directories and the `oxkeeper` directory into the new directory `backup`, and syncs
 /// the copies.
-fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> Done<()> {
+fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> RepairResult<()> {
     if disk.exists(backup).map_err(|e| StorageError::io("cannot access", backup, &e))? {
         let what = format!("{} already exists", backup.display());
-        return Err(
-            StorageError::directory(what, "pass a directory that does not exist yet to --backup; nothing was changed").into()
-        );
+        return Err(StorageError::directory(
+            what,
+            "pass a directory that does not exist yet to --backup; nothing was changed",
+        )
+        .into());
     }
-    let mut pairs = vec![(dirs.snap(), backup.join("version-2")), (dirs.own(), backup.join("oxkeeper"))];
+    let mut pairs = vec![(dirs.snap(), backup.join("version-2")), (dirs.oxkeeper(), backup.join("oxkeeper"))];
     if dirs.are_separate() {
         pairs.push((dirs.log(), backup.join("log").join("version-2")));
     }
@@ -121,7 +133,7 @@ fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) 
 
 fn copy_folder<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     disk.create_dir_all(to).map_err(|e| StorageError::io("cannot create", to, &e))?;
-    for file in names::names(disk, from)? {
+    for file in names::file_names(disk, from)? {
         // The lock file and the file that reserves disk space hold no data.
         if file != "lock" && file != "reserve" {
             copy(disk, &from.join(&file), &to.join(&file))?;
@@ -136,7 +148,7 @@ fn copy<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     let written = |e: std::io::Error| StorageError::io("cannot write", to, &e);
     let source = disk.open_read(from).map_err(read)?;
     let mut target = disk.create_new(to).map_err(written)?;
-    let (mut at, mut step) = (0, vec![0; COPY_STEP]);
+    let (mut at, mut step) = (0, vec![0; COPY_BUFFER_SIZE]);
     loop {
         let n = source.read_at(&mut step, at).map_err(read)?;
         let Some(bytes) = step.get(..n).filter(|b| !b.is_empty()) else { break };

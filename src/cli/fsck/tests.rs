@@ -27,19 +27,19 @@ fn create(zxid: i64) -> (Zxid, Vec<u8>) {
 /// Creates a data directory with two log segments of three transactions each.
 fn server() -> (MemDisk, Storage<MemDisk>) {
     let disk = MemDisk::new();
-    let mut rules = Rules::default();
+    let mut rules = StorageRules::default();
     rules.log.pre_alloc_size = 4096;
-    let mut fresh = Load::new();
+    let mut fresh = FsckLoader::new();
     let mut storage = recover(&disk, &dirs(), &rules, &mut fresh).unwrap().storage;
     storage.append(&[create(1), create(2), create(3)]).unwrap();
     storage.roll();
     storage.append(&[create(4), create(5), create(6)]).unwrap();
-    storage.settle().unwrap();
+    storage.sync_marks().unwrap();
     (disk, storage)
 }
 
 /// Runs the check, with a repair if `backup` is given. Returns its result and its output.
-fn look(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
+fn run_fsck(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
     let mut out = Vec::new();
     let backup = backup.map(Path::new);
     let whole = check(disk, &dirs(), backup, &mut out, &mut Progress::silent()).unwrap();
@@ -47,10 +47,10 @@ fn look(disk: &MemDisk, backup: Option<&str>) -> (bool, String) {
 }
 
 #[test]
-fn a_whole_directory_is_called_whole() {
+fn an_intact_directory_is_reported_as_intact() {
     let (disk, _) = server();
     let before = disk.ops();
-    let (whole, text) = look(&disk, None);
+    let (whole, text) = run_fsck(&disk, None);
     assert!(whole, "{text}");
     assert!(text.contains("log.1: whole, 3 transactions 0x1 to 0x3"), "{text}");
     assert!(text.contains("snapshot.0: whole, 4 znodes"), "{text}");
@@ -59,13 +59,13 @@ fn a_whole_directory_is_called_whole() {
 }
 
 #[test]
-fn damage_is_named_and_repair_keeps_a_copy() {
+fn damage_is_reported_and_repair_keeps_a_copy() {
     let (disk, _) = server();
     disk.damage(Path::new("/z/version-2/log.1"), |f| f[120] ^= 1);
-    let (whole, text) = look(&disk, None);
+    let (whole, text) = run_fsck(&disk, None);
     assert!(!whole && text.contains("log.1: DAMAGED") && text.contains("refuses to start"), "{text}");
     assert!(text.contains("offset ") && text.contains("zxid 0x2"), "{text}");
-    let (whole, text) = look(&disk, Some("/backup"));
+    let (whole, text) = run_fsck(&disk, Some("/backup"));
     assert!(whole, "{text}");
     assert!(
         text.contains("removing /z/version-2/log.4") && text.contains("cutting /z/version-2/log.1"),
@@ -74,21 +74,21 @@ fn damage_is_named_and_repair_keeps_a_copy() {
     assert!(text.contains("last zxid 0x1"), "{text}");
     let copy = disk.open_read(Path::new("/backup/version-2/log.4")).unwrap();
     assert!(copy.len().unwrap() > 100);
-    assert!(look(&disk, None).0);
+    assert!(run_fsck(&disk, None).0);
 }
 
 #[test]
-fn a_backup_is_never_written_over() {
+fn a_backup_is_never_overwritten() {
     let (disk, _) = server();
     disk.damage(Path::new("/z/version-2/log.4"), |f| f[30] ^= 1);
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let backup = Some(Path::new("/backup"));
     let e = check(&disk, &dirs(), backup, &mut Vec::new(), &mut Progress::silent()).unwrap_err();
-    assert!(matches!(e, Trouble::Storage(e) if e.to_string().contains("exists already")));
+    assert!(matches!(e, FsckError::Storage(e) if e.to_string().contains("exists already")));
 }
 
 #[test]
-fn javas_directories_are_whole() {
+fn directories_written_by_zookeeper_are_intact() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk");
     for dir in std::fs::read_dir(root).unwrap() {
         let from = dir.unwrap().path();
@@ -98,10 +98,13 @@ fn javas_directories_are_whole() {
             let file = file.unwrap().path();
             if !file.to_string_lossy().ends_with(".txt") {
                 let bytes = std::fs::read(&file).unwrap();
-                disk.create_new(&dirs().log().join(name(&file))).unwrap().write_all_at(&bytes, 0).unwrap();
+                disk.create_new(&dirs().log().join(file_name_of(&file)))
+                    .unwrap()
+                    .write_all_at(&bytes, 0)
+                    .unwrap();
             }
         }
-        let (whole, text) = look(&disk, None);
+        let (whole, text) = run_fsck(&disk, None);
         assert!(whole && !text.contains("note: the digest"), "{}: {text}", from.display());
     }
 }

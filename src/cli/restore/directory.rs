@@ -1,11 +1,11 @@
 //! Steps shared by both ways of restoring a data directory (from an archive, and `--accept-older`): choosing
 //! and writing a new epoch, moving the records of the old history aside, and setting the owner of the files.
 
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::names::Dirs;
-use crate::storage::recover::history_records;
+use crate::storage::recover::history_metadata_files;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,10 @@ const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
 
 /// Returns an epoch that is one higher than the highest in `known` and in the directory's epoch files, or
 /// `None` if there is no epoch at all, as on a standalone server.
-pub fn next_epoch(dirs: &Dirs, known: impl IntoIterator<Item = Option<u32>>) -> Result<Option<u32>, Fault> {
+pub fn next_epoch(
+    dirs: &Dirs,
+    known: impl IntoIterator<Item = Option<u32>>,
+) -> Result<Option<u32>, CommandError> {
     let stored = EPOCH_FILES.map(|name| {
         let text = fs::read_to_string(dirs.snap().join(name)).ok()?;
         text.lines().next()?.trim().parse::<u32>().ok()
@@ -24,33 +27,37 @@ pub fn next_epoch(dirs: &Dirs, known: impl IntoIterator<Item = Option<u32>>) -> 
     let Some(highest) = known.into_iter().chain(stored).flatten().max() else { return Ok(None) };
     match highest.checked_add(1) {
         Some(next) => Ok(Some(next)),
-        None => Err(Fault::Refused(format!("cannot start a new epoch, because {highest} is the highest possible epoch"))),
+        None => Err(CommandError::Refused(format!(
+            "cannot start a new epoch, because {highest} is the highest possible epoch"
+        ))),
     }
 }
 
 /// Writes both epoch files into `folder`, durably.
-pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), Fault> {
+pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), CommandError> {
     for path in EPOCH_FILES.map(|name| folder.join(name)) {
         let written = disk.replace(&path, epoch.to_string().as_bytes());
-        let _durable = written.map_err(|e| Fault::io("cannot write", &path, &e))?;
+        let _durable = written.map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
     Ok(())
 }
 
 /// Renames the files that describe the old history, such as the durable marks, so that the server ignores
 /// them at startup.
-pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), Fault> {
-    for record in history_records(dirs).into_iter().filter(|record| record.exists()) {
+pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), CommandError> {
+    for record in history_metadata_files(dirs).into_iter().filter(|record| record.exists()) {
         fs::rename(&record, with_suffix(&record, suffix))
-            .map_err(|e| Fault::io("cannot move", &record, &e))?;
+            .map_err(|e| CommandError::io("cannot move", &record, &e))?;
     }
-    let own = dirs.own();
-    fs::File::open(&own).and_then(|folder| folder.sync_all()).map_err(|e| Fault::io("cannot sync", &own, &e))
+    let own = dirs.oxkeeper();
+    fs::File::open(&own)
+        .and_then(|folder| folder.sync_all())
+        .map_err(|e| CommandError::io("cannot sync", &own, &e))
 }
 
 /// Returns a suffix of the form `before-restore-<n>` that no earlier restore has used.
 pub fn unused_suffix(dirs: &Dirs) -> String {
-    let mut paths = history_records(dirs);
+    let mut paths = history_metadata_files(dirs);
     paths.extend([dirs.snap(), dirs.log()]);
     let mut n = 1u32;
     loop {
@@ -70,20 +77,21 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// If the command runs as root, makes the owner of the data directory the owner of the restored files, so
 /// that the server can use them.
-pub fn give_to_owner(dirs: &Dirs) -> Result<(), Fault> {
+pub fn chown_to_directory_owner(dirs: &Dirs) -> Result<(), CommandError> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
     for (folder, inside) in
-        [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.own())]
+        [(dirs.data(), dirs.snap()), (dirs.data_log(), dirs.log()), (dirs.data_log(), dirs.oxkeeper())]
     {
-        let owner = fs::metadata(folder).map_err(|e| Fault::io("cannot determine the owner of", folder, &e))?;
+        let owner = fs::metadata(folder)
+            .map_err(|e| CommandError::io("cannot determine the owner of", folder, &e))?;
         let give = |path: &Path| {
             chown(path, Some(owner.uid()), Some(owner.gid()))
-                .map_err(|e| Fault::io("cannot change the owner of", path, &e))
+                .map_err(|e| CommandError::io("cannot change the owner of", path, &e))
         };
-        for entry in fs::read_dir(&inside).map_err(|e| Fault::io("cannot list", &inside, &e))? {
-            give(&entry.map_err(|e| Fault::io("cannot list", &inside, &e))?.path())?;
+        for entry in fs::read_dir(&inside).map_err(|e| CommandError::io("cannot list", &inside, &e))? {
+            give(&entry.map_err(|e| CommandError::io("cannot list", &inside, &e))?.path())?;
         }
         give(&inside)?;
         let myid = folder.join("myid");

@@ -15,16 +15,16 @@ mod sequence;
 mod subtree;
 mod whole;
 
-use super::archive::{Pace, open, verify};
+use super::archive::{CopyThrottle, open, verify};
 use super::connection::ConnectionArgs;
 use super::directories::DataArgs;
-use super::fault::Fault;
+use super::fault::CommandError;
 use super::progress::Progress;
 use crate::limits::RESTORE_SEQUENCE_STEPS;
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use clap::Args;
-use point::At;
+use point::PointSpec;
 use std::path::PathBuf;
 
 /// Exit code of a restore that failed or was incomplete.
@@ -53,10 +53,10 @@ pub struct RestoreArgs {
     /// The point to restore to: a zxid (0x...), a time (2026-11-20T08:14:32Z), or "end" for the newest state
     /// in the archive
     #[arg(long, value_name = "POINT", default_value = "end")]
-    at: At,
+    at: PointSpec,
     /// Restore the state just before this transaction, in order to undo it
     #[arg(long, value_name = "ZXID", value_parser = point::before, conflicts_with = "at")]
-    before: Option<At>,
+    before: Option<PointSpec>,
     /// The directories to restore into.
     #[command(flatten)]
     data: DataArgs,
@@ -103,7 +103,7 @@ pub fn run(args: &RestoreArgs) -> i32 {
 }
 
 /// Returns whether everything was restored.
-fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
+fn restore(args: &RestoreArgs) -> Result<bool, CommandError> {
     // The argument parser allows `--from` to be absent only with `--accept-older`.
     let Some(from) = &args.from else {
         return older::accept(args).map(|()| true);
@@ -111,20 +111,21 @@ fn restore(args: &RestoreArgs) -> Result<bool, Fault> {
     if from.as_os_str() == "-" {
         let cure = "save the stream to a file, or unpack it into a directory with tar -x, and pass that path \
              to --from";
-        return Err(Fault::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "cannot restore from standard input, because the archive must be verified before anything \
              is written; {cure}"
         )));
     }
     if args.subtree.is_some() && args.data.data_dir.is_some() {
-        return Err(Fault::Usage(
-            "--subtree restores into a running ensemble; use --server or --config instead of --data-dir".into(),
+        return Err(CommandError::Usage(
+            "--subtree restores into a running ensemble; use --server or --config instead of --data-dir"
+                .into(),
         ));
     }
     let disk = RealDisk::new();
     let archive = open(&disk, from)?;
     let mut progress = Progress::on_terminal();
-    verify::verify(&archive, &mut Pace::new(None), &mut progress)?;
+    verify::verify(&archive, &mut CopyThrottle::new(None), &mut progress)?;
     let point = point::find(&archive, args.before.unwrap_or(args.at))?;
     let when = point.time.map(|t| format!(", {}", rfc3339(t))).unwrap_or_default();
     println!("restore point: {}{when}", point.zxid);

@@ -12,23 +12,25 @@
 //!   the only remaining evidence of the old epoch. An interrupted run can therefore be repeated.
 
 use super::RestoreArgs;
-use super::directory::{give_to_owner, move_records_aside, next_epoch, unused_suffix, write_epochs};
-use crate::cli::fault::Fault;
+use super::directory::{
+    chown_to_directory_owner, move_records_aside, next_epoch, unused_suffix, write_epochs,
+};
+use crate::cli::fault::CommandError;
 use crate::os::disk::RealDisk;
 use crate::storage::log_witness;
 use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
 use std::io::ErrorKind;
 
 /// Accepts the older state in the data directories as the server's history, giving up the later transactions.
-pub fn accept(args: &RestoreArgs) -> Result<(), Fault> {
+pub fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
     // If the `oxkeeper` directory is missing, Oxkeeper has never run here. Taking the lock would create the
     // directory, possibly owned by root.
-    if !args.dry_run && dirs.own().exists() {
+    if !args.dry_run && dirs.oxkeeper().exists() {
         lock_dirs(&disk, &dirs)?;
     }
-    let Some(OlderState { last, had }) = find_older_state(&disk, &dirs)? else {
+    let Some(OlderState { last, previous_last: had }) = find_older_state(&disk, &dirs)? else {
         println!(
             "the data in {} is not older than the last state of this server; nothing was changed",
             dirs.snap().display()
@@ -47,16 +49,18 @@ pub fn accept(args: &RestoreArgs) -> Result<(), Fault> {
         let witness = log_witness::path(&dirs);
         match std::fs::remove_file(&witness) {
             Err(e) if e.kind() != ErrorKind::NotFound => {
-                return Err(Fault::io("cannot remove", &witness, &e));
+                return Err(CommandError::io("cannot remove", &witness, &e));
             }
             _ => {}
         }
-        give_to_owner(&dirs)?;
+        chown_to_directory_owner(&dirs)?;
         move_records_aside(&dirs, &unused_suffix(&dirs))?;
     }
     let done = if args.dry_run { "would accept" } else { "accepted" };
-    println!("{done} the state at {last}, giving up all later transactions (the server had reached at least \
-         {had})");
+    println!(
+        "{done} the state at {last}, giving up all later transactions (the server had reached at least \
+         {had})"
+    );
     if let Some(epoch) = epoch {
         println!(
             "epoch {epoch}: run this command on every other member, with the same snapshot, before you \

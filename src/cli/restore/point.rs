@@ -9,10 +9,10 @@
 //!   a time after the last run of the backup, and for a time in a gap between two logs.
 
 use super::super::archive::Archive;
-use super::super::archive::manifest::{LogMember, Manifest, SnapshotMember, zxid};
+use super::super::archive::manifest::{LogMember, Manifest, SnapshotMember, parse_zxid};
 use super::super::archive::verify::log_file;
 use super::super::archive::walk::walk;
-use super::super::fault::{Fault, plain};
+use super::super::fault::{CommandError, sanitize};
 use crate::disk::Disk;
 use crate::storage::StorageError;
 use crate::storage::log::follows;
@@ -30,7 +30,7 @@ const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the bac
 
 /// The restore point as given on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum At {
+pub enum PointSpec {
     /// The newest state in the archive.
     End,
     /// The state after this transaction.
@@ -40,17 +40,17 @@ pub enum At {
     Time(i64),
 }
 
-impl FromStr for At {
+impl FromStr for PointSpec {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<At, String> {
+    fn from_str(text: &str) -> Result<PointSpec, String> {
         if text == "end" {
-            return Ok(At::End);
+            return Ok(PointSpec::End);
         }
-        if let Some(zxid) = zxid(text) {
-            return Ok(At::Zxid(zxid));
+        if let Some(zxid) = parse_zxid(text) {
+            return Ok(PointSpec::Zxid(zxid));
         }
-        time(text).map(At::Time).ok_or_else(|| {
+        parse_time(text).map(PointSpec::Time).ok_or_else(|| {
             "expected a zxid (0x100000a1b), a time in UTC (2026-11-20T08:14:32Z, optionally with \
              fractional seconds or with an offset such as +08:00), or \"end\""
                 .to_owned()
@@ -59,16 +59,17 @@ impl FromStr for At {
 }
 
 /// Parses the value of `--before`: the point just before a transaction.
-pub fn before(text: &str) -> Result<At, &'static str> {
-    let zxid =
-        zxid(text).filter(|zxid| *zxid > Zxid::ZERO).ok_or("expected the zxid of a transaction, such as 0x100000a1b")?;
+pub fn before(text: &str) -> Result<PointSpec, &'static str> {
+    let zxid = parse_zxid(text)
+        .filter(|zxid| *zxid > Zxid::ZERO)
+        .ok_or("expected the zxid of a transaction, such as 0x100000a1b")?;
     // For the first transaction of an epoch this yields a zxid with counter 0, which `find` resolves to the
     // last transaction of the previous epoch.
-    Ok(At::Zxid(Zxid(zxid.0 - 1)))
+    Ok(PointSpec::Zxid(Zxid(zxid.0 - 1)))
 }
 
 /// Parses a time of the form `2026-11-20T08:14:32[.123](Z|±hh:mm)` into milliseconds since the Unix epoch.
-fn time(text: &str) -> Option<i64> {
+fn parse_time(text: &str) -> Option<i64> {
     let number = |from: usize, to: usize| {
         let digits = text.get(from..to).filter(|d| d.bytes().all(|b| b.is_ascii_digit()))?;
         digits.parse::<u32>().ok()
@@ -115,7 +116,7 @@ fn time(text: &str) -> Option<i64> {
 }
 
 /// A restore point, together with the archive members that are needed to reach it.
-pub struct Point<'a> {
+pub struct RestorePoint<'a> {
     /// The snapshot to start from.
     pub snapshot: &'a SnapshotMember,
     /// The logs to replay on top of the snapshot. All but the last are needed in full.
@@ -128,26 +129,26 @@ pub struct Point<'a> {
     /// The digest of the tree that the log records for that transaction.
     pub digest: Option<TxnDigest>,
     /// Number of bytes of the last log to restore, up to the end of that transaction.
-    pub cut: u64,
+    pub last_log_len: u64,
 }
 
 /// Resolves `at` to a restore point, or refuses it if the archive cannot reproduce that state exactly.
-pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
+pub fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<RestorePoint<'_>, CommandError> {
     let m = &archive.manifest;
     let target = match at {
-        At::End => m.last(),
-        At::Zxid(zxid) if zxid > m.last() => {
-            return Err(Fault::Refused(format!(
+        PointSpec::End => m.last(),
+        PointSpec::Zxid(zxid) if zxid > m.last() => {
+            return Err(CommandError::Refused(format!(
                 "{zxid} is not in the archive, whose last zxid is {}. {BRING_UP_TO_DATE}",
                 m.last()
             )));
         }
-        At::Zxid(zxid) => zxid,
-        At::Time(time) => last_before(archive, time)?,
+        PointSpec::Zxid(zxid) => zxid,
+        PointSpec::Time(time) => last_before(archive, time)?,
     };
     // Use the newest suitable snapshot, which leaves the fewest transactions to replay.
-    let Some(snapshot) = m.snapshots.iter().rev().find(|s| starts(s, target, m.last())) else {
-        return Err(no_snapshot(&m.snapshots, target));
+    let Some(snapshot) = m.snapshots.iter().rev().find(|s| can_start_from(s, target, m.last())) else {
+        return Err(no_snapshot_error(&m.snapshots, target));
     };
     let behind = m.logs.iter().filter(|l| l.last > snapshot.zxid);
     let logs: Vec<&LogMember> = behind.take_while(|l| l.first.0 <= target).collect();
@@ -155,7 +156,7 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
     let mut last = snapshot.zxid.0;
     for l in &logs {
         if l.first.0 > last && !l.continues(last) {
-            return Err(gap(last, l.first.0, target));
+            return Err(gap_error(last, l.first.0, target));
         }
         last = l.last.0;
     }
@@ -163,9 +164,10 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
     // acceptable only if the next log proves that no transaction is missing in between.
     let next = m.logs.iter().find(|l| l.first.0 > target);
     if last < target && !next.is_some_and(|next| next.continues(last)) {
-        return Err(gap(last, next.map_or(m.last(), |next| next.first.0), target));
+        return Err(gap_error(last, next.map_or(m.last(), |next| next.first.0), target));
     }
-    let mut point = Point { snapshot, logs, zxid: snapshot.zxid.0, time: None, digest: None, cut: 0 };
+    let mut point =
+        RestorePoint { snapshot, logs, zxid: snapshot.zxid.0, time: None, digest: None, last_log_len: 0 };
     // Scan the last log to find the transaction at the target and the offset at which to truncate the log.
     if let Some(newest) = point.logs.last() {
         let name = newest.file.name.clone();
@@ -179,15 +181,15 @@ pub fn find<D: Disk>(archive: &Archive<D>, at: At) -> Result<Point<'_>, Fault> {
                 StorageError::damage(Path::new(&name), e.offset, Some(e.zxid), why.to_string())
             })?;
             (point.zxid, point.time) = (e.zxid.max(point.zxid), Some(record.header.time));
-            (point.digest, point.cut) = (record.digest, step.end);
+            (point.digest, point.last_log_len) = (record.digest, step.end);
             Ok(ControlFlow::Continue(()))
         })?;
     }
     Ok(point)
 }
 
-fn gap(from: Zxid, to: Zxid, target: Zxid) -> Fault {
-    Fault::Refused(format!(
+fn gap_error(from: Zxid, to: Zxid, target: Zxid) -> CommandError {
+    CommandError::Refused(format!(
         "cannot restore to {target}: the archive is missing the transactions between {from} and {to}; \
          choose a point at or before {from}, or at or after the next snapshot"
     ))
@@ -198,7 +200,7 @@ fn gap(from: Zxid, to: Zxid, target: Zxid) -> Fault {
 ///
 /// Snapshots are fuzzy: they can contain the effects of transactions that were applied while they were being
 /// written. Such a snapshot cannot yield a state from before the last of those transactions.
-fn starts(s: &SnapshotMember, target: Zxid, last: Zxid) -> bool {
+fn can_start_from(s: &SnapshotMember, target: Zxid, last: Zxid) -> bool {
     match s.reach {
         Some(reach) => s.zxid.0 <= target && reach.0 <= target,
         // The snapshot does not record the last transaction that it may contain, so it is only known to be
@@ -208,7 +210,7 @@ fn starts(s: &SnapshotMember, target: Zxid, last: Zxid) -> bool {
 }
 
 /// Builds the error that explains why no snapshot is suitable for `target`.
-fn no_snapshot(snapshots: &[SnapshotMember], target: Zxid) -> Fault {
+fn no_snapshot_error(snapshots: &[SnapshotMember], target: Zxid) -> CommandError {
     let fuzzy = snapshots.iter().rev().find(|s| s.zxid.0 <= target);
     let why = match fuzzy {
         Some(s) => match s.reach {
@@ -228,19 +230,23 @@ fn no_snapshot(snapshots: &[SnapshotMember], target: Zxid) -> Fault {
             format!("the archive starts at {first}")
         }
     };
-    Fault::Refused(format!("cannot restore to {target}: {why}; choose a later point or an older archive"))
+    CommandError::Refused(format!(
+        "cannot restore to {target}: {why}; choose a later point or an older archive"
+    ))
 }
 
 /// Returns the zxid of the transaction that precedes the first one later than `time`. Fails if the archive
 /// may be missing transactions from before `time`.
-fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> {
+fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, CommandError> {
     let manifest = &archive.manifest;
     check_covered(manifest, time)?;
     let (last, next) = neighbours(archive, time)?;
     let Some(last) = last else {
         let first = manifest.logs.first().map(|l| rfc3339(l.first_time));
-        let first = first.map_or("it contains no transactions".to_owned(), |t| format!("its first transaction is from {t}"));
-        return Err(Fault::Refused(format!(
+        let first = first.map_or("it contains no transactions".to_owned(), |t| {
+            format!("its first transaction is from {t}")
+        });
+        return Err(CommandError::Refused(format!(
             "the archive does not reach back to that time: {first}; choose a later time, or use --at end"
         )));
     };
@@ -256,12 +262,12 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> 
                 "note: the backup was last updated at {} and has no transaction after the requested \
                  time. If the member that was backed up was stopped or disconnected at that time, later \
                  writes are missing",
-                plain(&manifest.made)
+                sanitize(&manifest.made)
             );
             return Ok(last);
         }
     };
-    Err(Fault::Refused(format!(
+    Err(CommandError::Refused(format!(
         "the state at {} is unknown, because the archive is missing the transactions between {last} and \
          {resumes_at}. Use --at {last} for the last state before that gap, or choose a later point",
         rfc3339(time)
@@ -269,24 +275,27 @@ fn last_before<D: Disk>(archive: &Archive<D>, time: i64) -> Result<Zxid, Fault> 
 }
 
 /// Refuses a time that is later than both the last run of the backup and the backup's last transaction.
-fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), Fault> {
+fn check_covered(manifest: &Manifest, wanted: i64) -> Result<(), CommandError> {
     let logged = manifest.logs.iter().map(|l| l.latest_time).max();
-    let end = time(&manifest.made).max(logged);
+    let end = parse_time(&manifest.made).max(logged);
     if end.is_some_and(|end| wanted <= end) {
         return Ok(());
     }
-    Err(Fault::Refused(format!(
+    Err(CommandError::Refused(format!(
         "{} is after the end of the backup, which ends at {} with zxid {}; nothing was changed. \
          {BRING_UP_TO_DATE}",
         rfc3339(wanted),
-        end.map_or_else(|| plain(&manifest.made), rfc3339),
+        end.map_or_else(|| sanitize(&manifest.made), rfc3339),
         manifest.last()
     )))
 }
 
 /// Returns the zxids on either side of `time`. The second is that of the first transaction later than `time`,
 /// and the first is that of its predecessor in the archive.
-fn neighbours<D: Disk>(archive: &Archive<D>, time: i64) -> Result<(Option<Zxid>, Option<Zxid>), Fault> {
+fn neighbours<D: Disk>(
+    archive: &Archive<D>,
+    time: i64,
+) -> Result<(Option<Zxid>, Option<Zxid>), CommandError> {
     let mut last = None;
     let mut next = None;
     for l in &archive.manifest.logs {
@@ -319,9 +328,9 @@ mod tests {
 
     #[test]
     fn points_are_zxids_times_and_the_end() {
-        let at = |text: &str| text.parse::<At>().ok();
-        assert_eq!(at("end"), Some(At::End));
-        assert_eq!(at("0x1000000ff"), Some(At::Zxid(Zxid::new(1, 0xff))));
+        let at = |text: &str| text.parse::<PointSpec>().ok();
+        assert_eq!(at("end"), Some(PointSpec::End));
+        assert_eq!(at("0x1000000ff"), Some(PointSpec::Zxid(Zxid::new(1, 0xff))));
         let seconds = 1_795_162_472_000;
         for (text, time) in [
             ("2026-11-20T08:14:32Z", seconds),
@@ -331,7 +340,7 @@ mod tests {
             ("2026-11-20T16:14:32+08:00", seconds),
             ("2026-11-20T03:44:32.1234-04:30", seconds + 123),
         ] {
-            assert_eq!(at(text), Some(At::Time(time)), "{text}");
+            assert_eq!(at(text), Some(PointSpec::Time(time)), "{text}");
         }
         for text in [
             "",

@@ -9,7 +9,7 @@
 //! and one delete make a *step*. Because a multi is atomic, no client can read that child, and an interrupted
 //! run does not leave it behind.
 
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, ClientError, Op};
 use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_SEQUENCE_BATCH};
@@ -21,7 +21,7 @@ const FILLER: &str = "oxkeeper-restore-sequence";
 
 /// The sequence counter of a znode whose value in the backup is higher than the number of children that are
 /// restored.
-pub struct Counter<'t> {
+pub struct SequenceCounter<'t> {
     /// The path of the znode in the ensemble.
     path: String,
     node: NodeView<'t>,
@@ -34,10 +34,10 @@ pub struct Counter<'t> {
     is_in_use: bool,
 }
 
-impl<'t> Counter<'t> {
+impl<'t> SequenceCounter<'t> {
     /// Returns the counter of `node`, which is restored to `path`, or `None` if recreating its children is
     /// enough to restore the counter.
-    pub fn of(path: &str, node: NodeView<'t>) -> Option<Counter<'t>> {
+    pub fn of(path: &str, node: NodeView<'t>) -> Option<SequenceCounter<'t>> {
         // The persisted `cversion` counts only creates, unlike the one that clients see.
         let wanted = u64::try_from(node.persisted().cversion).ok()?;
         let is_left_out = |child: &NodeView<'_>| {
@@ -46,34 +46,38 @@ impl<'t> Counter<'t> {
         let restored = node.children_from(0).filter(|child| !is_left_out(child)).count() as u64;
         (wanted > restored).then(|| {
             let is_in_use = node.children().any(has_sequence_number);
-            Counter { path: path.to_owned(), node, wanted, restored, is_in_use }
+            SequenceCounter { path: path.to_owned(), node, wanted, restored, is_in_use }
         })
     }
 }
 
 /// The reason why a counter could not be advanced to its value in the backup.
 #[derive(Debug, thiserror::Error)]
-enum Obstacle {
+enum AdvanceError {
     #[error(
         "this needs {0} steps, more than remain of the --sequence-steps limit; run the command again \
          with a higher limit"
     )]
-    TooFar(u64),
+    TooManySteps(u64),
     #[error("cannot create and delete a temporary child of that znode: {0}")]
     Refused(ClientError),
 }
 
 /// Advances sequence counters, using at most `steps_left` steps for all of them together.
-pub struct Advance<'a> {
+pub struct CounterAdvancer<'a> {
     pub session: &'a Blocking,
     pub steps_left: u64,
     pub dry_run: bool,
 }
 
-impl Advance<'_> {
+impl CounterAdvancer<'_> {
     /// Advances each counter that is lower than in the backup. Returns `false` if the counter of a znode with
     /// sequential children remains too low.
-    pub fn all(mut self, mut counters: Vec<Counter<'_>>, progress: &mut Progress) -> Result<bool, Fault> {
+    pub fn advance_all(
+        mut self,
+        mut counters: Vec<SequenceCounter<'_>>,
+        progress: &mut Progress,
+    ) -> Result<bool, CommandError> {
         // The number of steps is limited, so start with the counters that are in use. Among those, take the
         // ones that need the fewest steps first, so that as many as possible are restored.
         counters.sort_by_key(|counter| (!counter.is_in_use, counter.wanted - counter.restored));
@@ -85,7 +89,7 @@ impl Advance<'_> {
                 continue;
             }
             let path = counter.path.escape_debug();
-            match self.one(counter, steps, progress)? {
+            match self.advance_one(counter, steps, progress)? {
                 Ok(()) => {
                     advanced += 1;
                     if self.dry_run {
@@ -112,7 +116,7 @@ impl Advance<'_> {
     }
 
     /// Returns the value that the counter has in the ensemble after the children have been restored.
-    fn current(&self, counter: &Counter<'_>) -> Result<u64, Fault> {
+    fn current(&self, counter: &SequenceCounter<'_>) -> Result<u64, CommandError> {
         let stat = self.session.wait(self.session.client().exists(&counter.path, false))?;
         Ok(match stat {
             // A dry run has not created the children, but a real run would have counted each of them.
@@ -126,14 +130,14 @@ impl Advance<'_> {
 
     /// Advances one counter by `steps`. The outer error aborts the restore, whereas the inner error affects
     /// only this znode.
-    fn one(
+    fn advance_one(
         &mut self,
-        counter: &Counter<'_>,
+        counter: &SequenceCounter<'_>,
         steps: u64,
         progress: &mut Progress,
-    ) -> Result<Result<(), Obstacle>, Fault> {
+    ) -> Result<Result<(), AdvanceError>, CommandError> {
         let Some(steps_left) = self.steps_left.checked_sub(steps) else {
-            return Ok(Err(Obstacle::TooFar(steps)));
+            return Ok(Err(AdvanceError::TooManySteps(steps)));
         };
         let batch = batch(counter, steps);
         let mut done = if self.dry_run { steps } else { 0 };
@@ -142,7 +146,7 @@ impl Advance<'_> {
             match self.session.wait(self.session.client().multi(&batch[..2 * count as usize])) {
                 Ok(_) => done += count,
                 Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => {
-                    return Ok(Err(Obstacle::Refused(e)));
+                    return Ok(Err(AdvanceError::Refused(e)));
                 }
                 Err(e) => return Err(e.into()),
             }
@@ -154,7 +158,7 @@ impl Advance<'_> {
 }
 
 /// Returns the operations for `steps` steps, or for as many steps as fit into one multi if that is fewer.
-fn batch(counter: &Counter<'_>, steps: u64) -> Vec<Op> {
+fn batch(counter: &SequenceCounter<'_>, steps: u64) -> Vec<Op> {
     let path = format!("{}/{FILLER}", counter.path.trim_end_matches('/'));
     // Use the parent's ACL, because the ensemble is known to accept it.
     let acl = counter.node.acl().to_vec();

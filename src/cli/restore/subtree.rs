@@ -11,12 +11,12 @@
 //!   continues where an interrupted one stopped.
 
 use super::RestoreArgs;
-use super::point::Point;
-use super::sequence::{Advance, Counter};
+use super::point::RestorePoint;
+use super::sequence::{CounterAdvancer, SequenceCounter};
 use crate::cli::archive::Archive;
 use crate::cli::archive::verify::{log_file, snapshot_file};
-use crate::cli::fault::{Fault, plain};
-use crate::cli::point_in_time::{Base, Wanted, rebuild};
+use crate::cli::fault::{CommandError, sanitize};
+use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::cli::progress::Progress;
 use crate::client::{Blocking, Client, ClientError, CreateAs, Op};
 use crate::disk::Disk;
@@ -34,78 +34,92 @@ pub fn restore<D: Disk>(
     args: &RestoreArgs,
     subtree: &str,
     archive: &Archive<D>,
-    point: &Point<'_>,
+    point: &RestorePoint<'_>,
     progress: &mut Progress,
-) -> Result<bool, Fault> {
+) -> Result<bool, CommandError> {
     let target = args.to.as_deref().unwrap_or(subtree);
     for path in [subtree, target] {
-        path::validate(path)
-            .map_err(|e| Fault::Usage(format!("{} is not a valid znode path: {e:?}", plain(path))))?;
+        path::validate(path).map_err(|e| {
+            CommandError::Usage(format!("{} is not a valid znode path: {e:?}", sanitize(path)))
+        })?;
     }
-    let base = Base {
+    let base = ReplayRange {
         snapshot: snapshot_file(point.snapshot),
         logs: point.logs.iter().map(|l| log_file(l)).collect(),
         until: Some(point.zxid),
     };
-    let mut below = Below { top: subtree.to_owned() };
+    let mut below = SubtreeFilter { top: subtree.to_owned() };
     let (tree, _) = rebuild(&archive.disk, &base, &mut below, progress)?;
     if tree.get(subtree).is_none() {
-        return Err(Fault::Refused(format!(
+        return Err(CommandError::Refused(format!(
             "{} did not exist at zxid {}; choose a different restore point",
-            plain(subtree),
+            sanitize(subtree),
             point.zxid
         )));
     }
     let connection = args.connection.resolve(args.data.config.as_deref(), &args.property)?;
     let server = connection.connect_string();
     let session = connection.open(&server)?;
-    let mut run =
-        Run { session: &session, args, batch: Vec::new(), bytes: 0, acls: Vec::new(), done: Done::default() };
-    let result = run.everything(&tree, subtree, target, progress).and_then(|counters| {
-        run.done.print(args.dry_run);
-        Advance { session: &session, steps_left: args.sequence_steps, dry_run: args.dry_run }
-            .all(counters, progress)
+    let mut run = SubtreeRestore {
+        session: &session,
+        args,
+        batch: Vec::new(),
+        bytes: 0,
+        acls: Vec::new(),
+        counts: RestoreCounts::default(),
+    };
+    let result = run.restore_nodes(&tree, subtree, target, progress).and_then(|counters| {
+        run.counts.print(args.dry_run);
+        CounterAdvancer { session: &session, steps_left: args.sequence_steps, dry_run: args.dry_run }
+            .advance_all(counters, progress)
     });
-    let conflicts = run.done.conflicts;
+    let conflicts = run.counts.conflicts;
     session.close();
     Ok(result? && conflicts == 0)
 }
 
 /// Selects a subtree and its ancestors, so that only that part of the archived tree is rebuilt in memory.
-struct Below {
+struct SubtreeFilter {
     top: String,
 }
 
-impl Wanted for Below {
+impl ZnodeSelector for SubtreeFilter {
     fn wants(&self, path: &str) -> bool {
         is_at_or_below(path, &self.top) || is_at_or_below(&self.top, path)
     }
 
-    fn concerns(&self, path: &str) -> bool {
+    fn is_affected_by(&self, path: &str) -> bool {
         self.wants(path)
     }
 
-    fn pass(&mut self, _: &SnapshotNode<'_>, _: &[Acl]) -> Result<(), String> {
+    fn visit_unselected(&mut self, _: &SnapshotNode<'_>, _: &[Acl]) -> Result<(), String> {
         Ok(())
     }
 }
 
 /// Counts what the restore did, or what it would do in a dry run.
 #[derive(Default)]
-struct Done {
+struct RestoreCounts {
     created: u64,
-    set: u64,
-    acls: u64,
-    same: u64,
+    data_updated: u64,
+    acls_updated: u64,
+    identical: u64,
     /// Ephemeral znodes, which are skipped.
     ephemerals: u64,
     /// Znodes that differ from the backup and were left unchanged because `--overwrite` was not given.
     conflicts: u64,
 }
 
-impl Done {
+impl RestoreCounts {
     fn print(&self, dry_run: bool) {
-        let Done { created, set, acls, same, ephemerals, conflicts } = self;
+        let RestoreCounts {
+            created,
+            data_updated: set,
+            acls_updated: acls,
+            identical: same,
+            ephemerals,
+            conflicts,
+        } = self;
         let would = if dry_run { "dry run: " } else { "" };
         println!(
             "{would}znodes created: {created}, data updated: {set}, ACLs updated: {acls}, already \
@@ -121,16 +135,16 @@ impl Done {
 }
 
 /// A znode from the backup, and the path to restore it to.
-struct Item<'t> {
+struct RestoreItem<'t> {
     path: String,
     node: NodeView<'t>,
 }
 
 /// The data, data version, ACL and ACL version of a znode in the ensemble, or `None` if it does not exist.
-type There = Option<(Option<Bytes>, i32, Vec<Acl>, i32)>;
+type ExistingNode = Option<(Option<Bytes>, i32, Vec<Acl>, i32)>;
 
 /// The state of a subtree restore in progress.
-struct Run<'a> {
+struct SubtreeRestore<'a> {
     session: &'a Blocking,
     args: &'a RestoreArgs,
     /// Operations for the next multi.
@@ -140,19 +154,19 @@ struct Run<'a> {
     /// ACL changes (path, ACL, expected ACL version) to send after the batch, because a multi cannot contain
     /// `setACL`.
     acls: Vec<(String, Vec<Acl>, i32)>,
-    done: Done,
+    counts: RestoreCounts,
 }
 
-impl Run<'_> {
+impl SubtreeRestore<'_> {
     /// Restores the znodes, and returns those whose sequence counters may have to be advanced.
-    fn everything<'t>(
+    fn restore_nodes<'t>(
         &mut self,
         tree: &'t Tree,
         from: &str,
         to: &str,
         progress: &mut Progress,
-    ) -> Result<Vec<Counter<'t>>, Fault> {
-        self.parent(to)?;
+    ) -> Result<Vec<SequenceCounter<'t>>, CommandError> {
+        self.check_parent_exists(to)?;
         let mut counters = Vec::new();
         let (mut todo, mut items, mut seen) = (vec![from.to_owned()], Vec::new(), 0);
         while let Some(path) = todo.pop() {
@@ -168,71 +182,79 @@ impl Run<'_> {
             let above = if path == "/" { "" } else { path.as_str() };
             todo.extend(children.iter().map(|c| format!("{above}/{c}")));
             if matches!(node.owner(), Owner::Session(_)) {
-                self.done.ephemerals += 1;
+                self.counts.ephemerals += 1;
                 continue;
             }
-            let path = moved(&path, from, to);
-            counters.extend(Counter::of(&path, node));
-            items.push(Item { path, node });
+            let path = rebase_path(&path, from, to);
+            counters.extend(SequenceCounter::of(&path, node));
+            items.push(RestoreItem { path, node });
             if items.len() == WALK_AHEAD {
-                self.some(&items)?;
+                self.restore_chunk(&items)?;
                 items.clear();
             }
             seen += 1;
             progress.count(seen, "znodes");
         }
-        self.some(&items)?;
+        self.restore_chunk(&items)?;
         self.flush()?;
         Ok(counters)
     }
 
     /// Fails unless the parent of the target path exists in the ensemble.
-    fn parent(&self, to: &str) -> Result<(), Fault> {
+    fn check_parent_exists(&self, to: &str) -> Result<(), CommandError> {
         let Some((parent, _)) = path::split(to).filter(|(p, _)| !p.is_empty() && *p != "/") else {
             return Ok(());
         };
         match self.session.wait(self.session.client().exists(parent, false))? {
             Some(_) => Ok(()),
-            None => Err(Fault::Refused(format!("the parent znode {} does not exist; create it first", plain(parent)))),
+            None => Err(CommandError::Refused(format!(
+                "the parent znode {} does not exist; create it first",
+                sanitize(parent)
+            ))),
         }
     }
 
     /// Compares a chunk of znodes with the ensemble and queues the necessary changes.
-    fn some(&mut self, items: &[Item<'_>]) -> Result<(), Fault> {
+    fn restore_chunk(&mut self, items: &[RestoreItem<'_>]) -> Result<(), CommandError> {
         let paths: Vec<String> = items.iter().map(|i| i.path.clone()).collect();
-        for (item, there) in items.iter().zip(self.session.wait(look(self.session.client(), paths))) {
-            self.one(item, there?)?;
+        for (item, there) in items.iter().zip(self.session.wait(fetch_nodes(self.session.client(), paths))) {
+            self.restore_node(item, there?)?;
         }
         Ok(())
     }
 
     /// Queues the operations that make the znode in the ensemble match `item`, and updates the counts.
-    fn one(&mut self, item: &Item<'_>, there: There) -> Result<(), Fault> {
+    fn restore_node(&mut self, item: &RestoreItem<'_>, there: ExistingNode) -> Result<(), CommandError> {
         let (data, acl) = (item.node.data().map(Bytes::copy_from_slice), item.node.acl());
         let Some((had, version, had_acl, aversion)) = there else {
-            self.say("create", &item.path);
-            self.done.created += 1;
-            let op = Op::Create { path: item.path.clone(), data, acl: acl.to_vec(), how: how(&item.node) };
+            self.print_action("create", &item.path);
+            self.counts.created += 1;
+            let op = Op::Create {
+                path: item.path.clone(),
+                data,
+                acl: acl.to_vec(),
+                how: create_mode_of(&item.node),
+            };
             return self.push(op, item.node.data_len());
         };
         let (data_differs, acl_differs) = (had != data, had_acl[..] != acl[..]);
         if !data_differs && !acl_differs {
-            self.done.same += 1;
+            self.counts.identical += 1;
             return Ok(());
         }
         if !self.args.overwrite {
-            self.done.conflicts += 1;
-            self.say("differs", &item.path);
+            self.counts.conflicts += 1;
+            self.print_action("differs", &item.path);
             return Ok(());
         }
         if data_differs {
-            self.say("set", &item.path);
-            self.done.set += 1;
+            self.print_action("set", &item.path);
+            self.counts.data_updated += 1;
             self.push(Op::Set(item.path.clone(), data, version), item.node.data_len())?;
         }
         if acl_differs {
-            self.say("set ACL of", &item.path);
-            self.done.acls += 1;
+            self.print_action("set ACL of", &item.path);
+            self.counts.acls_updated += 1;
             self.acls.push((item.path.clone(), acl.to_vec(), aversion));
         }
         Ok(())
@@ -240,14 +262,14 @@ impl Run<'_> {
 
     /// Prints an action. A dry run prints all of them, whereas a real run prints only the znodes that differ
     /// and are left unchanged.
-    fn say(&self, what: &str, path: &str) {
+    fn print_action(&self, what: &str, path: &str) {
         if self.args.dry_run || what == "differs" {
             println!("{what} {}", path.escape_debug());
         }
     }
 
     /// Adds an operation with `data` bytes of data to the batch, sending the batch first if it is full.
-    fn push(&mut self, op: Op, data: usize) -> Result<(), Fault> {
+    fn push(&mut self, op: Op, data: usize) -> Result<(), CommandError> {
         let bytes = op.path().len() + data + 100;
         if self.batch.len() == RESTORE_BATCH_OPS || self.bytes + bytes > RESTORE_BATCH_BYTES {
             self.flush()?;
@@ -258,7 +280,7 @@ impl Run<'_> {
     }
 
     /// Sends the queued multi and then the queued ACL changes. A dry run discards them.
-    fn flush(&mut self) -> Result<(), Fault> {
+    fn flush(&mut self) -> Result<(), CommandError> {
         let (batch, acls) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.acls));
         self.bytes = 0;
         if self.args.dry_run {
@@ -276,7 +298,7 @@ impl Run<'_> {
 }
 
 /// Returns `path` with the subtree root `from` replaced by `to`.
-fn moved(path: &str, from: &str, to: &str) -> String {
+fn rebase_path(path: &str, from: &str, to: &str) -> String {
     let rest = if from == "/" { path } else { path.get(from.len()..).unwrap_or_default() };
     let top = if to == "/" { "" } else { to };
     match format!("{top}{}", rest.trim_end_matches('/')) {
@@ -286,7 +308,7 @@ fn moved(path: &str, from: &str, to: &str) -> String {
 }
 
 /// Returns the create mode and TTL that produce a znode of the same kind as `node`.
-fn how(node: &NodeView<'_>) -> CreateAs {
+fn create_mode_of(node: &NodeView<'_>) -> CreateAs {
     match node.owner() {
         Owner::Container => CreateMode::Container.into(),
         Owner::Ttl(ttl) => CreateAs { mode: CreateMode::PersistentTtl, ttl },
@@ -295,13 +317,13 @@ fn how(node: &NodeView<'_>) -> CreateAs {
 }
 
 /// Reads several znodes concurrently, and returns the results in the order of `paths`.
-async fn look(client: &Client, paths: Vec<String>) -> Vec<Result<There, ClientError>> {
+async fn fetch_nodes(client: &Client, paths: Vec<String>) -> Vec<Result<ExistingNode, ClientError>> {
     let client = Arc::new(client.clone());
     let asked: Vec<_> = paths
         .into_iter()
         .map(|path| {
             let client = client.clone();
-            tokio::spawn(async move { one(&client, &path).await })
+            tokio::spawn(async move { fetch_node(&client, &path).await })
         })
         .collect();
     let mut answers = Vec::with_capacity(asked.len());
@@ -311,7 +333,7 @@ async fn look(client: &Client, paths: Vec<String>) -> Vec<Result<There, ClientEr
     answers
 }
 
-async fn one(client: &Client, path: &str) -> Result<There, ClientError> {
+async fn fetch_node(client: &Client, path: &str) -> Result<ExistingNode, ClientError> {
     let no_node =
         |e: &ClientError| matches!(e, ClientError::Refused { code: crate::error::Code::NoNode, .. });
     match client.get(path, false).await {
@@ -331,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_move_with_their_top() {
+    fn paths_are_rebased_onto_the_new_root() {
         for (path, from, to, moved_to) in [
             ("/a", "/a", "/a", "/a"),
             ("/a/b", "/a", "/x/y", "/x/y/b"),
@@ -340,7 +362,7 @@ mod tests {
             ("/a/b", "/a", "/", "/b"),
             ("/a", "/", "/x", "/x/a"),
         ] {
-            assert_eq!(moved(path, from, to), moved_to, "{path} {from} {to}");
+            assert_eq!(rebase_path(path, from, to), moved_to, "{path} {from} {to}");
         }
     }
 }

@@ -11,12 +11,14 @@
 //! * The durable marks of the old history are moved aside together with it.
 
 use super::RestoreArgs;
-use super::directory::{give_to_owner, move_records_aside, next_epoch, unused_suffix, write_epochs};
-use super::point::Point;
+use super::directory::{
+    chown_to_directory_owner, move_records_aside, next_epoch, unused_suffix, write_epochs,
+};
+use super::point::RestorePoint;
 use crate::cli::archive::Archive;
-use crate::cli::archive::checksum::{NewFile, Pace, Sums, copy};
+use crate::cli::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
 use crate::cli::archive::manifest::FileSums;
-use crate::cli::fault::Fault;
+use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
@@ -35,47 +37,47 @@ pub fn restore(
     args: &RestoreArgs,
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
-    point: &Point<'_>,
+    point: &RestorePoint<'_>,
     progress: &mut Progress,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
-    let held = held(&dirs)?;
+    let held = find_existing_data(&dirs)?;
     if let Some(what) = held.as_ref().filter(|_| !args.force) {
-        return Err(Fault::Refused(format!(
+        return Err(CommandError::Refused(format!(
             "the data directory already contains {}; restore into an empty directory, or use --force to \
              move the existing data aside; nothing was changed",
             what.display()
         )));
     }
-    let myid = myid(args, &dirs)?;
-    let epochs = epochs(args, archive, point, &dirs)?;
+    let myid = myid_to_write(args, &dirs)?;
+    let epochs = restored_epoch(args, archive, point, &dirs)?;
     if args.dry_run {
-        say("would restore", &dirs, point, epochs, args.myid);
+        print_summary("would restore", &dirs, point, epochs, args.myid);
         if held.is_some() {
             println!("the existing data would be moved aside");
         }
         return Ok(());
     }
     for dir in [dirs.data(), dirs.data_log()] {
-        make(dir)?;
+        create_directory(dir)?;
     }
     // Taking the lock fails if an Oxkeeper server is running on these directories.
     lock_dirs(disk, &dirs)?;
-    write(disk, archive, point, &dirs, epochs, progress)?;
+    write_staging(disk, archive, point, &dirs, epochs, progress)?;
     if let Some((path, text)) = myid {
         let _durable =
-            disk.replace(&path, text.as_bytes()).map_err(|e| Fault::io("cannot write", &path, &e))?;
+            disk.replace(&path, text.as_bytes()).map_err(|e| CommandError::io("cannot write", &path, &e))?;
     }
     let aside = exchange(&dirs)?;
-    give_to_owner(&dirs)?;
-    say("restored", &dirs, point, epochs, args.myid);
+    chown_to_directory_owner(&dirs)?;
+    print_summary("restored", &dirs, point, epochs, args.myid);
     if held.is_some() {
         println!("the previous data was moved to {}", dirs.data().join(aside).display());
     }
     Ok(())
 }
 
-fn say(done: &str, dirs: &Dirs, point: &Point<'_>, epochs: Option<u32>, myid: Option<u64>) {
+fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Option<u32>, myid: Option<u64>) {
     let (folder, snapshot) = (dirs.data().display(), point.snapshot.zxid.0);
     println!("{done} {folder} from snapshot {snapshot} and the transactions after it");
     if let Some(digest) = point.digest {
@@ -95,16 +97,18 @@ fn say(done: &str, dirs: &Dirs, point: &Point<'_>, epochs: Option<u32>, myid: Op
 }
 
 /// Returns the path of an entry in either `version-2` directory, or `None` if both are empty or missing.
-fn held(dirs: &Dirs) -> Result<Option<PathBuf>, Fault> {
+fn find_existing_data(dirs: &Dirs) -> Result<Option<PathBuf>, CommandError> {
     for dir in [dirs.snap(), dirs.log()] {
         match fs::read_dir(&dir) {
             Ok(mut entries) => {
                 if let Some(entry) = entries.next() {
-                    return entry.map(|e| Some(e.path())).map_err(|e| Fault::io("cannot list", &dir, &e));
+                    return entry
+                        .map(|e| Some(e.path()))
+                        .map_err(|e| CommandError::io("cannot list", &dir, &e));
                 }
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-            Err(e) => return Err(Fault::io("cannot list", &dir, &e)),
+            Err(e) => return Err(CommandError::io("cannot list", &dir, &e)),
         }
     }
     Ok(None)
@@ -112,98 +116,101 @@ fn held(dirs: &Dirs) -> Result<Option<PathBuf>, Fault> {
 
 /// Returns the path and contents of the `myid` file to write, if `--myid` was given and the file does not
 /// exist. Fails if the file exists with a different ID.
-fn myid(args: &RestoreArgs, dirs: &Dirs) -> Result<Option<(PathBuf, String)>, Fault> {
+fn myid_to_write(args: &RestoreArgs, dirs: &Dirs) -> Result<Option<(PathBuf, String)>, CommandError> {
     let Some(id) = args.myid else { return Ok(None) };
     let path = dirs.data().join("myid");
     match fs::read_to_string(&path) {
         Ok(text) if text.trim() == id.to_string() => Ok(None),
         Ok(text) => {
-            let has = crate::cli::fault::plain(text.trim());
-            Err(Fault::Refused(format!("{} contains the server ID {has}, but --myid is {id}; nothing was changed", path.display())))
+            let has = crate::cli::fault::sanitize(text.trim());
+            Err(CommandError::Refused(format!(
+                "{} contains the server ID {has}, but --myid is {id}; nothing was changed",
+                path.display()
+            )))
         }
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Some((path, format!("{id}\n")))),
-        Err(e) => Err(Fault::io("cannot read", &path, &e)),
+        Err(e) => Err(CommandError::io("cannot read", &path, &e)),
     }
 }
 
 /// Returns the epoch to write to both epoch files, or `None` if there has never been an epoch, as on a
 /// standalone server.
-fn epochs(
+fn restored_epoch(
     args: &RestoreArgs,
     archive: &Archive<RealDisk>,
-    point: &Point<'_>,
+    point: &RestorePoint<'_>,
     dirs: &Dirs,
-) -> Result<Option<u32>, Fault> {
+) -> Result<Option<u32>, CommandError> {
     let source = &archive.manifest.source;
     let logged = Some(archive.manifest.last().epoch()).filter(|e| *e > 0);
     let at = Some(point.zxid.epoch()).filter(|e| *e > 0);
     next_epoch(dirs, [source.current_epoch, source.accepted_epoch, args.epoch, logged, at])
 }
 
-fn make(dir: &Path) -> Result<(), Fault> {
+fn create_directory(dir: &Path) -> Result<(), CommandError> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
-    made.map_err(|e| Fault::io("cannot create", dir, &e))
+    made.map_err(|e| CommandError::io("cannot create", dir, &e))
 }
 
 /// Writes the snapshot, the logs and the epoch files into the staging directories, and syncs all of them.
-fn write(
+fn write_staging(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
-    point: &Point<'_>,
+    point: &RestorePoint<'_>,
     dirs: &Dirs,
     epochs: Option<u32>,
     progress: &mut Progress,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     let (snap, log) = (dirs.data().join(STAGING), dirs.data_log().join(STAGING));
     // Remove anything that an interrupted restore left in the staging directories.
     for dir in [&snap, &log] {
         match fs::remove_dir_all(dir) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                return Err(Fault::io("cannot remove", dir, &e));
+                return Err(CommandError::io("cannot remove", dir, &e));
             }
-            _ => make(dir)?,
+            _ => create_directory(dir)?,
         }
     }
-    put(disk, archive, &point.snapshot.file, point.snapshot.file.size, &snap, progress)?;
+    copy_member(disk, archive, &point.snapshot.file, point.snapshot.file.size, &snap, progress)?;
     for (i, l) in point.logs.iter().enumerate() {
-        let len = if i + 1 == point.logs.len() { point.cut } else { l.file.size };
-        put(disk, archive, &l.file, len, &log, progress)?;
+        let len = if i + 1 == point.logs.len() { point.last_log_len } else { l.file.size };
+        copy_member(disk, archive, &l.file, len, &log, progress)?;
     }
     if let Some(epoch) = epochs {
         write_epochs(disk, &snap, epoch)?;
     }
     for dir in [snap.as_path(), &log, dirs.data(), dirs.data_log()] {
-        let _names = disk.sync_dir(dir).map_err(|e| Fault::io("cannot sync", dir, &e))?;
+        let _names = disk.sync_dir(dir).map_err(|e| CommandError::io("cannot sync", dir, &e))?;
     }
     Ok(())
 }
 
 /// Copies the first `len` bytes of an archive member into `folder`. A member that is copied in full is
 /// checked against its checksums again, in case it has changed since the archive was verified.
-fn put(
+fn copy_member(
     disk: &RealDisk,
     archive: &Archive<RealDisk>,
     member: &FileSums,
     len: u64,
     folder: &Path,
     progress: &mut Progress,
-) -> Result<(), Fault> {
+) -> Result<(), CommandError> {
     if len == 0 {
         return Ok(());
     }
     let from = Path::new(&member.name);
-    let source = archive.disk.open_read(from).map_err(|e| Fault::io("cannot read", from, &e))?;
+    let source = archive.disk.open_read(from).map_err(|e| CommandError::io("cannot read", from, &e))?;
     let target = folder.join(from.file_name().unwrap_or_default());
-    let (mut file, mut sums, mut at) = (NewFile::begin(disk, &target)?, Sums::default(), 0);
+    let (mut file, mut sums, mut at) = (NewFile::begin(disk, &target)?, MemberHasher::default(), 0);
     progress.begin(from, 0);
-    copy(&source, from, 0, len, &mut Pace::new(None), &mut |bytes| {
-        sums.take(bytes);
+    copy(&source, from, 0, len, &mut CopyThrottle::new(None), &mut |bytes| {
+        sums.update(bytes);
         at += bytes.len() as u64;
-        progress.at(at);
+        progress.set_offset(at);
         file.append(bytes)
     })?;
     if len == member.size && sums.finish(member.name.clone()) != *member {
-        return Err(Fault::archive(&member.name, 0, "the file changed while it was being read"));
+        return Err(CommandError::archive(&member.name, 0, "the file changed while it was being read"));
     }
     file.finish()
 }
@@ -213,7 +220,7 @@ fn put(
 ///
 /// The snapshot directory is replaced first. Until the log directory has been replaced too, the old logs
 /// still lead to the end of the old history.
-fn exchange(dirs: &Dirs) -> Result<String, Fault> {
+fn exchange(dirs: &Dirs) -> Result<String, CommandError> {
     let aside = unused_suffix(dirs);
     move_records_aside(dirs, &aside)?;
     let mut folders = vec![dirs.data()];
@@ -222,7 +229,7 @@ fn exchange(dirs: &Dirs) -> Result<String, Fault> {
     }
     for folder in folders {
         let (staging, real) = (folder.join(STAGING), folder.join("version-2"));
-        let moved = |e: std::io::Error| Fault::io("cannot move the restored data to", &real, &e);
+        let moved = |e: std::io::Error| CommandError::io("cannot move the restored data to", &real, &e);
         if !real.exists() {
             fs::rename(&staging, &real).map_err(moved)?;
         } else {
@@ -231,12 +238,13 @@ fn exchange(dirs: &Dirs) -> Result<String, Fault> {
             // which case there is nothing to keep.
             if fs::remove_dir(&staging).is_err() {
                 let to = folder.join(format!("version-2.{aside}"));
-                fs::rename(&staging, &to).map_err(|e| Fault::io("cannot move the previous data to", &to, &e))?;
+                fs::rename(&staging, &to)
+                    .map_err(|e| CommandError::io("cannot move the previous data to", &to, &e))?;
             }
         }
         fs::File::open(folder)
             .and_then(|f| f.sync_all())
-            .map_err(|e| Fault::io("cannot sync", folder, &e))?;
+            .map_err(|e| CommandError::io("cannot sync", folder, &e))?;
     }
     Ok(format!("version-2.{aside}"))
 }

@@ -31,12 +31,12 @@ const LONGEST_COMMON_NAME: usize = 64;
 const VERSION_3: i32 = 2;
 
 /// A self-signed certificate authority that issues the members' certificates.
-pub struct Authority {
+pub struct CertificateAuthority {
     key: PKey<Private>,
     certificate: X509,
 }
 
-impl Authority {
+impl CertificateAuthority {
     pub fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
         let key = generate_key()?;
         let name = subject(&format!("Oxkeeper CA of {realm}"))?;
@@ -44,14 +44,14 @@ impl Authority {
         builder.append_extension(BasicConstraints::new().critical().ca().pathlen(0).build()?)?;
         builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
         builder.sign(&key, MessageDigest::sha256())?;
-        Ok(Authority { key, certificate: builder.build() })
+        Ok(CertificateAuthority { key, certificate: builder.build() })
     }
 
     /// Returns `None` if the key does not belong to the certificate.
     pub fn from_pem(key: &[u8], certificate: &[u8]) -> Result<Option<Self>, ErrorStack> {
         let key = PKey::private_key_from_pem(key)?;
         let certificate = X509::from_pem(certificate)?;
-        Ok(certificate.public_key()?.public_eq(&key).then_some(Authority { key, certificate }))
+        Ok(certificate.public_key()?.public_eq(&key).then_some(CertificateAuthority { key, certificate }))
     }
 
     pub fn key_pem(&self) -> Result<Vec<u8>, ErrorStack> {

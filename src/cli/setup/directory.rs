@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use super::authority::Authority;
+use super::authority::CertificateAuthority;
 use super::error::SetupError;
-use super::plan::{Member, Plan};
+use super::plan::{Member, SetupPlan};
 
 pub const HOSTS: &str = "hosts";
 pub const CA_KEY: &str = "ca/ca.key";
@@ -70,11 +70,11 @@ pub fn write(out: &Path, files: &[File]) -> Result<(), SetupError> {
     Ok(())
 }
 
-pub fn plan_file(plan: &Plan) -> File {
+pub fn plan_file(plan: &SetupPlan) -> File {
     File::public(PLAN, serde_json::to_string_pretty(plan).expect("a plan has only plain values") + "\n")
 }
 
-pub fn read_plan(out: &Path) -> Result<Plan, SetupError> {
+pub fn read_plan(out: &Path) -> Result<SetupPlan, SetupError> {
     let path = out.join(PLAN);
     serde_json::from_slice(&read(&path)?).map_err(|why| SetupError::unusable(&path, why))
 }
@@ -104,9 +104,9 @@ pub fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
     Ok(members)
 }
 
-pub fn read_authority(out: &Path) -> Result<Authority, SetupError> {
+pub fn read_authority(out: &Path) -> Result<CertificateAuthority, SetupError> {
     let key = out.join(CA_KEY);
-    match Authority::from_pem(&read(&key)?, &read(&out.join(CA_CERTIFICATE))?) {
+    match CertificateAuthority::from_pem(&read(&key)?, &read(&out.join(CA_CERTIFICATE))?) {
         Ok(Some(authority)) => Ok(authority),
         Ok(None) => Err(SetupError::unusable(&key, "this key does not match the certificate in ca.pem")),
         Err(why) => Err(SetupError::unusable(&key, format!("this key or ca.pem is damaged: {why}"))),

@@ -11,8 +11,10 @@ use super::names::Host;
 pub enum SetupError {
     #[error("{0} is already a member; list each host only once")]
     Duplicate(Host),
-    #[error("{0} is an IP address, but a Kerberos principal needs a host name; use the name that clients \
-         connect to")]
+    #[error(
+        "{0} is an IP address, but a Kerberos principal needs a host name; use the name that clients \
+         connect to"
+    )]
     Address(Host),
     #[error("cannot add another member, because the highest allowed server ID is {0}")]
     TooManyMembers(u8),

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use super::authority::{Authority, generate_key, signing_request};
+use super::authority::{CertificateAuthority, generate_key, signing_request};
 use super::clients;
 use super::directory::{File, HOSTS};
 use super::error::SetupError;
-use super::plan::{MRS_PORT, Member, Plan, Preset, TLS_PORT};
+use super::plan::{MRS_PORT, Member, Preset, SetupPlan, TLS_PORT};
 use super::template::fill;
 
 /// The account and paths used by the packaged systemd unit, or by its drop-in file for MRS.
-struct Layout {
+struct InstallLayout {
     account: &'static str,
     /// The arguments of `install` that let only root and the service read a file.
     ownership: &'static str,
@@ -24,7 +24,7 @@ struct Layout {
     prepare: &'static str,
 }
 
-const STANDARD: Layout = Layout {
+const STANDARD: InstallLayout = InstallLayout {
     account: "oxkeeper",
     ownership: "-o root -g oxkeeper -m 0640",
     conf: "/etc/oxkeeper",
@@ -34,7 +34,7 @@ const STANDARD: Layout = Layout {
     prepare: "",
 };
 
-const MRS: Layout = Layout {
+const MRS: InstallLayout = InstallLayout {
     account: "omm",
     ownership: "-o omm -g wheel -m 0600",
     conf: "/etc/zookeeper/conf",
@@ -47,10 +47,10 @@ const MRS: Layout = Layout {
 /// Returns the files for one host. Without an `authority` no certificate is included, and the operator has to
 /// get the signing request signed.
 pub fn files(
-    plan: &Plan,
+    plan: &SetupPlan,
     member: &Member,
     server_lines: &str,
-    authority: Option<&Authority>,
+    authority: Option<&CertificateAuthority>,
     days: u16,
 ) -> Result<Vec<File>, SetupError> {
     let host = &member.host;
@@ -91,7 +91,7 @@ pub fn files(
 }
 
 /// Returns the scripts that create all keytabs, open a shell as the super user, and change the membership.
-pub fn administration(plan: &Plan) -> Vec<File> {
+pub fn admin_scripts(plan: &SetupPlan) -> Vec<File> {
     let principal = plan.admin_principal();
     let keytab = match plan.preset {
         Preset::Standard => "$dir/admin/admin.keytab",
@@ -115,7 +115,7 @@ fn kadmin_script(principal: &str, keytab: &str) -> String {
     fill(include_str!("templates/kadmin.sh"), &[("principal", principal), ("keytab", keytab)])
 }
 
-fn zoo_cfg(plan: &Plan, layout: &Layout, member: &Member, server_lines: &str) -> String {
+fn zoo_cfg(plan: &SetupPlan, layout: &InstallLayout, member: &Member, server_lines: &str) -> String {
     let realm = plan.realm.to_string();
     let template =
         [include_str!("templates/common.cfg"), layout.settings, include_str!("templates/members.cfg")];
@@ -139,7 +139,7 @@ fn zoo_cfg(plan: &Plan, layout: &Layout, member: &Member, server_lines: &str) ->
     )
 }
 
-fn install_script(plan: &Plan, layout: &Layout, member: &Member) -> String {
+fn install_script(plan: &SetupPlan, layout: &InstallLayout, member: &Member) -> String {
     let install_config =
         if plan.reconfig { include_str!("templates/writable-config.sh") } else { "put zoo.cfg zoo.cfg\n" };
     fill(
@@ -166,7 +166,7 @@ mod tests {
             (STANDARD, include_str!("../../../systemd/oxkeeper.service")),
             (MRS, include_str!("../../../systemd/mrs.conf")),
         ] {
-            let Layout { account, serve_options, conf, .. } = layout;
+            let InstallLayout { account, serve_options, conf, .. } = layout;
             assert!(unit.contains(&format!("\nUser={account}\n")));
             assert!(
                 unit.contains(&format!(

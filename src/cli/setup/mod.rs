@@ -20,11 +20,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use authority::Authority;
+use authority::CertificateAuthority;
 use directory::File;
 use error::SetupError;
 use names::{Host, Realm, User};
-use plan::{Issuer, Member, Plan, Preset};
+use plan::{Issuer, Member, Preset, SetupPlan};
 
 /// Write the files for a new ensemble with Kerberos and TLS
 ///
@@ -93,7 +93,7 @@ fn execute(args: &SetupArgs) -> Result<String, SetupError> {
 }
 
 fn create(args: &SetupArgs, realm: &Realm) -> Result<String, SetupError> {
-    let plan = Plan {
+    let plan = SetupPlan {
         realm: realm.clone(),
         preset: args.preset,
         issuer: if args.csr { Issuer::Site } else { Issuer::Generated },
@@ -105,12 +105,12 @@ fn create(args: &SetupArgs, realm: &Realm) -> Result<String, SetupError> {
         members.push(plan.admit(host, &members)?);
     }
     let authority = match plan.issuer {
-        Issuer::Generated => Some(Authority::generate(realm)?),
+        Issuer::Generated => Some(CertificateAuthority::generate(realm)?),
         Issuer::Site => None,
     };
 
     let mut files = clients::files(&plan, &members);
-    files.extend(hosts::administration(&plan));
+    files.extend(hosts::admin_scripts(&plan));
     if let Some(authority) = &authority {
         let certificate = authority.certificate_pem()?;
         files.push(File::private(directory::CA_KEY, authority.key_pem()?));
@@ -135,7 +135,8 @@ fn create(args: &SetupArgs, realm: &Realm) -> Result<String, SetupError> {
     }
     report += &next_steps(&plan, &args.out, "HOST");
     report += "  - On each host: systemctl enable --now oxkeeper\n";
-    report += &format!("  - Configure the clients with the files in {}\n", args.out.join("clients").display());
+    report +=
+        &format!("  - Configure the clients with the files in {}\n", args.out.join("clients").display());
     Ok(report)
 }
 
@@ -159,7 +160,7 @@ fn add(out: &Path, host: &Host, days: u16) -> Result<String, SetupError> {
     Ok(report)
 }
 
-fn next_steps(plan: &Plan, out: &Path, host: &str) -> String {
+fn next_steps(plan: &SetupPlan, out: &Path, host: &str) -> String {
     let folder = out.join(directory::HOSTS).join(host);
     let folder = folder.display();
     let mut steps = "Next:\n".to_owned();

@@ -36,7 +36,7 @@ pub enum Issuer {
 /// The options of the first run, as saved in `setup.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Plan {
+pub struct SetupPlan {
     pub realm: Realm,
     pub preset: Preset,
     pub issuer: Issuer,
@@ -56,7 +56,7 @@ impl Member {
     }
 }
 
-impl Plan {
+impl SetupPlan {
     /// Checks that `host` can join `members` under this plan, and assigns it the next server ID.
     pub fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
         match self.preset {

@@ -53,7 +53,7 @@ fn load(out: &Path, host: &str) -> Settings {
 }
 
 #[test]
-fn names_that_could_be_more_than_text_are_refused() {
+fn names_with_special_characters_are_refused() {
     let long = "a".repeat(254);
     let special = "'\"`$;&|<>(){}\\/@:,=*#! \n\t\0é".chars().map(|c| format!("a{c}b"));
     for text in special.chain(["", ".", "..", "-a", ".a", &long].map(str::to_owned)) {

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_read_and_others_are_named() {
+    fn valid_entries_are_parsed_and_invalid_ones_are_reported() {
         let (list, complaints) = parse("world:anyone:cdrwa,ip:::1:r,nonsense,digest:u:h:rx");
         assert_eq!(
             list,

@@ -20,7 +20,7 @@ use std::io::Write as _;
 
 /// The format in which znode data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Format {
+pub enum DataFormat {
     /// UTF-8 text.
     Plain,
     Base64,
@@ -30,7 +30,7 @@ pub enum Format {
 
 /// One item of a command's output.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum ShellOutput {
     /// A line on standard output. The first field is its key in JSON.
     Line(&'static str, String),
     /// A number on its own line of standard output. The first field is its key in JSON.
@@ -44,7 +44,7 @@ pub enum Answer {
     /// The children of a znode and, if requested, its stat.
     Children(Vec<String>, Option<Stat>),
     /// The data of a znode and, if requested, its stat.
-    Data(Option<Vec<u8>>, Format, Option<Stat>),
+    Data(Option<Vec<u8>>, DataFormat, Option<Stat>),
     Stat(Stat),
     /// The ACL of a znode and, if requested, its stat.
     Acl(Vec<Acl>, Option<Stat>),
@@ -57,17 +57,17 @@ pub enum Answer {
 
 /// Prints the output of commands as text or as JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Voice {
+pub struct ShellPrinter {
     /// Whether to print JSON instead of text.
     pub json: bool,
 }
 
-impl Voice {
+impl ShellPrinter {
     /// Prints one item. Write errors are ignored, so a closed pipe does not make the command fail.
-    pub fn say(self, answer: &Answer) {
+    pub fn print(self, answer: &ShellOutput) {
         // Data that is piped to a program bypasses `render`, which would escape it and cannot return invalid
         // UTF-8.
-        if let Answer::Data(Some(data), Format::Plain, stat) = answer
+        if let ShellOutput::Data(Some(data), DataFormat::Plain, stat) = answer
             && !self.json
             && Destination::of_stdout() == Destination::Program
         {
@@ -81,80 +81,82 @@ impl Voice {
     }
 
     /// Returns the text for standard output and the text for standard error.
-    pub fn render(self, answer: &Answer) -> (String, String) {
+    pub fn render(self, answer: &ShellOutput) -> (String, String) {
         if self.json {
             return (format!("{}\n", escape_lines(&to_json(answer).to_string())), String::new());
         }
         match answer {
-            Answer::Note(text) => (String::new(), format!("{text}\n")),
-            Answer::Created(path) => (String::new(), format!("Created {}\n", escape(path))),
+            ShellOutput::Note(text) => (String::new(), format!("{text}\n")),
+            ShellOutput::Created(path) => (String::new(), format!("Created {}\n", escape(path))),
             other => (to_text(other), String::new()),
         }
     }
 }
 
-fn to_text(answer: &Answer) -> String {
+fn to_text(answer: &ShellOutput) -> String {
     match answer {
-        Answer::Line(_, text) | Answer::Note(text) => format!("{text}\n"),
-        Answer::Number(_, number) => format!("{number}\n"),
-        Answer::Created(path) | Answer::Path(path) => format!("{}\n", escape(path)),
-        Answer::Children(names, stat) => {
+        ShellOutput::Line(_, text) | ShellOutput::Note(text) => format!("{text}\n"),
+        ShellOutput::Number(_, number) => format!("{number}\n"),
+        ShellOutput::Created(path) | ShellOutput::Path(path) => format!("{}\n", escape(path)),
+        ShellOutput::Children(names, stat) => {
             format!("[{}]\n{}", escape(&names.join(", ")), stat_text(stat.as_ref()))
         }
-        Answer::Data(data, format, stat) => {
+        ShellOutput::Data(data, format, stat) => {
             let bytes = data.as_deref().unwrap_or(b"null");
-            format!("{}\n{}", shown(bytes, *format), stat_text(stat.as_ref()))
+            format!("{}\n{}", format_data(bytes, *format), stat_text(stat.as_ref()))
         }
-        Answer::Stat(stat) => stat_text(Some(stat)),
-        Answer::Acl(list, stat) => {
+        ShellOutput::Stat(stat) => stat_text(Some(stat)),
+        ShellOutput::Acl(list, stat) => {
             let mut text = String::new();
             for acl in list {
                 let _ = writeln!(text, "{}\n: {}", id_text(acl), perms_text(acl.perms));
             }
             text + &stat_text(stat.as_ref())
         }
-        Answer::List(_, items) => format!("[{}]\n", escape(&items.join(", "))),
-        Answer::Identities(list) => {
+        ShellOutput::List(_, items) => format!("[{}]\n", escape(&items.join(", "))),
+        ShellOutput::Identities(list) => {
             list.iter().fold("Auth scheme: User\n".to_owned(), |text, (scheme, user)| {
                 format!("{text}{}: {}\n", escape(scheme), escape(user))
             })
         }
-        Answer::Event(event) => format!("\nWATCHER::\n\n{}\n", escape(&event.to_string())),
+        ShellOutput::Event(event) => format!("\nWATCHER::\n\n{}\n", escape(&event.to_string())),
     }
 }
 
-fn to_json(answer: &Answer) -> Value {
+fn to_json(answer: &ShellOutput) -> Value {
     match answer {
-        Answer::Line(name, text) => json!({ *name: text }),
-        Answer::Number(name, number) => json!({ *name: number }),
-        Answer::Note(text) => json!({ "note": text }),
-        Answer::Created(path) => json!({ "created": path }),
-        Answer::Path(path) => json!({ "path": path }),
-        Answer::Children(names, stat) => with_stat(json!({ "children": names }), stat.as_ref()),
-        Answer::Data(data, format, stat) => with_stat(data_json(data.as_deref(), *format), stat.as_ref()),
-        Answer::Stat(stat) => with_stat(json!({}), Some(stat)),
-        Answer::Acl(list, stat) => {
+        ShellOutput::Line(name, text) => json!({ *name: text }),
+        ShellOutput::Number(name, number) => json!({ *name: number }),
+        ShellOutput::Note(text) => json!({ "note": text }),
+        ShellOutput::Created(path) => json!({ "created": path }),
+        ShellOutput::Path(path) => json!({ "path": path }),
+        ShellOutput::Children(names, stat) => with_stat(json!({ "children": names }), stat.as_ref()),
+        ShellOutput::Data(data, format, stat) => {
+            with_stat(data_json(data.as_deref(), *format), stat.as_ref())
+        }
+        ShellOutput::Stat(stat) => with_stat(json!({}), Some(stat)),
+        ShellOutput::Acl(list, stat) => {
             let entry =
                 |a: &Acl| json!({ "scheme": a.id.scheme, "id": a.id.id, "perms": perms_text(a.perms) });
             with_stat(json!({ "acl": list.iter().map(entry).collect::<Vec<_>>() }), stat.as_ref())
         }
-        Answer::List(name, items) => json!({ *name: items }),
-        Answer::Identities(list) => {
+        ShellOutput::List(name, items) => json!({ *name: items }),
+        ShellOutput::Identities(list) => {
             let entry = |(scheme, user): &(String, String)| json!({ "scheme": scheme, "user": user });
             json!({ "identities": list.iter().map(entry).collect::<Vec<_>>() })
         }
-        Answer::Event(e) => json!({ "event": {
+        ShellOutput::Event(e) => json!({ "event": {
             "state": format!("{:?}", e.state), "type": format!("{:?}", e.kind), "path": e.path, "zxid": e.zxid,
         } }),
     }
 }
 
 /// Converts znode data to JSON. Data that is not valid UTF-8 is encoded in Base64 so that nothing is lost.
-fn data_json(data: Option<&[u8]>, format: Format) -> Value {
+fn data_json(data: Option<&[u8]>, format: DataFormat) -> Value {
     let Some(bytes) = data else { return json!({ "data": null, "encoding": "utf-8" }) };
     match (format, std::str::from_utf8(bytes)) {
-        (Format::Plain, Ok(text)) => json!({ "data": text, "encoding": "utf-8" }),
-        _ => json!({ "data": shown(bytes, Format::Base64), "encoding": "base64" }),
+        (DataFormat::Plain, Ok(text)) => json!({ "data": text, "encoding": "utf-8" }),
+        _ => json!({ "data": format_data(bytes, DataFormat::Base64), "encoding": "base64" }),
     }
 }
 
@@ -170,11 +172,11 @@ fn with_stat(mut object: Value, stat: Option<&Stat>) -> Value {
     object
 }
 
-fn shown(bytes: &[u8], format: Format) -> String {
+fn format_data(bytes: &[u8], format: DataFormat) -> String {
     match format {
-        Format::Plain => Destination::Terminal.data_text(bytes),
-        Format::Base64 => base64::engine::general_purpose::STANDARD.encode(bytes),
-        Format::Hex => hex_dump(bytes),
+        DataFormat::Plain => Destination::Terminal.data_text(bytes),
+        DataFormat::Base64 => base64::engine::general_purpose::STANDARD.encode(bytes),
+        DataFormat::Hex => hex_dump(bytes),
     }
 }
 
@@ -246,7 +248,7 @@ pub fn perms_text(bits: i32) -> String {
 
 /// The failure of a shell command: the message to print and the exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Failure {
+pub struct ShellError {
     /// The message to print. It is empty for an error created by `bad_arguments` until the usage text is
     /// filled in.
     pub message: String,
@@ -256,26 +258,26 @@ pub struct Failure {
     pub code: Option<Code>,
 }
 
-impl Failure {
+impl ShellError {
     /// Creates an error for an invalid command line.
-    pub fn usage(message: impl Into<String>) -> Failure {
-        Failure { message: message.into(), exit: 1, code: None }
+    pub fn usage(message: impl Into<String>) -> ShellError {
+        ShellError { message: message.into(), exit: 1, code: None }
     }
 
     /// Creates an error without a message, for arguments that do not fit the command. The shell prints the
     /// command's usage text instead.
-    pub fn misuse() -> Failure {
-        Failure::usage("")
+    pub fn bad_arguments() -> ShellError {
+        ShellError::usage("")
     }
 
     /// Fills in the usage text if the error was created by `bad_arguments`. Other errors are returned
     /// unchanged.
-    pub fn or_usage(self, usage: impl FnOnce() -> String) -> Failure {
-        if self.message.is_empty() { Failure::usage(usage()) } else { self }
+    pub fn or_usage(self, usage: impl FnOnce() -> String) -> ShellError {
+        if self.message.is_empty() { ShellError::usage(usage()) } else { self }
     }
 
     /// Prints the error, as JSON on standard output or as text on standard error.
-    pub fn tell(&self, voice: Voice) {
+    pub fn print(&self, voice: ShellPrinter) {
         if voice.json {
             let code = self.code.map(|c| format!("{c:?}"));
             let line = json!({ "error": { "message": self.message, "code": code, "exit": self.exit } });
@@ -286,16 +288,16 @@ impl Failure {
     }
 }
 
-impl Failure {
+impl ShellError {
     /// Creates an error for a failed operation on `path`, which is empty if the operation has no path.
-    pub fn about(e: &ClientError, path: &str) -> Failure {
-        Failure { message: super::messages::of_error(e, path), exit: 1, code: Some(e.code()) }
+    pub fn from_client_error(e: &ClientError, path: &str) -> ShellError {
+        ShellError { message: super::messages::error_message(e, path), exit: 1, code: Some(e.code()) }
     }
 }
 
-impl From<ClientError> for Failure {
-    fn from(e: ClientError) -> Failure {
-        Failure::about(&e, "")
+impl From<ClientError> for ShellError {
+    fn from(e: ClientError) -> ShellError {
+        ShellError::from_client_error(&e, "")
     }
 }
 
@@ -304,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hex_dump_is_nettys() {
+    fn hex_dump_matches_netty() {
         let want = "         +-------------------------------------------------+\n         \
                     |  0  1  2  3  4  5  6  7  8  9  a  b  c  d  e  f |\n\
                     +--------+-------------------------------------------------+----------------+\n\
@@ -315,18 +317,18 @@ mod tests {
     }
 
     #[test]
-    fn text_and_json_go_where_they_belong() {
-        let text = Voice { json: false };
-        let json = Voice { json: true };
-        assert_eq!(text.render(&Answer::Created("/a".into())), (String::new(), "Created /a\n".into()));
-        assert_eq!(json.render(&Answer::Created("/a".into())).0, "{\"created\":\"/a\"}\n");
-        let children = Answer::Children(vec!["a".into(), "b".into()], None);
+    fn text_and_json_are_written_to_the_right_streams() {
+        let text = ShellPrinter { json: false };
+        let json = ShellPrinter { json: true };
+        assert_eq!(text.render(&ShellOutput::Created("/a".into())), (String::new(), "Created /a\n".into()));
+        assert_eq!(json.render(&ShellOutput::Created("/a".into())).0, "{\"created\":\"/a\"}\n");
+        let children = ShellOutput::Children(vec!["a".into(), "b".into()], None);
         assert_eq!(text.render(&children).0, "[a, b]\n");
         assert_eq!(json.render(&children).0, "{\"children\":[\"a\",\"b\"]}\n");
-        assert_eq!(text.render(&Answer::Data(None, Format::Plain, None)).0, "null\n");
-        let odd = Answer::Data(Some(vec![0xff]), Format::Plain, None);
+        assert_eq!(text.render(&ShellOutput::Data(None, DataFormat::Plain, None)).0, "null\n");
+        let odd = ShellOutput::Data(Some(vec![0xff]), DataFormat::Plain, None);
         assert_eq!(json.render(&odd).0, "{\"data\":\"/w==\",\"encoding\":\"base64\"}\n");
-        let acl = Answer::Acl(vec![Acl::open()], None);
+        let acl = ShellOutput::Acl(vec![Acl::open()], None);
         assert_eq!(text.render(&acl).0, "'world,'anyone\n: cdrwa\n");
     }
 

@@ -18,18 +18,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// A function that lists the children of a path through the current session.
-pub type Children = Box<dyn Fn(&str) -> Vec<String> + Send>;
+pub type ChildLister = Box<dyn Fn(&str) -> Vec<String> + Send>;
 
 /// The `rustyline` helper that provides completion.
-pub struct Completion {
+pub struct ShellCompleter {
     /// Lists the children of a path. It is replaced after each command, because `connect` starts a new
     /// session.
-    pub children: Arc<Mutex<Children>>,
+    pub children: Arc<Mutex<ChildLister>>,
 }
 
 /// Returns a function that lists children through `client`. The function returns an empty list if the request
 /// fails or takes longer than `SHELL_COMPLETION_MS`.
-pub fn children_of(client: Client) -> Children {
+pub fn children_of(client: Client) -> ChildLister {
     Box::new(move |path| {
         let (client, path) = (client.clone(), path.to_owned());
         // The line editor calls this synchronously, so the timeout needs a runtime of its own.
@@ -63,7 +63,7 @@ pub fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usiz
     (start, found)
 }
 
-impl Completer for Completion {
+impl Completer for ShellCompleter {
     type Candidate = String;
 
     fn complete(&self, line: &str, pos: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
@@ -75,12 +75,12 @@ impl Completer for Completion {
     }
 }
 
-impl Hinter for Completion {
+impl Hinter for ShellCompleter {
     type Hint = String;
 }
-impl Highlighter for Completion {}
-impl Validator for Completion {}
-impl Helper for Completion {}
+impl Highlighter for ShellCompleter {}
+impl Validator for ShellCompleter {}
+impl Helper for ShellCompleter {}
 
 #[cfg(test)]
 mod tests {

@@ -5,8 +5,8 @@
 //!
 //! * `addauth` lines are never written to the history file, because they may contain a password.
 
-use super::complete::{Completion, children_of};
-use super::{Next, Shell};
+use super::complete::{ShellCompleter, children_of};
+use super::{LoopAction, Shell};
 use crate::cli::output;
 use crate::limits::SHELL_HISTORY_LINES;
 use rustyline::error::ReadlineError;
@@ -18,26 +18,28 @@ use std::sync::{Arc, Mutex};
 
 /// Reads and executes lines until `quit` or the end of the input.
 pub fn run(shell: &mut Shell) {
-    if !shell.voice.json {
+    if !shell.printer.json {
         println!("Welcome to ZooKeeper!\nJLine support is enabled");
     }
-    shell.settle();
+    shell.wait_for_connection();
     if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
-        match edited(shell) {
+        match run_with_editor(shell) {
             Ok(()) => return,
-            Err(e) => eprintln!("cannot use the line editor on this terminal ({e}); continuing without line editing"),
+            Err(e) => eprintln!(
+                "cannot use the line editor on this terminal ({e}); continuing without line editing"
+            ),
         }
     }
-    plain(shell);
+    run_plain(shell);
 }
 
 /// Reads lines without an editor. Like `zkCli.sh`, it prints prompts even if the output is a pipe.
-fn plain(shell: &mut Shell) {
+fn run_plain(shell: &mut Shell) {
     let stdin = std::io::stdin();
     let echoed = stdin.is_terminal() && std::io::stdout().is_terminal();
     let mut line = String::new();
     loop {
-        if !shell.voice.json {
+        if !shell.printer.json {
             print!("{}", shell.prompt());
             let _ = output::stdout().flush();
         }
@@ -48,35 +50,35 @@ fn plain(shell: &mut Shell) {
         }
         // Scripts expect each result on a line of its own, so the prompt line must be ended even if no
         // terminal echoes the input. The command itself is not echoed, because it may contain a password.
-        if !shell.voice.json && !echoed {
+        if !shell.printer.json && !echoed {
             println!();
         }
-        if shell.line(line.trim_end_matches(['\n', '\r'])) == Next::Quit {
+        if shell.execute_line(line.trim_end_matches(['\n', '\r'])) == LoopAction::Quit {
             return;
         }
     }
-    if !shell.voice.json {
+    if !shell.printer.json {
         println!();
     }
 }
 
 /// Reads lines with the line editor, which provides history and completion.
-fn edited(shell: &mut Shell) -> rustyline::Result<()> {
+fn run_with_editor(shell: &mut Shell) -> rustyline::Result<()> {
     let config = Config::builder()
         .max_history_size(SHELL_HISTORY_LINES)?
         .completion_type(CompletionType::List)
         .color_mode(ColorMode::Disabled)
         .build();
-    let mut editor: Editor<Completion, FileHistory> = Editor::with_config(config)?;
+    let mut editor: Editor<ShellCompleter, FileHistory> = Editor::with_config(config)?;
     let children = Arc::new(Mutex::new(children_of(shell.zk())));
-    editor.set_helper(Some(Completion { children: children.clone() }));
+    editor.set_helper(Some(ShellCompleter { children: children.clone() }));
     let file = history_file();
     if let Some(file) = &file {
         let _ = editor.load_history(file);
     }
     // Route watch events through the editor, so that they appear above the line that is being edited.
     let mut printer = editor.create_external_printer()?;
-    if let Ok(mut print) = shell.watching.print.lock() {
+    if let Ok(mut print) = shell.event_printer.print.lock() {
         *print = Box::new(move |text| {
             let _ = printer.print(text);
         });
@@ -91,12 +93,12 @@ fn edited(shell: &mut Shell) -> rustyline::Result<()> {
         if !line.trim_start().starts_with("addauth") {
             let _ = editor.add_history_entry(line.as_str());
         }
-        let next = shell.line(&line);
+        let next = shell.execute_line(&line);
         // The command may have been `connect`, so point completion at the current session.
         if let Ok(mut children) = children.lock() {
             *children = children_of(shell.zk());
         }
-        if next == Next::Quit {
+        if next == LoopAction::Quit {
             break;
         }
     }

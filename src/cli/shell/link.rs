@@ -4,7 +4,7 @@
 //!
 //! * Events that arrived before a reply are printed before the output of the command that received the reply.
 
-use super::answer::{Answer, Voice};
+use super::answer::{ShellOutput, ShellPrinter};
 use crate::cli::output;
 use crate::client::{
     Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent, answered,
@@ -16,36 +16,41 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A function that writes the text of an event, either to standard output or above the line that is being
 /// edited.
-pub type Print = Box<dyn FnMut(String) + Send>;
+pub type PrintFn = Box<dyn FnMut(String) + Send>;
 
 /// Prints watch events. The shell shares these settings with the task that receives the events.
 #[derive(Clone)]
-pub struct Watching {
+pub struct EventPrinter {
     /// Whether events are printed, as set by the `printwatches` command.
-    pub on: Arc<AtomicBool>,
+    pub enabled: Arc<AtomicBool>,
     /// Writes the text of an event.
-    pub print: Arc<Mutex<Print>>,
+    pub print: Arc<Mutex<PrintFn>>,
     /// Formats events as text or as JSON.
-    pub voice: Voice,
+    pub printer: ShellPrinter,
     /// Whether changes of the session state are printed as well.
-    pub states: bool,
+    pub prints_state_changes: bool,
 }
 
-impl Watching {
+impl EventPrinter {
     /// Creates a printer that writes to standard output.
-    pub fn new(voice: Voice, states: bool) -> Watching {
-        let print: Print = Box::new(|text| {
+    pub fn new(voice: ShellPrinter, states: bool) -> EventPrinter {
+        let print: PrintFn = Box::new(|text| {
             use std::io::Write as _;
             let mut out = output::stdout();
             let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
         });
-        Watching { on: Arc::new(AtomicBool::new(true)), print: Arc::new(Mutex::new(print)), voice, states }
+        EventPrinter {
+            enabled: Arc::new(AtomicBool::new(true)),
+            print: Arc::new(Mutex::new(print)),
+            printer: voice,
+            prints_state_changes: states,
+        }
     }
 
     fn show(&self, event: WatchedEvent) {
-        let wanted = self.states || event.kind != EventType::None;
-        if wanted && self.on.load(Ordering::Relaxed) {
-            let (text, _) = self.voice.render(&Answer::Event(event));
+        let wanted = self.prints_state_changes || event.kind != EventType::None;
+        if wanted && self.enabled.load(Ordering::Relaxed) {
+            let (text, _) = self.printer.render(&ShellOutput::Event(event));
             if let Ok(mut print) = self.print.lock() {
                 print(text);
             }
@@ -54,19 +59,19 @@ impl Watching {
 }
 
 /// A session together with the task that prints its events.
-pub struct Link {
+pub struct ShellSession {
     zk: Blocking,
     /// Asks the printing task to reply once it has printed all pending events.
     flush: mpsc::Sender<oneshot::Sender<()>>,
 }
 
-impl Link {
+impl ShellSession {
     /// Starts a session without waiting for it to be established.
-    pub fn start(config: ClientConfig, watching: Watching) -> Result<Link, ClientError> {
+    pub fn start(config: ClientConfig, watching: EventPrinter) -> Result<ShellSession, ClientError> {
         let (zk, events) = Blocking::start(config)?;
         let (flush, flushes) = mpsc::channel(1);
         zk.spawn(print_events(events, flushes, watching));
-        Ok(Link { zk, flush })
+        Ok(ShellSession { zk, flush })
     }
 
     pub fn client(&self) -> &Client {
@@ -105,7 +110,7 @@ impl Link {
 async fn print_events(
     mut events: Events,
     mut flushes: mpsc::Receiver<oneshot::Sender<()>>,
-    watching: Watching,
+    watching: EventPrinter,
 ) {
     loop {
         // `biased` gives events priority, so a flush request is answered only when no event is pending.

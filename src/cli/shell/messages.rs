@@ -7,25 +7,27 @@ use crate::error::Code;
 
 /// Returns the message for a failed operation on `path`. For some errors a second line gives the cause, which
 /// the Java client only writes to its log.
-pub fn of_error(e: &ClientError, path: &str) -> String {
+pub fn error_message(e: &ClientError, path: &str) -> String {
     match e {
         ClientError::Refused { code: Code::SessionClosedRequireSaslAuth, .. } => {
-            format!("{}\n{NEEDS_LOGIN}", of_code(e.code(), path))
+            format!("{}\n{NEEDS_LOGIN}", code_message(e.code(), path))
         }
-        ClientError::ConnectionLost(why) => format!("{}\n{why}", of_code(e.code(), path)),
-        ClientError::Refused { code, path } | ClientError::Multi { code, path, .. } => of_code(*code, path),
-        ClientError::Path { path, .. } => bad_path(path).unwrap_or_else(|| e.to_string()),
+        ClientError::ConnectionLost(why) => format!("{}\n{why}", code_message(e.code(), path)),
+        ClientError::Refused { code, path } | ClientError::Multi { code, path, .. } => {
+            code_message(*code, path)
+        }
+        ClientError::Path { path, .. } => path_error(path).unwrap_or_else(|| e.to_string()),
         ClientError::Config(_) | ClientError::Protocol(_) | ClientError::Unreachable(_) => e.to_string(),
         // The Java client prints only the error code. If SASL authentication failed, the reason is added.
         ClientError::AuthFailed(why) if why.starts_with(LOGIN) => {
-            format!("{}\n{why}", of_code(e.code(), path))
+            format!("{}\n{why}", code_message(e.code(), path))
         }
-        _ => of_code(e.code(), path),
+        _ => code_message(e.code(), path),
     }
 }
 
 /// Returns the message for an error code. `path` is empty if the operation has no path.
-pub fn of_code(code: Code, path: &str) -> String {
+pub fn code_message(code: Code, path: &str) -> String {
     let shown = if path.is_empty() { "null" } else { path };
     match code {
         Code::NoNode => format!("Node does not exist: {shown}"),
@@ -93,7 +95,7 @@ pub fn keeper_error(code: Code, path: &str) -> String {
 
 /// Returns the Java client's error message for an invalid path, or `None` if the path is valid. As in Java,
 /// positions are counted in UTF-16 code units.
-pub fn bad_path(path: &str) -> Option<String> {
+pub fn path_error(path: &str) -> Option<String> {
     let units: Vec<u16> = path.encode_utf16().collect();
     let slash = u16::from(b'/');
     match (units.first(), units.last()) {
@@ -140,31 +142,31 @@ mod tests {
             ("/a\u{1}", "Invalid path string \"/a\u{1}\" caused by invalid character @2"),
             ("/\u{1f600}", "Invalid path string \"/\u{1f600}\" caused by invalid character @1"),
         ] {
-            assert_eq!(bad_path(path).as_deref(), Some(want));
+            assert_eq!(path_error(path).as_deref(), Some(want));
             assert!(crate::types::path::validate(path).is_err());
         }
         for path in ["/", "/a", "/a/...", "/a.b", "/.a"] {
-            assert_eq!(bad_path(path), None);
+            assert_eq!(path_error(path), None);
         }
     }
 
     #[test]
-    fn who_cannot_be_reached_and_who_wants_a_login_is_said_in_a_second_line() {
+    fn connection_and_authentication_errors_give_the_cause_on_a_second_line() {
         let lost = ClientError::ConnectionLost("zk1:2181: Connection refused".into());
         assert_eq!(
-            of_error(&lost, "/a"),
+            error_message(&lost, "/a"),
             "KeeperErrorCode = ConnectionLoss for /a\nzk1:2181: Connection refused"
         );
         let closed = ClientError::Refused { code: Code::SessionClosedRequireSaslAuth, path: "/a".into() };
-        assert!(of_error(&closed, "/a").ends_with(NEEDS_LOGIN));
+        assert!(error_message(&closed, "/a").ends_with(NEEDS_LOGIN));
         assert!(closed.to_string().ends_with(NEEDS_LOGIN));
     }
 
     #[test]
-    fn codes_read_as_in_java() {
-        assert_eq!(of_code(Code::NoNode, "/a"), "Node does not exist: /a");
-        assert_eq!(of_code(Code::InvalidAcl, ""), "Acl is not valid : null");
-        assert_eq!(of_code(Code::ConnectionLoss, "/"), "KeeperErrorCode = ConnectionLoss for /");
-        assert_eq!(of_code(Code::ReconfigDisabled, ""), "KeeperErrorCode = Reconfig is disabled");
+    fn error_messages_match_java() {
+        assert_eq!(code_message(Code::NoNode, "/a"), "Node does not exist: /a");
+        assert_eq!(code_message(Code::InvalidAcl, ""), "Acl is not valid : null");
+        assert_eq!(code_message(Code::ConnectionLoss, "/"), "KeeperErrorCode = ConnectionLoss for /");
+        assert_eq!(code_message(Code::ReconfigDisabled, ""), "KeeperErrorCode = Reconfig is disabled");
     }
 }

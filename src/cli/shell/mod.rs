@@ -25,10 +25,10 @@ mod writes;
 
 use crate::client::{Client, ClientError};
 use crate::limits::SHELL_SETTLE_MS;
-use answer::{Answer, Failure, Voice};
-use link::{Link, Watching};
+use answer::{ShellError, ShellOutput, ShellPrinter};
+use link::{EventPrinter, ShellSession};
 pub(super) use startup::EXAMPLES;
-use startup::Startup;
+use startup::ShellOptions;
 use std::future::Future;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -40,19 +40,19 @@ const BAD_INVOCATION: i32 = 2;
 
 /// Tells the input loop whether to continue after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Next {
+enum LoopAction {
     /// Read the next line.
-    Go,
+    Continue,
     /// Exit the shell.
     Quit,
 }
 
 /// The state of a running shell.
 pub struct Shell {
-    startup: Startup,
-    voice: Voice,
-    watching: Watching,
-    link: Link,
+    startup: ShellOptions,
+    printer: ShellPrinter,
+    event_printer: EventPrinter,
+    session: ShellSession,
     /// The connect string of the current session.
     host: String,
     /// The lines entered since the shell started, for `history` and `redo`.
@@ -65,15 +65,15 @@ pub struct Shell {
 
 /// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
 pub fn run(args: &[String]) -> i32 {
-    let (mut startup, complaint) = Startup::parse(args);
-    startup.environment(|name| std::env::var(name).ok());
-    let voice = Voice { json: startup.json };
+    let (mut startup, complaint) = ShellOptions::parse(args);
+    startup.apply_environment(|name| std::env::var(name).ok());
+    let voice = ShellPrinter { json: startup.json };
     if let Some(complaint) = complaint {
-        voice.say(&Answer::Note(complaint));
+        voice.print(&ShellOutput::Note(complaint));
     }
     if startup.help {
         let text = format!("{}{}\n{EXAMPLES}", startup::USAGE, table::usages());
-        voice.say(&Answer::Line("usage", text.trim_end_matches('\n').to_owned()));
+        voice.print(&ShellOutput::Line("usage", text.trim_end_matches('\n').to_owned()));
         return 0;
     }
     // This must happen before the first thread is started. The Kerberos library learns the path of its
@@ -81,18 +81,18 @@ pub fn run(args: &[String]) -> i32 {
     let servers = match startup.connection() {
         Ok(connection) => connection.connect_string(),
         Err(why) => {
-            Failure { message: why.to_string(), exit: BAD_INVOCATION, code: None }.tell(voice);
+            ShellError { message: why.to_string(), exit: BAD_INVOCATION, code: None }.print(voice);
             return BAD_INVOCATION;
         }
     };
     if !voice.json {
-        voice.say(&Answer::Line("connecting", format!("Connecting to {servers}")));
+        voice.print(&ShellOutput::Line("connecting", format!("Connecting to {servers}")));
     }
     let command = startup.command.clone();
     let mut shell = match Shell::start(startup, servers, voice) {
         Ok(shell) => shell,
         Err(failure) => {
-            failure.tell(voice);
+            failure.print(voice);
             return failure.exit;
         }
     };
@@ -107,7 +107,7 @@ pub fn run(args: &[String]) -> i32 {
 
 /// Parses a line as the shell would, without executing it. Returns the words of the command without its
 /// flags, or the error message that the shell would print. The fuzz tests use this.
-pub fn understand(line: &str) -> Result<Vec<String>, String> {
+pub fn parse_line(line: &str) -> Result<Vec<String>, String> {
     let words = options::split_line(line);
     let name = words.first().map(String::as_str).unwrap_or_default();
     let command = table::find(name).ok_or_else(|| format!("Command not found: Command not found {name}"))?;
@@ -116,37 +116,46 @@ pub fn understand(line: &str) -> Result<Vec<String>, String> {
 
 /// Parses the arguments of `oxkeeper shell` without executing anything, and returns the command in them, if
 /// any. The fuzz tests use this.
-pub fn understand_arguments(args: &[String]) -> Option<Vec<String>> {
-    Startup::parse(args).0.command
+pub fn parse_arguments(args: &[String]) -> Option<Vec<String>> {
+    ShellOptions::parse(args).0.command
 }
 
 impl Shell {
-    fn start(startup: Startup, host: String, voice: Voice) -> Result<Shell, Failure> {
+    fn start(startup: ShellOptions, host: String, voice: ShellPrinter) -> Result<Shell, ShellError> {
         // A program that runs a single command with `--json` expects only that command's output, so session
         // state events are suppressed.
         let states = !(voice.json && startup.command.is_some());
-        let watching = Watching::new(voice, states);
-        let link = link_to(&startup, &host, &watching)?;
-        Ok(Shell { startup, voice, watching, link, host, history: Vec::new(), count: 0, exit: 0 })
+        let watching = EventPrinter::new(voice, states);
+        let link = open_session(&startup, &host, &watching)?;
+        Ok(Shell {
+            startup,
+            printer: voice,
+            event_printer: watching,
+            session: link,
+            host,
+            history: Vec::new(),
+            count: 0,
+            exit: 0,
+        })
     }
 
     /// Closes the current session and opens a new one with `host`.
-    fn connect(&mut self, host: &str) -> Result<(), Failure> {
+    fn connect(&mut self, host: &str) -> Result<(), ShellError> {
         self.wait(self.zk().close());
-        self.link = link_to(&self.startup, host, &self.watching)?;
+        self.session = open_session(&self.startup, host, &self.event_printer)?;
         host.clone_into(&mut self.host);
         Ok(())
     }
 
     /// Waits briefly for a new session to be established, so that the prompt shows `CONNECTED` if the server
     /// responds quickly.
-    fn settle(&self) {
+    fn wait_for_connection(&self) {
         let _ = self.wait(self.zk().wait_connected(Duration::from_millis(SHELL_SETTLE_MS)));
     }
 
     /// Returns a client handle for the current session.
     fn zk(&self) -> Client {
-        self.link.client().clone()
+        self.session.client().clone()
     }
 
     /// Waits for an operation, and turns its error into a message that refers to `path`.
@@ -154,27 +163,27 @@ impl Shell {
         &self,
         path: &str,
         operation: impl Future<Output = Result<T, ClientError>>,
-    ) -> Result<T, Failure> {
-        self.wait(operation).map_err(|e| Failure::about(&e, path))
+    ) -> Result<T, ShellError> {
+        self.wait(operation).map_err(|e| ShellError::from_client_error(&e, path))
     }
 
     fn wait<F: Future>(&self, operation: F) -> F::Output {
-        self.link.wait(operation)
+        self.session.wait(operation)
     }
 
-    fn say(&self, answer: Answer) {
-        self.voice.say(&answer);
+    fn print(&self, answer: ShellOutput) {
+        self.printer.print(&answer);
     }
 
     fn prompt(&self) -> String {
-        format!("[zk: {}({}) {}] ", self.host, self.link.state_name(), self.count)
+        format!("[zk: {}({}) {}] ", self.host, self.session.state_name(), self.count)
     }
 
     /// Executes one line of an interactive session and records it in the history.
-    fn line(&mut self, line: &str) -> Next {
+    fn execute_line(&mut self, line: &str) -> LoopAction {
         let words = options::split_line(line);
         if words.is_empty() {
-            return Next::Go;
+            return LoopAction::Continue;
         }
         self.history.push(line.to_owned());
         let next = self.process(&words);
@@ -183,40 +192,40 @@ impl Shell {
     }
 
     /// Executes one command, prints its error if it fails, and records its exit code.
-    fn process(&mut self, words: &[String]) -> Next {
+    fn process(&mut self, words: &[String]) -> LoopAction {
         match self.dispatch(words) {
-            Ok(Next::Go) => {
+            Ok(LoopAction::Continue) => {
                 self.exit = 0;
-                Next::Go
+                LoopAction::Continue
             }
-            Ok(Next::Quit) => Next::Quit,
+            Ok(LoopAction::Quit) => LoopAction::Quit,
             Err(failure) => {
-                failure.tell(self.voice);
+                failure.print(self.printer);
                 self.exit = failure.exit;
-                Next::Go
+                LoopAction::Continue
             }
         }
     }
 
-    fn dispatch(&mut self, words: &[String]) -> Result<Next, Failure> {
+    fn dispatch(&mut self, words: &[String]) -> Result<LoopAction, ShellError> {
         let name = words.first().map(String::as_str).unwrap_or_default();
         let Some(command) = table::find(name) else {
             if let Some(text) = table::help(words) {
-                self.say(Answer::Line("help", text));
-                return Ok(Next::Go);
+                self.print(ShellOutput::Line("help", text));
+                return Ok(LoopAction::Continue);
             }
-            if !self.voice.json {
-                self.say(Answer::Note(table::overview().trim_end_matches('\n').to_owned()));
+            if !self.printer.json {
+                self.print(ShellOutput::Note(table::overview().trim_end_matches('\n').to_owned()));
             }
             let message = format!("Command not found: Command not found {name}");
-            return Err(Failure { message, exit: NOT_FOUND, code: None });
+            return Err(ShellError { message, exit: NOT_FOUND, code: None });
         };
         let argument = words.get(1).map(String::as_str);
         // The shell handles these commands itself. Unlike the others, they work without a live session.
         match name {
             "quit" => {
                 self.wait(self.zk().close());
-                return Ok(Next::Quit);
+                return Ok(LoopAction::Quit);
             }
             "redo" => {
                 if let Some(number) = argument {
@@ -231,30 +240,30 @@ impl Shell {
             }
             _ => {}
         }
-        if !self.link.is_alive() {
-            self.say(Answer::Line("state", "Not connected".into()));
-            return Ok(Next::Go);
+        if !self.session.is_alive() {
+            self.print(ShellOutput::Line("state", "Not connected".into()));
+            return Ok(LoopAction::Continue);
         }
         if let Some(run) = command.run {
             let (parsed, note) = table::parse(command, words)?;
             if let Some(note) = note {
-                self.say(Answer::Note(note));
+                self.print(ShellOutput::Note(note));
             }
             run(self, &parsed).map_err(|failure| failure.or_usage(|| command.usage_text()))?;
         }
-        Ok(Next::Go)
+        Ok(LoopAction::Continue)
     }
 
     /// Executes the history entry with the given number again.
-    fn redo(&mut self, number: &str) -> Result<(), Failure> {
-        let wrong = || Failure::usage("Command index out of range");
+    fn redo(&mut self, number: &str) -> Result<(), ShellError> {
+        let wrong = || ShellError::usage("Command index out of range");
         let number: i64 =
-            number.parse().map_err(|_| Failure::usage(format!("For input string: \"{number}\"")))?;
+            number.parse().map_err(|_| ShellError::usage(format!("For input string: \"{number}\"")))?;
         let index = usize::try_from(number).ok().filter(|n| *n < self.count).ok_or_else(wrong)?;
         let line = self.history.get(index).cloned().ok_or_else(wrong)?;
         let words = options::split_line(&line);
         if words.first().is_some_and(|w| w == "redo") {
-            return Err(Failure::usage("No redoing redos"));
+            return Err(ShellError::usage("No redoing redos"));
         }
         // Record the repeated command in the history in place of the `redo` line.
         if let Some(own) = self.history.get_mut(self.count) {
@@ -267,16 +276,16 @@ impl Shell {
     fn show_history(&self) {
         for i in self.count.saturating_sub(10)..=self.count {
             let line = self.history.get(i).map_or("null", String::as_str);
-            self.say(Answer::Line("history", format!("{i} - {line}")));
+            self.print(ShellOutput::Line("history", format!("{i} - {line}")));
         }
     }
 
     fn print_watches(&self, argument: Option<&str>) {
-        let on = &self.watching.on;
+        let on = &self.event_printer.enabled;
         match argument {
             None => {
                 let now = if on.load(Ordering::Relaxed) { "on" } else { "off" };
-                self.say(Answer::Line("printwatches", format!("printwatches is {now}")));
+                self.print(ShellOutput::Line("printwatches", format!("printwatches is {now}")));
             }
             Some(word) => on.store(word == "on", Ordering::Relaxed),
         }
@@ -287,21 +296,25 @@ impl Shell {
 ///
 /// The function waits for the session to be established only with `-waitforconnection` or when there is an
 /// identity to add.
-fn link_to(startup: &Startup, host: &str, watching: &Watching) -> Result<Link, Failure> {
-    let wrong = |e: ClientError| Failure { message: e.to_string(), exit: BAD_INVOCATION, code: None };
+fn open_session(
+    startup: &ShellOptions,
+    host: &str,
+    watching: &EventPrinter,
+) -> Result<ShellSession, ShellError> {
+    let wrong = |e: ClientError| ShellError { message: e.to_string(), exit: BAD_INVOCATION, code: None };
     let config = startup.client(host).map_err(wrong)?;
     let identity = startup.connection().and_then(|connection| connection.identity()).map_err(wrong)?;
     let limit = config.timeout;
-    let link = Link::start(config, watching.clone()).map_err(wrong)?;
+    let link = ShellSession::start(config, watching.clone()).map_err(wrong)?;
     if (startup.wait || identity.is_some())
         && let Err(e) = link.wait(link.client().wait_connected(limit))
     {
         link.wait(link.client().close());
-        return Err(Failure { message: e.to_string(), exit: 1, code: Some(e.code()) });
+        return Err(ShellError { message: e.to_string(), exit: 1, code: Some(e.code()) });
     }
     if let Some((scheme, auth)) = identity {
         let added = link.wait(link.client().add_auth(&scheme, auth.reveal().as_bytes()));
-        added.map_err(|e| Failure { message: e.to_string(), exit: 1, code: Some(e.code()) })?;
+        added.map_err(|e| ShellError { message: e.to_string(), exit: 1, code: Some(e.code()) })?;
     }
     Ok(link)
 }

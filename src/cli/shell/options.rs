@@ -7,19 +7,19 @@
 
 /// One flag of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Flag {
+pub struct CommandFlag {
     /// The name without the leading dash. It may have several letters, as in `-file`.
     pub name: &'static str,
     /// Whether the flag takes a value.
-    pub value: bool,
+    pub takes_value: bool,
     /// The description in the help text.
     pub help: &'static str,
 }
 
 /// The flags that a command accepts.
 #[derive(Clone, Copy, Debug)]
-pub struct Flags {
-    pub list: &'static [Flag],
+pub struct CommandFlags {
+    pub list: &'static [CommandFlag],
     /// Whether the flags are mutually exclusive.
     pub exclusive: bool,
     /// Whether one of the flags must be given.
@@ -28,19 +28,19 @@ pub struct Flags {
 
 /// A parsed command line.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Parsed {
+pub struct ParsedCommand {
     /// The words that are neither flags nor their values. The first is the name of the command.
     pub args: Vec<String>,
     /// The flags that were given, in order, with their values.
     pub(super) values: Vec<(&'static str, Option<String>)>,
     /// The flags that the command accepts.
-    pub(super) takes: &'static [Flag],
+    pub(super) accepted_flags: &'static [CommandFlag],
 }
 
-impl Parsed {
+impl ParsedCommand {
     /// Returns the table of the command's flags for its help text.
     pub fn help(&self) -> String {
-        help(Flags { list: self.takes, exclusive: false, required: false })
+        help(CommandFlags { list: self.accepted_flags, exclusive: false, required: false })
     }
 
     /// Returns whether the flag was given.
@@ -60,28 +60,32 @@ impl Parsed {
 }
 
 struct Parser {
-    flags: Flags,
-    parsed: Parsed,
+    flags: CommandFlags,
+    parsed: ParsedCommand,
     /// The flag that is still waiting for its value.
-    open: Option<&'static str>,
+    pending_flag: Option<&'static str>,
 }
 
 /// Parses the words of a command. The error is the message to print.
-pub fn parse(flags: Flags, words: &[String]) -> Result<Parsed, String> {
-    let mut p = Parser { flags, parsed: Parsed { takes: flags.list, ..Parsed::default() }, open: None };
+pub fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedCommand, String> {
+    let mut p = Parser {
+        flags,
+        parsed: ParsedCommand { accepted_flags: flags.list, ..ParsedCommand::default() },
+        pending_flag: None,
+    };
     let mut words = words.iter();
     while let Some(word) = words.next() {
         if word == "--" {
             p.parsed.args.extend(words.by_ref().cloned());
-        } else if p.open.is_some() && !p.is_flag(word) {
-            p.give(strip_quotes(word));
+        } else if p.pending_flag.is_some() && !p.is_flag(word) {
+            p.set_value(strip_quotes(word));
         } else if word.len() > 1 && word.starts_with('-') {
-            p.flag(word)?;
+            p.parse_flag(word)?;
         } else {
             p.parsed.args.push(word.clone());
         }
     }
-    p.nothing_open()?;
+    p.check_no_pending_flag()?;
     if flags.required && p.parsed.values.is_empty() {
         return Err(exception(
             "MissingOptionException",
@@ -92,7 +96,7 @@ pub fn parse(flags: Flags, words: &[String]) -> Result<Parsed, String> {
 }
 
 impl Parser {
-    fn find(&self, name: &str) -> Option<&'static Flag> {
+    fn find(&self, name: &str) -> Option<&'static CommandFlag> {
         self.flags.list.iter().find(|f| f.name == name)
     }
 
@@ -108,37 +112,37 @@ impl Parser {
         self.find(name).is_some() || self.find(first).is_some()
     }
 
-    fn flag(&mut self, word: &str) -> Result<(), String> {
+    fn parse_flag(&mut self, word: &str) -> Result<(), String> {
         let name = word.trim_start_matches('-');
         if word.starts_with("--") {
             return Err(unrecognized(word));
         }
         if let Some(flag) = self.find(name) {
-            return self.open(flag);
+            return self.begin_flag(flag);
         }
         match name.split_once('=') {
-            Some((name, value)) => match self.find(name).filter(|f| f.value && f.name.len() == 1) {
+            Some((name, value)) => match self.find(name).filter(|f| f.takes_value && f.name.len() == 1) {
                 Some(flag) => {
-                    self.open(flag)?;
-                    self.give(value);
+                    self.begin_flag(flag)?;
+                    self.set_value(value);
                     Ok(())
                 }
                 None => Err(unrecognized(word)),
             },
-            None => self.joined(word, name),
+            None => self.parse_combined(word, name),
         }
     }
 
     /// Parses flags that are combined in one word: `-sw` means `-s -w`, and `-v5` means `-v 5`.
-    fn joined(&mut self, word: &str, letters: &str) -> Result<(), String> {
+    fn parse_combined(&mut self, word: &str, letters: &str) -> Result<(), String> {
         for (at, letter) in letters.char_indices() {
             let after = at + letter.len_utf8();
             let name = letters.get(at..after).unwrap_or("");
             let flag = self.find(name).ok_or_else(|| unrecognized(word))?;
-            self.open(flag)?;
+            self.begin_flag(flag)?;
             let rest = letters.get(after..).unwrap_or("");
-            if self.open.is_some() && !rest.is_empty() {
-                self.give(rest);
+            if self.pending_flag.is_some() && !rest.is_empty() {
+                self.set_value(rest);
                 break;
             }
         }
@@ -146,8 +150,8 @@ impl Parser {
     }
 
     /// Records that `flag` was given. If it takes a value, it becomes the pending flag.
-    fn open(&mut self, flag: &'static Flag) -> Result<(), String> {
-        self.nothing_open()?;
+    fn begin_flag(&mut self, flag: &'static CommandFlag) -> Result<(), String> {
+        self.check_no_pending_flag()?;
         if self.flags.exclusive
             && let Some((earlier, _)) = self.parsed.values.iter().find(|(n, _)| *n != flag.name)
         {
@@ -158,21 +162,21 @@ impl Parser {
             return Err(exception("AlreadySelectedException", &text));
         }
         self.parsed.values.push((flag.name, None));
-        self.open = flag.value.then_some(flag.name);
+        self.pending_flag = flag.takes_value.then_some(flag.name);
         Ok(())
     }
 
     /// Assigns `value` to the pending flag.
-    fn give(&mut self, value: &str) {
-        self.open = None;
+    fn set_value(&mut self, value: &str) {
+        self.pending_flag = None;
         if let Some((_, slot)) = self.parsed.values.last_mut() {
             *slot = Some(value.to_owned());
         }
     }
 
     /// Fails if a flag is still waiting for its value.
-    fn nothing_open(&self) -> Result<(), String> {
-        match self.open {
+    fn check_no_pending_flag(&self) -> Result<(), String> {
+        match self.pending_flag {
             None => Ok(()),
             Some(name) => {
                 Err(exception("MissingArgumentException", &format!("Missing argument for option: {name}")))
@@ -189,7 +193,7 @@ fn unrecognized(word: &str) -> String {
     exception("UnrecognizedOptionException", &format!("Unrecognized option: {word}"))
 }
 
-fn group(flags: Flags) -> String {
+fn group(flags: CommandFlags) -> String {
     let names: Vec<String> = flags.list.iter().map(|f| format!("-{} {}", f.name, f.help)).collect();
     format!("[{}]", names.join(", "))
 }
@@ -202,10 +206,10 @@ fn strip_quotes(word: &str) -> &str {
 }
 
 /// Formats the flags like the help of Commons CLI: sorted by name, one per line.
-pub fn help(flags: Flags) -> String {
-    let mut list: Vec<&Flag> = flags.list.iter().collect();
+pub fn help(flags: CommandFlags) -> String {
+    let mut list: Vec<&CommandFlag> = flags.list.iter().collect();
     list.sort_by_key(|f| f.name.to_lowercase());
-    let name = |f: &Flag| format!(" -{}{}", f.name, if f.value { " <arg>" } else { "" });
+    let name = |f: &CommandFlag| format!(" -{}{}", f.name, if f.takes_value { " <arg>" } else { "" });
     let width = list.iter().map(|f| name(f).len()).max().unwrap_or(0);
     list.iter().map(|f| format!("{:width$}   {}\n", name(f), f.help)).collect()
 }
@@ -240,18 +244,21 @@ pub fn split_line(line: &str) -> Vec<String> {
 mod tests {
     use super::*;
 
-    const FLAGS: Flags = Flags {
+    const FLAGS: CommandFlags = CommandFlags {
         list: &[
-            Flag { name: "s", value: false, help: "stat" },
-            Flag { name: "w", value: false, help: "watch" },
-            Flag { name: "v", value: true, help: "version" },
-            Flag { name: "file", value: true, help: "a file" },
+            CommandFlag { name: "s", takes_value: false, help: "stat" },
+            CommandFlag { name: "w", takes_value: false, help: "watch" },
+            CommandFlag { name: "v", takes_value: true, help: "version" },
+            CommandFlag { name: "file", takes_value: true, help: "a file" },
         ],
         exclusive: false,
         required: false,
     };
-    const GROUP: Flags = Flags {
-        list: &[Flag { name: "n", value: true, help: "num" }, Flag { name: "b", value: true, help: "bytes" }],
+    const GROUP: CommandFlags = CommandFlags {
+        list: &[
+            CommandFlag { name: "n", takes_value: true, help: "num" },
+            CommandFlag { name: "b", takes_value: true, help: "bytes" },
+        ],
         exclusive: true,
         required: true,
     };
@@ -271,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_stand_anywhere_and_together() {
+    fn flags_can_appear_anywhere_and_be_combined() {
         let p = parse(FLAGS, &words("get -sw /a -v -1")).unwrap();
         assert_eq!(p.args, ["get", "/a"]);
         assert!(p.has("s") && p.has("w"));
@@ -283,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_read_as_in_java() {
+    fn error_messages_match_commons_cli() {
         for (flags, line, want) in [
             (FLAGS, "ls -z /", "UnrecognizedOptionException: Unrecognized option: -z"),
             (FLAGS, "ls --json /", "UnrecognizedOptionException: Unrecognized option: --json"),

@@ -8,8 +8,8 @@
 //! * Quotas do not nest. `setquota` refuses a path if one of its ancestors or descendants has a quota.
 
 use super::Shell;
-use super::answer::{Answer, Failure};
-use super::options::Parsed;
+use super::answer::{ShellError, ShellOutput};
+use super::options::ParsedCommand;
 use super::walk;
 use crate::client::ClientError;
 use crate::error::Code;
@@ -24,10 +24,10 @@ const STATS: &str = "zookeeper_stats";
 /// The contents of a limits or stats znode, like ZooKeeper's `StatsTrack`. A value of -1 means that it is not
 /// set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct Track(BTreeMap<String, i64>);
+struct QuotaValues(BTreeMap<String, i64>);
 
-impl Track {
-    fn parse(data: Option<&[u8]>) -> Track {
+impl QuotaValues {
+    fn parse(data: Option<&[u8]>) -> QuotaValues {
         let text = String::from_utf8_lossy(data.unwrap_or_default()).into_owned();
         let mut map = BTreeMap::new();
         for pair in text.split([',', ';']).filter(|p| !p.is_empty()) {
@@ -36,7 +36,7 @@ impl Track {
                 map.insert(key.to_owned(), value.parse().unwrap_or(-1));
             }
         }
-        Track(map)
+        QuotaValues(map)
     }
 
     fn get(&self, key: &str) -> i64 {
@@ -67,45 +67,47 @@ const FIELDS: [(&str, &str); 4] =
     [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
 /// `listquota`: prints the limits and the current usage of a path.
-pub fn list(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn list(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
-    sh.say(Answer::Note(format!("absolute path is {ROOT}{path}/{LIMITS}")));
+    sh.print(ShellOutput::Note(format!("absolute path is {ROOT}{path}/{LIMITS}")));
     let zk = sh.zk();
     let mut lines = Vec::new();
     for (node, title) in [(LIMITS, "Output quota for"), (STATS, "Output stat for")] {
         let at = format!("{ROOT}{path}/{node}");
         match sh.run(&at, zk.get(&at, false)) {
-            Ok((data, _)) => lines.push(format!("{title} {path} {}", Track::parse(data.as_deref()).text())),
+            Ok((data, _)) => {
+                lines.push(format!("{title} {path} {}", QuotaValues::parse(data.as_deref()).text()))
+            }
             Err(f) if f.code == Some(Code::NoNode) => {
-                sh.say(Answer::Note(format!("quota for {path} does not exist.")));
+                sh.print(ShellOutput::Note(format!("quota for {path} does not exist.")));
                 return Ok(());
             }
             Err(f) => return Err(f),
         }
     }
-    lines.into_iter().for_each(|line| sh.say(Answer::Line("quota", escape(&line).into_owned())));
+    lines.into_iter().for_each(|line| sh.print(ShellOutput::Line("quota", escape(&line).into_owned())));
     Ok(())
 }
 
 /// `setquota`: sets one limit of a path, creating the quota znodes if necessary.
-pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     if path.starts_with(ROOT) {
-        sh.say(Answer::Note(format!("cannot set a quota under the path: {ROOT}")));
+        sh.print(ShellOutput::Note(format!("cannot set a quota under the path: {ROOT}")));
         return Ok(());
     }
-    let Some((field, value)) = wanted(sh, p) else { return Ok(()) };
+    let Some((field, value)) = requested_limit(sh, p) else { return Ok(()) };
     let zk = sh.zk();
     if sh.run(path, zk.exists(path, false))?.is_none() {
-        return Err(Failure::usage(format!("{path} does not exist.")));
+        return Err(ShellError::usage(format!("{path} does not exist.")));
     }
-    no_quota_below(sh, path)?;
-    no_quota_above(sh, path)?;
+    check_no_descendant_quota(sh, path)?;
+    check_no_ancestor_quota(sh, path)?;
     make_parents(sh, path)?;
     let (limits_at, stats_at) = (format!("{ROOT}{path}/{LIMITS}"), format!("{ROOT}{path}/{STATS}"));
     let open = [Acl::open()];
     if sh.run(&limits_at, zk.exists(&limits_at, false))?.is_none() {
-        let mut limits = Track::default();
+        let mut limits = QuotaValues::default();
         FIELDS.iter().for_each(|(_, field)| limits.set(field, -1));
         limits.set(field, value);
         let text = limits.text();
@@ -114,13 +116,13 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
         sh.run(&stats_at, zk.create(&stats_at, Some(none), &open, CreateMode::Persistent))?;
         // The server computes the current usage when the stats znode is created, so read it back.
         let (stats, _) = sh.run(&stats_at, zk.get(&stats_at, false))?;
-        warn(sh, &limits, &Track::parse(stats.as_deref()));
+        warn_if_exceeded(sh, &limits, &QuotaValues::parse(stats.as_deref()));
     } else {
         let (data, _) = sh.run(&limits_at, zk.get(&limits_at, false))?;
-        let mut limits = Track::parse(data.as_deref());
+        let mut limits = QuotaValues::parse(data.as_deref());
         limits.set(field, value);
         let (stats, _) = sh.run(&stats_at, zk.get(&stats_at, false))?;
-        warn(sh, &limits, &Track::parse(stats.as_deref()));
+        warn_if_exceeded(sh, &limits, &QuotaValues::parse(stats.as_deref()));
         sh.run(&limits_at, zk.set(&limits_at, Some(limits.text().as_bytes()), -1))?;
     }
     Ok(())
@@ -128,7 +130,7 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 
 /// Returns the field and the value given on the command line. If the value is invalid, prints the reason and
 /// returns `None`.
-fn wanted(sh: &mut Shell, p: &Parsed) -> Option<(&'static str, i64)> {
+fn requested_limit(sh: &mut Shell, p: &ParsedCommand) -> Option<(&'static str, i64)> {
     let (name, field) = FIELDS.into_iter().find(|(name, _)| p.has(name))?;
     let text = p.value(name).unwrap_or_default();
     let count = field.starts_with("count");
@@ -139,26 +141,26 @@ fn wanted(sh: &mut Shell, p: &Parsed) -> Option<(&'static str, i64)> {
         Ok(n) if !count && n < 0 => "the bytes quota must be greater than or equal to zero",
         Ok(n) => return Some((field, n)),
     };
-    sh.say(Answer::Note(problem.to_owned()));
+    sh.print(ShellOutput::Note(problem.to_owned()));
     None
 }
 
 /// Prints a warning for each kind of limit that is lower than the current usage.
-fn warn(sh: &mut Shell, limits: &Track, stats: &Track) {
+fn warn_if_exceeded(sh: &mut Shell, limits: &QuotaValues, stats: &QuotaValues) {
     for (what, soft, hard) in [("count", "count", "countHardLimit"), ("bytes", "bytes", "byteHardLimit")] {
         let used = stats.get(what);
         let below = |limit: i64| limit > -1 && limit < used;
         if below(limits.get(soft)) || below(limits.get(hard)) {
             let text =
                 format!("[Warning]: the {what} quota you create is less than the existing {what}:{used}");
-            sh.say(Answer::Line("warning", text));
+            sh.print(ShellOutput::Line("warning", text));
         }
     }
 }
 
 /// Returns whether the znode `at` in the quota tree has a limits child, or `None` if that znode does not
 /// exist.
-fn has_limits(sh: &Shell, at: &str) -> Result<Option<bool>, Failure> {
+fn has_limits(sh: &Shell, at: &str) -> Result<Option<bool>, ShellError> {
     let zk = sh.zk();
     match sh.run(at, zk.children(at, false)) {
         Ok(names) => Ok(Some(names.iter().any(|n| n == LIMITS))),
@@ -167,12 +169,12 @@ fn has_limits(sh: &Shell, at: &str) -> Result<Option<bool>, Failure> {
     }
 }
 
-fn no_quota_below(sh: &mut Shell, path: &str) -> Result<(), Failure> {
+fn check_no_descendant_quota(sh: &mut Shell, path: &str) -> Result<(), ShellError> {
     let own = format!("{ROOT}{path}");
     let found = walk::depth_first(sh, &own, false, |sh, at| {
         if at != own && has_limits(sh, at)? == Some(true) {
             let child = at.strip_prefix(ROOT).unwrap_or(at);
-            return Err(Failure::usage(format!("{path} has a child {child} which has a quota")));
+            return Err(ShellError::usage(format!("{path} has a child {child} which has a quota")));
         }
         Ok(())
     });
@@ -182,7 +184,7 @@ fn no_quota_below(sh: &mut Shell, path: &str) -> Result<(), Failure> {
     }
 }
 
-fn no_quota_above(sh: &Shell, path: &str) -> Result<(), Failure> {
+fn check_no_ancestor_quota(sh: &Shell, path: &str) -> Result<(), ShellError> {
     let mut at = ROOT.to_owned();
     let names: Vec<&str> = path.split('/').skip(1).collect();
     for name in names.iter().take(names.len().saturating_sub(1)) {
@@ -191,7 +193,7 @@ fn no_quota_above(sh: &Shell, path: &str) -> Result<(), Failure> {
             None => return Ok(()),
             Some(true) => {
                 let parent = at.strip_prefix(ROOT).unwrap_or(&at);
-                return Err(Failure::usage(format!("{path} has a parent {parent} which has a quota")));
+                return Err(ShellError::usage(format!("{path} has a parent {parent} which has a quota")));
             }
             Some(false) => {}
         }
@@ -200,7 +202,7 @@ fn no_quota_above(sh: &Shell, path: &str) -> Result<(), Failure> {
 }
 
 /// Creates the znode that mirrors `path` in the quota tree, and any missing ancestors.
-fn make_parents(sh: &Shell, path: &str) -> Result<(), Failure> {
+fn make_parents(sh: &Shell, path: &str) -> Result<(), ShellError> {
     let zk = sh.zk();
     let mut at = ROOT.to_owned();
     for name in path.split('/').filter(|n| !n.is_empty()) {
@@ -217,28 +219,28 @@ fn make_parents(sh: &Shell, path: &str) -> Result<(), Failure> {
 }
 
 /// `delquota`: removes the limit selected by a flag, or the entire quota if no flag is given.
-pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     match remove(sh, p, path) {
         Err(f) if f.code == Some(Code::NoNode) => {
-            sh.say(Answer::Note(format!("quota for {path} does not exist.")));
+            sh.print(ShellOutput::Note(format!("quota for {path} does not exist.")));
             Ok(())
         }
         other => other,
     }
 }
 
-fn remove(sh: &mut Shell, p: &Parsed, path: &str) -> Result<(), Failure> {
+fn remove(sh: &mut Shell, p: &ParsedCommand, path: &str) -> Result<(), ShellError> {
     let zk = sh.zk();
     let own = format!("{ROOT}{path}");
     let limits_at = format!("{own}/{LIMITS}");
     if sh.run(&limits_at, zk.exists(&limits_at, false))?.is_none() {
-        sh.say(Answer::Line("quota", format!("Quota does not exist for {path}")));
+        sh.print(ShellOutput::Line("quota", format!("Quota does not exist for {path}")));
         return Ok(());
     }
     let (data, _) = sh.run(&limits_at, zk.get(&limits_at, false))?;
     if let Some((_, field)) = FIELDS.into_iter().find(|(name, _)| p.has(name)) {
-        let mut limits = Track::parse(data.as_deref());
+        let mut limits = QuotaValues::parse(data.as_deref());
         limits.set(field, -1);
         sh.run(&limits_at, zk.set(&limits_at, Some(limits.text().as_bytes()), -1))?;
         return Ok(());
@@ -247,11 +249,11 @@ fn remove(sh: &mut Shell, p: &Parsed, path: &str) -> Result<(), Failure> {
         let at = walk::child(&own, &name);
         sh.run(&at, zk.delete(&at, -1))?;
     }
-    trim(sh, &own)
+    delete_empty_nodes(sh, &own)
 }
 
 /// Deletes the znode `own` from the quota tree, and then each ancestor that has become empty.
-fn trim(sh: &Shell, own: &str) -> Result<(), Failure> {
+fn delete_empty_nodes(sh: &Shell, own: &str) -> Result<(), ShellError> {
     let zk = sh.zk();
     let mut at = own.to_owned();
     while at != ROOT && at.starts_with(ROOT) {
@@ -272,14 +274,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quota_texts_are_javas() {
-        let mut t = Track::default();
+    fn quota_format_matches_java() {
+        let mut t = QuotaValues::default();
         FIELDS.iter().for_each(|(_, f)| t.set(f, -1));
         t.set("count", 5);
         assert_eq!(t.text(), "count=5,bytes=-1=;byteHardLimit=-1;countHardLimit=-1");
-        assert_eq!(Track::parse(Some(t.text().as_bytes())), t);
-        assert_eq!(Track::parse(Some(b"count=1,bytes=0")).text(), "count=1,bytes=0");
-        assert_eq!(Track::parse(None).text(), "count=-1,bytes=-1");
-        assert_eq!(Track::parse(Some(b"count=x;bytes=")).get("bytes"), -1);
+        assert_eq!(QuotaValues::parse(Some(t.text().as_bytes())), t);
+        assert_eq!(QuotaValues::parse(Some(b"count=1,bytes=0")).text(), "count=1,bytes=0");
+        assert_eq!(QuotaValues::parse(None).text(), "count=-1,bytes=-1");
+        assert_eq!(QuotaValues::parse(Some(b"count=x;bytes=")).get("bytes"), -1);
     }
 }

@@ -3,55 +3,55 @@
 //! Lists of children are sorted in the same order as in `zkCli.sh`.
 
 use super::Shell;
-use super::answer::{Answer, Failure, Format};
-use super::options::Parsed;
+use super::answer::{DataFormat, ShellError, ShellOutput};
+use super::options::ParsedCommand;
 use super::walk::sort;
 use crate::client::ClientError;
 use crate::error::Code;
 
 /// `ls`: lists the children of a znode or, with `-R`, all paths in its subtree.
-pub fn ls(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn ls(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     if p.has("?") {
-        sh.say(Answer::Line("usage", format!("usage: ls [options] path\n{}", p.help().trim_end())));
+        sh.print(ShellOutput::Line("usage", format!("usage: ls [options] path\n{}", p.help().trim_end())));
     }
     let Some(path) = p.arg(1) else {
-        return Err(Failure::misuse());
+        return Err(ShellError::bad_arguments());
     };
     let watch = p.has("w");
     if p.has("R") {
         return super::walk::depth_first(sh, path, watch, |sh, path| {
-            sh.say(Answer::Path(path.to_owned()));
+            sh.print(ShellOutput::Path(path.to_owned()));
             Ok(())
         });
     }
     let zk = sh.zk();
     let (mut names, stat) = sh.run(path, zk.children2(path, watch))?;
     sort(&mut names);
-    sh.say(Answer::Children(names, p.has("s").then_some(stat)));
+    sh.print(ShellOutput::Children(names, p.has("s").then_some(stat)));
     Ok(())
 }
 
 /// `get`: prints the data of a znode.
-pub fn get(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn get(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let (data, stat) = sh.run(path, zk.get(path, p.has("w")))?;
     let format = match (p.has("x"), p.has("b")) {
-        (true, _) => Format::Hex,
-        (_, true) => Format::Base64,
-        _ => Format::Plain,
+        (true, _) => DataFormat::Hex,
+        (_, true) => DataFormat::Base64,
+        _ => DataFormat::Plain,
     };
-    sh.say(Answer::Data(data.map(|d| d.to_vec()), format, p.has("s").then_some(stat)));
+    sh.print(ShellOutput::Data(data.map(|d| d.to_vec()), format, p.has("s").then_some(stat)));
     Ok(())
 }
 
 /// `stat`: prints the stat of a znode.
-pub fn stat(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn stat(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     match sh.run(path, zk.exists(path, p.has("w")))? {
         Some(stat) => {
-            sh.say(Answer::Stat(stat));
+            sh.print(ShellOutput::Stat(stat));
             Ok(())
         }
         None => Err(ClientError::Refused { code: Code::NoNode, path: path.to_owned() }.into()),
@@ -59,56 +59,56 @@ pub fn stat(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// `getAcl`: prints the ACL of a znode.
-pub fn get_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn get_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let (acl, stat) = sh.run(path, zk.get_acl(path))?;
-    sh.say(Answer::Acl(acl, p.has("s").then_some(stat)));
+    sh.print(ShellOutput::Acl(acl, p.has("s").then_some(stat)));
     Ok(())
 }
 
 /// `getAllChildrenNumber`: prints the number of descendants of a znode.
-pub fn all_children_number(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn all_children_number(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let number = sh.run(path, zk.all_children_number(path))?;
-    sh.say(Answer::Number("allChildrenNumber", i64::from(number)));
+    sh.print(ShellOutput::Number("allChildrenNumber", i64::from(number)));
     Ok(())
 }
 
 /// `getEphemerals`: lists the ephemeral znodes of this session.
-pub fn ephemerals(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn ephemerals(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let prefix = p.arg(1).unwrap_or("/");
     let zk = sh.zk();
     let paths = sh.run(prefix, zk.ephemerals(prefix))?;
-    sh.say(Answer::List("ephemerals", paths));
+    sh.print(ShellOutput::List("ephemerals", paths));
     Ok(())
 }
 
 /// `sync`: waits until the connected server has caught up with the leader.
-pub fn sync(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn sync(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
-    if let Some(problem) = super::messages::bad_path(path) {
-        return Err(Failure::usage(problem));
+    if let Some(problem) = super::messages::path_error(path) {
+        return Err(ShellError::usage(problem));
     }
     let text = match sh.wait(zk.sync(path)) {
         Ok(()) => "Sync is OK".to_owned(),
         Err(e) => format!("Sync has failed. rc={}", e.code().number()),
     };
-    sh.say(Answer::Line("sync", text));
+    sh.print(ShellOutput::Line("sync", text));
     Ok(())
 }
 
 /// `config`: prints the configuration of the ensemble.
-pub fn config(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn config(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     let (data, stat) = sh.run("/zookeeper/config", zk.config(p.has("w")))?;
     let text = data.map_or_else(|| "null".to_owned(), |d| String::from_utf8_lossy(&d).into_owned());
     let shown = if p.has("c") { client_string(&text) } else { text };
-    sh.say(Answer::Line("config", shown));
+    sh.print(ShellOutput::Line("config", shown));
     if p.has("s") {
-        sh.say(Answer::Stat(stat));
+        sh.print(ShellOutput::Stat(stat));
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Shell commands that concern the session or the ensemble as a whole.
 
 use super::Shell;
-use super::answer::{Answer, Failure};
-use super::options::Parsed;
+use super::answer::{ShellError, ShellOutput};
+use super::options::ParsedCommand;
 use crate::config::properties::parse_properties;
 use crate::types::version::FULL_VERSION;
 
@@ -10,7 +10,7 @@ use crate::types::version::FULL_VERSION;
 ///
 /// Like `zkCli.sh`, the command does not wait for the server's reply. If the server rejects the identity, the
 /// session ends, and the next command reports that.
-pub fn add_auth(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn add_auth(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let scheme = p.arg(1).unwrap_or_default();
     let auth = p.arg(2).unwrap_or_default();
     let zk = sh.zk();
@@ -18,47 +18,47 @@ pub fn add_auth(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// `close`: closes the session without leaving the shell.
-pub fn close(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
+pub fn close(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     sh.wait(zk.close());
     Ok(())
 }
 
 /// `version`: prints the version of the shell.
-pub fn version(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
-    sh.say(Answer::Line("version", format!("ZooKeeper CLI version: {FULL_VERSION}")));
+pub fn version(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
+    sh.print(ShellOutput::Line("version", format!("ZooKeeper CLI version: {FULL_VERSION}")));
     Ok(())
 }
 
 /// `whoami`: lists the identities of the session.
-pub fn who_am_i(sh: &mut Shell, _: &Parsed) -> Result<(), Failure> {
+pub fn who_am_i(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     let identities = sh.run("", zk.who_am_i())?;
-    sh.say(Answer::Identities(identities));
+    sh.print(ShellOutput::Identities(identities));
     Ok(())
 }
 
 /// `reconfig`: changes the membership of the ensemble, either incrementally (`-add`, `-remove`) or by
 /// replacing the whole list (`-file`, `-members`).
-pub fn reconfig(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let whole = p.has("file") || p.has("members");
     let steps = p.has("add") || p.has("remove");
     if !whole && !steps {
-        return Err(Failure::misuse());
+        return Err(ShellError::bad_arguments());
     }
     let version = match p.value("v") {
         Some(text) => i64::from_str_radix(text, 16)
-            .map_err(|_| Failure::usage("-v must be followed by a long (configuration version)"))?,
+            .map_err(|_| ShellError::usage("-v must be followed by a long (configuration version)"))?,
         None => -1,
     };
     if whole && steps {
-        return Err(Failure::usage(
+        return Err(ShellError::usage(
             "Can't use -file or -members together with -add or -remove (mixing incremental and non-incremental \
              modes is not allowed)",
         ));
     }
     if p.has("file") && p.has("members") {
-        return Err(Failure::usage(
+        return Err(ShellError::usage(
             "Can't use -file and -members together (conflicting non-incremental modes)",
         ));
     }
@@ -72,16 +72,16 @@ pub fn reconfig(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let asked = zk.reconfig(joining.as_deref(), leaving.as_deref(), members.as_deref(), version);
     let (config, stat) = sh.run("", asked)?;
     let text = String::from_utf8_lossy(config.as_deref().unwrap_or_default()).into_owned();
-    sh.say(Answer::Line("config", format!("Committed new configuration:\n{text}")));
+    sh.print(ShellOutput::Line("config", format!("Committed new configuration:\n{text}")));
     if p.has("s") {
-        sh.say(Answer::Stat(stat));
+        sh.print(ShellOutput::Stat(stat));
     }
     Ok(())
 }
 
 /// Reads a dynamic configuration file and returns its `server`, `group` and `weight` lines.
-fn read_members(file: &str) -> Result<String, Failure> {
-    let wrong = |why: String| Failure::usage(format!("Error processing {file}: {why}"));
+fn read_members(file: &str) -> Result<String, ShellError> {
+    let wrong = |why: String| ShellError::usage(format!("Error processing {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| wrong(e.to_string()))?;
     let entries = parse_properties(&bytes).map_err(|e| wrong(format!("{e:?}")))?;
     let mut lines = Vec::new();

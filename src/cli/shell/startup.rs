@@ -3,10 +3,10 @@
 //! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Like
 //! `ZooKeeperMain`, it ignores unknown options.
 
-use crate::cli::connection::{Connection, TlsArgs};
+use crate::cli::connection::{ConnectionConfig, TlsArgs};
 use crate::client::{ClientConfig, ClientError, LoginOptions};
 use crate::config::Secret;
-use crate::config::flags::{Flag, parse_flags, parse_property};
+use crate::config::flags::{JvmFlag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,7 +54,7 @@ Examples:
 
 /// The parsed command line of `oxkeeper shell`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Startup {
+pub struct ShellOptions {
     /// `-server`: the connect string.
     pub server: Option<String>,
     /// `--config`: the path of a member's `zoo.cfg`.
@@ -81,13 +81,13 @@ pub struct Startup {
     pub command: Option<Vec<String>>,
 }
 
-impl Startup {
+impl ShellOptions {
     /// Parses the arguments that follow `shell`.
     ///
     /// If an option is missing its value, an error message is returned along with the options parsed so far.
     /// Like `zkCli.sh`, the caller prints the message and continues.
-    pub fn parse(args: &[String]) -> (Startup, Option<String>) {
-        let mut s = Startup {
+    pub fn parse(args: &[String]) -> (ShellOptions, Option<String>) {
+        let mut s = ShellOptions {
             server: None,
             config: None,
             tls: TlsArgs::default(),
@@ -146,11 +146,11 @@ impl Startup {
     /// which users pass properties to `zkCli.sh`.
     ///
     /// The command line takes precedence over `JVMFLAGS`, which takes precedence over `CLIENT_JVMFLAGS`.
-    pub fn environment(&mut self, variable: impl Fn(&str) -> Option<String>) {
+    pub fn apply_environment(&mut self, variable: impl Fn(&str) -> Option<String>) {
         for name in ["JVMFLAGS", "CLIENT_JVMFLAGS"] {
             // The first value inserted is kept, so iterate in reverse to let the last flag in a variable win.
             for flag in parse_flags(&variable(name).unwrap_or_default()).into_iter().rev() {
-                if let Flag::Property { name, value } = flag {
+                if let JvmFlag::Property { name, value } = flag {
                     self.login.properties.entry(name).or_insert_with(|| Secret::new(value));
                 }
             }
@@ -159,11 +159,11 @@ impl Startup {
 
     /// Returns the connection settings that the options describe. The first call must happen before any
     /// thread is started, because it may set an environment variable for the Kerberos library.
-    pub fn connection(&self) -> Result<Connection, ClientError> {
+    pub fn connection(&self) -> Result<ConnectionConfig, ClientError> {
         let mut login = self.login.clone();
         login.properties.extend(self.client_file()?.properties);
         let auth_file = self.auth_file.as_ref().map(PathBuf::from);
-        Connection::new(self.server.clone(), self.tls.clone(), login, auth_file)
+        ConnectionConfig::new(self.server.clone(), self.tls.clone(), login, auth_file)
             .load(self.config.as_ref().map(Path::new))
     }
 
@@ -199,12 +199,13 @@ fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
     let mut contents = ClientFile::default();
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
-    let entries = parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e:?}")))?;
+    let entries =
+        parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e:?}")))?;
     for entry in entries {
         let line = entry.line;
         match entry.key.as_str() {
             "jute.maxbuffer" => {
-                contents.max_buffer = Some(number(&entry.value).ok_or_else(|| {
+                contents.max_buffer = Some(parse_buffer_size(&entry.value).ok_or_else(|| {
                     refuse(format!("line {line}: jute.maxbuffer must be a number of bytes up to 2147483647"))
                 })?);
             }
@@ -215,7 +216,7 @@ fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
 }
 
 /// Parses a positive number that fits into an `i32`, in decimal or, with the prefix `0x`, in hexadecimal.
-fn number(text: &str) -> Option<usize> {
+fn parse_buffer_size(text: &str) -> Option<usize> {
     let value = match text.strip_prefix("0x") {
         Some(hex) => i64::from_str_radix(hex, 16),
         None => text.parse(),
@@ -227,9 +228,9 @@ fn number(text: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> (Startup, Option<String>) {
+    fn parse(line: &str) -> (ShellOptions, Option<String>) {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Startup::parse(&args)
+        ShellOptions::parse(&args)
     }
 
     #[test]
@@ -246,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_flags_are_named() {
+    fn invalid_options_are_reported() {
         let (s, complaint) = parse("-server");
         assert_eq!(complaint.as_deref(), Some("Error: no argument found for option -server"));
         assert_eq!(s.connection().unwrap().connect_string(), "localhost:2181");
@@ -262,7 +263,7 @@ mod tests {
         let (mut s, complaint) =
             parse("--keytab /k --principal a@R -Dx=1 -Dy=line --kerberos --server-principal z/h ls /");
         assert_eq!(complaint, None);
-        s.environment(|name| match name {
+        s.apply_environment(|name| match name {
             "JVMFLAGS" => Some("-Xmx1g -Dy=jvm -Dz=first -Dz=jvm".into()),
             _ => Some("-Dz=client -Dw=client".into()),
         });

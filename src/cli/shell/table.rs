@@ -3,34 +3,34 @@
 //! The names, usage texts and flags are those of the commands in ZooKeeper 3.9.5's `CommandFactory`.
 
 use super::Shell;
-use super::answer::Failure;
-use super::options::{Flag, Flags, Parsed};
+use super::answer::ShellError;
+use super::options::{CommandFlag, CommandFlags, ParsedCommand};
 use super::{quota, reads, session, watching, writes};
 
 /// The function that executes a command.
-pub type Run = fn(&mut Shell, &Parsed) -> Result<(), Failure>;
+pub type CommandHandler = fn(&mut Shell, &ParsedCommand) -> Result<(), ShellError>;
 
 /// The definition of a shell command.
 #[derive(Clone, Copy)]
-pub struct Command {
+pub struct ShellCommand {
     pub name: &'static str,
     /// The arguments as shown in the usage text.
     pub usage: &'static str,
-    pub flags: Flags,
+    pub flags: CommandFlags,
     /// Whether the usage text includes the table of flags.
     pub lists_flags: bool,
     /// The minimum number of words, including the command name and excluding flags.
-    pub words: usize,
+    pub min_words: usize,
     /// The maximum number of words, including the command name and excluding flags.
-    pub most: usize,
+    pub max_words: usize,
     /// Whether the command accepts the deprecated form `<command> path watch`, in which a third word means
     /// `-w`.
-    pub old_watch: bool,
+    pub accepts_watch_word: bool,
     /// The handler, or `None` for a command that the shell executes itself.
-    pub run: Option<Run>,
+    pub run: Option<CommandHandler>,
 }
 
-impl Command {
+impl ShellCommand {
     /// Returns the usage text, which is printed when the arguments are wrong.
     pub fn usage_text(&self) -> String {
         let line = format!("{} {}", self.name, self.usage);
@@ -38,85 +38,91 @@ impl Command {
     }
 }
 
-const fn flag(name: &'static str, help: &'static str) -> Flag {
-    Flag { name, value: false, help }
+const fn flag(name: &'static str, help: &'static str) -> CommandFlag {
+    CommandFlag { name, takes_value: false, help }
 }
 
-const fn valued(name: &'static str, help: &'static str) -> Flag {
-    Flag { name, value: true, help }
+const fn flag_with_value(name: &'static str, help: &'static str) -> CommandFlag {
+    CommandFlag { name, takes_value: true, help }
 }
 
-const fn flags(list: &'static [Flag]) -> Flags {
-    Flags { list, exclusive: false, required: false }
+const fn flags(list: &'static [CommandFlag]) -> CommandFlags {
+    CommandFlags { list, exclusive: false, required: false }
 }
 
 /// Default values for the entries of `COMMANDS`.
-const PLAIN: Command = Command {
+const DEFAULTS: ShellCommand = ShellCommand {
     name: "",
     usage: "",
     flags: flags(&[]),
     lists_flags: false,
-    words: 1,
-    most: usize::MAX,
-    old_watch: false,
+    min_words: 1,
+    max_words: usize::MAX,
+    accepts_watch_word: false,
     run: None,
 };
 
 /// All commands, sorted by name.
-pub const COMMANDS: &[Command] = &[
-    Command {
+pub const COMMANDS: &[ShellCommand] = &[
+    ShellCommand {
         name: "addWatch",
         usage: "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is \
                 PERSISTENT_RECURSIVE",
-        flags: flags(&[valued("m", "")]),
-        words: 2,
-        most: 2,
+        flags: flags(&[flag_with_value("m", "")]),
+        min_words: 2,
+        max_words: 2,
         run: Some(watching::add_watch),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "addauth", usage: "scheme auth", words: 2, run: Some(session::add_auth), ..PLAIN },
-    Command { name: "close", run: Some(session::close), ..PLAIN },
-    Command {
+    ShellCommand {
+        name: "addauth",
+        usage: "scheme auth",
+        min_words: 2,
+        run: Some(session::add_auth),
+        ..DEFAULTS
+    },
+    ShellCommand { name: "close", run: Some(session::close), ..DEFAULTS },
+    ShellCommand {
         name: "config",
         usage: "[-c] [-w] [-s]",
         flags: flags(&[flag("s", "stats"), flag("w", "watch"), flag("c", "client connection string")]),
         run: Some(reads::config),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "connect", usage: "host:port", ..PLAIN },
-    Command {
+    ShellCommand { name: "connect", usage: "host:port", ..DEFAULTS },
+    ShellCommand {
         name: "create",
         usage: "[-s] [-e] [-c] [-t ttl] path [data] [acl]",
         flags: flags(&[
             flag("e", "ephemeral"),
             flag("s", "sequential"),
             flag("c", "container"),
-            valued("t", "ttl"),
+            flag_with_value("t", "ttl"),
         ]),
-        words: 2,
+        min_words: 2,
         run: Some(writes::create),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "delete",
         usage: "[-v version] path",
-        flags: flags(&[valued("v", "version")]),
-        words: 2,
+        flags: flags(&[flag_with_value("v", "version")]),
+        min_words: 2,
         run: Some(writes::delete),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "deleteall",
         usage: "path [-b batch size]",
-        flags: flags(&[valued("b", "batch size")]),
-        words: 2,
+        flags: flags(&[flag_with_value("b", "batch size")]),
+        min_words: 2,
         run: Some(writes::delete_all),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "delquota",
         usage: "[-n|-b|-N|-B] path",
-        flags: Flags {
+        flags: CommandFlags {
             list: &[
                 flag("n", "num soft quota"),
                 flag("b", "bytes soft quota"),
@@ -126,11 +132,11 @@ pub const COMMANDS: &[Command] = &[
             exclusive: true,
             required: false,
         },
-        words: 2,
+        min_words: 2,
         run: Some(quota::delete),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "get",
         usage: "[-s] [-w] [-b] [-x] path",
         flags: flags(&[
@@ -140,57 +146,57 @@ pub const COMMANDS: &[Command] = &[
             flag("x", "Output data in hexdump format"),
         ]),
         lists_flags: true,
-        words: 2,
-        old_watch: true,
+        min_words: 2,
+        accepts_watch_word: true,
         run: Some(reads::get),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "getAcl",
         usage: "[-s] path",
         flags: flags(&[flag("s", "stats")]),
-        words: 2,
+        min_words: 2,
         run: Some(reads::get_acl),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "getAllChildrenNumber",
         usage: "path",
-        words: 2,
+        min_words: 2,
         run: Some(reads::all_children_number),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "getEphemerals", usage: "path", run: Some(reads::ephemerals), ..PLAIN },
-    Command { name: "history", ..PLAIN },
-    Command { name: "listquota", usage: "path", words: 2, run: Some(quota::list), ..PLAIN },
-    Command {
+    ShellCommand { name: "getEphemerals", usage: "path", run: Some(reads::ephemerals), ..DEFAULTS },
+    ShellCommand { name: "history", ..DEFAULTS },
+    ShellCommand { name: "listquota", usage: "path", min_words: 2, run: Some(quota::list), ..DEFAULTS },
+    ShellCommand {
         name: "ls",
         usage: "[-s] [-w] [-R] path",
         flags: flags(&[flag("?", "help"), flag("s", "stat"), flag("w", "watch"), flag("R", "recurse")]),
-        words: 2,
-        old_watch: true,
+        min_words: 2,
+        accepts_watch_word: true,
         run: Some(reads::ls),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "printwatches", usage: "on|off", ..PLAIN },
-    Command { name: "quit", ..PLAIN },
-    Command {
+    ShellCommand { name: "printwatches", usage: "on|off", ..DEFAULTS },
+    ShellCommand { name: "quit", ..DEFAULTS },
+    ShellCommand {
         name: "reconfig",
         usage: "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add \
                 serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
         flags: flags(&[
             flag("s", "stats"),
-            valued("v", "required current config version"),
-            valued("file", "path of config file to parse for membership"),
-            valued("members", "comma-separated list of config strings for non-incremental reconfig"),
-            valued("add", "comma-separated list of config strings for new servers"),
-            valued("remove", "comma-separated list of server IDs to remove"),
+            flag_with_value("v", "required current config version"),
+            flag_with_value("file", "path of config file to parse for membership"),
+            flag_with_value("members", "comma-separated list of config strings for non-incremental reconfig"),
+            flag_with_value("add", "comma-separated list of config strings for new servers"),
+            flag_with_value("remove", "comma-separated list of server IDs to remove"),
         ]),
         run: Some(session::reconfig),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "redo", usage: "cmdno", ..PLAIN },
-    Command {
+    ShellCommand { name: "redo", usage: "cmdno", ..DEFAULTS },
+    ShellCommand {
         name: "removewatches",
         usage: "path [-c|-d|-a] [-l]",
         flags: flags(&[
@@ -201,77 +207,80 @@ pub const COMMANDS: &[Command] = &[
             flag("a", "any watcher type"),
             flag("l", "remove locally when there is no server connection"),
         ]),
-        words: 2,
+        min_words: 2,
         run: Some(watching::remove_watches),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "set",
         usage: "path data [-s] [-v version] [-b]",
         flags: flags(&[
             flag("s", "Print znode stats additionally"),
-            valued("v", "Set with an expected version"),
+            flag_with_value("v", "Set with an expected version"),
             flag("b", "Supply data in base64 format"),
         ]),
         lists_flags: true,
-        words: 3,
+        min_words: 3,
         run: Some(writes::set),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "setAcl",
         usage: "[-s] [-v version] [-R] path acl",
-        flags: flags(&[flag("s", "stats"), valued("v", "version"), flag("R", "recursive")]),
-        words: 3,
+        flags: flags(&[flag("s", "stats"), flag_with_value("v", "version"), flag("R", "recursive")]),
+        min_words: 3,
         run: Some(writes::set_acl),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "setquota",
         usage: "-n|-b|-N|-B val path",
-        flags: Flags {
+        flags: CommandFlags {
             list: &[
-                valued("n", "num soft quota"),
-                valued("b", "bytes soft quota"),
-                valued("N", "num hard quota"),
-                valued("B", "bytes hard quota"),
+                flag_with_value("n", "num soft quota"),
+                flag_with_value("b", "bytes soft quota"),
+                flag_with_value("N", "num hard quota"),
+                flag_with_value("B", "bytes hard quota"),
             ],
             exclusive: true,
             required: true,
         },
-        words: 2,
+        min_words: 2,
         run: Some(quota::set),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command {
+    ShellCommand {
         name: "stat",
         usage: "[-w] path",
         flags: flags(&[flag("w", "watch")]),
-        words: 2,
-        old_watch: true,
+        min_words: 2,
+        accepts_watch_word: true,
         run: Some(reads::stat),
-        ..PLAIN
+        ..DEFAULTS
     },
-    Command { name: "sync", usage: "path", words: 2, run: Some(reads::sync), ..PLAIN },
-    Command { name: "version", most: 1, run: Some(session::version), ..PLAIN },
-    Command { name: "whoami", run: Some(session::who_am_i), ..PLAIN },
+    ShellCommand { name: "sync", usage: "path", min_words: 2, run: Some(reads::sync), ..DEFAULTS },
+    ShellCommand { name: "version", max_words: 1, run: Some(session::version), ..DEFAULTS },
+    ShellCommand { name: "whoami", run: Some(session::who_am_i), ..DEFAULTS },
 ];
 
 /// Looks up a command by name.
-pub fn find(name: &str) -> Option<&'static Command> {
+pub fn find(name: &str) -> Option<&'static ShellCommand> {
     COMMANDS.iter().find(|c| c.name == name)
 }
 
 /// Parses the words of a command and checks their number, like the `parse` methods of ZooKeeper's command
 /// classes. Also returns a deprecation warning to print, if there is one.
-pub fn parse(command: &Command, words: &[String]) -> Result<(Parsed, Option<String>), Failure> {
+pub fn parse(
+    command: &ShellCommand,
+    words: &[String],
+) -> Result<(ParsedCommand, Option<String>), ShellError> {
     // `close` and `whoami` ignore all arguments, including unknown flags.
     if matches!(command.name, "close" | "whoami") {
-        return Ok((Parsed { args: words.to_vec(), ..Parsed::default() }, None));
+        return Ok((ParsedCommand { args: words.to_vec(), ..ParsedCommand::default() }, None));
     }
-    let mut parsed = super::options::parse(command.flags, words).map_err(Failure::usage)?;
+    let mut parsed = super::options::parse(command.flags, words).map_err(ShellError::usage)?;
     let mut note = None;
-    if parsed.args.len() > 2 && command.old_watch {
+    if parsed.args.len() > 2 && command.accepts_watch_word {
         let name = command.name;
         let stat = if name == "get" { "[-s] " } else { "" };
         note = Some(format!(
@@ -281,7 +290,7 @@ pub fn parse(command: &Command, words: &[String]) -> Result<(Parsed, Option<Stri
         if let Some(word) = words.get_mut(2) {
             "-w".clone_into(word);
         }
-        parsed = super::options::parse(command.flags, &words).map_err(Failure::usage)?;
+        parsed = super::options::parse(command.flags, &words).map_err(ShellError::usage)?;
     }
     if parsed.args.len() > 2 && command.name == "delete" {
         note = Some(
@@ -291,8 +300,8 @@ pub fn parse(command: &Command, words: &[String]) -> Result<(Parsed, Option<Stri
     }
     let given = parsed.args.len();
     let help = command.name == "ls" && parsed.has("?");
-    if (given < command.words && !help) || given > command.most {
-        return Err(Failure::usage(command.usage_text()));
+    if (given < command.min_words && !help) || given > command.max_words {
+        return Err(ShellError::usage(command.usage_text()));
     }
     Ok((parsed, note))
 }
@@ -330,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_sorted_and_usages_read_as_in_java() {
+    fn commands_are_sorted_and_usage_texts_match_java() {
         assert!(COMMANDS.windows(2).all(|w| w[0].name < w[1].name));
         assert_eq!(refused("ls"), "ls [-s] [-w] [-R] path");
         assert_eq!(refused("create"), "create [-s] [-e] [-c] [-t ttl] path [data] [acl]");
@@ -353,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_watch_word_is_understood_with_a_note() {
+    fn the_deprecated_watch_argument_is_accepted_with_a_warning() {
         let words = split_line("get /a watch");
         let (parsed, note) = parse(find("get").unwrap(), &words).unwrap();
         assert!(parsed.has("w"));

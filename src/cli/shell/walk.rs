@@ -1,7 +1,7 @@
 //! Subtree traversals for the recursive shell commands.
 
 use super::Shell;
-use super::answer::Failure;
+use super::answer::ShellError;
 use crate::error::Code;
 
 /// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a
@@ -12,8 +12,8 @@ pub fn depth_first(
     sh: &mut Shell,
     root: &str,
     watch: bool,
-    mut visit: impl FnMut(&mut Shell, &str) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    mut visit: impl FnMut(&mut Shell, &str) -> Result<(), ShellError>,
+) -> Result<(), ShellError> {
     let zk = sh.zk();
     // This read fails if the root does not exist, and sets a data watch on it if `watch` is true.
     sh.run(root, zk.get(root, watch))?;
@@ -36,7 +36,7 @@ pub fn depth_first(
 }
 
 /// Returns the paths of `root` and all its descendants, with parents before their children.
-pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, Failure> {
+pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, ShellError> {
     let zk = sh.zk();
     let mut tree = vec![root.to_owned()];
     let mut at = 0;

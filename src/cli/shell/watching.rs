@@ -3,16 +3,16 @@
 //! All events of a session go to the same printer, so a watch is identified by its path and type alone.
 
 use super::Shell;
-use super::answer::Failure;
-use super::options::Parsed;
+use super::answer::ShellError;
+use super::options::ParsedCommand;
 use crate::proto::{AddWatchMode, WatcherType};
 
 /// `addWatch`: adds a persistent watch, which is recursive by default.
-pub fn add_watch(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn add_watch(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let mode = match p.value("m").map(str::to_uppercase).as_deref() {
         None | Some("PERSISTENT_RECURSIVE") => AddWatchMode::PersistentRecursive,
         Some("PERSISTENT") => AddWatchMode::Persistent,
-        Some(_) => return Err(Failure::misuse()),
+        Some(_) => return Err(ShellError::bad_arguments()),
     };
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
@@ -20,7 +20,7 @@ pub fn add_watch(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// `removewatches`: removes the watches of one type, or of all types, from a path.
-pub fn remove_watches(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn remove_watches(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let kind = match () {
         () if p.has("c") => WatcherType::Children,
         () if p.has("d") => WatcherType::Data,

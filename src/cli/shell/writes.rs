@@ -5,8 +5,8 @@
 
 use super::Shell;
 use super::acl;
-use super::answer::{Answer, Failure};
-use super::options::Parsed;
+use super::answer::{ShellError, ShellOutput};
+use super::options::ParsedCommand;
 use crate::client::{ClientError, CreateAs, Op};
 use crate::error::Code;
 use crate::types::mode::MAX_TTL;
@@ -14,7 +14,7 @@ use crate::types::{Acl, CreateMode};
 use base64::Engine as _;
 
 /// `create`: creates a znode and prints its path.
-pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn create(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let how = create_as(p)?;
     let path = p.arg(1).unwrap_or_default();
     let data = p.arg(2).map(str::as_bytes);
@@ -25,12 +25,12 @@ pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     // The server appends a number to a sequential path, so such a path may end with a slash. Validate it with
     // a digit appended.
     let probe = if how.mode.is_sequential() { format!("{path}1") } else { path.to_owned() };
-    if let Some(problem) = super::messages::bad_path(&probe) {
-        return Err(Failure::usage(problem));
+    if let Some(problem) = super::messages::path_error(&probe) {
+        return Err(ShellError::usage(problem));
     }
     let refused = |sh: &mut Shell, path: &str| {
-        sh.say(Answer::Note(super::messages::keeper_error(Code::InvalidAcl, path)));
-        Failure::from(ClientError::Refused { code: Code::InvalidAcl, path: path.to_owned() })
+        sh.print(ShellOutput::Note(super::messages::keeper_error(Code::InvalidAcl, path)));
+        ShellError::from(ClientError::Refused { code: Code::InvalidAcl, path: path.to_owned() })
     };
     if acl.is_empty() {
         return Err(refused(sh, ""));
@@ -43,13 +43,13 @@ pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     };
     match created {
         Ok(created) => {
-            sh.say(Answer::Created(created));
+            sh.print(ShellOutput::Created(created));
             Ok(())
         }
         Err(f) if f.code == Some(Code::InvalidAcl) => Err(refused(sh, path)),
         Err(f) => {
             if f.code == Some(Code::EphemeralOnLocalSession) {
-                sh.say(Answer::Note("Unable to create ephemeral node on a local session".into()));
+                sh.print(ShellOutput::Note("Unable to create ephemeral node on a local session".into()));
             }
             Err(f)
         }
@@ -57,25 +57,25 @@ pub fn create(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// Derives the create mode and the TTL from the flags, rejecting combinations that are not allowed.
-fn create_as(p: &Parsed) -> Result<CreateAs, Failure> {
+fn create_as(p: &ParsedCommand) -> Result<CreateAs, ShellError> {
     let (e, s, c, t) = (p.has("e"), p.has("s"), p.has("c"), p.has("t"));
     if c && (e || s) {
-        return Err(Failure::usage(
+        return Err(ShellError::usage(
             "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.",
         ));
     }
     let ttl = match p.value("t") {
-        Some(text) => text.parse().map_err(|_| Failure::usage("-t argument must be a long value"))?,
+        Some(text) => text.parse().map_err(|_| ShellError::usage("-t argument must be a long value"))?,
         None => -1,
     };
     if t && e {
-        return Err(Failure::usage("TTLs cannot be used with Ephemeral znodes"));
+        return Err(ShellError::usage("TTLs cannot be used with Ephemeral znodes"));
     }
     if t && c {
-        return Err(Failure::usage("TTLs cannot be used with Container znodes"));
+        return Err(ShellError::usage("TTLs cannot be used with Container znodes"));
     }
     if t && !(1..=MAX_TTL).contains(&ttl) {
-        return Err(Failure::usage(format!("ttl must be positive and cannot be larger than: {MAX_TTL}")));
+        return Err(ShellError::usage(format!("ttl must be positive and cannot be larger than: {MAX_TTL}")));
     }
     let mode = match (e, s, c, t) {
         (true, true, ..) => CreateMode::EphemeralSequential,
@@ -93,21 +93,21 @@ fn create_as(p: &Parsed) -> Result<CreateAs, Failure> {
 fn parse_acl(sh: &mut Shell, text: &str) -> Vec<Acl> {
     let (list, complaints) = acl::parse(text);
     for complaint in complaints {
-        sh.say(Answer::Note(complaint));
+        sh.print(ShellOutput::Note(complaint));
     }
     list
 }
 
 /// Returns the expected version given with `-v`, or -1 (any version) if the flag is absent.
-fn version(p: &Parsed) -> Result<i32, Failure> {
+fn version(p: &ParsedCommand) -> Result<i32, ShellError> {
     match p.value("v") {
-        Some(text) => text.parse().map_err(|_| Failure::usage(format!("For input string: \"{text}\""))),
+        Some(text) => text.parse().map_err(|_| ShellError::usage(format!("For input string: \"{text}\""))),
         None => Ok(-1),
     }
 }
 
 /// `delete`: deletes a znode that has no children.
-pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let version = version(p)?;
     let zk = sh.zk();
@@ -115,12 +115,12 @@ pub fn delete(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// `deleteall`: deletes a subtree, using one multi for each batch of znodes.
-pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let batch: i64 = match p.value("b") {
         Some(text) => text
             .parse::<i32>()
             .map(i64::from)
-            .map_err(|_| Failure::usage("-b argument must be an int value"))?,
+            .map_err(|_| ShellError::usage("-b argument must be an int value"))?,
         None => 1000,
     };
     let path = p.arg(1).unwrap_or_default();
@@ -138,7 +138,7 @@ pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     for paths in tree.chunks(size) {
         let ops: Vec<Op> = paths.iter().map(|path| Op::Delete(path.clone(), -1)).collect();
         if sh.wait(zk.multi(&ops)).is_err() {
-            sh.say(Answer::Note("Failed to delete some node(s) in the subtree!".into()));
+            sh.print(ShellOutput::Note("Failed to delete some node(s) in the subtree!".into()));
             return Ok(());
         }
     }
@@ -146,13 +146,13 @@ pub fn delete_all(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
 }
 
 /// `set`: replaces the data of a znode.
-pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let text = p.arg(2).unwrap_or_default();
     let data = if p.has("b") {
         base64::engine::general_purpose::STANDARD
             .decode(text)
-            .map_err(|e| Failure::usage(format!("{text:?} is not base64: {e}")))?
+            .map_err(|e| ShellError::usage(format!("{text:?} is not base64: {e}")))?
     } else {
         text.as_bytes().to_vec()
     };
@@ -160,13 +160,13 @@ pub fn set(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
     let zk = sh.zk();
     let stat = sh.run(path, zk.set(path, Some(&data), version))?;
     if p.has("s") {
-        sh.say(Answer::Stat(stat));
+        sh.print(ShellOutput::Stat(stat));
     }
     Ok(())
 }
 
 /// `setAcl`: replaces the ACL of a znode or, with `-R`, of every znode in its subtree.
-pub fn set_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
+pub fn set_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let acl = parse_acl(sh, p.arg(2).unwrap_or_default());
     let version = version(p)?;
@@ -175,20 +175,20 @@ pub fn set_acl(sh: &mut Shell, p: &Parsed) -> Result<(), Failure> {
         return super::walk::depth_first(sh, path, false, |sh, path| {
             // A failure on one znode is reported, but does not stop the traversal.
             if let Err(e) = sh.wait(zk.set_acl(path, &acl, version)) {
-                sh.say(Answer::Line("failed", super::messages::keeper_error(e.code(), path)));
+                sh.print(ShellOutput::Line("failed", super::messages::keeper_error(e.code(), path)));
             }
             Ok(())
         });
     }
-    if let Some(problem) = super::messages::bad_path(path) {
-        return Err(Failure::usage(problem));
+    if let Some(problem) = super::messages::path_error(path) {
+        return Err(ShellError::usage(problem));
     }
     if acl.is_empty() {
         return Err(ClientError::Refused { code: Code::InvalidAcl, path: String::new() }.into());
     }
     let stat = sh.run(path, zk.set_acl(path, &acl, version))?;
     if p.has("s") {
-        sh.say(Answer::Stat(stat));
+        sh.print(ShellOutput::Stat(stat));
     }
     Ok(())
 }

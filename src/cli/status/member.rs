@@ -7,9 +7,9 @@
 //! * The command does not create or change anything.
 
 use crate::cli::connection::probe::Prober;
-use crate::cli::connection::{Connection, ConnectionArgs, Transport, read_settings};
+use crate::cli::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use crate::client::{ConnectString, HostPort};
-use crate::config::flags::{Flag, parse_flags};
+use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// The address at which a server listens for clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Target {
+struct MemberEndpoint {
     address: String,
     port: u16,
     tls: bool,
@@ -28,13 +28,13 @@ struct Target {
 pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], timeout: Duration) -> i32 {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
-            let Some((target, keys)) = announce(config) else { return 1 };
-            mode_of_configured(&target, config, &keys, args, properties, timeout)
+            let Some((target, keys)) = print_config_lookup(config) else { return 1 };
+            query_configured_server(&target, config, &keys, args, properties, timeout)
         }
         None => args.resolve(config, properties).map_err(|error| error.to_string()).and_then(|connection| {
             let servers = connection.named_servers().map_err(|error| error.to_string())?;
             match servers.as_slice() {
-                [server] => mode(&connection, connection.transport(&servers), server, timeout),
+                [server] => query_mode(&connection, connection.transport(&servers), server, timeout),
                 _ => Err("pass a single server to --server, or add --ensemble".to_owned()),
             }
         }),
@@ -54,14 +54,14 @@ pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], 
 
 /// Prints the lines that `zkServer.sh` prints about the configuration. Returns the client endpoint and the
 /// keys of the file, or `None` if no client port was found.
-fn announce(config: &Path) -> Option<(Target, BTreeMap<String, String>)> {
+fn print_config_lookup(config: &Path) -> Option<(MemberEndpoint, BTreeMap<String, String>)> {
     match std::env::var("JMXDISABLE") {
         Ok(v) if !v.is_empty() && v != "false" => eprintln!("JMX disabled by user request"),
         _ => eprintln!("ZooKeeper JMX enabled by default"),
     }
     eprintln!("Using config: {}", config.display());
-    let keys = read(config);
-    let target = find(&keys, &read, &mut |line| println!("{line}"))?;
+    let keys = read_properties(config);
+    let target = find_client_endpoint(&keys, &read_properties, &mut |line| println!("{line}"))?;
     println!(
         "Client port found: {}. Client address: {}. Client SSL: {}.",
         target.port, target.address, target.tls
@@ -76,7 +76,7 @@ pub fn default_config() -> PathBuf {
     if let Some(dir) = std::env::var_os("ZOOCFGDIR").filter(|d| !d.is_empty()) {
         return Path::new(&dir).join(name);
     }
-    first_with(&CONFIG_DIRS, &name)
+    find_in_dirs(&CONFIG_DIRS, &name)
 }
 
 /// The directories to search for the configuration: `conf` in the working directory, which holds the sample,
@@ -84,14 +84,15 @@ pub fn default_config() -> PathBuf {
 const CONFIG_DIRS: [&str; 3] = ["conf", "/etc/oxkeeper", "/etc/zookeeper/conf"];
 
 /// Returns the path of `name` in the first directory that contains it, or in the last directory if none does.
-fn first_with(dirs: &[&str], name: &std::ffi::OsStr) -> PathBuf {
+fn find_in_dirs(dirs: &[&str], name: &std::ffi::OsStr) -> PathBuf {
     let files = dirs.iter().map(|dir| Path::new(dir).join(name));
     files.reduce(|found, next| if found.exists() { found } else { next }).unwrap_or_default()
 }
 
 /// Reads a properties file. If that fails, prints the reason on standard error and returns an empty map.
-fn read(path: &Path) -> BTreeMap<String, String> {
-    let complain = |why: String| eprintln!("{}: {why}; pass a readable zoo.cfg with --config", path.display());
+fn read_properties(path: &Path) -> BTreeMap<String, String> {
+    let complain =
+        |why: String| eprintln!("{}: {why}; pass a readable zoo.cfg with --config", path.display());
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
         Err(e) => {
@@ -110,23 +111,23 @@ fn read(path: &Path) -> BTreeMap<String, String> {
 
 /// Finds the client endpoint in the same order as `zkServer.sh`: `clientPort`, then this server's
 /// `server.<myid>` line, then `secureClientPort`. The script's progress messages are passed to `say`.
-fn find(
+fn find_client_endpoint(
     config: &BTreeMap<String, String>,
     read: &dyn Fn(&Path) -> BTreeMap<String, String>,
     say: &mut dyn FnMut(&str),
-) -> Option<Target> {
+) -> Option<MemberEndpoint> {
     let text = |key: &str| config.get(key).map(String::as_str).filter(|v| !v.is_empty());
     let port = |key: &str| text(key).and_then(|v| v.parse::<u16>().ok());
     let address = |key: &str| text(key).unwrap_or("localhost").to_owned();
     if let Some(port) = port("clientPort") {
-        return Some(Target { address: address("clientPortAddress"), port, tls: false });
+        return Some(MemberEndpoint { address: address("clientPortAddress"), port, tls: false });
     }
-    if let Some(target) = of_own_line(config, read, say) {
+    if let Some(target) = endpoint_from_server_line(config, read, say) {
         return Some(target);
     }
     say("Client port not found. Looking for secureClientPort in the static config.");
     if let Some(port) = port("secureClientPort") {
-        return Some(Target { address: address("secureClientPortAddress"), port, tls: true });
+        return Some(MemberEndpoint { address: address("secureClientPortAddress"), port, tls: true });
     }
     say("Unable to find either secure or unsecure client port in any configs. Terminating.");
     None
@@ -134,11 +135,11 @@ fn find(
 
 /// Returns the client endpoint from the line `server.<myid>=...;[address:]port`, which is either in the
 /// static or in the dynamic configuration file.
-fn of_own_line(
+fn endpoint_from_server_line(
     config: &BTreeMap<String, String>,
     read: &dyn Fn(&Path) -> BTreeMap<String, String>,
     say: &mut dyn FnMut(&str),
-) -> Option<Target> {
+) -> Option<MemberEndpoint> {
     let file = config.get("dataDir").map(|d| Path::new(d).join("myid"));
     let id = file.and_then(|f| std::fs::read_to_string(f).ok()).and_then(|t| t.trim().parse::<u64>().ok());
     let Some(id) = id else {
@@ -164,15 +165,15 @@ fn of_own_line(
             (config.get("clientPortAddress").map_or("localhost", String::as_str).to_owned(), found.as_str())
         }
     };
-    Some(Target { address, port: port.parse().ok()?, tls: false })
+    Some(MemberEndpoint { address, port: port.parse().ok()?, tls: false })
 }
 
 /// Queries the mode of the server at `target`.
 ///
 /// Like the script, this works even if the configuration cannot be loaded completely, for example because the
 /// user is not allowed to read its JAAS file.
-fn mode_of_configured(
-    target: &Target,
+fn query_configured_server(
+    target: &MemberEndpoint,
     config: &Path,
     keys: &BTreeMap<String, String>,
     args: &ConnectionArgs,
@@ -189,21 +190,21 @@ fn mode_of_configured(
     let connection = args.with_settings(settings, &properties);
     let server = HostPort { host: target.address.clone(), port: target.port };
     if !target.tls && !args.requests_tls() {
-        return mode(&connection, Transport::Plain, &server, timeout);
+        return query_mode(&connection, Transport::Plain, &server, timeout);
     }
     // The script connects to localhost, but a member's certificate is usually valid only for the host name in
     // its `server.N` line. If the first attempt fails, retry with that name.
     let by_name = connection.settings().and_then(|_| ConnectString::parse(&connection.connect_string()).ok());
     let by_name = by_name.and_then(|list| list.servers.into_iter().next()).filter(|own| *own != server);
-    mode(&connection, Transport::Tls, &server, timeout)
-        .or_else(|why| by_name.map_or(Err(why), |own| mode(&connection, Transport::Tls, &own, timeout)))
+    query_mode(&connection, Transport::Tls, &server, timeout)
+        .or_else(|why| by_name.map_or(Err(why), |own| query_mode(&connection, Transport::Tls, &own, timeout)))
 }
 
 /// Returns the `-D` properties in the environment variables from which `zkServer.sh` takes its TLS stores.
 fn properties_of_environment() -> Vec<String> {
     let flags = ["CLIENT_JVMFLAGS", "JVMFLAGS"].map(|name| std::env::var(name).unwrap_or_default());
     let property = |flag| match flag {
-        Flag::Property { name, value } => Some(format!("{name}={value}")),
+        JvmFlag::Property { name, value } => Some(format!("{name}={value}")),
         _ => None,
     };
     flags.iter().flat_map(|text| parse_flags(text)).filter_map(property).collect()
@@ -211,8 +212,8 @@ fn properties_of_environment() -> Vec<String> {
 
 /// Returns the mode that the server reports in response to `srvr`, or a message that explains why there is
 /// none.
-fn mode(
-    connection: &Connection,
+fn query_mode(
+    connection: &ConnectionConfig,
     transport: Transport,
     server: &HostPort,
     timeout: Duration,
@@ -229,7 +230,7 @@ fn mode(
 mod tests {
     use super::*;
 
-    fn found(config: &str, dynamic: &str) -> (Option<Target>, Vec<String>) {
+    fn found(config: &str, dynamic: &str) -> (Option<MemberEndpoint>, Vec<String>) {
         let map = |text: &str| {
             text.lines()
                 .filter_map(|l| l.split_once('='))
@@ -237,13 +238,14 @@ mod tests {
                 .collect()
         };
         let mut said = Vec::new();
-        let target = find(&map(config), &|_| map(dynamic), &mut |line| said.push(line.to_owned()));
+        let target =
+            find_client_endpoint(&map(config), &|_| map(dynamic), &mut |line| said.push(line.to_owned()));
         (target, said)
     }
 
     #[test]
     fn the_client_port_is_found_where_the_script_finds_it() {
-        let at = |address: &str, port, tls| Some(Target { address: address.into(), port, tls });
+        let at = |address: &str, port, tls| Some(MemberEndpoint { address: address.into(), port, tls });
         assert_eq!(found("clientPort=2181", "").0, at("localhost", 2181, false));
         assert_eq!(found("clientPort=2181\nclientPortAddress=10.0.0.1", "").0, at("10.0.0.1", 2181, false));
         assert_eq!(found("secureClientPort=2281", "").0, at("localhost", 2281, true));
@@ -266,13 +268,13 @@ mod tests {
         for home in homes.iter().rev() {
             let file = home.path().join("zoo.cfg");
             std::fs::write(&file, "").unwrap();
-            assert_eq!(first_with(&dirs, "zoo.cfg".as_ref()), file);
+            assert_eq!(find_in_dirs(&dirs, "zoo.cfg".as_ref()), file);
         }
-        assert_eq!(first_with(&dirs, "none.cfg".as_ref()), homes[2].path().join("none.cfg"));
+        assert_eq!(find_in_dirs(&dirs, "none.cfg".as_ref()), homes[2].path().join("none.cfg"));
     }
 
     #[test]
-    fn without_a_port_the_script_says_where_it_looked() {
+    fn a_missing_client_port_prints_the_messages_of_the_script() {
         let (target, said) = found("", "");
         assert_eq!(target, None);
         assert_eq!(said.len(), 3);

@@ -20,8 +20,8 @@ use super::connection::{ConnectionArgs, HEADING};
 use super::output;
 use crate::client::{ConnectString, HostPort};
 use crate::config::EXIT_BAD_CONFIG;
-use report::Report;
-use survey::{Request, SurveyError};
+use report::EnsembleHealth;
+use survey::{SurveyError, SurveyOptions};
 
 const TIMEOUT_SECONDS: u64 = 5;
 
@@ -84,7 +84,7 @@ pub fn run(args: &StatusArgs) -> i32 {
     if !(args.ensemble || args.json || args.safe_to_stop.is_some() || !args.member.is_empty()) {
         return member::run(config.as_deref(), &args.connection, &args.property, timeout);
     }
-    let request = Request {
+    let request = SurveyOptions {
         addresses: args.member.iter().cloned().collect(),
         timeout,
         confirms_members: args.safe_to_stop.is_some(),
@@ -93,7 +93,9 @@ pub fn run(args: &StatusArgs) -> i32 {
     let report = connection
         .and_then(|connection| survey::run(&connection, &request))
         .map_err(|error| error.to_string())
-        .and_then(|survey| Report::new(&survey, args.safe_to_stop).map_err(|error| error.to_string()));
+        .and_then(|survey| {
+            EnsembleHealth::new(&survey, args.safe_to_stop).map_err(|error| error.to_string())
+        });
     match report {
         Ok(report) => {
             // Ignore write errors, so that a closed pipe does not change the exit code.
@@ -109,11 +111,11 @@ pub fn run(args: &StatusArgs) -> i32 {
 
 /// Runs the equivalent of `zkServer.sh status` for the server configured in `config`, and returns the exit
 /// code.
-pub fn of_server(config: PathBuf) -> i32 {
+pub fn run_for_config(config: PathBuf) -> i32 {
     run(&StatusArgs { config: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }
 
-fn print(report: &Report, json: bool) -> io::Result<()> {
+fn print(report: &EnsembleHealth, json: bool) -> io::Result<()> {
     let mut out = output::stdout();
     if json {
         serde_json::to_writer_pretty(&mut out, report)?;

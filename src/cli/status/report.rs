@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::survey::{CATCH_UP, MemberSource, Sites, Survey, lag};
-use crate::cli::connection::probe::{Probe, Trouble};
+use super::survey::{CATCH_UP, EnsembleSurvey, MemberSource, SiteMembers, lag};
+use crate::cli::connection::probe::{ProbeFailure, ProbeResult};
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::Zxid;
 use crate::zab::Quorum;
@@ -38,7 +38,7 @@ const WARNING: [(&str, &str); 2] = [
 /// The current role of a member, or the reason why it has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Role {
+pub enum MemberRole {
     Leader,
     Follower,
     Observer,
@@ -50,30 +50,30 @@ pub enum Role {
     Unknown,
 }
 
-impl Role {
-    fn of(probe: &Probe) -> Role {
+impl MemberRole {
+    fn of(probe: &ProbeResult) -> MemberRole {
         match (&probe.trouble, probe.mode()) {
-            (Some(Trouble::Unreachable(_)), _) => Role::Unreachable,
-            (Some(Trouble::NotServing), _) => Role::NotServing,
-            (None, "leader") => Role::Leader,
-            (None, "follower") => Role::Follower,
-            (None, "observer") => Role::Observer,
-            (None, "standalone") => Role::Standalone,
-            (None, "read-only") => Role::ReadOnly,
-            (None, _) => Role::Unknown,
+            (Some(ProbeFailure::Unreachable(_)), _) => MemberRole::Unreachable,
+            (Some(ProbeFailure::NotServing), _) => MemberRole::NotServing,
+            (None, "leader") => MemberRole::Leader,
+            (None, "follower") => MemberRole::Follower,
+            (None, "observer") => MemberRole::Observer,
+            (None, "standalone") => MemberRole::Standalone,
+            (None, "read-only") => MemberRole::ReadOnly,
+            (None, _) => MemberRole::Unknown,
         }
     }
 
     pub fn name(self) -> &'static str {
         match self {
-            Role::Leader => "leader",
-            Role::Follower => "follower",
-            Role::Observer => "observer",
-            Role::Standalone => "standalone",
-            Role::ReadOnly => "read-only",
-            Role::NotServing => "not-serving",
-            Role::Unreachable => "unreachable",
-            Role::Unknown => "unknown",
+            MemberRole::Leader => "leader",
+            MemberRole::Follower => "follower",
+            MemberRole::Observer => "observer",
+            MemberRole::Standalone => "standalone",
+            MemberRole::ReadOnly => "read-only",
+            MemberRole::NotServing => "not-serving",
+            MemberRole::Unreachable => "unreachable",
+            MemberRole::Unknown => "unknown",
         }
     }
 }
@@ -81,19 +81,19 @@ impl Role {
 /// The site of a member in an ensemble with two sites.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Site {
+pub enum SiteRole {
     Active,
     Standby,
 }
 
 /// The state of one member, shown as one row of the table.
 #[derive(Debug, Clone, Serialize)]
-pub struct MemberReport {
+pub struct ReportedHealth {
     pub id: u64,
     pub address: Option<String>,
-    pub role: Role,
+    pub role: MemberRole,
     pub voter: bool,
-    pub site: Option<Site>,
+    pub site: Option<SiteRole>,
     pub zxid: Option<String>,
     /// The number of the leader's transactions that the member had still not applied after [`CATCH_UP`].
     pub lag: Option<u64>,
@@ -116,10 +116,10 @@ pub struct NoSuchMember(u64);
 
 /// The state of an ensemble.
 #[derive(Debug, Clone, Serialize)]
-pub struct Report {
+pub struct EnsembleHealth {
     pub healthy: bool,
     pub leader: Option<u64>,
-    pub members: Vec<MemberReport>,
+    pub members: Vec<ReportedHealth>,
     /// Problems of the ensemble as a whole.
     pub problems: Vec<String>,
     /// The members that can be stopped now. This holds for each of them alone, not for several at once.
@@ -128,16 +128,16 @@ pub struct Report {
     pub safe_to_stop: Option<StopVerdict>,
 }
 
-impl Report {
+impl EnsembleHealth {
     /// Evaluates `survey`. If `to_stop` is given, the result includes a verdict on stopping that member.
-    pub fn new(survey: &Survey, to_stop: Option<u64>) -> Result<Report, NoSuchMember> {
+    pub fn new(survey: &EnsembleSurvey, to_stop: Option<u64>) -> Result<EnsembleHealth, NoSuchMember> {
         let assessment = Assessment::new(survey);
         if let Some(id) = to_stop.filter(|id| assessment.members.iter().all(|member| member.id != *id)) {
             return Err(NoSuchMember(id));
         }
         let problems = assessment.problems();
         let ids = assessment.members.iter().map(|member| member.id);
-        Ok(Report {
+        Ok(EnsembleHealth {
             healthy: problems.is_empty()
                 && assessment.members.iter().all(|member| member.problems.is_empty()),
             leader: assessment.leader,
@@ -156,19 +156,19 @@ impl Report {
 }
 
 struct Assessment<'a> {
-    survey: &'a Survey,
+    survey: &'a EnsembleSurvey,
     /// The membership with the current roles, which differ from the configured ones after a site promotion.
     ensemble: Ensemble,
     /// The members of the standby site.
     standby: BTreeSet<u64>,
     leader: Option<u64>,
-    members: Vec<MemberReport>,
+    members: Vec<ReportedHealth>,
 }
 
 impl<'a> Assessment<'a> {
-    fn new(survey: &'a Survey) -> Self {
+    fn new(survey: &'a EnsembleSurvey) -> Self {
         let (ensemble, standby) = current_sites(survey);
-        let leaders = with_role(survey, Role::Leader);
+        let leaders = with_role(survey, MemberRole::Leader);
         // If several members claim to be the leader, none of them is trusted as the reference for the lag.
         let leader = leaders.first().copied().filter(|_| leaders.len() == 1);
         let mut assessment = Assessment { survey, ensemble, standby, leader, members: Vec::new() };
@@ -182,19 +182,19 @@ impl<'a> Assessment<'a> {
         self.ensemble.members.is_empty()
     }
 
-    fn member(&self, id: u64) -> MemberReport {
+    fn member(&self, id: u64) -> ReportedHealth {
         let voter = self.ensemble.members.get(&id).is_none_or(|line| line.role == MemberKind::Participant);
         let site = if self.standby.contains(&id) {
-            Some(Site::Standby)
+            Some(SiteRole::Standby)
         } else {
-            (voter && !self.standby.is_empty()).then_some(Site::Active)
+            (voter && !self.standby.is_empty()).then_some(SiteRole::Active)
         };
         let Some(probe) = self.survey.probes.get(&id) else {
             let problem = format!("its client address is not known; pass --member {id}=HOST:PORT");
-            return MemberReport {
+            return ReportedHealth {
                 id,
                 address: None,
-                role: Role::Unknown,
+                role: MemberRole::Unknown,
                 voter,
                 site,
                 zxid: None,
@@ -209,11 +209,11 @@ impl<'a> Assessment<'a> {
         // If the lag is unknown, for example because there is no leader, the member is not known to be in
         // sync. Warnings are added only afterwards, because they do not affect `in_sync`.
         let in_sync = problems.is_empty() && (lag.is_some() || self.is_standalone());
-        problems.extend(raised(probe, &WARNING));
-        MemberReport {
+        problems.extend(metric_problems(probe, &WARNING));
+        ReportedHealth {
             id,
             address: Some(probe.server.clone()),
-            role: Role::of(probe),
+            role: MemberRole::of(probe),
             voter,
             site,
             zxid: probe.zxid().map(|zxid| zxid.to_string()),
@@ -229,13 +229,13 @@ impl<'a> Assessment<'a> {
     }
 
     /// Returns the reasons why a member cannot be counted towards a quorum.
-    fn disabling_problems(&self, id: u64, voter: bool, probe: &Probe, lag: Option<u64>) -> Vec<String> {
+    fn disabling_problems(&self, id: u64, voter: bool, probe: &ProbeResult, lag: Option<u64>) -> Vec<String> {
         let mut problems = Vec::new();
-        let role = Role::of(probe);
-        let (expected, configured): (&[Role], &str) = match (self.is_standalone(), voter) {
-            (true, _) => (&[Role::Standalone], "a standalone server"),
-            (false, true) => (&[Role::Leader, Role::Follower], "a voter"),
-            (false, false) => (&[Role::Observer], "an observer"),
+        let role = MemberRole::of(probe);
+        let (expected, configured): (&[MemberRole], &str) = match (self.is_standalone(), voter) {
+            (true, _) => (&[MemberRole::Standalone], "a standalone server"),
+            (false, true) => (&[MemberRole::Leader, MemberRole::Follower], "a voter"),
+            (false, false) => (&[MemberRole::Observer], "an observer"),
         };
         if let Some(trouble) = &probe.trouble {
             problems.push(trouble.to_string());
@@ -246,12 +246,15 @@ impl<'a> Assessment<'a> {
             problems.push(format!("its address belongs to member {other}"));
         }
         if let Some(lag @ 1..) = lag {
-            problems.push(format!("is still {lag} transactions behind the leader after {} s", CATCH_UP.as_secs()));
+            problems.push(format!(
+                "is still {lag} transactions behind the leader after {} s",
+                CATCH_UP.as_secs()
+            ));
         }
         if self.leader_zxid().zip(probe.zxid()).is_some_and(|(leader, own)| own.epoch() > leader.epoch()) {
             problems.push("is in a later epoch than the leader".to_owned());
         }
-        problems.extend(raised(probe, &DISABLING));
+        problems.extend(metric_problems(probe, &DISABLING));
         problems
     }
 
@@ -260,7 +263,7 @@ impl<'a> Assessment<'a> {
     }
 
     fn is_quorum(&self, ids: &BTreeSet<u64>) -> bool {
-        Quorum::new(&self.ensemble).holds(&ids.iter().copied().map(server_id).collect())
+        Quorum::new(&self.ensemble).contains_quorum(&ids.iter().copied().map(server_id).collect())
     }
 
     /// Returns whether `ids` includes a majority of the standby site, which is required to promote that site.
@@ -269,23 +272,30 @@ impl<'a> Assessment<'a> {
     }
 
     /// Returns the reason why the responses are not a reliable basis for a decision, if there is one.
-    fn doubt(&self) -> Option<String> {
-        let leaders = with_role(self.survey, Role::Leader);
+    fn reason_for_doubt(&self) -> Option<String> {
+        let leaders = with_role(self.survey, MemberRole::Leader);
         let leader = match leaders.as_slice() {
             [] => return Some("no member reports that it is the leader".to_owned()),
             [leader] => leader,
-            _ => return Some(format!("members {} each report that they are the leader", list(&leaders))),
+            _ => {
+                return Some(format!("members {} each report that they are the leader", format_ids(&leaders)));
+            }
         };
         if let MemberSource::Unconfirmed(why) = &self.survey.source {
-            return Some(format!("the member list in zoo.cfg may be outdated and could not be confirmed: {why}"));
+            return Some(format!(
+                "the member list in zoo.cfg may be outdated and could not be confirmed: {why}"
+            ));
         }
         // Cross-check the followers' own reports against the leader's count, if the leader provides that
         // metric.
-        let followers = self.members.iter().filter(|member| member.in_sync && member.role == Role::Follower);
+        let followers =
+            self.members.iter().filter(|member| member.in_sync && member.role == MemberRole::Follower);
         let followers = followers.count() as u64;
         let confirmed = self.survey.probes[leader].metric("synced_followers")?;
         (confirmed < followers).then(|| {
-            format!("{followers} members report that they are followers, but the leader counts only {confirmed}")
+            format!(
+                "{followers} members report that they are followers, but the leader counts only {confirmed}"
+            )
         })
     }
 
@@ -293,7 +303,7 @@ impl<'a> Assessment<'a> {
         if self.is_standalone() {
             return Vec::new();
         }
-        let mut problems: Vec<String> = self.doubt().into_iter().collect();
+        let mut problems: Vec<String> = self.reason_for_doubt().into_iter().collect();
         let in_sync = self.in_sync();
         if self.leader.is_some() && !self.is_quorum(&in_sync) {
             problems.push("the voters that are known to be in sync are not a quorum".to_owned());
@@ -309,7 +319,7 @@ impl<'a> Assessment<'a> {
         if self.is_standalone() {
             return verdict(false, "it is a standalone server".to_owned());
         }
-        if let Some(doubt) = self.doubt() {
+        if let Some(doubt) = self.reason_for_doubt() {
             return verdict(false, doubt);
         }
         let mut remaining = self.in_sync();
@@ -317,14 +327,21 @@ impl<'a> Assessment<'a> {
         // Standby members do not vote, but their site must keep a majority in sync so that it can still be
         // promoted.
         if self.standby.contains(&id) {
-            let site = list(self.standby.intersection(&remaining));
+            let site = format_ids(self.standby.intersection(&remaining));
             return if self.can_promote(&remaining) {
-                verdict(true, format!("the other standby members that are in sync ({site}) are a majority of their site"))
+                verdict(
+                    true,
+                    format!(
+                        "the other standby members that are in sync ({site}) are a majority of their site"
+                    ),
+                )
             } else {
                 verdict(
                     false,
-                    format!("the other standby members that are in sync ({site}) are not a majority of \
-                         their site"),
+                    format!(
+                        "the other standby members that are in sync ({site}) are not a majority of \
+                         their site"
+                    ),
                 )
             };
         }
@@ -332,7 +349,7 @@ impl<'a> Assessment<'a> {
         if !voters.contains(&id) {
             return verdict(true, "it is an observer".to_owned());
         }
-        let rest = list(voters.intersection(&remaining));
+        let rest = format_ids(voters.intersection(&remaining));
         if !self.is_quorum(&remaining) {
             return verdict(false, format!("the other voters that are in sync ({rest}) are not a quorum"));
         }
@@ -341,24 +358,27 @@ impl<'a> Assessment<'a> {
     }
 }
 
-fn with_role(survey: &Survey, role: Role) -> Vec<u64> {
-    survey.probes.iter().filter(|(_, probe)| Role::of(probe) == role).map(|(id, _)| *id).collect()
+fn with_role(survey: &EnsembleSurvey, role: MemberRole) -> Vec<u64> {
+    survey.probes.iter().filter(|(_, probe)| MemberRole::of(probe) == role).map(|(id, _)| *id).collect()
 }
 
 /// Returns the membership with the current roles, and the members of the standby site.
 ///
 /// A promotion swaps the roles of the two sites without changing `zoo.cfg`. The second site is therefore
 /// considered active if the ensemble lists one of its members as a voter, or if one of them is the leader.
-fn current_sites(survey: &Survey) -> (Ensemble, BTreeSet<u64>) {
+fn current_sites(survey: &EnsembleSurvey) -> (Ensemble, BTreeSet<u64>) {
     let listed = &survey.ensemble;
-    let Some(Sites { first, second }) = &survey.sites else { return (listed.clone(), BTreeSet::new()) };
+    let Some(SiteMembers { first, second }) = &survey.sites else { return (listed.clone(), BTreeSet::new()) };
     let is_promoted =
-        listed.participants().chain(with_role(survey, Role::Leader)).any(|id| second.contains(&id));
+        listed.participants().chain(with_role(survey, MemberRole::Leader)).any(|id| second.contains(&id));
     if is_promoted { (listed.promoted(second), first.clone()) } else { (listed.clone(), second.clone()) }
 }
 
 /// Returns the problem text of each of `metrics` that is above zero in the member's response.
-fn raised<'a>(probe: &'a Probe, metrics: &'a [(&str, &str)]) -> impl Iterator<Item = String> + 'a {
+fn metric_problems<'a>(
+    probe: &'a ProbeResult,
+    metrics: &'a [(&str, &str)],
+) -> impl Iterator<Item = String> + 'a {
     let is_raised = |name: &str| probe.metric(name).is_some_and(|value| value > 0);
     metrics.iter().filter(move |(name, _)| is_raised(name)).map(|(_, problem)| (*problem).to_owned())
 }
@@ -373,7 +393,7 @@ fn short_version(line: &str) -> String {
 }
 
 /// Formats IDs as a comma-separated list, or as "none" if there are none.
-pub fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+pub fn format_ids<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
     let ids: Vec<String> = ids.into_iter().map(u64::to_string).collect();
     if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
 }

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::cli::connection::probe::{Probe, Prober, read_members};
-use crate::cli::connection::{Connection, Transport, identify, join, member_addresses};
+use crate::cli::connection::probe::{ProbeResult, Prober, read_members};
+use crate::cli::connection::{ConnectionConfig, Transport, identify, join, member_addresses};
 use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::quorum::Ensemble;
 use crate::types::Zxid;
@@ -20,7 +20,7 @@ pub const CATCH_UP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The options of a survey, from the command line.
-pub struct Request {
+pub struct SurveyOptions {
     /// The client addresses given with `--member`.
     pub addresses: BTreeMap<u64, HostPort>,
     pub timeout: Duration,
@@ -52,25 +52,25 @@ pub enum MemberSource {
 
 /// The members of the two sites, according to `zoo.cfg`.
 #[derive(Debug, Clone)]
-pub struct Sites {
+pub struct SiteMembers {
     pub first: BTreeSet<u64>,
     pub second: BTreeSet<u64>,
 }
 
 /// The membership of an ensemble and the responses of its members.
 #[derive(Debug, Clone)]
-pub struct Survey {
+pub struct EnsembleSurvey {
     /// The membership. It is empty for a standalone server, whose response is stored under ID 0.
     pub ensemble: Ensemble,
     pub source: MemberSource,
     /// The two sites, or `None` if there is no second site or no `zoo.cfg` was loaded.
-    pub sites: Option<Sites>,
+    pub sites: Option<SiteMembers>,
     /// The responses by member ID. Members whose address is not known have no entry.
-    pub probes: BTreeMap<u64, Probe>,
+    pub probes: BTreeMap<u64, ProbeResult>,
 }
 
 /// Determines the members of the ensemble, queries each of them, and measures their lag.
-pub fn run(connection: &Connection, request: &Request) -> Result<Survey, SurveyError> {
+pub fn run(connection: &ConnectionConfig, request: &SurveyOptions) -> Result<EnsembleSurvey, SurveyError> {
     let named = connection.named_servers()?;
     let given: Vec<HostPort> = named.iter().chain(request.addresses.values()).cloned().collect();
     let transport = connection.transport(&given);
@@ -86,41 +86,46 @@ pub fn run(connection: &Connection, request: &Request) -> Result<Survey, SurveyE
     if first.is_empty() {
         first = ConnectString::parse(&connection.connect_string())?.servers;
     }
-    surveyor.ask(first);
+    surveyor.query(first);
 
     let second = settings.map(|settings| settings.quorum.second_site.clone()).filter(|site| !site.is_empty());
-    let sites = second.map(|second| Sites { first: configured.participants().collect(), second });
+    let sites = second.map(|second| SiteMembers { first: configured.participants().collect(), second });
     if let Some(probe) = surveyor.standalone() {
         let probes = BTreeMap::from([(0, probe.clone())]);
-        return Ok(Survey { ensemble: Ensemble::default(), source: MemberSource::Config, sites, probes });
+        return Ok(EnsembleSurvey {
+            ensemble: Ensemble::default(),
+            source: MemberSource::Config,
+            sites,
+            probes,
+        });
     }
     let (ensemble, source) = surveyor.members(configured)?;
     let addresses = surveyor.addresses(&ensemble);
     ensure_distinct(&addresses)?;
-    surveyor.ask(addresses.values().cloned());
+    surveyor.query(addresses.values().cloned());
     let answer = |(id, address): (&u64, &HostPort)| Some((*id, surveyor.answer(address)?.clone()));
-    let mut probes: BTreeMap<u64, Probe> = addresses.iter().filter_map(answer).collect();
+    let mut probes: BTreeMap<u64, ProbeResult> = addresses.iter().filter_map(answer).collect();
     measure_lag(&surveyor.prober, &addresses, &mut probes);
-    Ok(Survey { ensemble, source, sites, probes })
+    Ok(EnsembleSurvey { ensemble, source, sites, probes })
 }
 
 struct Surveyor<'a> {
-    connection: &'a Connection,
-    request: &'a Request,
+    connection: &'a ConnectionConfig,
+    request: &'a SurveyOptions,
     transport: Transport,
     /// The servers of `--server`.
     named: Vec<HostPort>,
     prober: Prober,
-    answers: Vec<(HostPort, Probe)>,
+    answers: Vec<(HostPort, ProbeResult)>,
 }
 
 impl Surveyor<'_> {
-    fn answer(&self, address: &HostPort) -> Option<&Probe> {
+    fn answer(&self, address: &HostPort) -> Option<&ProbeResult> {
         self.answers.iter().find(|(asked, _)| asked == address).map(|(_, probe)| probe)
     }
 
     /// Queries those of `addresses` that have not been queried yet.
-    fn ask(&mut self, addresses: impl IntoIterator<Item = HostPort>) {
+    fn query(&mut self, addresses: impl IntoIterator<Item = HostPort>) {
         let mut new = Vec::new();
         for address in addresses {
             if self.answer(&address).is_none() && !new.contains(&address) {
@@ -138,7 +143,8 @@ impl Surveyor<'_> {
         let usual_port = self.named.first().map(|server| server.port).filter(|_| settings.is_none());
         let mut addresses = member_addresses(ensemble, settings, self.transport, usual_port);
         for address in &self.named {
-            let id = self.answer(address).and_then(Probe::server_id).or_else(|| identify(ensemble, address));
+            let id =
+                self.answer(address).and_then(ProbeResult::server_id).or_else(|| identify(ensemble, address));
             addresses.extend(id.map(|id| (id, address.clone())));
         }
         addresses.extend(self.request.addresses.clone());
@@ -147,7 +153,7 @@ impl Surveyor<'_> {
     }
 
     /// Returns the response of the first server if that server is standalone.
-    fn standalone(&self) -> Option<&Probe> {
+    fn standalone(&self) -> Option<&ProbeResult> {
         let (_, probe) = self.answers.first()?;
         let is_standalone = match self.connection.settings() {
             Some(settings) => !settings.quorum.is_distributed(),
@@ -182,7 +188,8 @@ impl Surveyor<'_> {
         let serving = self.answers.iter().filter(|(_, probe)| probe.trouble.is_none());
         let serving: Vec<HostPort> = serving.map(|(address, _)| address.clone()).collect();
         if serving.is_empty() {
-            let describe = |probe: &Probe| Some(format!("{} {}", probe.server, probe.trouble.as_ref()?));
+            let describe =
+                |probe: &ProbeResult| Some(format!("{} {}", probe.server, probe.trouble.as_ref()?));
             return Err(self.answers.iter().find_map(|(_, probe)| describe(probe)).unwrap_or_default());
         }
         let ensemble = read_members(self.connection, &join(&serving))?;
@@ -212,8 +219,12 @@ pub fn lag(leader: Zxid, member: Zxid) -> u64 {
 
 /// Reads the leader's current zxid, then polls the members that are behind it until they have reached it or
 /// [`CATCH_UP`] has elapsed. A single sample would show every member of a busy ensemble as lagging.
-fn measure_lag(prober: &Prober, addresses: &BTreeMap<u64, HostPort>, probes: &mut BTreeMap<u64, Probe>) {
-    let refresh = |ids: &[u64], probes: &mut BTreeMap<u64, Probe>| {
+fn measure_lag(
+    prober: &Prober,
+    addresses: &BTreeMap<u64, HostPort>,
+    probes: &mut BTreeMap<u64, ProbeResult>,
+) {
+    let refresh = |ids: &[u64], probes: &mut BTreeMap<u64, ProbeResult>| {
         let servers: Vec<HostPort> = ids.iter().map(|id| addresses[id].clone()).collect();
         for (id, fresh) in ids.iter().zip(prober.roles(&servers)) {
             probes.entry(*id).and_modify(|probe| {
@@ -227,7 +238,7 @@ fn measure_lag(prober: &Prober, addresses: &BTreeMap<u64, HostPort>, probes: &mu
     let Some(target) = probes[&leader].zxid() else { return };
     let deadline = Instant::now() + CATCH_UP;
     loop {
-        let is_behind = |probe: &Probe| probe.zxid().is_some_and(|zxid| lag(target, zxid) > 0);
+        let is_behind = |probe: &ProbeResult| probe.zxid().is_some_and(|zxid| lag(target, zxid) > 0);
         let behind: Vec<u64> =
             probes.iter().filter(|(_, probe)| is_behind(probe)).map(|(id, _)| *id).collect();
         // Check the deadline before polling, so that the last sample is taken after the full waiting time.

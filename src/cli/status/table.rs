@@ -2,11 +2,11 @@
 
 use std::io::{self, Write};
 
-use super::report::{MemberReport, Report, Site, list};
+use super::report::{EnsembleHealth, ReportedHealth, SiteRole, format_ids};
 
 const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
 
-pub fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
+pub fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<()> {
     let rows: Vec<[String; 7]> =
         std::iter::once(HEADER.map(str::to_owned)).chain(report.members.iter().map(cells)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -31,15 +31,15 @@ pub fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
             let safe = if verdict.safe { "safe" } else { "NOT safe" };
             writeln!(out, "It is {safe} to stop member {}: {}.", verdict.id, verdict.reason)
         }
-        None => writeln!(out, "Safe to stop, one at a time: {}.", list(&report.can_stop)),
+        None => writeln!(out, "Safe to stop, one at a time: {}.", format_ids(&report.can_stop)),
     }
 }
 
-fn cells(member: &MemberReport) -> [String; 7] {
+fn cells(member: &ReportedHealth) -> [String; 7] {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let site = match member.site {
-        Some(Site::Active) => "active",
-        Some(Site::Standby) => "standby",
+        Some(SiteRole::Active) => "active",
+        Some(SiteRole::Standby) => "standby",
         None => "-",
     };
     [

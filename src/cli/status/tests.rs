@@ -1,9 +1,9 @@
 //! Tests of how `status --ensemble` evaluates given responses from the members.
 
-use super::report::{Report, Site};
-use super::survey::{MemberSource, Sites, Survey};
+use super::report::{EnsembleHealth, SiteRole};
+use super::survey::{EnsembleSurvey, MemberSource, SiteMembers};
 use super::table;
-use crate::cli::connection::probe::{Probe, Trouble, parse_members};
+use crate::cli::connection::probe::{ProbeFailure, ProbeResult, parse_members};
 use crate::client::pairs;
 
 const LEADER_ZXID: &str = "0x200000009";
@@ -11,13 +11,13 @@ const LEADER_ZXID: &str = "0x200000009";
 /// Builds a survey with one member for each letter of `members`: leader (`L`), follower (`F`), observer
 /// (`O`), lagging follower (`f`), lagging observer (`o`), unreachable voter (`x`) or unreachable observer
 /// (`y`). `more` holds additional configuration lines.
-fn survey(members: &str, more: &str) -> Survey {
+fn survey(members: &str, more: &str) -> EnsembleSurvey {
     let mut lines = String::new();
     let mut probes = std::collections::BTreeMap::new();
     for (id, letter) in (1u64..).zip(members.chars()) {
         let kind = if "Ooy".contains(letter) { "observer" } else { "participant" };
         lines += &format!("server.{id}=zk{id}:2888:3888:{kind}\n");
-        let mut probe = Probe { server: format!("zk{id}:2281"), ..Probe::default() };
+        let mut probe = ProbeResult { server: format!("zk{id}:2281"), ..ProbeResult::default() };
         let mode = match letter {
             'L' => "leader",
             'F' | 'f' => "follower",
@@ -25,14 +25,14 @@ fn survey(members: &str, more: &str) -> Survey {
         };
         let zxid = if letter.is_uppercase() { LEADER_ZXID } else { "0x200000002" };
         if "xy".contains(letter) {
-            probe.trouble = Some(Trouble::Unreachable("timed out".to_owned()));
+            probe.trouble = Some(ProbeFailure::Unreachable("timed out".to_owned()));
         } else {
             let version = "3.9.5-oxkeeper-0.1.0-abc, built on 2026-11-20";
             probe.srvr = pairs(&format!("Zookeeper version: {version}\nMode: {mode}\nZxid: {zxid}"), ": ");
         }
         probes.insert(id, probe);
     }
-    Survey {
+    EnsembleSurvey {
         ensemble: parse_members(&(lines + more)).unwrap(),
         source: MemberSource::Config,
         sites: None,
@@ -40,11 +40,11 @@ fn survey(members: &str, more: &str) -> Survey {
     }
 }
 
-fn report(survey: &Survey) -> Report {
-    Report::new(survey, None).unwrap()
+fn report(survey: &EnsembleSurvey) -> EnsembleHealth {
+    EnsembleHealth::new(survey, None).unwrap()
 }
 
-fn set(survey: &mut Survey, id: u64, key: &str, value: &str) {
+fn set(survey: &mut EnsembleSurvey, id: u64, key: &str, value: &str) {
     let probe = survey.probes.get_mut(&id).unwrap();
     let lines = match key {
         "serverId" => &mut probe.conf,
@@ -84,16 +84,19 @@ fn weights_and_groups_decide() {
 
 #[test]
 fn the_standby_site_keeps_its_majority() {
-    let sites = Sites { first: [1, 2, 3].into(), second: [4, 5, 6].into() };
-    let lagging = Survey { sites: Some(sites.clone()), ..survey("LFFOOo", "") };
+    let sites = SiteMembers { first: [1, 2, 3].into(), second: [4, 5, 6].into() };
+    let lagging = EnsembleSurvey { sites: Some(sites.clone()), ..survey("LFFOOo", "") };
     assert_eq!(report(&lagging).can_stop, [1, 2, 3, 6]);
 
     // After a promotion zoo.cfg still lists the first site as the voters.
-    let mut promoted = Survey { sites: Some(sites), ..survey("OOOLFx", "") };
+    let mut promoted = EnsembleSurvey { sites: Some(sites), ..survey("OOOLFx", "") };
     promoted.ensemble = lagging.ensemble;
     let report = report(&promoted);
     assert_eq!(report.can_stop, [1, 2, 3, 6]);
-    assert_eq!([report.members[0].site, report.members[3].site], [Some(Site::Standby), Some(Site::Active)]);
+    assert_eq!(
+        [report.members[0].site, report.members[3].site],
+        [Some(SiteRole::Standby), Some(SiteRole::Active)]
+    );
     assert!(report.members[..5].iter().all(|member| member.problems.is_empty()), "{report:?}");
 }
 
@@ -125,14 +128,14 @@ fn doubt_counts_against_stopping() {
     assert_eq!(report(&survey).can_stop, [3]);
     survey.source = MemberSource::Unconfirmed("no session".to_owned());
     assert!(report(&survey).can_stop.is_empty());
-    assert!(Report::new(&survey, Some(4)).is_err());
+    assert!(EnsembleHealth::new(&survey, Some(4)).is_err());
 }
 
 #[test]
 fn the_table_shows_members_problems_and_the_verdict() {
     let mut survey = survey("LFx", "");
     set(&mut survey, 2, "Zookeeper version", "3.8.6-1a2b, built on 2025-01-01");
-    let report = Report::new(&survey, Some(2)).unwrap();
+    let report = EnsembleHealth::new(&survey, Some(2)).unwrap();
     let mut out = Vec::new();
     table::print(&report, &mut out).unwrap();
     let expected = "\
@@ -147,5 +150,5 @@ It is NOT safe to stop member 2: the other voters that are in sync (1) are not a
 ";
     assert_eq!(String::from_utf8(out).unwrap(), expected);
     assert_eq!(report.exit_code(), 1);
-    assert_eq!(Report::new(&survey, Some(3)).unwrap().exit_code(), 0);
+    assert_eq!(EnsembleHealth::new(&survey, Some(3)).unwrap().exit_code(), 0);
 }

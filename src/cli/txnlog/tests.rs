@@ -4,7 +4,7 @@ use super::*;
 use std::fs;
 
 /// Copies a ZooKeeper 3.9.5 log with several transactions into `dir`, and returns the path of the copy.
-fn javas(dir: &Path) -> PathBuf {
+fn copy_zookeeper_log(dir: &Path) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk");
     let mut logs: Vec<PathBuf> = fs::read_dir(root)
         .unwrap()
@@ -19,15 +19,15 @@ fn javas(dir: &Path) -> PathBuf {
     path
 }
 
-fn flags(words: &[&str]) -> Flags {
-    Flags::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>()).unwrap()
+fn flags(words: &[&str]) -> TxnlogOptions {
+    TxnlogOptions::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>()).unwrap()
 }
 
-fn dumped(path: &Path, words: &[&str], answers: &str) -> (Result<(), Stop>, String) {
+fn run_dump(path: &Path, words: &[&str], answers: &str) -> (Result<(), EarlyExit>, String) {
     let mut out = Vec::new();
     let done = dump(
         path,
-        &Flags { destination: Destination::Program, ..flags(words) },
+        &TxnlogOptions { destination: Destination::Program, ..flags(words) },
         &mut answers.as_bytes(),
         &mut out,
     );
@@ -35,25 +35,25 @@ fn dumped(path: &Path, words: &[&str], answers: &str) -> (Result<(), Stop>, Stri
 }
 
 /// Returns the offset of the second record, which starts with its checksum.
-fn second(bytes: &[u8]) -> usize {
+fn second_record_offset(bytes: &[u8]) -> usize {
     let len = u32::from_be_bytes(bytes[HEADER + 8..HEADER + 12].try_into().unwrap()) as usize;
     HEADER + 12 + len + 1
 }
 
 #[test]
-fn a_broken_checksum_is_shown_repaired_and_left_as_the_answers_say() {
+fn a_bad_checksum_is_reported_and_repaired_only_if_confirmed() {
     let dir = tempfile::tempdir().unwrap();
-    let path = javas(dir.path());
+    let path = copy_zookeeper_log(dir.path());
     let good = fs::read(&path).unwrap();
-    let (done, whole) = dumped(&path, &[], "");
+    let (done, whole) = run_dump(&path, &[], "");
     assert_eq!(done, Ok(()));
     assert!(whole.starts_with("ZooKeeper Transactional Log File with dbid 0 txnlog format version 2\n"));
     assert!(whole.contains("EOF reached after "), "{whole}");
 
     let mut broken = good.clone();
-    broken[second(&good) + 7] ^= 1;
+    broken[second_record_offset(&good) + 7] ^= 1;
     fs::write(&path, &broken).unwrap();
-    let (done, shown) = dumped(&path, &["-d"], "");
+    let (done, shown) = run_dump(&path, &["-d"], "");
     assert_eq!((done, shown.matches("CRC ERROR - ").count()), (Ok(()), 1));
 
     let fixed = dir.path().join("log.1.fixed");
@@ -63,7 +63,7 @@ fn a_broken_checksum_is_shown_repaired_and_left_as_the_answers_say() {
         (&["-ry"], "", true),
         (&["--recover", "--yes", "--verbose"], "", true),
     ] {
-        let (done, said) = dumped(&path, words, answers);
+        let (done, said) = run_dump(&path, words, answers);
         assert_eq!(done, Ok(()), "{said}");
         let count = u8::from(repaired);
         assert!(said.contains(&format!("has been written with {count} fixed CRC error(s)")), "{said}");
@@ -72,23 +72,26 @@ fn a_broken_checksum_is_shown_repaired_and_left_as_the_answers_say() {
         assert_eq!(made[..], expected[..made.len()], "{words:?}");
         fs::remove_file(&fixed).unwrap();
     }
-    let (done, _) = dumped(&path, &["-r"], "abort\n");
+    let (done, _) = run_dump(&path, &["-r"], "abort\n");
     assert_eq!(done, Err((0, "Recovery aborted.".to_owned())));
-    let (done, _) = dumped(&path, &["-r"], "");
-    assert!(done.unwrap_err().1.contains("already exists"), "an existing output file must not be overwritten");
+    let (done, _) = run_dump(&path, &["-r"], "");
+    assert!(
+        done.unwrap_err().1.contains("already exists"),
+        "an existing output file must not be overwritten"
+    );
 }
 
 #[test]
-fn a_copy_ends_at_the_zxid() {
+fn a_chopped_log_ends_at_the_given_zxid() {
     let dir = tempfile::tempdir().unwrap();
-    let path = javas(dir.path());
-    let mut log = Log::open(&path).unwrap();
+    let path = copy_zookeeper_log(dir.path());
+    let mut log = RawLogReader::open(&path).unwrap();
     let first = txn::decode(&log.next().unwrap().unwrap().bytes).unwrap().header.zxid.0;
     let mut out = Vec::new();
     assert_eq!(chop(&path, first, &mut out), Ok(true));
     let made = fs::read(dir.path().join(format!("log.1.chopped{first}"))).unwrap();
     let good = fs::read(&path).unwrap();
-    assert_eq!(made, good[..second(&good)]);
+    assert_eq!(made, good[..second_record_offset(&good)]);
     let text = String::from_utf8(out).unwrap();
     assert!(text.contains(&format!("Chopping at {first:x} new log has 1 records")), "{text}");
     // A zxid after the end or before the start of the log is rejected, and no output file remains.
@@ -102,12 +105,13 @@ fn a_copy_ends_at_the_zxid() {
 }
 
 #[test]
-fn flags_are_the_toolkits() {
+fn flags_match_txn_log_toolkit() {
     let all = flags(&["-rvy", "log", "-z", "0x1f", "--chop"]);
     assert!(all.recover && all.verbose && all.yes && all.chop);
     assert_eq!((all.zxid, all.files), (Some(31), vec![PathBuf::from("log")]));
-    let parse = |words: &[&str]| Flags::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>());
+    let parse =
+        |words: &[&str]| TxnlogOptions::parse(&words.iter().map(|w| (*w).to_owned()).collect::<Vec<_>>());
     assert_eq!(parse(&["-x", "log"]), Err("Unrecognized option: -x".to_owned()));
     assert_eq!(parse(&["--zxid"]), Err("Missing argument for option: z".to_owned()));
-    assert!(Log::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == FAILED));
+    assert!(RawLogReader::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == FAILED));
 }

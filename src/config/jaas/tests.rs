@@ -48,7 +48,7 @@ fn a_keytab_without_a_name_is_the_default_one() {
 }
 
 #[test]
-fn kafkas_modules_with_names_and_passwords_are_digest_ones() {
+fn kafka_password_modules_count_as_digest_modules() {
     for class in ["plain.PlainLoginModule", "scram.ScramLoginModule"] {
         let text = format!(
             "Server {{ org.apache.kafka.common.security.{class} required
@@ -56,7 +56,7 @@ fn kafkas_modules_with_names_and_passwords_are_digest_ones() {
         );
         let jaas = read(&text).unwrap();
         let module = &jaas.sections[0].modules[0];
-        assert_eq!(module.module(), Module::Digest);
+        assert_eq!(module.kind(), LoginModuleKind::Digest);
         assert_eq!(module.digest_users().map(|(name, _)| name).collect::<Vec<_>>(), ["admin", "kafka"]);
         assert_eq!(module.digest_login().map(|(name, _)| name), Some("admin"));
     }
@@ -81,7 +81,7 @@ fn digest_sections_have_users_or_a_login() {
 
 #[test]
 fn an_error_names_its_line_and_what_was_expected() {
-    let error = |text: &str| read(text).map_err(|e| (e.line, e.what)).unwrap_err();
+    let error = |text: &str| read(text).map_err(|e| (e.line, e.expected)).unwrap_err();
     assert_eq!(error("A {\n x.Y required\n a=1\n}"), (4, "an option or ;".to_owned()));
     assert_eq!(error("A {\n x.Y needed;\n};").0, 2);
     assert_eq!(error("A {\n x.Y required a=\"1\n\"; };").0, 2);
@@ -106,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn options_come_back(options in proptest::collection::btree_map("[a-zA-Z_]{1,8}", "[^\"\\\\$\\n]{0,12}", 0..6)) {
+    fn options_round_trip(options in proptest::collection::btree_map("[a-zA-Z_]{1,8}", "[^\"\\\\$\\n]{0,12}", 0..6)) {
         let list: String = options.iter().map(|(k, v)| format!(" {k}=\"{v}\"")).collect();
         let jaas = read(&format!("S {{ m.M optional{list}; }};")).unwrap();
         let read = &jaas.sections[0].modules[0].options;

@@ -3,7 +3,7 @@
 use super::row::*;
 
 /// The classes that `authProvider.N` accepts, which correspond to the built-in schemes.
-const PROVIDERS: Kind = Kind::Class {
+const PROVIDERS: ConfigValueKind = ConfigValueKind::Class {
     known: &[
         "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",
         "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider",
@@ -18,13 +18,13 @@ table! {
     Area::Acl => {
         "skipACL" "zookeeper.skipACL" YES_NO, "no" "" WORKS, "With `yes`, ACLs are not checked and every client can do everything.";
         "enforceQuota" "zookeeper.enforceQuota" BOOL, "false" "" WORKS, "Reject writes that would exceed a hard quota. With false, quotas are not checked.";
-        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" Status::NotImplemented("the leader checks the ACLs of every write"), "Check ACLs on the server that the client is connected to, before a write is forwarded to \
+        "enableEagerACLCheck" "zookeeper.enableEagerACLCheck" BOOL, "false" "" KeySupport::NotImplemented("the leader checks the ACLs of every write"), "Check ACLs on the server that the client is connected to, before a write is forwarded to \
              the leader.";
         "DigestAuthenticationProvider.enabled" "zookeeper.DigestAuthenticationProvider.enabled" BOOL, "true" "" WORKS, "Enable the digest authentication scheme.";
         "DigestAuthenticationProvider.superDigest" "zookeeper.DigestAuthenticationProvider.superDigest" SECRET, "" "" WORKS, "The digest identity of the super user, as `user:base64`.";
-        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" Kind::Digest, "SHA1" "" WORKS, "Hash algorithm of the digest scheme. It must be the same on all servers. Case is ignored, \
+        "DigestAuthenticationProvider.digestAlg" "zookeeper.DigestAuthenticationProvider.digestAlg" ConfigValueKind::Digest, "SHA1" "" WORKS, "Hash algorithm of the digest scheme. It must be the same on all servers. Case is ignored, \
              and the JDK's aliases (SHA1, SHA256, object identifiers) are accepted.";
-        "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" none("the client address of an admin request is always taken from the socket, never from an HTTP \
+        "IPAuthenticationProvider.usexforwardedfor" "zookeeper.IPAuthenticationProvider.usexforwardedfor" BOOL, "false" "" no_effect("the client address of an admin request is always taken from the socket, never from an HTTP \
              header"), "Take the client address of an admin request from the X-Forwarded-For header.";
         "X509AuthenticationProvider.superUser" "zookeeper.X509AuthenticationProvider.superUser" TEXT, "" "" WORKS, "A client whose certificate has this X.500 name is the super user.";
         "letAnySaslUserDoX" "zookeeper.letAnySaslUserDoX" TEXT, "" "" WORKS, "ACL entries with this id match every SASL-authenticated user. Not allowed when SASL \
@@ -50,7 +50,7 @@ table! {
         "sasl.serverconfig" "zookeeper.sasl.serverconfig" TEXT, "Server" "" WORKS, "Name of the JAAS section that the server uses to authenticate clients.";
         "kerberos.removeHostFromPrincipal" "zookeeper.kerberos.removeHostFromPrincipal" BOOL, "false" "" WORKS, "Remove the /host part of a principal when deriving its SASL id.";
         "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Remove the @REALM part of a principal when deriving its SASL id.";
-        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" Status::NotImplemented("the interval between attempts is not configurable"), "Minimum time between two attempts to authenticate to the KDC.";
+        "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" KeySupport::NotImplemented("the interval between attempts is not configurable"), "Minimum time between two attempts to authenticate to the KDC.";
         "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules that map a Kerberos principal to a short name, in the syntax used by MIT Kerberos \
              and Hadoop. A principal that matches no rule keeps its full name.";
         "kerberos.keytab" "zookeeper.kerberos.keytab" PATH, "" "" WORKS, "The server's Kerberos keytab, as an alternative to a JAAS file. It is read each time a \
@@ -71,7 +71,7 @@ table! {
              security.auth_to_local applies only to the default realm and to realms that a rule names \
              explicitly, and all other principals keep their full names.";
         "requireKerberosConfig" "zookeeper.requireKerberosConfig" BOOL, "false" "" WORKS, "Fail if no default Kerberos realm is configured.";
-        "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" none("Oxkeeper renews tickets itself and runs no external command"), "Command that ZooKeeper runs to renew a ticket cache.";
+        "kinit" "zookeeper.kinit" PATH, "/usr/bin/kinit" "" no_effect("Oxkeeper renews tickets itself and runs no external command"), "Command that ZooKeeper runs to renew a ticket cache.";
         "" "java.security.auth.login.config" PATH, "" "" WORKS, "Path of the JAAS file. ZooKeeper reads this only as a -D flag, but Oxkeeper also accepts \
              it in zoo.cfg.";
         "" "java.security.krb5.conf" PATH, "= the system's krb5.conf" "" WORKS, "Path of the Kerberos configuration file.";

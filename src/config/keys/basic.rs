@@ -2,7 +2,8 @@
 
 use super::row::*;
 
-const WATCHES: Status = none("Oxkeeper has a single watch manager, which needs no background cleanup");
+const WATCHES: KeySupport =
+    no_effect("Oxkeeper has a single watch manager, which needs no background cleanup");
 
 table! {
     Area::Basic => {

@@ -24,7 +24,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-pub use vocabulary::{Area, Kind, Status};
+pub use vocabulary::{Area, ConfigValueKind, KeySupport};
 
 /// One entry of the key table.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -35,7 +35,7 @@ pub struct Key {
     /// The Java system property, or empty if there is none. `env:X` denotes the environment variable `X`.
     pub property: &'static str,
     /// The values that the key accepts.
-    pub kind: Kind,
+    pub kind: ConfigValueKind,
     /// The default value, or empty if there is none. `= ...` is a description in words rather than a value.
     pub default: &'static str,
     /// The unit of the value, or empty if it has none.
@@ -43,7 +43,7 @@ pub struct Key {
     /// The section of the documentation that lists the key.
     pub area: Area,
     /// How far Oxkeeper supports the key.
-    pub status: Status,
+    pub status: KeySupport,
     /// The description shown to operators.
     pub doc: &'static str,
 }
@@ -67,11 +67,11 @@ impl Key {
 
     /// Returns `value` in a form that is safe to print. A secret, or the password hash in an identity, is
     /// replaced by `***`.
-    pub fn shown<'a>(&self, value: &'a str) -> Cow<'a, str> {
+    pub fn masked<'a>(&self, value: &'a str) -> Cow<'a, str> {
         let holds_identity =
             self.family().is_some_and(|family| family == "limit." || family.starts_with("admin.auth."));
         match self.kind {
-            Kind::Secret => "***".into(),
+            ConfigValueKind::Secret => "***".into(),
             _ if holds_identity => super::identity::without_hash(value),
             _ => value.into(),
         }
@@ -79,7 +79,7 @@ impl Key {
 
     /// Returns whether this entry describes an environment variable.
     pub fn is_environment(&self) -> bool {
-        self.kind == Kind::Environment
+        self.kind == ConfigValueKind::Environment
     }
 }
 
@@ -101,7 +101,7 @@ pub fn all() -> impl Iterator<Item = &'static Key> {
 }
 
 /// Lookup tables for the entries. Loading a configuration looks up each key several times.
-struct Index {
+struct KeyTableIndex {
     ids: HashMap<&'static str, &'static Key>,
     names: HashMap<&'static str, &'static Key>,
     properties: HashMap<&'static str, &'static Key>,
@@ -111,8 +111,8 @@ struct Index {
     property_families: Vec<(&'static str, &'static Key)>,
 }
 
-static INDEX: LazyLock<Index> = LazyLock::new(|| {
-    let mut index = Index {
+static INDEX: LazyLock<KeyTableIndex> = LazyLock::new(|| {
+    let mut index = KeyTableIndex {
         ids: HashMap::new(),
         names: HashMap::new(),
         properties: HashMap::new(),
@@ -212,51 +212,51 @@ use table;
 
 /// Shorthands for writing table entries.
 mod row {
-    pub(super) use super::{Area, Key, Kind, Status, table};
+    pub(super) use super::{Area, ConfigValueKind, Key, KeySupport, table};
 
-    pub(super) const BOOL: Kind = Kind::Bool;
-    pub(super) const TEXT: Kind = Kind::Text;
-    pub(super) const PATH: Kind = Kind::Path;
-    pub(super) const HOST: Kind = Kind::Host;
-    pub(super) const LIST: Kind = Kind::List;
-    pub(super) const SECRET: Kind = Kind::Secret;
-    pub(super) const ENV: Kind = Kind::Environment;
-    pub(super) const PORT: Kind = int(0, 65_535);
-    pub(super) const ANY_INT: Kind = int(i32::MIN as i64, INT_MAX);
+    pub(super) const BOOL: ConfigValueKind = ConfigValueKind::Bool;
+    pub(super) const TEXT: ConfigValueKind = ConfigValueKind::Text;
+    pub(super) const PATH: ConfigValueKind = ConfigValueKind::Path;
+    pub(super) const HOST: ConfigValueKind = ConfigValueKind::Host;
+    pub(super) const LIST: ConfigValueKind = ConfigValueKind::List;
+    pub(super) const SECRET: ConfigValueKind = ConfigValueKind::Secret;
+    pub(super) const ENV: ConfigValueKind = ConfigValueKind::Environment;
+    pub(super) const PORT: ConfigValueKind = int(0, 65_535);
+    pub(super) const ANY_INT: ConfigValueKind = int(i32::MIN as i64, INT_MAX);
     pub(super) const INT_MAX: i64 = i32::MAX as i64;
-    pub(super) const YES_NO: Kind = Kind::Word { of: &["yes", "no"], exact: true };
+    pub(super) const YES_NO: ConfigValueKind = ConfigValueKind::Word { of: &["yes", "no"], exact: true };
 
-    pub(super) const WORKS: Status = Status::Works;
+    pub(super) const WORKS: KeySupport = KeySupport::Works;
 
-    pub(super) const fn int(min: i64, max: i64) -> Kind {
-        Kind::Int { min, max, raise: None }
+    pub(super) const fn int(min: i64, max: i64) -> ConfigValueKind {
+        ConfigValueKind::Int { min, max, raise: None }
     }
 
     /// An integer from `min` to the maximum of a Java `int`.
-    pub(super) const fn from(min: i64) -> Kind {
+    pub(super) const fn from(min: i64) -> ConfigValueKind {
         int(min, INT_MAX)
     }
 
     /// An integer from `min` to the maximum of a Java `long`.
-    pub(super) const fn long(min: i64) -> Kind {
+    pub(super) const fn long(min: i64) -> ConfigValueKind {
         int(min, i64::MAX)
     }
 
     /// Any Java `int`. Values below `to` are raised to `to` with a warning.
-    pub(super) const fn raised(to: i64) -> Kind {
-        Kind::Int { min: i32::MIN as i64, max: INT_MAX, raise: Some(to) }
+    pub(super) const fn raised(to: i64) -> ConfigValueKind {
+        ConfigValueKind::Int { min: i32::MIN as i64, max: INT_MAX, raise: Some(to) }
     }
 
-    pub(super) const fn none(why: &'static str) -> Status {
-        Status::NoMeaning(why)
+    pub(super) const fn no_effect(why: &'static str) -> KeySupport {
+        KeySupport::NoMeaning(why)
     }
 
-    pub(super) const fn word(of: &'static [&'static str]) -> Kind {
-        Kind::Word { of, exact: false }
+    pub(super) const fn word(of: &'static [&'static str]) -> ConfigValueKind {
+        ConfigValueKind::Word { of, exact: false }
     }
 
-    pub(super) const fn class(known: &'static [&'static str]) -> Kind {
-        Kind::Class { known, strict: true }
+    pub(super) const fn class(known: &'static [&'static str]) -> ConfigValueKind {
+        ConfigValueKind::Class { known, strict: true }
     }
 }
 
@@ -288,7 +288,7 @@ mod tests {
             assert!(seen.insert((key.name, key.property)), "{} twice", key.id());
             assert!(key.doc.ends_with('.') && key.doc.len() > 10, "{}", key.id());
             assert!(!key.id().is_empty());
-            if let Status::NoMeaning(why) | Status::Refused(why) = key.status {
+            if let KeySupport::NoMeaning(why) | KeySupport::Refused(why) = key.status {
                 assert!(why.len() > 10, "{}", key.id());
             }
         }
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn documented_aliases_are_no_keys_but_point_to_some() {
+    fn documented_aliases_are_not_keys_but_map_to_keys() {
         for (alias, key) in DOCUMENTED_ALIASES {
             assert!(by_name(alias).is_none(), "{alias}");
             assert!(by_name(key).is_some(), "{key}");

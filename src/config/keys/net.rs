@@ -2,8 +2,10 @@
 
 use super::row::*;
 
-const THREADS: Status = none("connections run as tasks on a shared thread pool that is sized automatically");
-const CACHE: Status = none("replies are encoded directly from the data tree, so there is no response cache");
+const THREADS: KeySupport =
+    no_effect("connections run as tasks on a shared thread pool that is sized automatically");
+const CACHE: KeySupport =
+    no_effect("replies are encoded directly from the data tree, so there is no response cache");
 
 table! {
     Area::ClientNet => {
@@ -15,15 +17,15 @@ table! {
              server is started without a configuration file, the default is 0.";
         "maxCnxns" "zookeeper.maxCnxns" ANY_INT, "0" "connections" WORKS, "Maximum total number of connections per listener. 0 or less means unlimited.";
         "clientTcpKeepAlive" "zookeeper.clientTcpKeepAlive" BOOL, "false" "" WORKS, "Enable TCP keepalive on client connections.";
-        "serverCnxnFactory" "zookeeper.serverCnxnFactory" class(&["org.apache.zookeeper.server.NIOServerCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"]), "org.apache.zookeeper.server.NIOServerCnxnFactory" "" none("a single network layer handles both plaintext and TLS connections"), "Selects ZooKeeper's network layer. In Oxkeeper both names select the built-in one.";
+        "serverCnxnFactory" "zookeeper.serverCnxnFactory" class(&["org.apache.zookeeper.server.NIOServerCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"]), "org.apache.zookeeper.server.NIOServerCnxnFactory" "" no_effect("a single network layer handles both plaintext and TLS connections"), "Selects ZooKeeper's network layer. In Oxkeeper both names select the built-in one.";
         "nio.sessionlessCnxnTimeout" "zookeeper.nio.sessionlessCnxnTimeout" from(1), "10000" "ms" WORKS, "A connection without a session is closed once it has been idle for between one and two \
              times this value.";
         "nio.numSelectorThreads" "zookeeper.nio.numSelectorThreads" from(1), "= depends on the number of cores" "threads" THREADS, "Number of selector threads in ZooKeeper's NIO layer.";
         "nio.numWorkerThreads" "zookeeper.nio.numWorkerThreads" from(0), "= twice the number of cores" "threads" THREADS, "Number of worker threads in ZooKeeper's NIO layer.";
         "nio.directBufferBytes" "zookeeper.nio.directBufferBytes" from(0), "65536" "bytes" THREADS, "Size of the write buffer of each NIO worker thread in ZooKeeper.";
         "nio.shutdownTimeout" "zookeeper.nio.shutdownTimeout" long(0), "5000" "ms" THREADS, "How long ZooKeeper waits for its NIO worker threads at shutdown.";
-        "netty.advancedFlowControl.enabled" "zookeeper.netty.advancedFlowControl.enabled" BOOL, "false" "" none("flow control is always on, so a connection is read only when its requests can be accepted"), "Enable manual flow control in ZooKeeper's Netty layer.";
-        "intBufferStartingSizeBytes" "zookeeper.intBufferStartingSizeBytes" from(32), "1024" "bytes" none("replies are built in reusable buffers"), "Initial size of a reply buffer.";
+        "netty.advancedFlowControl.enabled" "zookeeper.netty.advancedFlowControl.enabled" BOOL, "false" "" no_effect("flow control is always on, so a connection is read only when its requests can be accepted"), "Enable manual flow control in ZooKeeper's Netty layer.";
+        "intBufferStartingSizeBytes" "zookeeper.intBufferStartingSizeBytes" from(32), "1024" "bytes" no_effect("replies are built in reusable buffers"), "Initial size of a reply buffer.";
         "maxResponseCacheSize" "zookeeper.maxResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getData replies.";
         "maxGetChildrenResponseCacheSize" "zookeeper.maxGetChildrenResponseCacheSize" ANY_INT, "400" "entries" CACHE, "Size of ZooKeeper's cache of getChildren replies.";
         "4lw.commands.whitelist" "zookeeper.4lw.commands.whitelist" LIST, "" "" WORKS, "Four-letter commands to enable, or * for all of them. srvr is always enabled, and so is \

@@ -2,14 +2,16 @@
 
 use super::row::*;
 
-const NO_JVM: Status = none("Oxkeeper does not run in a JVM");
-const PAUSES: Status = none("Oxkeeper always monitors its own pauses");
-const RESERVED: Status = none("the key belongs to a later ZooKeeper release, and 3.9 does not read it either");
-const SUMMARIES: Status = none("metrics are recorded directly, without worker threads or a queue");
-const PATHS: Status = none("Oxkeeper does not keep per-path statistics");
+const NO_JVM: KeySupport = no_effect("Oxkeeper does not run in a JVM");
+const PAUSES: KeySupport = no_effect("Oxkeeper always monitors its own pauses");
+const RESERVED: KeySupport =
+    no_effect("the key belongs to a later ZooKeeper release, and 3.9 does not read it either");
+const SUMMARIES: KeySupport = no_effect("metrics are recorded directly, without worker threads or a queue");
+const PATHS: KeySupport = no_effect("Oxkeeper does not keep per-path statistics");
 const TESTS: &str = "the key is meant only for ZooKeeper's own tests";
-const STORES: Kind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
-const SCRIPTS: Status = none("the property configures ZooKeeper's Java logging; use --log-file instead");
+const STORES: ConfigValueKind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
+const SCRIPTS: KeySupport =
+    no_effect("the property configures ZooKeeper's Java logging; use --log-file instead");
 
 table! {
     Area::Admin => {
@@ -18,7 +20,7 @@ table! {
         "admin.serverPort" "zookeeper.admin.serverPort" PORT, "8080" "port" WORKS, "Port of the admin server.";
         "admin.idleTimeout" "zookeeper.admin.idleTimeout" from(1), "30000" "ms" WORKS, "Time after which an idle admin connection is closed.";
         "admin.commandURL" "zookeeper.admin.commandURL" TEXT, "/commands" "" WORKS, "URL path prefix of the admin commands.";
-        "admin.httpVersion" "zookeeper.admin.httpVersion" ANY_INT, "11" "" none("the admin server always uses HTTP/1.1"), "HTTP version of ZooKeeper's admin server.";
+        "admin.httpVersion" "zookeeper.admin.httpVersion" ANY_INT, "11" "" no_effect("the admin server always uses HTTP/1.1"), "HTTP version of ZooKeeper's admin server.";
         "admin.portUnification" "zookeeper.admin.portUnification" BOOL, "false" "" WORKS, "Accept both HTTP and HTTPS on the admin port.";
         "admin.forceHttps" "zookeeper.admin.forceHttps" BOOL, "false" "" WORKS, "Accept only HTTPS on the admin port.";
         "admin.needClientAuth" "zookeeper.admin.needClientAuth" BOOL, "false" "" WORKS, "Require HTTPS clients to present a certificate. Plain HTTP is still accepted unless \
@@ -74,7 +76,7 @@ table! {
         "metricsProvider.ssl.enabledProtocols" "" LIST, "" "" WORKS, "TLS protocol versions that the metrics listener accepts.";
         "metricsProvider.ssl.ciphersuites" "" LIST, "" "" WORKS, "Cipher suites that the metrics listener accepts.";
         "metricsProvider.httpVersion" "" ANY_INT, "11" "" RESERVED, "HTTP version of the metrics listener.";
-        "metricsProvider.<other>" "" SECRET, "" "" none("the built-in providers have no further settings"), "Settings of a custom metrics provider.";
+        "metricsProvider.<other>" "" SECRET, "" "" no_effect("the built-in providers have no further settings"), "Settings of a custom metrics provider.";
         "leader.ackLoggingFrequency" "zookeeper.leader.ackLoggingFrequency" ANY_INT, "1000" "proposals" WORKS, "Measure the acknowledgement latency of one in this many proposals. 0 or less disables the \
              measurement.";
     }
@@ -103,26 +105,26 @@ table! {
              site (oxkeeper promote). If unset, no socket is created.";
         "systemd.readyWhen" "zookeeper.systemd.readyWhen" word(&["started", "quorum"]), "started" "" WORKS, "When an ensemble member notifies systemd that it is ready. With `started`, it does so as \
              soon as it takes part in the ensemble. With `quorum`, it waits until it serves clients.";
-        "audit.impl.class" "zookeeper.audit.impl.class" class(&["org.apache.zookeeper.audit.Slf4jAuditLogger"]), "org.apache.zookeeper.audit.Slf4jAuditLogger" "" none("the audit logger is built in"), "Java class that writes the audit log.";
+        "audit.impl.class" "zookeeper.audit.impl.class" class(&["org.apache.zookeeper.audit.Slf4jAuditLogger"]), "org.apache.zookeeper.audit.Slf4jAuditLogger" "" no_effect("the audit logger is built in"), "Java class that writes the audit log.";
     }
     Area::Debug => {
         "fsync.warningthresholdms" "zookeeper.fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "Log a warning when syncing the transaction log takes longer than this.";
         "" "fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "Alternative name for the key fsync.warningthresholdms. The property with the zookeeper \
              prefix takes precedence.";
         "forceSnapshotSync" "zookeeper.forceSnapshotSync" BOOL, "false" "" WORKS, "Always synchronize a lagging server by sending it a full snapshot.";
-        "messageTracker.BufferSize" "zookeeper.messageTracker.BufferSize" ANY_INT, "10" "messages" Status::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Number of recent packets between servers to keep for logging.";
-        "messageTracker.Enabled" "zookeeper.messageTracker.Enabled" BOOL, "false" "" Status::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Log the most recent packets when a connection between servers fails.";
+        "messageTracker.BufferSize" "zookeeper.messageTracker.BufferSize" ANY_INT, "10" "messages" KeySupport::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Number of recent packets between servers to keep for logging.";
+        "messageTracker.Enabled" "zookeeper.messageTracker.Enabled" BOOL, "false" "" KeySupport::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Log the most recent packets when a connection between servers fails.";
         "pathStats.enabled" "zookeeper.pathStats.enabled" BOOL, "false" "" PATHS, "Sample requests to find the most frequently used paths.";
         "pathStats.slotCapacity" "zookeeper.pathStats.slotCapacity" ANY_INT, "60" "slots" PATHS, "Number of time slots in the path statistics.";
         "pathStats.slotDuration" "zookeeper.pathStats.slotDuration" ANY_INT, "15" "s" PATHS, "Length of each time slot.";
         "pathStats.maxDepth" "zookeeper.pathStats.maxDepth" ANY_INT, "6" "levels" PATHS, "Maximum depth of the recorded paths.";
-        "pathStats.sampleRate" "zookeeper.pathStats.sampleRate" Kind::Float(0.0, 1.0), "0.1" "ratio" PATHS, "Fraction of requests that are sampled.";
+        "pathStats.sampleRate" "zookeeper.pathStats.sampleRate" ConfigValueKind::Float(0.0, 1.0), "0.1" "ratio" PATHS, "Fraction of requests that are sampled.";
         "pathStats.initialDelay" "zookeeper.pathStats.initialDelay" long(0), "5" "min" PATHS, "Delay before the first report.";
         "pathStats.delay" "zookeeper.pathStats.delay" long(0), "5" "min" PATHS, "Time between reports.";
         "pathStats.topPathMax" "zookeeper.pathStats.topPathMax" ANY_INT, "20" "paths" PATHS, "Number of paths in each report.";
-        "testingonly.initialZxid" "zookeeper.testingonly.initialZxid" TEXT, "" "" Status::Refused(TESTS), "Initial value of a new leader's zxid counter.";
-        "test.allowDiscontinuousProposals" "zookeeper.test.allowDiscontinuousProposals" BOOL, "false" "" Status::Refused(TESTS), "Accept gaps between the zxids of proposals.";
-        "" "zookeeper.controllerPort" PORT, "" "port" none(TESTS), "Port of ZooKeeper's test controller.";
+        "testingonly.initialZxid" "zookeeper.testingonly.initialZxid" TEXT, "" "" KeySupport::Refused(TESTS), "Initial value of a new leader's zxid counter.";
+        "test.allowDiscontinuousProposals" "zookeeper.test.allowDiscontinuousProposals" BOOL, "false" "" KeySupport::Refused(TESTS), "Accept gaps between the zxids of proposals.";
+        "" "zookeeper.controllerPort" PORT, "" "port" no_effect(TESTS), "Port of ZooKeeper's test controller.";
     }
     Area::Jvm => {
         "jvm.pause.monitor" "" BOOL, "false" "" PAUSES, "Monitor the JVM for pauses.";
@@ -131,8 +133,8 @@ table! {
         "jvm.pause.sleep.time.ms" "" long(i64::MIN), "500" "ms" PAUSES, "Interval between checks for pauses.";
         "jmx.log4j.disable" "zookeeper.jmx.log4j.disable" BOOL, "false" "" NO_JVM, "Do not register the logging MBeans.";
         "jmx.log4j.mbean" "zookeeper.jmx.log4j.mbean" TEXT, "log4j:hierarchy=default" "" NO_JVM, "Name of the logging MBean.";
-        "" "sun.security.jgss.native" BOOL, "false" "" none("Oxkeeper always uses the system's GSSAPI library"), "Make the JVM use the system's GSSAPI library.";
-        "" "jdk.tls.rejectClientInitiatedRenegotiation" BOOL, "true" "" none("Oxkeeper does not support TLS renegotiation"), "Reject TLS renegotiation initiated by a client.";
+        "" "sun.security.jgss.native" BOOL, "false" "" no_effect("Oxkeeper always uses the system's GSSAPI library"), "Make the JVM use the system's GSSAPI library.";
+        "" "jdk.tls.rejectClientInitiatedRenegotiation" BOOL, "true" "" no_effect("Oxkeeper does not support TLS renegotiation"), "Reject TLS renegotiation initiated by a client.";
         "" "com.sun.security.onlyCheckRevocationOfEECert (security property)" BOOL, "false" "" NO_JVM, "Check only the end-entity certificate for revocation.";
         "" "zookeeper.log.dir" PATH, "" "" SCRIPTS, "Log directory, set by the start script.";
         "" "zookeeper.log.file" TEXT, "" "" SCRIPTS, "Log file, set by the start script.";

@@ -16,18 +16,18 @@ table! {
         "electionAlg" "" int(3, 3), "3" "" WORKS, "Leader election algorithm. Only algorithm 3 is supported.";
         "quorumListenOnAllIPs" "" BOOL, "false" "" WORKS, "Bind the quorum and election ports to all addresses.";
         "multiAddress.enabled" "zookeeper.multiAddress.enabled" BOOL, "false" "" WORKS, "Allow a server line to list several addresses.";
-        "multiAddress.reachabilityCheckTimeoutMs" "zookeeper.multiAddress.reachabilityCheckTimeoutMs" ANY_INT, "1000" "ms" none("Oxkeeper connects to each of a server's addresses independently"), "Timeout of the reachability check for each address of a server.";
-        "multiAddress.reachabilityCheckEnabled" "zookeeper.multiAddress.reachabilityCheckEnabled" BOOL, "true" "" none("Oxkeeper connects to each of a server's addresses independently"), "Check which addresses of a server are reachable before connecting.";
-        "oraclePath" "" PATH, "" "" Status::Refused(ORACLE), "Path of an oracle file that breaks ties in an ensemble of two servers.";
-        "server.<id>" "" Kind::Member, "" "" WORKS, "Defines an ensemble member as `host:quorumPort:electionPort[:role]`, optionally followed \
+        "multiAddress.reachabilityCheckTimeoutMs" "zookeeper.multiAddress.reachabilityCheckTimeoutMs" ANY_INT, "1000" "ms" no_effect("Oxkeeper connects to each of a server's addresses independently"), "Timeout of the reachability check for each address of a server.";
+        "multiAddress.reachabilityCheckEnabled" "zookeeper.multiAddress.reachabilityCheckEnabled" BOOL, "true" "" no_effect("Oxkeeper connects to each of a server's addresses independently"), "Check which addresses of a server are reachable before connecting.";
+        "oraclePath" "" PATH, "" "" KeySupport::Refused(ORACLE), "Path of an oracle file that breaks ties in an ensemble of two servers.";
+        "server.<id>" "" ConfigValueKind::Member, "" "" WORKS, "Defines an ensemble member as `host:quorumPort:electionPort[:role]`, optionally followed \
              by `;[host:]clientPort`. Separate several quorum addresses with `|`.";
-        "server.<id> (secure client part)" "" Kind::Member, "" "" Status::Refused("ZooKeeper 3.9 does not accept this either; use secureClientPort instead"), "Later ZooKeeper releases allow a third part in a server line, which gives an address for \
+        "server.<id> (secure client part)" "" ConfigValueKind::Member, "" "" KeySupport::Refused("ZooKeeper 3.9 does not accept this either; use secureClientPort instead"), "Later ZooKeeper releases allow a third part in a server line, which gives an address for \
              TLS clients.";
         "group.<gid>" "" TEXT, "" "" WORKS, "Ids of the servers in one group of a hierarchical quorum, separated by colons.";
         "weight.<sid>" "" TEXT, "" "" WORKS, "Voting weight of a server in a hierarchical quorum, 0 or more. A server without this key \
              has weight 1.";
         "commitLogCount" "zookeeper.commitLogCount" raised(500), "500" "proposals" WORKS, "Number of committed proposals kept in memory to synchronize lagging servers. At least 500.";
-        "snapshotSizeFactor" "zookeeper.snapshotSizeFactor" Kind::Float(-1e9, 1.0), "0.33" "ratio" WORKS, "A lagging server is synchronized from the transaction log instead of a snapshot if the \
+        "snapshotSizeFactor" "zookeeper.snapshotSizeFactor" ConfigValueKind::Float(-1e9, 1.0), "0.33" "ratio" WORKS, "A lagging server is synchronized from the transaction log instead of a snapshot if the \
              missing transactions take up no more than this fraction of the snapshot's size. A negative \
              value disables synchronization from the log.";
         "fastleader.minNotificationInterval" "zookeeper.fastleader.minNotificationInterval" from(1), "200" "ms" WORKS, "Initial interval between repeated election notifications.";
@@ -52,9 +52,9 @@ table! {
         "leader.maxConcurrentSnapSyncs" "zookeeper.leader.maxConcurrentSnapSyncs" from(1), "10" "learners" WORKS, "Observers must wait to synchronize while this many snapshot transfers are in progress.";
         "leader.maxConcurrentDiffSyncs" "zookeeper.leader.maxConcurrentDiffSyncs" from(1), "100" "learners" WORKS, "Observers must wait to synchronize while this many incremental (DIFF) transfers are in \
              progress.";
-        "leader.closeSocketAsync" "zookeeper.leader.closeSocketAsync" BOOL, "false" "" none("closing a connection never blocks a thread"), "Close connections to learners on a separate thread.";
-        "learner.closeSocketAsync" "zookeeper.learner.closeSocketAsync" BOOL, "false" "" none("closing a connection never blocks a thread"), "Close the connection to the leader on a separate thread.";
-        "learner.asyncSending" "zookeeper.learner.asyncSending" BOOL, "false" "" none("sending never blocks a thread"), "Send packets to the leader on a separate thread.";
+        "leader.closeSocketAsync" "zookeeper.leader.closeSocketAsync" BOOL, "false" "" no_effect("closing a connection never blocks a thread"), "Close connections to learners on a separate thread.";
+        "learner.closeSocketAsync" "zookeeper.learner.closeSocketAsync" BOOL, "false" "" no_effect("closing a connection never blocks a thread"), "Close the connection to the leader on a separate thread.";
+        "learner.asyncSending" "zookeeper.learner.asyncSending" BOOL, "false" "" no_effect("sending never blocks a thread"), "Send packets to the leader on a separate thread.";
         "leaderServes" "zookeeper.leaderServes" YES_NO, "yes" "" WORKS, "With `no`, the leader does not accept client connections.";
         "linearizableSync" "zookeeper.linearizableSync" BOOL, "true" "" WORKS, "Oxkeeper only. The leader answers a sync only after a quorum has confirmed that it is \
              still the leader, so a read after a sync is linearizable. This costs one round of pings \
@@ -64,14 +64,14 @@ table! {
         "quorumCnxnTimeoutMs" "zookeeper.quorumCnxnTimeoutMs" ANY_INT, "-1" "ms" WORKS, "Timeout for the handshake on an election connection. -1 means syncLimit ticks.";
         "tcpKeepAlive" "zookeeper.tcpKeepAlive" BOOL, "false" "" WORKS, "Enable TCP keepalive on election connections.";
         "electionPortBindRetry" "zookeeper.electionPortBindRetry" from(0), "3" "attempts" WORKS, "Number of attempts to bind the election port. 0 means unlimited.";
-        "forward_learner_requests_to_commit_processor_disabled" "zookeeper.forward_learner_requests_to_commit_processor_disabled" BOOL, "false" "" none("requests from learners never share a queue with the leader's reads"), "Make requests from learners bypass the commit processor of ZooKeeper's leader.";
+        "forward_learner_requests_to_commit_processor_disabled" "zookeeper.forward_learner_requests_to_commit_processor_disabled" BOOL, "false" "" no_effect("requests from learners never share a queue with the leader's reads"), "Make requests from learners bypass the commit processor of ZooKeeper's leader.";
         "" "leader.nodelay" BOOL, "true" "" WORKS, "Set TCP_NODELAY on the leader's connections to learners.";
         "" "follower.nodelay" BOOL, "true" "" WORKS, "Set TCP_NODELAY on a learner's connection to the leader.";
-        "" "learner.asyncSending" BOOL, "false" "" none("sending never blocks a thread"), "Alternative name for the key learner.asyncSending. The property with the zookeeper prefix \
+        "" "learner.asyncSending" BOOL, "false" "" no_effect("sending never blocks a thread"), "Alternative name for the key learner.asyncSending. The property with the zookeeper prefix \
              takes precedence.";
-        "" "learner.closeSocketAsync" BOOL, "false" "" none("closing a connection never blocks a thread"), "Alternative name for the key learner.closeSocketAsync. The property with the zookeeper \
+        "" "learner.closeSocketAsync" BOOL, "false" "" no_effect("closing a connection never blocks a thread"), "Alternative name for the key learner.closeSocketAsync. The property with the zookeeper \
              prefix takes precedence.";
-        "" "leader.closeSocketAsync" BOOL, "false" "" none("closing a connection never blocks a thread"), "Alternative name for the key leader.closeSocketAsync. The property with the zookeeper \
+        "" "leader.closeSocketAsync" BOOL, "false" "" no_effect("closing a connection never blocks a thread"), "Alternative name for the key leader.closeSocketAsync. The property with the zookeeper \
              prefix takes precedence.";
     }
     Area::Observers => {
@@ -82,13 +82,13 @@ table! {
              list must be the same on all servers. See second-site.md.";
         "secondSite.bandwidth" "zookeeper.secondSite.bandwidth" from(0), "0" "Mbit/s" WORKS, "Oxkeeper only. Maximum combined rate at which the leader sends data to the members of the \
              standby site. 0 means unlimited.";
-        "syncEnabled" "zookeeper.observer.syncEnabled" BOOL, "true" "" none("an observer always writes its data to disk, so that it does not have to fetch everything \
+        "syncEnabled" "zookeeper.observer.syncEnabled" BOOL, "true" "" no_effect("an observer always writes its data to disk, so that it does not have to fetch everything \
              again after a restart"), "Make observers write a transaction log and snapshots.";
-        "follower.skipLearnerRequestToNextProcessor" "zookeeper.follower.skipLearnerRequestToNextProcessor" BOOL, "false" "" none("requests from observers never share a queue with the follower's reads"), "Make requests from observers bypass the commit processor of ZooKeeper's follower.";
+        "follower.skipLearnerRequestToNextProcessor" "zookeeper.follower.skipLearnerRequestToNextProcessor" BOOL, "false" "" no_effect("requests from observers never share a queue with the follower's reads"), "Make requests from observers bypass the commit processor of ZooKeeper's follower.";
         "observer.reconnectDelayMs" "zookeeper.observer.reconnectDelayMs" long(0), "0" "ms" WORKS, "Maximum random delay before an observer connects. With observerMasterPort, the delay \
              applies once per pass through the followers, not to each attempt.";
         "observer.election.DelayMs" "zookeeper.observer.election.DelayMs" long(0), "200" "ms" WORKS, "Maximum random delay before an observer starts looking for a new leader.";
-        "observerMaster.sizeLimit" "zookeeper.observerMaster.sizeLimit" from(1), "33554432" "bytes" none("observers are synchronized from the proposals that commitLogCount keeps in memory, and \
+        "observerMaster.sizeLimit" "zookeeper.observerMaster.sizeLimit" from(1), "33554432" "bytes" no_effect("observers are synchronized from the proposals that commitLogCount keeps in memory, and \
              from the transaction log"), "Total size of the committed packets that a follower keeps for its observers.";
     }
     Area::Reconfig => {
@@ -113,7 +113,7 @@ table! {
         "quorum.auth.allowedPrincipals" "" LIST, "" "" WORKS, "Full principals that may join the ensemble as servers. If unset, a principal may join if \
              its host appears in a server line and its name and realm match this server's learner \
              principal (or its service principal, if there is no learner principal).";
-        "quorum.cnxn.threads.size" "" ANY_INT, "20" "threads" none("handshakes run as asynchronous tasks and need no threads of their own"), "Number of threads for handshakes between servers.";
+        "quorum.cnxn.threads.size" "" ANY_INT, "20" "threads" no_effect("handshakes run as asynchronous tasks and need no threads of their own"), "Number of threads for handshakes between servers.";
         "kerberos.canonicalizeHostNames" "zookeeper.kerberos.canonicalizeHostNames" BOOL, "false" "" WORKS, "Use the canonical host name when replacing `_HOST` in the service principal.";
         "server.realm" "zookeeper.server.realm" TEXT, "= from domain_realm in krb5.conf, otherwise this server's realm" "" WORKS, "Kerberos realm of the other servers' service principal.";
     }

@@ -6,7 +6,7 @@ table! {
     Area::Storage => {
         "dataLogDir" "" PATH, "= dataDir" "" WORKS, "Directory for the transaction logs. A dedicated device is recommended.";
         "autopurge.snapRetainCount" "" raised(3), "3" "snapshots" WORKS, "Number of snapshots that a purge keeps, along with the transaction logs they need. At least 3.";
-        "autopurge.purgeInterval" "" Kind::Interval, "0" "" WORKS, "Interval between purges, in hours or with the unit ms, s, m, h or d (for example 30m). 0 \
+        "autopurge.purgeInterval" "" ConfigValueKind::Interval, "0" "" WORKS, "Interval between purges, in hours or with the unit ms, s, m, h or d (for example 30m). 0 \
              disables purging. The first purge runs at startup.";
         "preAllocSize" "zookeeper.preAllocSize" int(0, 1 << 40), "65536" "KiB" WORKS, "Size of the blocks in which transaction log files are preallocated. 0 disables preallocation.";
         "snapCount" "zookeeper.snapCount" raised(2), "100000" "transactions" WORKS, "Number of transactions between snapshots. The server takes a snapshot and starts a new log \

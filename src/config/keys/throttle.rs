@@ -2,8 +2,8 @@
 
 use super::row::*;
 
-const STAGES: Status = none("Oxkeeper has no pool of commit worker threads");
-const SHARE: Kind = Kind::Float(0.0, 1.0);
+const NO_COMMIT_WORKERS: KeySupport = no_effect("Oxkeeper has no pool of commit worker threads");
+const FRACTION: ConfigValueKind = ConfigValueKind::Float(0.0, 1.0);
 
 table! {
     Area::Throttling => {
@@ -16,11 +16,11 @@ table! {
         "maxBatchSize" "zookeeper.maxBatchSize" ANY_INT, "1000" "requests" WORKS, "With flushDelay, flush without further delay once this many requests are waiting. 0 means \
              unlimited.";
         "request_throttle_max_requests" "zookeeper.request_throttle_max_requests" ANY_INT, "0" "requests" WORKS, "Stall new requests while this many are in progress. 0 disables this throttle.";
-        "request_throttle_stall_time" "zookeeper.request_throttle_stall_time" from(1), "100" "ms" none("a stalled request continues as soon as there is capacity, without polling"), "How long a stalled request waits before it is checked again.";
+        "request_throttle_stall_time" "zookeeper.request_throttle_stall_time" from(1), "100" "ms" no_effect("a stalled request continues as soon as there is capacity, without polling"), "How long a stalled request waits before it is checked again.";
         "request_throttle_drop_stale" "zookeeper.request_throttle_drop_stale" BOOL, "true" "" WORKS, "Drop stale requests. Applies only if request_throttle_max_requests is set.";
         "request_stale_latency_check" "zookeeper.request_stale_latency_check" BOOL, "false" "" WORKS, "Treat a request as stale if it is older than its session timeout.";
         "request_stale_connection_check" "zookeeper.request_stale_connection_check" BOOL, "true" "" WORKS, "Treat a request as stale if its connection has been closed.";
-        "request_throttler.shutdownTimeout" "zookeeper.request_throttler.shutdownTimeout" from(0), "10000" "ms" none("shutdown has its own time limits and takes at most 14 s"), "How long the server waits for pending requests at shutdown.";
+        "request_throttler.shutdownTimeout" "zookeeper.request_throttler.shutdownTimeout" from(0), "10000" "ms" no_effect("shutdown has its own time limits and takes at most 14 s"), "How long the server waits for pending requests at shutdown.";
         "throttled_op_wait_time" "zookeeper.throttled_op_wait_time" ANY_INT, "0" "ms" WORKS, "A request that has waited longer than this fails with THROTTLEDOP. 0 disables this.";
         "largeRequestMaxBytes" "zookeeper.largeRequestMaxBytes" from(1), "104857600" "bytes" WORKS, "Maximum combined size of all large requests in progress.";
         "largeRequestThreshold" "zookeeper.largeRequestThreshold" ANY_INT, "-1" "bytes" WORKS, "Size above which a request counts as large. -1 disables the limit on large requests.";
@@ -31,9 +31,9 @@ table! {
              cost of a global session.";
         "connection_throttle_freeze_time" "zookeeper.connection_throttle_freeze_time" ANY_INT, "-1" "ms" WORKS, "Interval between adjustments of the probability that a new connection is dropped. A \
              negative value disables probabilistic dropping.";
-        "connection_throttle_drop_increase" "zookeeper.connection_throttle_drop_increase" SHARE, "0.02" "probability" WORKS, "Amount by which each adjustment raises the drop probability.";
-        "connection_throttle_drop_decrease" "zookeeper.connection_throttle_drop_decrease" SHARE, "0.002" "probability" WORKS, "Amount by which each adjustment lowers the drop probability.";
-        "connection_throttle_decrease_ratio" "zookeeper.connection_throttle_decrease_ratio" SHARE, "0" "ratio" WORKS, "The drop probability decreases while no more than this fraction of the tokens is used.";
+        "connection_throttle_drop_increase" "zookeeper.connection_throttle_drop_increase" FRACTION, "0.02" "probability" WORKS, "Amount by which each adjustment raises the drop probability.";
+        "connection_throttle_drop_decrease" "zookeeper.connection_throttle_drop_decrease" FRACTION, "0.002" "probability" WORKS, "Amount by which each adjustment lowers the drop probability.";
+        "connection_throttle_decrease_ratio" "zookeeper.connection_throttle_decrease_ratio" FRACTION, "0" "ratio" WORKS, "The drop probability decreases while no more than this fraction of the tokens is used.";
         "connection_throttle_weight_enabled" "zookeeper.connection_throttle_weight_enabled" BOOL, "false" "" WORKS, "Charge a different number of tokens for global, local and renewed sessions.";
         "connection_throttle_global_session_weight" "zookeeper.connection_throttle_global_session_weight" from(1), "3" "tokens" WORKS, "Token cost of a new global session. It is never less than the cost of a local session.";
         "connection_throttle_local_session_weight" "zookeeper.connection_throttle_local_session_weight" from(1), "1" "tokens" WORKS, "Token cost of a new local session.";
@@ -43,9 +43,9 @@ table! {
              per second. See fair-share.md.";
         "compatibleErrorCodes" "zookeeper.compatibleErrorCodes" BOOL, "false" "" WORKS, "Oxkeeper only. Replace error codes that Java clients before 3.7 or kazoo before 2.11 do \
              not recognize. See fair-share.md.";
-        "commitProcessor.numWorkerThreads" "zookeeper.commitProcessor.numWorkerThreads" ANY_INT, "= the number of cores" "threads" STAGES, "Number of worker threads in ZooKeeper's commit processor.";
-        "commitProcessor.maxReadBatchSize" "zookeeper.commitProcessor.maxReadBatchSize" ANY_INT, "-1" "reads" none("reads never wait for the commits of other sessions"), "Maximum number of reads per batch in ZooKeeper's commit processor.";
-        "commitProcessor.maxCommitBatchSize" "zookeeper.commitProcessor.maxCommitBatchSize" from(1), "1" "commits" none("commits are applied in the same batches in which they became durable"), "Maximum number of commits per batch in ZooKeeper's commit processor.";
-        "commitProcessor.shutdownTimeout" "zookeeper.commitProcessor.shutdownTimeout" long(0), "5000" "ms" STAGES, "How long ZooKeeper waits for its commit worker threads at shutdown.";
+        "commitProcessor.numWorkerThreads" "zookeeper.commitProcessor.numWorkerThreads" ANY_INT, "= the number of cores" "threads" NO_COMMIT_WORKERS, "Number of worker threads in ZooKeeper's commit processor.";
+        "commitProcessor.maxReadBatchSize" "zookeeper.commitProcessor.maxReadBatchSize" ANY_INT, "-1" "reads" no_effect("reads never wait for the commits of other sessions"), "Maximum number of reads per batch in ZooKeeper's commit processor.";
+        "commitProcessor.maxCommitBatchSize" "zookeeper.commitProcessor.maxCommitBatchSize" from(1), "1" "commits" no_effect("commits are applied in the same batches in which they became durable"), "Maximum number of commits per batch in ZooKeeper's commit processor.";
+        "commitProcessor.shutdownTimeout" "zookeeper.commitProcessor.shutdownTimeout" long(0), "5000" "ms" NO_COMMIT_WORKERS, "How long ZooKeeper waits for its commit worker threads at shutdown.";
     }
 }

@@ -4,23 +4,23 @@
 
 use super::row::*;
 
-const STORES: Kind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
-const CLIENT_AUTH: Kind = word(&["NONE", "WANT", "NEED", ""]);
-const CONTEXT: Status = Status::Refused(
+const STORES: ConfigValueKind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
+const CLIENT_AUTH: ConfigValueKind = word(&["NONE", "WANT", "NEED", ""]);
+const CONTEXT: KeySupport = KeySupport::Refused(
     "Oxkeeper cannot load Java classes; configure the stores with ssl.keyStore.* and ssl.trustStore.* \
      instead",
 );
-const OCSP: Status = Status::Refused(
+const OCSP: KeySupport = KeySupport::Refused(
     "Oxkeeper does not check certificate status over the network; configure revocation lists with \
      crlPath instead",
 );
-const NO_RESOLVER: Status = Status::NoMeaning(
+const NO_RESOLVER: KeySupport = KeySupport::NoMeaning(
     "Oxkeeper never uses DNS to verify a peer; list the permitted names in allowedNames instead",
 );
-const NO_DETECTION: Status = Status::NoMeaning(
+const NO_DETECTION: KeySupport = KeySupport::NoMeaning(
     "on every client port, a silent client is disconnected after nio.sessionlessCnxnTimeout, as in ZooKeeper",
 );
-const PROTOCOLS: Kind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"]);
+const PROTOCOLS: ConfigValueKind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"]);
 
 /// Expands to an array of the TLS entries for the key prefix `$p`.
 ///
@@ -199,7 +199,16 @@ macro_rules! side {
                 "Files that hold certificate revocation lists, in PEM or DER format. Setting this key \
                  enables the revocation check."
             ),
-            row!($area, $p, "ocsp", BOOL, "false", "", OCSP, "Check the revocation status of certificates with OCSP."),
+            row!(
+                $area,
+                $p,
+                "ocsp",
+                BOOL,
+                "false",
+                "",
+                OCSP,
+                "Check the revocation status of certificates with OCSP."
+            ),
             row!(
                 $area,
                 $p,
@@ -241,8 +250,8 @@ macro_rules! row {
     };
 }
 
-const OF_CLIENTS: [Key; 21] = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
-const OF_SERVERS: [Key; 21] = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
+const CLIENT_KEYS: [Key; 21] = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
+const QUORUM_KEYS: [Key; 21] = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
 
 /// The TLS keys that exist only once, rather than under both prefixes.
 mod single {
@@ -259,7 +268,7 @@ mod single {
                  selects the built-in limit.";
             "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop new TLS connections while the server is not serving requests.";
             "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Authentication scheme for identities from client certificates. Only x509 is supported.";
-            "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" none("Oxkeeper has a single, built-in TLS implementation"), "Selects the TLS implementation of ZooKeeper's Netty layer.";
+            "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" no_effect("Oxkeeper has a single, built-in TLS implementation"), "Selects the TLS implementation of ZooKeeper's Netty layer.";
             "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "Setting this to true explicitly disables DIGEST-MD5, whereas the default does not. A \
                  FIPS build always disables DIGEST-MD5.";
         }
@@ -272,7 +281,7 @@ mod single {
     }
 }
 
-const COUNT: usize = OF_CLIENTS.len() + OF_SERVERS.len() + single::KEYS.len();
+const COUNT: usize = CLIENT_KEYS.len() + QUORUM_KEYS.len() + single::KEYS.len();
 
 /// Concatenates the three arrays at compile time.
 const fn join() -> [Key; COUNT] {
@@ -281,10 +290,10 @@ const fn join() -> [Key; COUNT] {
     while i < COUNT {
         all[i] = if i < single {
             single::KEYS[i]
-        } else if i < single + OF_CLIENTS.len() {
-            OF_CLIENTS[i - single]
+        } else if i < single + CLIENT_KEYS.len() {
+            CLIENT_KEYS[i - single]
         } else {
-            OF_SERVERS[i - single - OF_CLIENTS.len()]
+            QUORUM_KEYS[i - single - CLIENT_KEYS.len()]
         };
         i += 1;
     }

@@ -3,7 +3,7 @@
 
 /// The kind of value that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Kind {
+pub enum ConfigValueKind {
     /// `true` or `false`, ignoring case.
     Bool,
     /// An integer within a range.
@@ -53,7 +53,7 @@ pub enum Kind {
 
 /// How far Oxkeeper supports a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
+pub enum KeySupport {
     /// The key takes effect, in the same way as in ZooKeeper if it exists there.
     Works,
     /// The key does not apply to Oxkeeper, for the given reason.

@@ -26,7 +26,7 @@ fn summary(s: &Settings) -> String {
 }
 
 #[test]
-fn files_are_taken_and_refused_as_zookeeper_does() {
+fn files_are_accepted_and_rejected_as_in_zookeeper() {
     let mut cases = 0;
     for line in JAVA.lines().filter(|line| !line.starts_with('#')) {
         let (text, expected) = line.split_once('\t').unwrap();
@@ -46,7 +46,7 @@ macro_rules! sample {
     };
 }
 
-fn load_sample(name: &str, more: &[(&str, &str)]) -> Loaded {
+fn load_sample(name: &str, more: &[(&str, &str)]) -> LoadedConfig {
     let mut files = vec![
         sample!("zoo.cfg.standalone"),
         sample!("zoo.cfg.three-servers"),
@@ -57,7 +57,7 @@ fn load_sample(name: &str, more: &[(&str, &str)]) -> Loaded {
         sample!("jaas.conf.mrs"),
     ];
     files.extend_from_slice(more);
-    load(&Request::file(format!("/etc/zookeeper/conf/{name}")), &memory(&files))
+    load(&LoadRequest::file(format!("/etc/zookeeper/conf/{name}")), &memory(&files))
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn what_packages_install_loads_without_a_complaint() {
         ("/etc/oxkeeper/zoo.cfg", include_str!("../../../packaging/etc/zoo.cfg")),
         ("/etc/oxkeeper/java.env", include_str!("../../../packaging/etc/java.env")),
     ];
-    let loaded = load(&Request::file("/etc/oxkeeper/zoo.cfg"), &memory(&files));
+    let loaded = load(&LoadRequest::file("/etc/oxkeeper/zoo.cfg"), &memory(&files));
     assert_eq!(loaded.findings.0, []);
     let settings = loaded.settings.unwrap();
     assert_eq!(settings.storage.data_dir, PathBuf::from("/var/lib/oxkeeper"));

@@ -8,9 +8,9 @@ use super::*;
 
 /// An in-memory file system. Reading a file whose content is `unreadable` fails.
 #[derive(Default)]
-pub(super) struct Memory(BTreeMap<PathBuf, Vec<u8>>);
+pub(super) struct InMemoryFiles(BTreeMap<PathBuf, Vec<u8>>);
 
-impl Files for Memory {
+impl ConfigFileReader for InMemoryFiles {
     fn read(&self, path: &Path, _limit: usize) -> Result<Option<Vec<u8>>, String> {
         match self.0.get(path) {
             Some(bytes) if bytes == b"unreadable" => Err("permission denied".to_owned()),
@@ -19,27 +19,27 @@ impl Files for Memory {
     }
 }
 
-pub(super) fn memory(files: &[(&str, &str)]) -> Memory {
+pub(super) fn memory(files: &[(&str, &str)]) -> InMemoryFiles {
     let pairs = files.iter().map(|(path, text)| (PathBuf::from(path), text.as_bytes().to_vec()));
-    Memory(pairs.collect())
+    InMemoryFiles(pairs.collect())
 }
 
-fn load_text(text: &str) -> Loaded {
-    load(&Request::file("/c/zoo.cfg"), &memory(&[("/c/zoo.cfg", text)]))
+fn load_text(text: &str) -> LoadedConfig {
+    load(&LoadRequest::file("/c/zoo.cfg"), &memory(&[("/c/zoo.cfg", text)]))
 }
 
 pub(super) fn load_files(
     files: &[(&str, &str)],
     environment: &[(&str, &str)],
     properties: &[&str],
-) -> Loaded {
-    let mut request = Request::file("/c/zoo.cfg");
+) -> LoadedConfig {
+    let mut request = LoadRequest::file("/c/zoo.cfg");
     request.environment = environment.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     request.properties = properties.iter().map(|p| (*p).to_owned()).collect();
     load(&request, &memory(files))
 }
 
-fn texts(loaded: &Loaded, severity: Severity) -> Vec<String> {
+fn texts(loaded: &LoadedConfig, severity: Severity) -> Vec<String> {
     let wanted = loaded.findings.iter().filter(|f| f.severity == severity);
     wanted.map(ToString::to_string).collect()
 }
@@ -134,7 +134,7 @@ fn the_command_line_beats_the_environment_beats_java_env_beats_the_file() {
 }
 
 #[test]
-fn the_scripts_switch_against_creating_directories_is_understood() {
+fn the_autocreate_disable_variable_is_honoured() {
     let files = [("/c/zoo.cfg", BASE)];
     let on = load_files(&files, &[("ZOO_DATADIR_AUTOCREATE_DISABLE", "")], &[]);
     assert!(on.settings.unwrap().storage.datadir_autocreate);
@@ -143,7 +143,7 @@ fn the_scripts_switch_against_creating_directories_is_understood() {
 }
 
 #[test]
-fn properties_without_a_file_form_are_taken_from_the_file_too() {
+fn property_only_keys_are_also_accepted_in_zoo_cfg() {
     let s = load_text(&with(
         "jute.maxbuffer=0x400000\nreadonlymode.enabled=true\nznode.container.maxPerMinute=5\n\
          java.security.krb5.conf=/k\nobserver.syncEnabled=false",
@@ -156,7 +156,7 @@ fn properties_without_a_file_form_are_taken_from_the_file_too() {
 }
 
 #[test]
-fn a_property_with_the_prefix_beats_its_fallback_wherever_they_stand() {
+fn a_prefixed_property_overrides_its_fallback_from_any_source() {
     let zoo = with("fsync.warningthresholdms=5");
     let loaded = load_files(&[("/c/zoo.cfg", &zoo)], &[], &["fsync.warningthresholdms=7"]);
     assert_eq!(loaded.settings.unwrap().storage.fsync_warning_threshold_ms, 5);
@@ -165,7 +165,7 @@ fn a_property_with_the_prefix_beats_its_fallback_wherever_they_stand() {
 }
 
 #[test]
-fn a_wrong_value_is_named_with_line_key_and_cure() {
+fn an_invalid_value_is_reported_with_line_key_and_remedy() {
     assert_eq!(
         errors(&with("tickTime=fast")),
         ["/c/zoo.cfg:3: tickTime: \"fast\" is not a whole number (write a number such as 3000)"]
@@ -193,13 +193,16 @@ fn a_value_that_zookeeper_replaces_is_replaced_with_one_warning() {
     let loaded = load_text(&text);
     assert_eq!(texts(&loaded, Severity::Warning).len(), 5, "{:?}", loaded.findings);
     let s = loaded.settings.unwrap();
-    assert_eq!((s.admin.server_port, s.admin.is_written, s.storage.pre_alloc_size), (8080, false, 64 << 20));
+    assert_eq!(
+        (s.admin.server_port, s.admin.address_is_explicit, s.storage.pre_alloc_size),
+        (8080, false, 64 << 20)
+    );
     assert_eq!(s.client.client_port_address.as_deref(), Some("127.0.0.1"));
     assert!(s.storage.force_sync && s.quorum.leader_serves);
 }
 
 #[test]
-fn keys_of_tls_stop_no_server_that_does_not_speak_it() {
+fn invalid_tls_keys_are_tolerated_while_tls_is_disabled() {
     let wrong =
         "ssl.clientAuth=yes\nssl.quorum.ocsp=true\nssl.enabledProtocols=TLSv1\nclient.portUnification=true";
     let loaded = load_text(&with(wrong));
@@ -210,11 +213,11 @@ fn keys_of_tls_stop_no_server_that_does_not_speak_it() {
 }
 
 #[test]
-fn an_unknown_key_warns_once_names_its_neighbour_and_becomes_a_property() {
+fn an_unknown_key_gets_one_warning_with_a_suggestion_and_becomes_a_property() {
     let text = with("tickTme=1\nconnectionMaxTokens=5\nmy.own=hunter2\nzookeeper.snapCount=5\nweird");
     let loaded = load_text(&text);
     let s = loaded.settings.as_ref().unwrap();
-    assert_eq!(s.properties["zookeeper.my.own"].reveal(), "hunter2");
+    assert_eq!(s.unknown_properties["zookeeper.my.own"].reveal(), "hunter2");
     assert_eq!(s.storage.snap_count, 100_000);
     let unknown = |line, key: &str, cure: &str| {
         format!("/c/zoo.cfg:{line}: {key}: unknown key, it has no effect ({cure})")
@@ -233,7 +236,7 @@ fn an_unknown_key_warns_once_names_its_neighbour_and_becomes_a_property() {
 }
 
 #[test]
-fn an_unknown_property_is_told_from_one_of_java() {
+fn misspelled_properties_are_distinguished_from_jvm_properties() {
     let properties = ["zookeeper.clientPort=1", "jute.maxbufer=1", "java.security.krb5.kdc=k", "a.b"];
     let loaded = load_files(&[("/c/zoo.cfg", BASE)], &[], &properties);
     let unknown = |key: &str, near: &str| {
@@ -247,7 +250,7 @@ fn an_unknown_property_is_told_from_one_of_java() {
 }
 
 #[test]
-fn the_last_of_two_lines_counts_and_the_other_is_named() {
+fn the_last_duplicate_takes_effect_and_the_other_is_reported() {
     let loaded = load_text(&with("tickTime=1000\ntickTime=2000"));
     assert_eq!(loaded.settings.as_ref().unwrap().session.tick_time, 2000);
     assert_eq!(
@@ -311,11 +314,11 @@ fn doubtful_settings_are_warnings() {
 }
 
 #[test]
-fn arguments_are_javas_other_form() {
+fn positional_arguments_work_as_in_zookeeper() {
     let run = |arguments: &[&str]| {
         let arguments = arguments.iter().map(|a| (*a).to_owned()).collect();
-        let request = Request { invocation: Invocation::Arguments(arguments), ..Request::file("") };
-        load(&request, &Memory::default())
+        let request = LoadRequest { invocation: Invocation::Arguments(arguments), ..LoadRequest::file("") };
+        load(&request, &InMemoryFiles::default())
     };
     let s = run(&["2181", "/d"]).settings.unwrap();
     assert_eq!((s.client.client_port, s.client.max_client_cnxns), (Some(2181), None));
@@ -349,7 +352,7 @@ fn several_voters_are_read_in_full() {
 }
 
 #[test]
-fn a_dynamic_file_without_members_starts_nobody_alone() {
+fn a_dynamic_file_without_members_is_an_error() {
     let zoo = with("dynamicConfigFile=/c/d");
     for text in ["", "\n", "# server.1=a:1:2\n"] {
         let loaded = load_files(&[("/c/zoo.cfg", &zoo), ("/c/d", text), ("/d/myid", "1")], &[], &[]);
@@ -402,7 +405,7 @@ fn the_dynamic_file_holds_members_only() {
 }
 
 #[test]
-fn the_own_server_line_decides_the_client_address() {
+fn this_servers_line_determines_its_client_address() {
     let run = |text: &str| load_files(&[("/c/zoo.cfg", text), ("/d/myid", "1")], &[], &[]);
     let s = run("dataDir=/d\npeerType=observer\nserver.1=h:1:2;10.0.0.1:2182").settings.unwrap();
     assert_eq!(s.client.client_port, Some(2182));
@@ -445,8 +448,8 @@ fn the_jaas_file_is_read_and_checked() {
 }
 
 #[test]
-fn what_cannot_be_read_is_said_in_one_sentence() {
-    let missing = load(&Request::file("/c/zoo.cfg"), &Memory::default());
+fn an_unreadable_file_causes_a_single_error() {
+    let missing = load(&LoadRequest::file("/c/zoo.cfg"), &InMemoryFiles::default());
     let what = "/c/zoo.cfg: there is no such file (give the path of a configuration)";
     assert_eq!(texts(&missing, Severity::Error), [what]);
     let what = "/c/zoo.cfg: permission denied (make it readable for the user the server runs as)";
@@ -489,7 +492,8 @@ fn every_setting_is_reported_with_its_verdict() {
 #[test]
 fn a_rule_between_keys_marks_the_line_it_is_about() {
     let loaded = load_text("dataDir=/d\nclientPortAddress=h\nserver.1=h:1");
-    let wrong: Vec<_> = loaded.keys.iter().filter(|k| matches!(k.verdict, Verdict::Wrong { .. })).collect();
+    let wrong: Vec<_> =
+        loaded.keys.iter().filter(|k| matches!(k.verdict, KeyVerdict::Wrong { .. })).collect();
     assert_eq!(wrong.iter().map(|k| k.line).collect::<Vec<_>>(), [Some(2), Some(3)]);
 }
 
@@ -520,9 +524,9 @@ fn small_frames_and_purge_intervals_with_units_are_accepted() {
 const DEBIAN: &str = "/etc/zookeeper/conf";
 
 /// Loads `folder/zoo.cfg` with the given files.
-fn load_in(folder: &str, others: &[(&str, &str)]) -> Loaded {
+fn load_in(folder: &str, others: &[(&str, &str)]) -> LoadedConfig {
     let config = format!("{folder}/zoo.cfg");
-    load(&Request::file(&config), &memory(&[&[(config.as_str(), BASE)], others].concat()))
+    load(&LoadRequest::file(&config), &memory(&[&[(config.as_str(), BASE)], others].concat()))
 }
 
 #[test]

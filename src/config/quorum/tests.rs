@@ -7,12 +7,12 @@ use super::*;
 fn shown(value: &str) -> String {
     match parse_member(value) {
         Ok(member) => member.to_string(),
-        Err(fault) => format!("error: {}", fault.what),
+        Err(fault) => format!("error: {}", fault.message),
     }
 }
 
 fn read(text: &str, multi: bool) -> (Ensemble, Vec<String>) {
-    let place = Place::line("zoo.cfg", 1);
+    let place = ConfigLocation::line("zoo.cfg", 1);
     let mut findings = Findings::default();
     let pairs = text.lines().filter_map(|l| l.split_once('='));
     let ensemble = Ensemble::read(pairs.map(|(k, v)| (k, v, &place)), multi, &mut findings);
@@ -32,7 +32,7 @@ fn server_lines_are_read_and_written_back_as_zookeeper_does() {
 }
 
 #[test]
-fn wrong_server_lines_are_named() {
+fn invalid_server_lines_are_reported() {
     assert_eq!(shown("h:1"), "error: h:1 is not a server address");
     assert_eq!(shown("h:1:2:3:4"), "error: h:1:2:3:4 is not a server address");
     assert_eq!(shown("h:1:1"), "error: quorum and election port are both 1");
@@ -70,7 +70,7 @@ fn groups_and_weights_are_read_and_checked() {
 }
 
 #[test]
-fn the_version_stands_in_the_file_name() {
+fn the_version_is_taken_from_the_file_name() {
     assert_eq!(version_of_file_name("zoo.cfg.dynamic.100000000"), Some(0x1_0000_0000));
     assert_eq!(version_of_file_name("/etc/zoo.cfg.dynamic"), None);
     assert_eq!(version_of_file_name("zoo"), None);
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn a_member_comes_back(
+    fn a_member_round_trips(
         hosts in proptest::collection::btree_set("[a-z][a-z0-9.-]{0,8}|[0-9a-f]{1,4}::[0-9a-f]{1,4}", 1..3),
         ports in (any::<u16>(), any::<u16>()),
         observer: bool,
@@ -96,7 +96,7 @@ proptest! {
             .collect();
         let role = if observer { MemberKind::Observer } else { MemberKind::Participant };
         let client = client.map(|port| ClientAddress { host: "h".to_owned(), port });
-        let member = Member { addresses, role, client };
+        let member = ConfiguredMember { addresses, role, client };
         prop_assert_eq!(parse_member(&member.to_string()), Ok(member));
     }
 }

@@ -10,9 +10,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::super::finding::{Findings, Place};
+use super::super::finding::{ConfigLocation, Findings};
 use super::super::properties::parse_properties;
-use super::{Ensemble, Fault, MemberKind, kind_of};
+use super::{Ensemble, MemberKind, QuorumConfigError, kind_of};
 
 impl Ensemble {
     /// Returns whether quorums are determined by groups and weights rather than by a simple majority.
@@ -38,27 +38,41 @@ impl Ensemble {
     /// Fails where ZooKeeper's `parseDynamicConfig` throws: if the text is not in the properties format, has
     /// an unrelated key or an invalid line, or has a voter that is not in any group. Also fails if the
     /// version does not fit in a Java `long`, or if there are no voters.
-    pub fn parse(text: &str, multi_address: bool) -> Result<Ensemble, Fault> {
-        let broken = |_| Fault::new("the configuration is not in the Java properties format", "put each server.N=... entry on its own line");
+    pub fn parse(text: &str, multi_address: bool) -> Result<Ensemble, QuorumConfigError> {
+        let broken = |_| {
+            QuorumConfigError::new(
+                "the configuration is not in the Java properties format",
+                "put each server.N=... entry on its own line",
+            )
+        };
         let entries = parse_properties(text.as_bytes()).map_err(broken)?;
         let mut ensemble = Ensemble::default();
         for entry in &entries {
             if kind_of(&entry.key).is_none() {
                 let what = format!("unrecognised parameter: {}", super::clip(&entry.key));
-                return Err(Fault::new(what, "keep only server, group, weight and version lines"));
+                return Err(QuorumConfigError::new(
+                    what,
+                    "keep only server, group, weight and version lines",
+                ));
             }
             ensemble.add(&entry.key, &entry.value, multi_address)?;
         }
         if i64::try_from(ensemble.version).is_err() {
-            return Err(Fault::number("the version is not a valid zxid", "use a value such as 100000000"));
+            return Err(QuorumConfigError::malformed_number(
+                "the version is not a valid zxid",
+                "use a value such as 100000000",
+            ));
         }
         let mut findings = Findings::default();
-        ensemble.check_groups(&Place::default(), &mut findings);
+        ensemble.check_groups(&ConfigLocation::default(), &mut findings);
         if let Some(error) = findings.errors().next() {
-            return Err(Fault::new(error.message.clone(), error.cure.clone()));
+            return Err(QuorumConfigError::new(error.message.clone(), error.cure.clone()));
         }
         if ensemble.voters() == 0 {
-            return Err(Fault::number("the configuration has no participant", "add at least one voting server"));
+            return Err(QuorumConfigError::malformed_number(
+                "the configuration has no participant",
+                "add at least one voting server",
+            ));
         }
         Ok(ensemble)
     }
@@ -127,7 +141,7 @@ mod tests {
 
     #[test]
     fn texts_that_java_refuses_are_refused() {
-        let refused = |text: &str| Ensemble::parse(text, false).unwrap_err().what;
+        let refused = |text: &str| Ensemble::parse(text, false).unwrap_err().message;
         assert_eq!(refused("tickTime=1"), "unrecognised parameter: tickTime");
         assert_eq!(refused("server.1=a:1:2:observer"), "no participant");
         assert_eq!(refused(""), "no participant");
@@ -139,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn members_stand_in_the_order_of_a_java_map() {
+    fn members_are_ordered_as_in_a_java_hash_map() {
         assert_eq!(java_order([17, 1, 16, 3, 2].into_iter()), [16, 1, 17, 2, 3]);
         assert_eq!(java_order((1..=12).chain([30])), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 30]);
         assert_eq!(java_order([0x1_0000, 2, 1].into_iter()), [1, 0x1_0000, 2]);

@@ -10,7 +10,7 @@ use super::super::secret::Secret;
 
 /// Settings for ACL checks and client authentication.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Auth {
+pub struct AuthSettings {
     /// `skipACL`: disables all ACL checks.
     pub skip_acl: bool,
     /// `enableEagerACLCheck`: the client's server checks ACLs before forwarding a write. Not implemented.
@@ -78,17 +78,17 @@ pub struct Auth {
     pub kerberos_allowed_realms: Vec<String>,
     /// `fips-mode`, or `None` if it is not set explicitly. Only an explicit `true` disables DIGEST-MD5,
     /// although the key defaults to `true`.
-    pub fips_mode_written: Option<bool>,
+    pub explicit_fips_mode: Option<bool>,
     /// `requireKerberosConfig`.
     pub require_kerberos_config: bool,
 }
 
-impl Auth {
+impl AuthSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let mut super_users: Vec<String> = given.text("superUser").into_iter().collect();
         super_users.extend(given.family("superUser.").map(|(_, id)| id.to_owned()));
         let providers = given.family("authProvider.");
-        Auth {
+        AuthSettings {
             skip_acl: given.flag("skipACL"),
             enable_eager_acl_check: given.flag("enableEagerACLCheck"),
             digest_enabled: given.flag("DigestAuthenticationProvider.enabled"),
@@ -122,7 +122,7 @@ impl Auth {
             without_login_timeout_ms: given.number("sessionsWithoutLogin.timeoutMs"),
             without_login_bytes: given.number("sessionsWithoutLogin.maxBytes"),
             kerberos_allowed_realms: given.list("kerberos.allowedRealms"),
-            fips_mode_written: given.has("fips-mode").then(|| given.flag("fips-mode")),
+            explicit_fips_mode: given.has("fips-mode").then(|| given.flag("fips-mode")),
             require_kerberos_config: given.flag("requireKerberosConfig"),
         }
     }

@@ -21,13 +21,16 @@ mod tls;
 mod usage_tests;
 
 pub use super::digest_algorithm::DigestAlgorithm;
-pub use auth::Auth;
-pub use operate::{Admin, AdminAuth, Audit, FOUR_LETTER_WORDS, FourLw, Metrics, Safety};
-pub use quorum::{Quorum, QuorumSasl};
-pub use server::{
-    Client, Compression, ConnectionThrottle, IpStack, Limits, Session, Storage, Throttle, Tree,
+pub use auth::AuthSettings;
+pub use operate::{
+    AdminAuth, AdminSettings, AuditSettings, FOUR_LETTER_WORDS, FourLw, MetricsSettings, SafetySettings,
 };
-pub use tls::{ClientAuth, Store, StoreKind, Tls, TlsSide};
+pub use quorum::{QuorumSasl, QuorumSettings};
+pub use server::{
+    ClientSettings, Compression, ConnectionThrottle, IpStack, SessionSettings, SizeLimitSettings,
+    StorageSettings, ThrottleSettings, TreeSettings,
+};
+pub use tls::{ClientAuth, StoreKind, TlsSettings, TlsSide, TlsStoreSettings};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,47 +45,47 @@ pub use super::secret_files::SecretFile;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// Client listeners and connection limits.
-    pub client: Client,
+    pub client: ClientSettings,
     /// The IP versions that all listeners use.
     pub ip_stack: IpStack,
     /// Ticks, session timeouts, local sessions and read-only mode.
-    pub session: Session,
+    pub session: SessionSettings,
     /// Directories, the transaction log, snapshots, group commit and purging.
-    pub storage: Storage,
+    pub storage: StorageSettings,
     /// Request and connection throttles.
-    pub throttle: Throttle,
+    pub throttle: ThrottleSettings,
     /// Size limits for requests and transactions.
-    pub limits: Limits,
+    pub limits: SizeLimitSettings,
     /// Resource limits for clients and subtrees.
     pub fair_share: Vec<Limit>,
     /// The tree digest, TTL and container znodes, and quotas.
-    pub tree: Tree,
+    pub tree: TreeSettings,
     /// ACL checks, authentication providers, SASL and Kerberos.
-    pub auth: Auth,
+    pub auth: AuthSettings,
     /// The enabled four-letter commands.
     pub fourlw: FourLw,
     /// The HTTP admin server.
-    pub admin: Admin,
+    pub admin: AdminSettings,
     /// The metrics provider.
-    pub metrics: Metrics,
+    pub metrics: MetricsSettings,
     /// The audit log.
-    pub audit: Audit,
+    pub audit: AuditSettings,
     /// Protection of secrets, the rescue socket and systemd readiness.
-    pub safety: Safety,
+    pub safety: SafetySettings,
     /// TLS for client connections and between servers.
-    pub tls: Tls,
+    pub tls: TlsSettings,
     /// Ensemble membership and communication between members.
-    pub quorum: Quorum,
+    pub quorum: QuorumSettings,
     /// The parsed JAAS file (`java.security.auth.login.config`), if one is configured.
     pub jaas: Option<Arc<Jaas>>,
     /// The configured files that contain secrets.
     pub secret_files: Vec<SecretFile>,
     /// The explicitly configured values by system property name, in a form that is safe to show. Secrets are
     /// replaced by `***`, and unknown keys are omitted.
-    pub written: BTreeMap<String, String>,
+    pub configured_properties: BTreeMap<String, String>,
     /// Unknown keys, stored as system properties (`zookeeper.x`) as ZooKeeper does. Their values could be
     /// secrets and must not be printed.
-    pub properties: BTreeMap<String, Secret>,
+    pub unknown_properties: BTreeMap<String, Secret>,
 }
 
 impl Settings {
@@ -90,26 +93,26 @@ impl Settings {
     /// files.
     pub fn read(given: &ParsedValues) -> Self {
         Settings {
-            client: Client::read(given),
+            client: ClientSettings::read(given),
             ip_stack: IpStack::read(given),
-            session: Session::read(given),
-            storage: Storage::read(given),
-            throttle: Throttle::read(given),
-            limits: Limits::read(given),
+            session: SessionSettings::read(given),
+            storage: StorageSettings::read(given),
+            throttle: ThrottleSettings::read(given),
+            limits: SizeLimitSettings::read(given),
             fair_share: fair_share::read(given),
-            tree: Tree::read(given),
-            auth: Auth::read(given),
+            tree: TreeSettings::read(given),
+            auth: AuthSettings::read(given),
             fourlw: FourLw::read(given),
-            admin: Admin::read(given),
-            metrics: Metrics::read(given),
-            audit: Audit::read(given),
-            safety: Safety::read(given),
-            tls: Tls::read(given),
-            quorum: Quorum::read(given),
+            admin: AdminSettings::read(given),
+            metrics: MetricsSettings::read(given),
+            audit: AuditSettings::read(given),
+            safety: SafetySettings::read(given),
+            tls: TlsSettings::read(given),
+            quorum: QuorumSettings::read(given),
             jaas: None,
             secret_files: Vec::new(),
-            written: BTreeMap::new(),
-            properties: BTreeMap::new(),
+            configured_properties: BTreeMap::new(),
+            unknown_properties: BTreeMap::new(),
         }
     }
 }
@@ -131,22 +134,22 @@ macro_rules! defaults {
     )*};
 }
 defaults!(
-    Client,
-    Session,
-    Storage,
-    Throttle,
+    ClientSettings,
+    SessionSettings,
+    StorageSettings,
+    ThrottleSettings,
     ConnectionThrottle,
-    Limits,
-    Tree,
-    Auth,
+    SizeLimitSettings,
+    TreeSettings,
+    AuthSettings,
     FourLw,
-    Admin,
+    AdminSettings,
     AdminAuth,
-    Metrics,
-    Audit,
-    Safety,
-    Tls,
-    Quorum
+    MetricsSettings,
+    AuditSettings,
+    SafetySettings,
+    TlsSettings,
+    QuorumSettings
 );
 
 #[cfg(test)]
@@ -154,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_zookeepers() {
+    fn defaults_match_zookeeper() {
         let s = Settings::default();
         assert_eq!((s.session.tick_time, s.session.min_session_timeout), (3000, 6000));
         assert_eq!(s.session.max_session_timeout, 60_000);

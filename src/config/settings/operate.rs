@@ -67,7 +67,7 @@ impl FourLw {
 
 /// Settings for the HTTP admin server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Admin {
+pub struct AdminSettings {
     /// `admin.enableServer`.
     pub enable_server: bool,
     /// `admin.serverAddress`.
@@ -92,7 +92,7 @@ pub struct Admin {
     pub restore_enabled: bool,
     /// `admin.serverPort` or `admin.serverAddress` is set explicitly. In that case it is an error if the port
     /// is already in use.
-    pub is_written: bool,
+    pub address_is_explicit: bool,
     /// Authentication and roles.
     pub auth: AdminAuth,
 }
@@ -101,7 +101,7 @@ pub struct Admin {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminAuth {
     /// Whether any `admin.auth` key is set. If so, unauthenticated clients can read only health and metrics.
-    pub is_written: bool,
+    pub is_configured: bool,
     /// `admin.auth.kerberos`.
     pub kerberos: bool,
     /// `admin.auth.kerberos.keytab`.
@@ -130,7 +130,7 @@ impl AdminAuth {
         let (readers, operators, restorers) = (named("read"), named("operate"), named("restore"));
         let nobody = readers.is_empty() && operators.is_empty() && restorers.is_empty();
         AdminAuth {
-            is_written: !nobody || switches.iter().any(|key| given.has(key)),
+            is_configured: !nobody || switches.iter().any(|key| given.has(key)),
             kerberos: given.flag("admin.auth.kerberos"),
             kerberos_keytab: given.path("admin.auth.kerberos.keytab"),
             kerberos_principal: given.word("admin.auth.kerberos.principal"),
@@ -143,12 +143,12 @@ impl AdminAuth {
     }
 }
 
-impl Admin {
+impl AdminSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let server_address = given.word("admin.serverAddress");
         // An invalid port or address disables the admin server, as in ZooKeeper.
         let can_listen = given.port("admin.serverPort").is_some() && is_host(&server_address);
-        Admin {
+        AdminSettings {
             enable_server: given.flag("admin.enableServer") && can_listen,
             server_address,
             server_port: given.port("admin.serverPort").unwrap_or(0),
@@ -160,7 +160,7 @@ impl Admin {
             rate_limiter_interval_ms: given.number("admin.rateLimiterIntervalInMS"),
             snapshot_enabled: given.flag("admin.snapshot.enabled"),
             restore_enabled: given.flag("admin.restore.enabled"),
-            is_written: given.has("admin.serverPort") || given.has("admin.serverAddress"),
+            address_is_explicit: given.has("admin.serverPort") || given.has("admin.serverAddress"),
             auth: AdminAuth::read(given),
         }
     }
@@ -168,11 +168,11 @@ impl Admin {
 
 /// Settings for the metrics provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Metrics {
+pub struct MetricsSettings {
     /// `metricsProvider.className` selects the Prometheus provider.
     pub prometheus: bool,
     /// `metricsProvider.className` selects the null provider, which publishes no metrics.
-    pub nothing: bool,
+    pub null_provider: bool,
     /// `metricsProvider.httpHost`.
     pub http_host: String,
     /// `metricsProvider.httpPort`, or `None` if metrics are served only over HTTPS.
@@ -195,7 +195,7 @@ pub struct Metrics {
     pub other: BTreeMap<String, Secret>,
 }
 
-impl Metrics {
+impl MetricsSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let own = given.family("metricsProvider.");
         let https_port = u16::try_from(given.int("metricsProvider.httpsPort")).ok();
@@ -203,15 +203,15 @@ impl Metrics {
         // With an HTTPS port, plain HTTP is served only if its port is set explicitly and is a different one.
         let plain = https_port.is_none() || given.has("metricsProvider.httpPort");
         let provider = given.word("metricsProvider.className");
-        Metrics {
+        MetricsSettings {
             prometheus: provider.ends_with("PrometheusMetricsProvider"),
-            nothing: provider.ends_with("NullMetricsProvider"),
+            null_provider: provider.ends_with("NullMetricsProvider"),
             http_host: given.word("metricsProvider.httpHost"),
             http_port: http_port.filter(|_| plain && http_port != https_port),
             export_jvm_info: given.flag("metricsProvider.exportJvmInfo"),
             jvm_aliases: given.flag("metricsProvider.jvmAliases"),
             https_port,
-            tls: TlsSide::of_metrics(given),
+            tls: TlsSide::for_metrics(given),
             slow_threshold_ms: given.limit("slow.operations.thresholdMs"),
             keytab_max_age_days: given.limit("kerberos.keytab.maxAgeDays"),
             ack_logging_frequency: given.limit("leader.ackLoggingFrequency"),
@@ -222,7 +222,7 @@ impl Metrics {
 
 /// Settings for the protection of secrets, the rescue socket and systemd readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Safety {
+pub struct SafetySettings {
     /// `secrets.strictPermissions`: refuse to start if other users can read a file with secrets.
     pub strict_permissions: bool,
     /// `process.coreDumps`: whether core dumps are allowed.
@@ -233,9 +233,9 @@ pub struct Safety {
     pub ready_with_quorum: bool,
 }
 
-impl Safety {
+impl SafetySettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Safety {
+        SafetySettings {
             strict_permissions: given.flag("secrets.strictPermissions"),
             core_dumps: given.flag("process.coreDumps"),
             rescue_socket: given.path("rescue.socket"),
@@ -246,7 +246,7 @@ impl Safety {
 
 /// Settings for the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Audit {
+pub struct AuditSettings {
     /// `audit.enable`.
     pub enable: bool,
     /// `audit.layout`: java, mrs or json.
@@ -264,9 +264,9 @@ pub struct Audit {
     pub required: bool,
 }
 
-impl Audit {
+impl AuditSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Audit {
+        AuditSettings {
             enable: given.flag("audit.enable"),
             layout: given.word("audit.layout"),
             file: given.path("audit.file"),

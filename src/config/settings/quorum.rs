@@ -11,7 +11,7 @@ use super::super::quorum::{Ensemble, MemberKind};
 
 /// Settings for ensemble membership and for communication between members.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Quorum {
+pub struct QuorumSettings {
     /// The members; empty for a standalone server.
     pub ensemble: Ensemble,
     /// A configuration that was proposed but not yet committed when the server stopped
@@ -136,14 +136,14 @@ pub struct QuorumSasl {
     pub allowed_principals: Vec<String>,
 }
 
-impl Quorum {
+impl QuorumSettings {
     /// Builds the quorum settings from validated values. The loader fills in the members and the server id
     /// later, because they may come from other files.
     pub(super) fn read(given: &ParsedValues) -> Self {
         let or = |id, other| given.limit(id).unwrap_or(other);
         let (init_limit, sync_limit) = (given.number("initLimit"), given.number("syncLimit"));
         let sync_time = given.number("tickTime").saturating_mul(sync_limit);
-        Quorum {
+        QuorumSettings {
             ensemble: Ensemble::default(),
             last_seen: None,
             my_id: None,

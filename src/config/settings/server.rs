@@ -11,7 +11,7 @@ use super::super::parsed_values::ParsedValues;
 
 /// Settings for the client listeners and their connection limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Client {
+pub struct ClientSettings {
     /// `clientPort`: the plaintext port, or `None` if not configured. 0 selects any free port.
     pub client_port: Option<u16>,
     /// `clientPortAddress`: the host or address to bind, or `None` for all addresses.
@@ -40,9 +40,9 @@ pub struct Client {
     pub early_drop_secure_connection_handshakes: bool,
 }
 
-impl Client {
+impl ClientSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Client {
+        ClientSettings {
             client_port: given.port("clientPort"),
             client_port_address: given.text("clientPortAddress"),
             secure_client_port: given.port("secureClientPort"),
@@ -78,7 +78,7 @@ impl IpStack {
 
 /// Settings for ticks, session timeouts, local sessions and read-only mode. Times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Session {
+pub struct SessionSettings {
     /// `tickTime`. Always positive.
     pub tick_time: i32,
     /// `minSessionTimeout`. Defaults to 2 ticks.
@@ -93,7 +93,7 @@ pub struct Session {
     pub readonlymode_enabled: bool,
 }
 
-impl Session {
+impl SessionSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let time = |id| i32::try_from(given.int(id)).unwrap_or(i32::MAX);
         let tick_time = time("tickTime");
@@ -101,7 +101,7 @@ impl Session {
             -1 => tick_time.saturating_mul(ticks),
             given => given,
         };
-        Session {
+        SessionSettings {
             tick_time,
             min_session_timeout: ticks("minSessionTimeout", 2),
             max_session_timeout: ticks("maxSessionTimeout", 20),
@@ -126,7 +126,7 @@ pub enum Compression {
 
 /// Settings for directories, the transaction log, snapshots, group commit and purging.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Storage {
+pub struct StorageSettings {
     /// `dataDir`: holds `myid`, and the `version-2` directory with the snapshots and epoch files.
     pub data_dir: PathBuf,
     /// `dataLogDir`: holds the transaction logs. Defaults to the data directory.
@@ -170,12 +170,12 @@ pub struct Storage {
     pub commit_log_count: u32,
 }
 
-impl Storage {
+impl StorageSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let kib = |id| Some(given.long(id)).filter(|&kib| kib > 0).map(|kib| kib << 10);
         let data_dir = given.path("dataDir").unwrap_or_default();
         let flush_delay = given.long("flushDelay");
-        Storage {
+        StorageSettings {
             data_log_dir: given.path("dataLogDir").unwrap_or_else(|| data_dir.clone()),
             data_dir,
             snap_retain_count: given.number("autopurge.snapRetainCount"),
@@ -209,7 +209,7 @@ impl Storage {
 
 /// Settings for request throttling.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Throttle {
+pub struct ThrottleSettings {
     /// `globalOutstandingLimit`: the limit on requests in progress, over all clients.
     pub global_outstanding_limit: u32,
     /// `request_throttle_max_requests`, or `None` if disabled.
@@ -236,9 +236,9 @@ pub struct Throttle {
     pub connection: ConnectionThrottle,
 }
 
-impl Throttle {
+impl ThrottleSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Throttle {
+        ThrottleSettings {
             global_outstanding_limit: given.number("globalOutstandingLimit"),
             request_throttle_max_requests: given.limit("request_throttle_max_requests"),
             request_throttle_stall_time: given.number("request_throttle_stall_time"),
@@ -310,17 +310,17 @@ impl ConnectionThrottle {
 
 /// Size limits for requests and transactions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
+pub struct SizeLimitSettings {
     /// `jute.maxbuffer`: the maximum size of a client frame, in bytes.
     pub jute_maxbuffer: usize,
     /// `jute.maxbuffer.extrasize`: the number of bytes by which a transaction record may exceed that size.
     pub jute_maxbuffer_extrasize: usize,
 }
 
-impl Limits {
+impl SizeLimitSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         let jute_maxbuffer = given.size("jute.maxbuffer");
-        Limits {
+        SizeLimitSettings {
             jute_maxbuffer,
             jute_maxbuffer_extrasize: match given.has("jute.maxbuffer.extrasize") {
                 true => given.size("jute.maxbuffer.extrasize"),
@@ -332,7 +332,7 @@ impl Limits {
 
 /// Settings for the tree digest, TTL and container znodes, and quotas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tree {
+pub struct TreeSettings {
     /// `digest.enabled`: whether the tree digest is maintained and recorded.
     pub digest_enabled: bool,
     /// `extendedTypesEnabled`: TTL nodes may be created.
@@ -352,9 +352,9 @@ pub struct Tree {
     pub container_max_never_used_interval_ms: Option<u64>,
 }
 
-impl Tree {
+impl TreeSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Tree {
+        TreeSettings {
             digest_enabled: given.flag("digest.enabled"),
             extended_types_enabled: given.flag("extendedTypesEnabled"),
             emulate_353_ttl_nodes: given.flag("emulate353TTLNodes"),

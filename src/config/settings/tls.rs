@@ -3,12 +3,12 @@
 
 use std::path::PathBuf;
 
-use super::super::finding::Place;
-use super::super::java_values::take;
+use super::super::finding::ConfigLocation;
+use super::super::java_values::interpret;
 use super::super::keys;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
-use super::super::values::Checked;
+use super::super::values::ValueCheck;
 
 /// `ssl.clientAuth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -36,7 +36,7 @@ pub enum StoreKind {
 
 /// A key store or a trust store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Store {
+pub struct TlsStoreSettings {
     /// `location`.
     pub location: Option<PathBuf>,
     /// `password`.
@@ -57,9 +57,9 @@ pub struct TlsSide {
     /// `ciphersuites`; empty means the built-in list.
     pub ciphersuites: Vec<String>,
     /// `keyStore.*`.
-    pub key_store: Store,
+    pub key_store: TlsStoreSettings,
     /// `trustStore.*`.
-    pub trust_store: Store,
+    pub trust_store: TlsStoreSettings,
     /// `hostnameVerification`.
     pub hostname_verification: bool,
     /// `clientHostnameVerification`.
@@ -88,16 +88,19 @@ impl TlsSide {
     /// # Errors
     ///
     /// Returns a message that names the first property with an invalid value.
-    pub fn of_properties(prefix: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<TlsSide, String> {
+    pub fn from_properties(
+        prefix: &str,
+        property: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<TlsSide, String> {
         let mut given = ParsedValues::default();
         for key in keys::all().filter(|key| key.name.starts_with(prefix)) {
             let Some(text) = property(key.property) else { continue };
-            match take(key, text.trim()) {
-                Checked::Good(value) | Checked::Adjusted(value, ..) => {
-                    given.insert(key.id().to_owned(), value, Place::whole(key.property));
+            match interpret(key, text.trim()) {
+                ValueCheck::Valid(value) | ValueCheck::Adjusted(value, ..) => {
+                    given.insert(key.id().to_owned(), value, ConfigLocation::whole(key.property));
                 }
-                Checked::Unset(..) => {}
-                Checked::Wrong(what, cure) => return Err(format!("{}: {what}: {cure}", key.property)),
+                ValueCheck::Unset(..) => {}
+                ValueCheck::Invalid(what, cure) => return Err(format!("{}: {what}: {cure}", key.property)),
             }
         }
         Ok(TlsSide::read(&given, prefix))
@@ -105,9 +108,9 @@ impl TlsSide {
 
     /// Builds the TLS configuration of the metrics listener, which has fewer keys (`metricsProvider.ssl.*`).
     /// Client certificates are required by default.
-    pub(super) fn of_metrics(given: &ParsedValues) -> Self {
+    pub(super) fn for_metrics(given: &ParsedValues) -> Self {
         let id = |name: &str| format!("metricsProvider.ssl.{name}");
-        let store = |name: &str| Store {
+        let store = |name: &str| TlsStoreSettings {
             location: given.path(&id(&format!("{name}.location"))),
             password: given.secret(&id(&format!("{name}.password"))).unwrap_or_default(),
             password_path: None,
@@ -139,7 +142,7 @@ impl TlsSide {
     fn read(given: &ParsedValues, prefix: &str) -> Self {
         let id = |name: &str| format!("{prefix}{name}");
         let kind = |name: &str| kind_of(&given.word(&id(name)));
-        let store = |name: &str| Store {
+        let store = |name: &str| TlsStoreSettings {
             location: given.path(&id(&format!("{name}.location"))),
             password: given.secret(&id(&format!("{name}.password"))).unwrap_or_default(),
             password_path: given.path(&id(&format!("{name}.passwordPath"))),
@@ -181,15 +184,15 @@ fn kind_of(word: &str) -> Option<StoreKind> {
 
 /// TLS settings for client connections and between servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsSettings {
     /// `ssl.*`.
     pub client: TlsSide,
     /// `ssl.quorum.*`.
     pub quorum: TlsSide,
 }
 
-impl Tls {
+impl TlsSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        Tls { client: TlsSide::read(given, "ssl."), quorum: TlsSide::read(given, "ssl.quorum.") }
+        TlsSettings { client: TlsSide::read(given, "ssl."), quorum: TlsSide::read(given, "ssl.quorum.") }
     }
 }

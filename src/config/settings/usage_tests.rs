@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use super::super::keys::{Status, by_name, by_property};
+use super::super::keys::{KeySupport, by_name, by_property};
 
 /// Fields that are exempt from the check, although their keys are marked as working. Do not add to this list.
 const PENDING: &[&str] = &[];
@@ -41,11 +41,11 @@ fn fields() -> Vec<(String, String)> {
 }
 
 /// Appends the contents of all Rust files under `folder` to `text`, except for those in `src/config`.
-fn modules(folder: &Path, text: &mut String) {
+fn append_sources(folder: &Path, text: &mut String) {
     for entry in fs::read_dir(folder).unwrap().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.ends_with("src/config") {
-            modules(&path, text);
+            append_sources(&path, text);
         } else if path.extension().is_some_and(|e| e == "rs") {
             text.push_str(&fs::read_to_string(path).unwrap());
         }
@@ -53,9 +53,9 @@ fn modules(folder: &Path, text: &mut String) {
 }
 
 #[test]
-fn what_is_called_working_is_read_by_a_module() {
+fn every_working_setting_is_used() {
     let mut text = String::new();
-    modules(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut text);
+    append_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut text);
     let words: BTreeSet<&str> = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     let fields = fields();
     assert!(fields.len() > 80);
@@ -63,7 +63,7 @@ fn what_is_called_working_is_read_by_a_module() {
     for (field, key) in &fields {
         let of_tls = format!("ssl.{key}");
         let row = by_name(key).or_else(|| by_property(key)).or_else(|| by_name(&of_tls));
-        let works = row.is_some_and(|row| row.status == Status::Works);
+        let works = row.is_some_and(|row| row.status == KeySupport::Works);
         if works && !words.contains(field.as_str()) {
             unread.push(field.as_str());
         }

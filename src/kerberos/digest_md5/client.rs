@@ -5,22 +5,22 @@
 //! * Authentication succeeds only after the server has proved that it also knows the password.
 //! * Apart from the nonces, the response is byte for byte the same as the Java client's.
 
-use super::directives::{self, Directives, Malformed};
-use super::hash::{Ha1, NC, NoMd5, Said, same};
-use super::{NONCE_BYTES, Names};
+use super::directives::{self, Directives, MalformedToken};
+use super::hash::{DigestInputs, Ha1, NC, NoMd5, constant_time_eq};
+use super::{DigestNames, NONCE_BYTES};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::Secret;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 /// The client's user name and password, and the service that it authenticates to.
 #[derive(Clone, Debug)]
-pub struct Login {
+pub struct DigestCredentials {
     pub user: String,
     pub password: Secret,
     /// The names of the service.
-    pub names: Names,
+    pub names: DigestNames,
 }
 
 /// The result of processing a token from the server.
@@ -34,28 +34,30 @@ pub enum ClientStep {
 }
 
 #[derive(Debug)]
-enum State {
+enum DigestClientState {
     /// Nothing has been sent yet.
     Fresh,
     /// The empty first token has been sent.
-    Begun,
+    AwaitingChallenge,
     /// The response has been sent. `rspauth` is the proof that the server must return.
-    Answered { rspauth: [u8; 32] },
-    Over,
+    AwaitingProof {
+        rspauth: [u8; 32],
+    },
+    Finished,
 }
 
 /// One DIGEST-MD5 authentication to one server.
 #[derive(Debug)]
-pub struct Client {
-    login: Login,
+pub struct DigestClient {
+    login: DigestCredentials,
     pub(super) cnonce: String,
-    state: State,
+    state: DigestClientState,
 }
 
-impl Client {
+impl DigestClient {
     /// Starts an exchange. `cnonce` must be random and must not be reused.
-    pub fn new(login: Login, cnonce: [u8; NONCE_BYTES]) -> Client {
-        Client { login, cnonce: STANDARD.encode(cnonce), state: State::Fresh }
+    pub fn new(login: DigestCredentials, cnonce: [u8; NONCE_BYTES]) -> DigestClient {
+        DigestClient { login, cnonce: STANDARD.encode(cnonce), state: DigestClientState::Fresh }
     }
 
     /// Processes the server's next token. Pass `None` to start the exchange.
@@ -63,36 +65,43 @@ impl Client {
     /// # Errors
     ///
     /// Fails if the token is malformed, unsupported or out of sequence, or if the server's proof is wrong.
-    pub fn step(&mut self, token: Option<&[u8]>) -> Result<ClientStep, Refusal> {
+    pub fn step(&mut self, token: Option<&[u8]>) -> Result<ClientStep, AuthRefusal> {
         let token = token.unwrap_or_default();
-        match std::mem::replace(&mut self.state, State::Over) {
-            State::Fresh if token.is_empty() => {
-                self.state = State::Begun;
+        match std::mem::replace(&mut self.state, DigestClientState::Finished) {
+            DigestClientState::Fresh if token.is_empty() => {
+                self.state = DigestClientState::AwaitingChallenge;
                 Ok(ClientStep::Send(Vec::new()))
             }
-            State::Fresh | State::Begun => self.answer(token),
-            State::Answered { rspauth } => {
+            DigestClientState::Fresh | DigestClientState::AwaitingChallenge => self.respond(token),
+            DigestClientState::AwaitingProof { rspauth } => {
                 let d = Directives::parse(token).map_err(malformed)?;
                 let proof = d.required("rspauth").map_err(malformed)?;
-                if same(proof, &rspauth) { Ok(ClientStep::Done) } else { Err(impostor()) }
+                if constant_time_eq(proof, &rspauth) {
+                    Ok(ClientStep::Done)
+                } else {
+                    Err(wrong_server_proof())
+                }
             }
-            State::Over => Err(Refusal::new(Reason::SaslSequence, "received a token after the exchange had ended")),
+            DigestClientState::Finished => {
+                Err(AuthRefusal::new(Reason::SaslSequence, "received a token after the exchange had ended"))
+            }
         }
     }
 
     /// Computes the response to the server's challenge.
-    fn answer(&mut self, challenge: &[u8]) -> Result<ClientStep, Refusal> {
+    fn respond(&mut self, challenge: &[u8]) -> Result<ClientStep, AuthRefusal> {
         let d = Directives::parse(challenge).map_err(malformed)?;
-        let offer = Offer::of(&d, self.login.names.host).map_err(malformed)?;
-        let user = self.encode(&offer)?;
+        let offer = DigestChallenge::from_directives(&d, self.login.names.host).map_err(malformed)?;
+        let user = self.encode_username(&offer)?;
         let (host, uri) = (offer.realm, self.login.names.uri());
-        let said = Said {
+        let said = DigestInputs {
             nonce: offer.nonce,
             cnonce: self.cnonce.as_bytes(),
             uri: uri.as_bytes(),
             authzid: Some(&user),
         };
-        let broken = |NoMd5| Refusal::new(Reason::DigestFips, "MD5 is not available from OpenSSL in this process");
+        let broken =
+            |NoMd5| AuthRefusal::new(Reason::DigestFips, "MD5 is not available from OpenSSL in this process");
         let hash = Ha1::of(&self.login.user, &host, self.login.password.reveal()).map_err(broken)?;
         let response = said.response(&hash).map_err(broken)?;
         let rspauth = said.rspauth(&hash).map_err(broken)?;
@@ -111,42 +120,46 @@ impl Client {
         directives::plain(&mut out, "response", &String::from_utf8_lossy(&response));
         directives::plain(&mut out, "qop", "auth");
         directives::quote(&mut out, "authzid", &user);
-        self.state = State::Answered { rspauth };
+        self.state = DigestClientState::AwaitingProof { rspauth };
         Ok(ClientStep::Send(out))
     }
 
     /// Encodes the user name as UTF-8 if the server supports that, and as ISO 8859-1 otherwise.
-    fn encode(&self, offer: &Offer<'_>) -> Result<Vec<u8>, Refusal> {
+    fn encode_username(&self, offer: &DigestChallenge<'_>) -> Result<Vec<u8>, AuthRefusal> {
         let user = &self.login.user;
         if offer.utf8 {
             return Ok(user.as_bytes().to_vec());
         }
         let latin: Option<Vec<u8>> = user.chars().map(|c| u8::try_from(c).ok()).collect();
-        latin
-            .ok_or_else(|| Refusal::new(Reason::DigestMalformed, "the user name contains characters outside ISO 8859-1, which the server does not support"))
+        latin.ok_or_else(|| {
+            AuthRefusal::new(
+                Reason::DigestMalformed,
+                "the user name contains characters outside ISO 8859-1, which the server does not support",
+            )
+        })
     }
 }
 
 /// The parameters of the server's challenge.
-struct Offer<'a> {
+struct DigestChallenge<'a> {
     realm: String,
     nonce: &'a [u8],
     utf8: bool,
 }
 
-impl<'a> Offer<'a> {
-    fn of(d: &'a Directives, host: &str) -> Result<Offer<'a>, Malformed> {
+impl<'a> DigestChallenge<'a> {
+    fn from_directives(d: &'a Directives, host: &str) -> Result<DigestChallenge<'a>, MalformedToken> {
         if d.required("algorithm")? != b"md5-sess" {
-            return Err(Malformed("an algorithm other than md5-sess"));
+            return Err(MalformedToken("an algorithm other than md5-sess"));
         }
         let auth = |qop: &[u8]| qop.split(|b| *b == b',').any(|one| one.trim_ascii() == b"auth");
-        if d.one("qop")?.is_some_and(|qop| !auth(qop)) {
-            return Err(Malformed("a qop list that does not include auth"));
+        if d.optional("qop")?.is_some_and(|qop| !auth(qop)) {
+            return Err(MalformedToken("a qop list that does not include auth"));
         }
-        let utf8 = match d.one("charset")? {
+        let utf8 = match d.optional("charset")? {
             None => false,
             Some(b"utf-8") => true,
-            Some(_) => return Err(Malformed("a charset other than utf-8")),
+            Some(_) => return Err(MalformedToken("a charset other than utf-8")),
         };
         let mut realms = d.all("realm");
         let realm = match (realms.next(), realms.next()) {
@@ -154,18 +167,21 @@ impl<'a> Offer<'a> {
             (Some(realm), None) => std::str::from_utf8(realm)
                 .ok()
                 .filter(|realm| !realm.chars().any(char::is_control))
-                .ok_or(Malformed("a realm that is not printable text"))?
+                .ok_or(MalformedToken("a realm that is not printable text"))?
                 .to_owned(),
-            _ => return Err(Malformed("more than one realm")),
+            _ => return Err(MalformedToken("more than one realm")),
         };
-        Ok(Offer { realm, nonce: d.required("nonce")?, utf8 })
+        Ok(DigestChallenge { realm, nonce: d.required("nonce")?, utf8 })
     }
 }
 
-fn malformed(what: Malformed) -> Refusal {
-    Refusal::new(Reason::DigestMalformed, format!("the server's token is invalid: {}", what.0))
+fn malformed(what: MalformedToken) -> AuthRefusal {
+    AuthRefusal::new(Reason::DigestMalformed, format!("the server's token is invalid: {}", what.0))
 }
 
-fn impostor() -> Refusal {
-    Refusal::new(Reason::DigestRefused, "the server failed to prove that it knows this user's password, so it is not trusted")
+fn wrong_server_proof() -> AuthRefusal {
+    AuthRefusal::new(
+        Reason::DigestRefused,
+        "the server failed to prove that it knows this user's password, so it is not trusted",
+    )
 }

@@ -15,38 +15,38 @@ use crate::limits::{DIGEST_DIRECTIVES, DIGEST_TOKEN};
 
 /// The reason why a token is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Malformed(pub &'static str);
+pub struct MalformedToken(pub &'static str);
 
 /// The directives of a token, in order. Names are converted to lower case.
 pub struct Directives(Vec<(String, Vec<u8>)>);
 
 impl Directives {
     /// Parses a token.
-    pub fn parse(text: &[u8]) -> Result<Directives, Malformed> {
+    pub fn parse(text: &[u8]) -> Result<Directives, MalformedToken> {
         if text.len() > DIGEST_TOKEN {
-            return Err(Malformed("too long"));
+            return Err(MalformedToken("the token is too long"));
         }
         let mut list = Vec::new();
-        let mut rest = Rest(text);
-        rest.separators();
+        let mut rest = DirectiveCursor(text);
+        rest.skip_separators();
         while !rest.0.is_empty() {
             if list.len() == DIGEST_DIRECTIVES {
-                return Err(Malformed("too many directives"));
+                return Err(MalformedToken("too many directives"));
             }
-            let name = rest.token().ok_or(Malformed("a directive without a name"))?;
+            let name = rest.token().ok_or(MalformedToken("a directive without a name"))?;
             let name = String::from_utf8_lossy(name).to_ascii_lowercase();
-            rest.blanks();
-            rest.mark(b'=').ok_or(Malformed("a directive without '='"))?;
-            rest.blanks();
+            rest.skip_whitespace();
+            rest.expect_byte(b'=').ok_or(MalformedToken("a directive without '='"))?;
+            rest.skip_whitespace();
             let value = match rest.0.first() {
                 Some(b'"') => rest.quoted()?,
-                _ => rest.token().ok_or(Malformed("a directive without a value"))?.to_vec(),
+                _ => rest.token().ok_or(MalformedToken("a directive without a value"))?.to_vec(),
             };
             list.push((name, value));
-            rest.blanks();
+            rest.skip_whitespace();
             if !rest.0.is_empty() {
-                rest.mark(b',').ok_or(Malformed("text behind a value"))?;
-                rest.separators();
+                rest.expect_byte(b',').ok_or(MalformedToken("extra text after a value"))?;
+                rest.skip_separators();
             }
         }
         Ok(Directives(list))
@@ -58,58 +58,58 @@ impl Directives {
     }
 
     /// Returns the value of an optional directive. Fails if the directive appears more than once.
-    pub fn one(&self, name: &str) -> Result<Option<&[u8]>, Malformed> {
+    pub fn optional(&self, name: &str) -> Result<Option<&[u8]>, MalformedToken> {
         let mut values = self.all(name);
         let first = values.next();
         match values.next() {
-            Some(_) => Err(Malformed("a directive that is there twice")),
+            Some(_) => Err(MalformedToken("a duplicate directive")),
             None => Ok(first),
         }
     }
 
     /// Returns the value of a directive that must appear exactly once.
-    pub fn required(&self, name: &str) -> Result<&[u8], Malformed> {
-        self.one(name)?.ok_or(Malformed("a directive is missing"))
+    pub fn required(&self, name: &str) -> Result<&[u8], MalformedToken> {
+        self.optional(name)?.ok_or(MalformedToken("a directive is missing"))
     }
 }
 
 /// The part of a token that has not been parsed yet.
-struct Rest<'a>(&'a [u8]);
+struct DirectiveCursor<'a>(&'a [u8]);
 
-impl<'a> Rest<'a> {
+impl<'a> DirectiveCursor<'a> {
     fn split(&mut self, at: usize) -> &'a [u8] {
         let (head, tail) = self.0.split_at_checked(at).unwrap_or((self.0, &[]));
         self.0 = tail;
         head
     }
 
-    fn while_is(&mut self, is: impl Fn(u8) -> bool) -> &'a [u8] {
+    fn take_while(&mut self, is: impl Fn(u8) -> bool) -> &'a [u8] {
         let end = self.0.iter().position(|b| !is(*b)).unwrap_or(self.0.len());
         self.split(end)
     }
 
-    fn blanks(&mut self) {
-        self.while_is(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n'));
+    fn skip_whitespace(&mut self) {
+        self.take_while(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n'));
     }
 
     /// Skips whitespace and commas. The grammar allows empty list elements.
-    fn separators(&mut self) {
-        self.while_is(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n' | b','));
+    fn skip_separators(&mut self) {
+        self.take_while(|b| matches!(b, b' ' | b'\t' | b'\r' | b'\n' | b','));
     }
 
-    fn mark(&mut self, mark: u8) -> Option<()> {
+    fn expect_byte(&mut self, mark: u8) -> Option<()> {
         self.0 = self.0.strip_prefix(&[mark])?;
         Some(())
     }
 
     fn token(&mut self) -> Option<&'a [u8]> {
-        let token = self.while_is(is_token);
+        let token = self.take_while(is_token);
         (!token.is_empty()).then_some(token)
     }
 
     /// Reads a quoted string. The next byte must be the opening quote. A backslash escapes the byte that
     /// follows it.
-    fn quoted(&mut self) -> Result<Vec<u8>, Malformed> {
+    fn quoted(&mut self) -> Result<Vec<u8>, MalformedToken> {
         let mut out = Vec::new();
         let mut bytes = self.0.iter().enumerate().skip(1);
         while let Some((at, byte)) = bytes.next() {
@@ -118,11 +118,11 @@ impl<'a> Rest<'a> {
                     self.split(at + 1);
                     return Ok(out);
                 }
-                b'\\' => bytes.next().map(|(_, b)| *b).ok_or(Malformed("a backslash at the end"))?,
+                b'\\' => bytes.next().map(|(_, b)| *b).ok_or(MalformedToken("a backslash at the end"))?,
                 byte => *byte,
             });
         }
-        Err(Malformed("a quote that is not closed"))
+        Err(MalformedToken("an unterminated quoted string"))
     }
 }
 
@@ -166,17 +166,17 @@ mod tests {
     #[test]
     fn lists_are_read_as_the_grammar_says() {
         let d = Directives::parse(b" , Realm=\"a \\\"b\\\\\" ,\tqop = auth,,charset=utf-8").unwrap();
-        assert_eq!(d.one("realm"), Ok(Some(&b"a \"b\\"[..])));
+        assert_eq!(d.optional("realm"), Ok(Some(&b"a \"b\\"[..])));
         assert_eq!(d.required("qop"), Ok(&b"auth"[..]));
-        assert_eq!(d.one("nonce"), Ok(None));
-        assert!(Directives::parse(b"").unwrap().one("x").unwrap().is_none());
+        assert_eq!(d.optional("nonce"), Ok(None));
+        assert!(Directives::parse(b"").unwrap().optional("x").unwrap().is_none());
         let twice = Directives::parse(b"realm=a,realm=b").unwrap();
-        assert!(twice.one("realm").is_err());
+        assert!(twice.optional("realm").is_err());
         assert_eq!(twice.all("realm").count(), 2);
     }
 
     #[test]
-    fn what_is_no_list_is_refused() {
+    fn malformed_lists_are_refused() {
         for wrong in ["a", "=b", "a=", "a=\"b", "a=\"b\\", "a=\"b\"c", "a=b c", "a=\x01", "a=b=c", "a=(b)"] {
             assert!(Directives::parse(wrong.as_bytes()).is_err(), "{wrong:?}");
         }
@@ -187,7 +187,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_break_the_reader(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = Directives::parse(&bytes);
         }
 

@@ -46,7 +46,7 @@ fn octets(text: &str) -> Vec<u8> {
 }
 
 /// The values from the challenge and the response that are hashed together with the password.
-pub struct Said<'a> {
+pub struct DigestInputs<'a> {
     /// The server's nonce, as it appears in the challenge.
     pub nonce: &'a [u8],
     /// The client's nonce.
@@ -60,7 +60,7 @@ pub struct Said<'a> {
 /// The nonce count. It is always 1, because a nonce is never reused.
 pub const NC: &str = "00000001";
 
-impl Said<'_> {
+impl DigestInputs<'_> {
     /// Computes `response`, the client's proof that it knows the password.
     pub fn response(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
         self.value(ha1, b"AUTHENTICATE:")
@@ -104,7 +104,7 @@ fn hex(bytes: [u8; 16]) -> [u8; 32] {
 }
 
 /// Compares two byte strings in a time that does not depend on where they differ.
-pub fn same(a: &[u8], b: &[u8]) -> bool {
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && openssl::memcmp::eq(a, b)
 }
 
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn the_example_of_the_rfc_holds() {
         let ha1 = Ha1::of("chris", "elwood.innosoft.com", "secret").unwrap();
-        let said = Said {
+        let said = DigestInputs {
             nonce: b"OA6MG9tEQGm2hh",
             cnonce: b"OA6MHXh6VqTrRk",
             uri: b"imap/elwood.innosoft.com",
@@ -135,6 +135,11 @@ mod tests {
 
     #[test]
     fn comparison_needs_equal_length_and_content() {
-        assert!(same(b"ab", b"ab") && !same(b"ab", b"ac") && !same(b"ab", b"abc") && same(b"", b""));
+        assert!(
+            constant_time_eq(b"ab", b"ab")
+                && !constant_time_eq(b"ab", b"ac")
+                && !constant_time_eq(b"ab", b"abc")
+                && constant_time_eq(b"", b"")
+        );
     }
 }

@@ -3,9 +3,11 @@
 //! Nonces come from the operating system's random number generator, and the exchange fails if that is
 //! unavailable. Failures are reported as [`Refused`] or [`Broken`].
 
-use super::{Client, ClientStep, DigestConfig, Login, NONCE_BYTES, Server, Step};
+use super::{
+    ClientStep, DigestClient, DigestConfig, DigestCredentials, DigestServer, DigestServerStep, NONCE_BYTES,
+};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::auth_error::{Broken, Refused};
 use rsasl::mechanism::{Authentication, EmptyProvider, MechanismData, ThisProvider};
 use rsasl::prelude::{Mechanism, Mechname, MessageSent, SASLError, SessionError, State};
@@ -26,7 +28,7 @@ impl SizedProperty<'_> for DigestUsers {
 pub struct DigestLogin;
 
 impl SizedProperty<'_> for DigestLogin {
-    type Value = Login;
+    type Value = DigestCredentials;
     const DESCRIPTION: &'static str = "user and password of DIGEST-MD5";
 }
 
@@ -39,20 +41,20 @@ pub static DIGEST_MD5: Mechanism = Mechanism::build(
     NAME,
     0,
     Some(start_client),
-    Some(|_| Ok(Box::<ServerSide>::default())),
+    Some(|_| Ok(Box::<DigestServerSide>::default())),
     Side::Server,
-    |_| Some(Matches::<This>::name()),
+    |_| Some(Matches::<DigestMd5Name>::name()),
     |_| true,
 );
 
 fn start_client() -> Result<Box<dyn Authentication>, SASLError> {
-    Ok(Box::<ClientSide>::default())
+    Ok(Box::<DigestClientSide>::default())
 }
 
 /// Identifies this mechanism to rsasl's selection by name.
-struct This;
+struct DigestMd5Name;
 
-impl Named for This {
+impl Named for DigestMd5Name {
     fn mech() -> &'static Mechanism {
         &DIGEST_MD5
     }
@@ -61,15 +63,18 @@ impl Named for This {
 fn nonce() -> Result<[u8; NONCE_BYTES], SessionError> {
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(|e| {
-        Broken(Refusal::new(Reason::SaslBusy, format!("the operating system has no entropy: {e}")))
+        Broken(AuthRefusal::new(
+            Reason::SaslBusy,
+            format!("cannot get random bytes from the operating system: {e}"),
+        ))
     })?;
     Ok(nonce)
 }
 
 #[derive(Default)]
-struct ServerSide(Option<Server>);
+struct DigestServerSide(Option<DigestServer>);
 
-impl Authentication for ServerSide {
+impl Authentication for DigestServerSide {
     fn step(
         &mut self,
         session: &mut MechanismData<'_, '_>,
@@ -80,15 +85,15 @@ impl Authentication for ServerSide {
             Some(server) => server,
             none => {
                 let config = session.need_with::<DigestUsers, _, _>(&EmptyProvider, |c| Ok(c.clone()))?;
-                none.insert(Server::new(config, nonce()?))
+                none.insert(DigestServer::new(config, nonce()?))
             }
         };
         match server.step(input).map_err(Refused)? {
-            Step::Challenge(token) => {
+            DigestServerStep::Challenge(token) => {
                 writer.write_all(&token)?;
                 Ok(State::Running)
             }
-            Step::Done { user, last } => {
+            DigestServerStep::Done { user, last } => {
                 session.validate(&ThisProvider::<AuthId>::with(&user))?;
                 writer.write_all(&last)?;
                 Ok(State::Finished(MessageSent::Yes))
@@ -98,9 +103,9 @@ impl Authentication for ServerSide {
 }
 
 #[derive(Default)]
-struct ClientSide(Option<Client>);
+struct DigestClientSide(Option<DigestClient>);
 
-impl Authentication for ClientSide {
+impl Authentication for DigestClientSide {
     fn step(
         &mut self,
         session: &mut MechanismData<'_, '_>,
@@ -111,7 +116,7 @@ impl Authentication for ClientSide {
             Some(client) => client,
             none => {
                 let login = session.need_with::<DigestLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
-                none.insert(Client::new(login, nonce()?))
+                none.insert(DigestClient::new(login, nonce()?))
             }
         };
         match client.step(input).map_err(Refused)? {

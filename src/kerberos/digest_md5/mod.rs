@@ -31,29 +31,29 @@ mod users;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Client, ClientStep, Login};
-pub use server::{Server, Step};
+pub use client::{ClientStep, DigestClient, DigestCredentials};
+pub use server::{DigestServer, DigestServerStep};
 pub use users::DigestConfig;
 
 /// The number of random bytes in a nonce. Its Base64 form has 32 characters.
 pub const NONCE_BYTES: usize = 24;
 
 /// The names used on client connections. They give the `digest-uri` `zookeeper/zk-sasl-md5`.
-pub const CLIENTS: Names = Names { service: "zookeeper", host: "zk-sasl-md5" };
+pub const CLIENTS: DigestNames = DigestNames { service: "zookeeper", host: "zk-sasl-md5" };
 
 /// The names used between ensemble members.
-pub const QUORUM: Names = Names { service: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
+pub const QUORUM: DigestNames = DigestNames { service: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
 /// The fixed SASL service and host names that both sides of an exchange must agree on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Names {
+pub struct DigestNames {
     /// The SASL protocol name.
     pub service: &'static str,
     /// The SASL server name. It is also used as the realm.
     pub host: &'static str,
 }
 
-impl Names {
+impl DigestNames {
     /// Returns the value of the `digest-uri` directive.
     fn uri(self) -> String {
         format!("{}/{}", self.service, self.host)
@@ -65,6 +65,6 @@ impl Names {
 ///
 /// ZooKeeper's default for `fips-mode` is `true`. The default is ignored here, because enforcing it would
 /// break clusters that currently use DIGEST-MD5.
-pub const fn forbidden(written: Option<bool>) -> bool {
+pub const fn forbidden_by_fips(written: Option<bool>) -> bool {
     cfg!(feature = "fips") || matches!(written, Some(true))
 }

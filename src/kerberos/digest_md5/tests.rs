@@ -1,8 +1,8 @@
 //! Tests the DIGEST-MD5 client and server against each other, and against tokens recorded from Java.
 
-use super::client::{Client, ClientStep, Login};
-use super::server::{Server, Step};
-use super::{CLIENTS, DigestConfig, NONCE_BYTES, QUORUM, forbidden};
+use super::client::{ClientStep, DigestClient, DigestCredentials};
+use super::server::{DigestServer, DigestServerStep};
+use super::{CLIENTS, DigestConfig, NONCE_BYTES, QUORUM, forbidden_by_fips};
 use crate::auth::reason::Reason;
 use crate::config::jaas::{LoginModule, parse_jaas};
 use crate::config::settings::Secret;
@@ -18,13 +18,13 @@ fn users() -> Arc<DigestConfig> {
     Arc::new(DigestConfig::of_clients(&module("user_bob=\"secret\" user_super=\"s\""), None).unwrap())
 }
 
-fn server() -> Server {
-    Server::new(users(), [7; NONCE_BYTES])
+fn server() -> DigestServer {
+    DigestServer::new(users(), [7; NONCE_BYTES])
 }
 
-fn client(user: &str, password: &str) -> Client {
-    let login = Login { user: user.into(), password: Secret::new(password), names: CLIENTS };
-    Client::new(login, [9; NONCE_BYTES])
+fn client(user: &str, password: &str) -> DigestClient {
+    let login = DigestCredentials { user: user.into(), password: Secret::new(password), names: CLIENTS };
+    DigestClient::new(login, [9; NONCE_BYTES])
 }
 
 fn sent(step: ClientStep) -> Vec<u8> {
@@ -35,14 +35,16 @@ fn sent(step: ClientStep) -> Vec<u8> {
 }
 
 /// Runs an exchange up to the client's response, and returns that response as text.
-fn answer(server: &mut Server, user: &str, password: &str) -> String {
+fn answer(server: &mut DigestServer, user: &str, password: &str) -> String {
     let mut client = client(user, password);
     let first = sent(client.step(None).unwrap());
-    let Step::Challenge(challenge) = server.step(Some(&first)).unwrap() else { panic!("no challenge") };
+    let DigestServerStep::Challenge(challenge) = server.step(Some(&first)).unwrap() else {
+        panic!("no challenge")
+    };
     String::from_utf8(sent(client.step(Some(&challenge)).unwrap())).unwrap()
 }
 
-fn reason(server: &mut Server, answer: &str) -> Reason {
+fn reason(server: &mut DigestServer, answer: &str) -> Reason {
     server.step(Some(answer.as_bytes())).unwrap_err().reason
 }
 
@@ -52,9 +54,13 @@ fn both_sides_log_in_and_prove_themselves() {
         let (mut server, mut client) = (server(), client(user, password));
         let first = sent(client.step(None).unwrap());
         assert!(first.is_empty());
-        let Step::Challenge(challenge) = server.step(Some(&first)).unwrap() else { panic!("no challenge") };
+        let DigestServerStep::Challenge(challenge) = server.step(Some(&first)).unwrap() else {
+            panic!("no challenge")
+        };
         let answer = sent(client.step(Some(&challenge)).unwrap());
-        let Step::Done { user: who, last } = server.step(Some(&answer)).unwrap() else { panic!("no end") };
+        let DigestServerStep::Done { user: who, last } = server.step(Some(&answer)).unwrap() else {
+            panic!("no end")
+        };
         assert_eq!(who, user);
         assert_eq!(client.step(Some(&last)), Ok(ClientStep::Done));
     }
@@ -63,7 +69,7 @@ fn both_sides_log_in_and_prove_themselves() {
 /// Compares both sides with an exchange between the Java client and server of ZooKeeper 3.9.5, recorded in
 /// `tests/data/wire/setting-sasl.txt`.
 #[test]
-fn tokens_are_javas() {
+fn tokens_match_those_of_java() {
     let text = include_str!("../../../tests/data/wire/setting-sasl.txt");
     let tokens: Vec<String> = text
         .lines()
@@ -91,8 +97,8 @@ fn tokens_are_javas() {
 
     let mut server = server();
     server.nonce = inside(challenge, "nonce");
-    assert_eq!(server.step(Some(b"")), Ok(Step::Challenge(challenge.clone().into_bytes())));
-    let done = Step::Done { user: "bob".into(), last: last.clone().into_bytes() };
+    assert_eq!(server.step(Some(b"")), Ok(DigestServerStep::Challenge(challenge.clone().into_bytes())));
+    let done = DigestServerStep::Done { user: "bob".into(), last: last.clone().into_bytes() };
     assert_eq!(server.step(Some(answer.as_bytes())), Ok(done));
 }
 
@@ -113,7 +119,7 @@ fn unknown_users_and_wrong_passwords_are_refused_alike() {
 }
 
 #[test]
-fn a_challenge_serves_once() {
+fn a_challenge_can_be_answered_only_once() {
     let mut server = server();
     let good = answer(&mut server, "bob", "secret");
     assert!(server.step(Some(good.as_bytes())).is_ok());
@@ -124,7 +130,7 @@ fn a_challenge_serves_once() {
     assert_eq!(reason(&mut again, &wrong), Reason::DigestRefused);
     assert_eq!(reason(&mut again, &good), Reason::SaslSequence);
 
-    let mut other = Server::new(users(), [8; NONCE_BYTES]);
+    let mut other = DigestServer::new(users(), [8; NONCE_BYTES]);
     other.step(None).unwrap();
     assert_eq!(reason(&mut other, &good), Reason::DigestMalformed);
     let mut early = super::tests::server();
@@ -137,10 +143,10 @@ fn a_challenge_serves_once() {
 fn a_nonce_of_the_client_may_end_in_zero_bytes() {
     let (mut server, mut client) = (server(), client("bob", "secret"));
     client.cnonce = "3f9a\0\0".to_owned();
-    let Ok(Step::Challenge(challenge)) = server.step(None) else { panic!("no challenge") };
+    let Ok(DigestServerStep::Challenge(challenge)) = server.step(None) else { panic!("no challenge") };
     client.step(None).unwrap();
     let answer = sent(client.step(Some(&challenge)).unwrap());
-    let Ok(Step::Done { user, last }) = server.step(Some(&answer)) else { panic!("refused") };
+    let Ok(DigestServerStep::Done { user, last }) = server.step(Some(&answer)) else { panic!("refused") };
     assert_eq!((user.as_str(), client.step(Some(&last))), ("bob", Ok(ClientStep::Done)));
 }
 
@@ -171,15 +177,15 @@ fn answers_that_do_not_fit_are_refused() {
 
 /// A response with a valid digest is still refused if its `authzid` names another user.
 #[test]
-fn nobody_logs_in_as_somebody_else() {
+fn authzid_of_another_user_is_refused() {
     let mut server = server();
     let mut forger = client("bob", "secret");
     forger.step(None).unwrap();
-    let Step::Challenge(challenge) = server.step(None).unwrap() else { panic!("no challenge") };
+    let DigestServerStep::Challenge(challenge) = server.step(None).unwrap() else { panic!("no challenge") };
     let honest = String::from_utf8(sent(forger.step(Some(&challenge)).unwrap())).unwrap();
     let nonce = server.nonce.clone();
     let ha1 = super::hash::Ha1::of("bob", CLIENTS.host, "secret").unwrap();
-    let said = |authzid: Option<&'static [u8]>| super::hash::Said {
+    let said = |authzid: Option<&'static [u8]>| super::hash::DigestInputs {
         nonce: nonce.as_bytes(),
         cnonce: forger.cnonce.as_bytes(),
         uri: b"zookeeper/zk-sasl-md5",
@@ -197,14 +203,16 @@ fn nobody_logs_in_as_somebody_else() {
     server.step(None).unwrap();
     let without = text(said(None).response(&ha1).unwrap());
     let token = honest.replace(",authzid=\"bob\"", "").replace(&own, &without);
-    assert!(matches!(server.step(Some(token.as_bytes())), Ok(Step::Done { user, .. }) if user == "bob"));
+    assert!(
+        matches!(server.step(Some(token.as_bytes())), Ok(DigestServerStep::Done { user, .. }) if user == "bob")
+    );
 }
 
 #[test]
-fn a_server_that_does_not_know_the_password_is_not_believed() {
+fn client_rejects_a_server_that_does_not_know_the_password() {
     let mut client = client("bob", "secret");
     client.step(None).unwrap();
-    let Step::Challenge(challenge) = server().step(None).unwrap() else { panic!("no challenge") };
+    let DigestServerStep::Challenge(challenge) = server().step(None).unwrap() else { panic!("no challenge") };
     client.step(Some(&challenge)).unwrap();
     let lie = format!("rspauth={}", "0".repeat(32));
     assert_eq!(client.step(Some(lie.as_bytes())).unwrap_err().reason, Reason::DigestRefused);
@@ -226,7 +234,7 @@ fn sections_are_read_as_java_reads_them() {
     let config = users();
     assert_eq!((config.len(), config.has_super(), config.is_empty()), (2, true, false));
     let over = DigestConfig::of_clients(&module("user_super=\"s\""), Some(&Secret::new("other"))).unwrap();
-    let mut server = Server::new(Arc::new(over), [1; NONCE_BYTES]);
+    let mut server = DigestServer::new(Arc::new(over), [1; NONCE_BYTES]);
     let answer = answer(&mut server, "super", "other");
     assert!(server.step(Some(answer.as_bytes())).is_ok());
     let none = DigestConfig::of_clients(&module("user_bob=\"s\""), Some(&Secret::new("other"))).unwrap();
@@ -239,15 +247,15 @@ fn sections_are_read_as_java_reads_them() {
 }
 
 #[test]
-fn fips_mode_counts_when_it_was_written() {
-    assert!(forbidden(Some(true)));
-    assert_eq!(forbidden(Some(false)), cfg!(feature = "fips"));
-    assert_eq!(forbidden(None), cfg!(feature = "fips"));
+fn fips_mode_applies_only_when_set_explicitly() {
+    assert!(forbidden_by_fips(Some(true)));
+    assert_eq!(forbidden_by_fips(Some(false)), cfg!(feature = "fips"));
+    assert_eq!(forbidden_by_fips(None), cfg!(feature = "fips"));
 }
 
 proptest! {
     #[test]
-    fn no_token_breaks_either_side(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn arbitrary_tokens_are_refused_by_both_sides(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         let mut server = server();
         server.step(None).unwrap();
         prop_assert!(server.step(Some(&bytes)).is_err());

@@ -7,7 +7,7 @@
 //!   refuse as a wrong password.
 
 use super::hash::{Ha1, NoMd5};
-use super::{CLIENTS, Names, QUORUM};
+use super::{CLIENTS, DigestNames, QUORUM};
 use crate::config::jaas::LoginModule;
 use crate::config::settings::Secret;
 use crate::limits::DIGEST_NAME;
@@ -19,9 +19,9 @@ const SUPER: &str = "super";
 /// A server's DIGEST-MD5 users, and the service names that it expects.
 #[derive(Clone, Debug)]
 pub struct DigestConfig {
-    pub(super) names: Names,
+    pub(super) names: DigestNames,
     users: BTreeMap<String, Ha1>,
-    nobody: Ha1,
+    dummy_hash: Ha1,
 }
 
 impl DigestConfig {
@@ -47,7 +47,7 @@ impl DigestConfig {
     }
 
     fn new(
-        names: Names,
+        names: DigestNames,
         module: &LoginModule,
         super_password: Option<&Secret>,
     ) -> Result<DigestConfig, String> {
@@ -65,7 +65,7 @@ impl DigestConfig {
         // A user name cannot contain a line feed, so this hash belongs to no real user. Checking a response
         // against it takes as long as checking against a real one.
         let nobody = Ha1::of("\n", names.host, "\n").map_err(no_md5)?;
-        Ok(DigestConfig { names, users, nobody })
+        Ok(DigestConfig { names, users, dummy_hash: nobody })
     }
 
     /// Returns the number of users.
@@ -88,7 +88,7 @@ impl DigestConfig {
     pub(super) fn hash(&self, name: &str) -> (&Ha1, bool) {
         match self.users.get(name) {
             Some(hash) => (hash, true),
-            None => (&self.nobody, false),
+            None => (&self.dummy_hash, false),
         }
     }
 }
@@ -103,7 +103,9 @@ fn check_name(name: &str) -> Result<(), String> {
     match name {
         "" => wrong("has an empty user name"),
         _ if name.len() > DIGEST_NAME => wrong("has a user name that is too long"),
-        _ if name.contains('@') => wrong("has an @ in its user name, which is reserved for Kerberos principals"),
+        _ if name.contains('@') => {
+            wrong("has an @ in its user name, which is reserved for Kerberos principals")
+        }
         _ if name.chars().any(char::is_control) => wrong("has a control character in its user name"),
         _ => Ok(()),
     }

@@ -15,7 +15,7 @@ fn request(service: &str, kvno: u32, enctype: i32) -> ApReq<'static> {
 
 /// Returns a keytab with versions 3 and 4 of the service's key, both of encryption type 18 (AES-256).
 fn keytab() -> Keytab {
-    let key = |kvno| Entry {
+    let key = |kvno| KeytabEntry {
         name: SERVICE.to_owned(),
         realm: "R".to_owned(),
         written: 0,
@@ -26,9 +26,9 @@ fn keytab() -> Keytab {
     Keytab { entries: vec![key(3), key(4)], holes: 0 }
 }
 
-fn opened(stamped_ms: Option<i64>) -> Opened {
+fn opened(stamped_ms: Option<i64>) -> DecryptedTicket {
     let (client, service) = ("alice@R".to_owned(), SERVICE.to_owned());
-    Opened { client, service, kvno: 4, begins: 2000, ends: 900, stamped_ms }
+    DecryptedTicket { client, service, kvno: 4, begins: 2000, ends: 900, client_time_ms: stamped_ms }
 }
 
 struct Given<'a> {
@@ -36,13 +36,14 @@ struct Given<'a> {
     minor: i32,
     request: ApReq<'static>,
     keytab: Result<&'a Keytab, &'a str>,
-    opened: Option<Opened>,
+    opened: Option<DecryptedTicket>,
 }
 
 fn explain(given: &Given<'_>) -> AuthError {
     let error = Error { major: MajorFlags::from_bits_retain(given.major), minor: given.minor as u32 };
     let (request, keytab, opened) = (&given.request, given.keytab, given.opened.as_ref());
-    Case { error, request, keytab, opened, service: "zookeeper", now_ms: 1_000_000 }.explain()
+    RejectedApReq { error, request, keytab, decrypted: opened, service: "zookeeper", now_ms: 1_000_000 }
+        .explain()
 }
 
 fn refused(no: AuthError) -> (Reason, String) {
@@ -101,7 +102,7 @@ fn codes_have_their_reasons() {
 }
 
 #[test]
-fn a_missing_key_is_told_with_what_there_is() {
+fn a_missing_key_is_reported_with_the_keys_in_the_keytab() {
     let keytab = keytab();
     let case = |service: &str, kvno, enctype, opened| {
         let request = request(service, kvno, enctype);
@@ -111,7 +112,11 @@ fn a_missing_key_is_told_with_what_there_is() {
     assert_eq!(reason, Reason::KrbWrongService);
     assert!(text.contains("zookeeper/zk2@R") && text.ends_with("the keytab has zookeeper/zk1@R"), "{text}");
     assert_eq!(refused(case(SERVICE, 2, 18, None)).0, Reason::KrbNoKey, "an old key");
-    assert_eq!(broken(case(SERVICE, 5, 18, None)).0, Reason::KrbNoKey, "a newer key: the keytab is out of date");
+    assert_eq!(
+        broken(case(SERVICE, 5, 18, None)).0,
+        Reason::KrbNoKey,
+        "a newer key: the keytab is out of date"
+    );
     let (reason, text) = refused(case(SERVICE, 4, 17, None));
     assert_eq!(reason, Reason::KrbNoKey, "another type");
     assert!(

@@ -18,7 +18,7 @@
 //!   itself.
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::auth_error::Refused;
 use crate::kerberos::unwrap::unwrap;
 use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext};
@@ -38,41 +38,41 @@ pub struct GssLogin;
 
 /// The value of [`GssLogin`].
 #[derive(Clone, Debug)]
-pub struct Login {
+pub struct GssapiParameters {
     /// The credential that holds the client's tickets.
     pub credential: Cred,
-    pub service: Service,
+    pub service: TargetName,
     /// Whether the server must also authenticate itself.
     pub mutual: bool,
 }
 
 /// The server's name, as it is passed to GSSAPI.
 #[derive(Clone, Debug)]
-pub enum Service {
+pub enum TargetName {
     /// A full Kerberos principal.
     Principal(String),
     /// A name of the form `service@host`. libkrb5 canonicalizes the host and determines the realm.
-    OfHost(String),
+    HostBased(String),
 }
 
-impl Service {
+impl TargetName {
     fn text(&self) -> &str {
         match self {
-            Service::Principal(name) | Service::OfHost(name) => name,
+            TargetName::Principal(name) | TargetName::HostBased(name) => name,
         }
     }
 
     fn name(&self) -> Result<Name, GssError> {
         let kind = match self {
-            Service::Principal(_) => GSS_NT_KRB5_PRINCIPAL,
-            Service::OfHost(_) => GSS_NT_HOSTBASED_SERVICE,
+            TargetName::Principal(_) => GSS_NT_KRB5_PRINCIPAL,
+            TargetName::HostBased(_) => GSS_NT_HOSTBASED_SERVICE,
         };
         Name::new(self.text().as_bytes(), Some(kind))
     }
 }
 
 impl SizedProperty<'_> for GssLogin {
-    type Value = Login;
+    type Value = GssapiParameters;
     const DESCRIPTION: &'static str = "credentials and service of GSSAPI";
 }
 
@@ -80,17 +80,24 @@ impl SizedProperty<'_> for GssLogin {
 pub const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
 
 /// The client side of the mechanism. The client sends the first token.
-pub static GSSAPI_CLIENT: Mechanism =
-    Mechanism::build(NAME, 300, Some(start), None, Side::Client, |_| Some(Matches::<This>::name()), |_| true);
+pub static GSSAPI_CLIENT: Mechanism = Mechanism::build(
+    NAME,
+    300,
+    Some(start),
+    None,
+    Side::Client,
+    |_| Some(Matches::<GssapiName>::name()),
+    |_| true,
+);
 
 fn start() -> Result<Box<dyn Authentication>, SASLError> {
-    Ok(Box::<ClientSide>::default())
+    Ok(Box::<GssapiClientSide>::default())
 }
 
 /// Identifies this mechanism to rsasl's selection by name.
-struct This;
+struct GssapiName;
 
-impl Named for This {
+impl Named for GssapiName {
     fn mech() -> &'static Mechanism {
         &GSSAPI_CLIENT
     }
@@ -104,17 +111,17 @@ const NO_LAYER: u8 = 1;
 /// rsasl requires a mechanism to be `Sync`, and a GSSAPI context is not. The mutexes exist only to satisfy
 /// that bound and are never locked.
 #[derive(Default)]
-enum ClientSide {
+enum GssapiClientSide {
     #[default]
     Fresh,
     /// The security context is being established.
-    Context(Mutex<ClientCtx>, Login),
+    Establishing(Mutex<ClientCtx>, GssapiParameters),
     /// The context is established, and the server's offer of security layers comes next.
-    Layer(Mutex<ClientCtx>),
-    Over,
+    AwaitingLayerOffer(Mutex<ClientCtx>),
+    Finished,
 }
 
-impl Authentication for ClientSide {
+impl Authentication for GssapiClientSide {
     fn step(
         &mut self,
         session: &mut MechanismData<'_, '_>,
@@ -122,52 +129,59 @@ impl Authentication for ClientSide {
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
         let input = input.unwrap_or_default();
-        match std::mem::replace(self, ClientSide::Over) {
-            ClientSide::Fresh => {
+        match std::mem::replace(self, GssapiClientSide::Finished) {
+            GssapiClientSide::Fresh => {
                 let login = session.need_with::<GssLogin, _, _>(&EmptyProvider, |l| Ok(l.clone()))?;
-                let context = begin(&login)?;
+                let context = new_context(&login)?;
                 self.advance(Mutex::new(context), login, None, writer)
             }
-            ClientSide::Context(context, login) => self.advance(context, login, Some(input), writer),
-            ClientSide::Layer(context) => {
+            GssapiClientSide::Establishing(context, login) => {
+                self.advance(context, login, Some(input), writer)
+            }
+            GssapiClientSide::AwaitingLayerOffer(context) => {
                 let mut context = context.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-                writer.write_all(&choose(&mut context, input)?)?;
+                writer.write_all(&choose_layer(&mut context, input)?)?;
                 Ok(State::Finished(MessageSent::Yes))
             }
-            ClientSide::Over => Err(refused(Reason::SaslSequence, "received a token after the exchange had ended")),
+            GssapiClientSide::Finished => {
+                Err(refused(Reason::SaslSequence, "received a token after the exchange had ended"))
+            }
         }
     }
 }
 
-impl ClientSide {
+impl GssapiClientSide {
     /// Performs one step of establishing the security context, and writes the resulting token.
     fn advance(
         &mut self,
         mut context: Mutex<ClientCtx>,
-        login: Login,
+        login: GssapiParameters,
         input: Option<&[u8]>,
         writer: &mut dyn Write,
     ) -> Result<State, SessionError> {
         let gss = context.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let out = gss.step(input, None).map_err(|e| failed(e, login.service.text()))?;
+        let out = gss.step(input, None).map_err(|e| gssapi_error(e, login.service.text()))?;
         writer.write_all(out.as_deref().unwrap_or_default())?;
         if !gss.is_complete() {
-            *self = ClientSide::Context(context, login);
+            *self = GssapiClientSide::Establishing(context, login);
             return Ok(State::Running);
         }
         // Requesting mutual authentication does not guarantee it. The flags of the established context show
         // whether it took place.
         let proven = gss.flags().is_ok_and(|flags| flags.contains(CtxFlags::GSS_C_MUTUAL_FLAG));
         if login.mutual && !proven {
-            return Err(refused(Reason::KrbOther, "the server did not authenticate itself, but mutual authentication is required"));
+            return Err(refused(
+                Reason::KrbOther,
+                "the server did not authenticate itself, but mutual authentication is required",
+            ));
         }
-        *self = ClientSide::Layer(context);
+        *self = GssapiClientSide::AwaitingLayerOffer(context);
         Ok(State::Running)
     }
 }
 
-fn begin(login: &Login) -> Result<ClientCtx, SessionError> {
-    let target = login.service.name().map_err(|e| failed(e, login.service.text()))?;
+fn new_context(login: &GssapiParameters) -> Result<ClientCtx, SessionError> {
+    let target = login.service.name().map_err(|e| gssapi_error(e, login.service.text()))?;
     let mut flags = CtxFlags::GSS_C_INTEG_FLAG | CtxFlags::GSS_C_REPLAY_FLAG | CtxFlags::GSS_C_SEQUENCE_FLAG;
     if login.mutual {
         flags |= CtxFlags::GSS_C_MUTUAL_FLAG;
@@ -176,30 +190,36 @@ fn begin(login: &Login) -> Result<ClientCtx, SessionError> {
 }
 
 /// Checks that the server's offer allows "no security layer", and returns the wrapped token that selects it.
-fn choose(context: &mut ClientCtx, input: &[u8]) -> Result<Vec<u8>, SessionError> {
-    let offer = unwrap(context, input).map_err(|e| failed(e, "unwrapping the server's offer of security layers"))?;
+fn choose_layer(context: &mut ClientCtx, input: &[u8]) -> Result<Vec<u8>, SessionError> {
+    let offer = unwrap(context, input)
+        .map_err(|e| gssapi_error(e, "unwrapping the server's offer of security layers"))?;
     let &[layers, _, _, _] = offer.as_slice() else {
-        return Err(refused(Reason::KrbBadToken, "the server's offer of security layers is not 4 bytes long"));
+        return Err(refused(
+            Reason::KrbBadToken,
+            "the server's offer of security layers is not 4 bytes long",
+        ));
     };
     if layers & NO_LAYER == 0 {
         let text = "the server requires a SASL security layer, which is not supported; set the server's \
              quality of protection to auth";
         return Err(refused(Reason::SaslLayer, text));
     }
-    let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0]).map_err(|e| failed(e, "wrapping the choice of a security layer"))?;
+    let choice = context
+        .wrap(false, &[NO_LAYER, 0, 0, 0])
+        .map_err(|e| gssapi_error(e, "wrapping the choice of a security layer"))?;
     Ok(choice.to_vec())
 }
 
 fn refused(reason: Reason, text: &str) -> SessionError {
-    Refused(Refusal::new(reason, text)).into()
+    Refused(AuthRefusal::new(reason, text)).into()
 }
 
 /// Converts a GSSAPI error into a refusal. This must run on the thread that got the error, because MIT
 /// Kerberos stores the error message per thread.
-fn failed(error: GssError, what: &str) -> SessionError {
+fn gssapi_error(error: GssError, what: &str) -> SessionError {
     let text = error.to_string();
     let reason = reason(&text);
-    Refused(Refusal::new(reason, format!("{what}: {text}"))).into()
+    Refused(AuthRefusal::new(reason, format!("{what}: {text}"))).into()
 }
 
 /// Classifies a failure by the text of the library's message, because GSSAPI uses the same major status for

@@ -19,14 +19,14 @@ pub use credentials::of_module;
 pub use service::ServiceRule;
 
 use super::digest_md5::mechanism::{DIGEST_MD5, DigestLogin, NAME as DIGEST_NAME};
-use super::digest_md5::{Login as DigestPair, Names, forbidden};
+use super::digest_md5::{DigestCredentials as DigestPair, DigestNames, forbidden_by_fips};
 use super::krb5_conf::Krb5Conf;
-use super::tickets::{Offer, Ready, Source, Tickets};
+use super::tickets::{TicketOffer, TicketSource, Tickets, ValidTicket};
 use super::{auth_error, krb5_ffi};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Secret;
-use mechanism::{GSSAPI_CLIENT, GssLogin, Login as GssPair, NAME as GSSAPI_NAME, Service};
+use mechanism::{GSSAPI_CLIENT, GssLogin, GssapiParameters as GssPair, NAME as GSSAPI_NAME, TargetName};
 use rsasl::callback::{Context, Request, SessionCallback, SessionData};
 use rsasl::prelude::{
     Mechanism, MessageSent, Registry, SASLClient, SASLConfig, Session, SessionError, State,
@@ -38,7 +38,7 @@ static MECHANISMS: [Mechanism; 2] = [GSSAPI_CLIENT, DIGEST_MD5];
 
 /// The credentials that a client authenticates with.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Credentials {
+pub enum InitiatorCredentials {
     /// A Kerberos key in a keytab.
     Keytab {
         /// The path of the keytab.
@@ -64,12 +64,12 @@ pub enum Credentials {
 
 /// The settings for authenticating to a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Outward {
-    pub credentials: Credentials,
+pub struct InitiatorConfig {
+    pub credentials: InitiatorCredentials,
     /// For Kerberos: how to derive the server's principal.
     pub service: ServiceRule,
     /// For DIGEST-MD5: the names of the service.
-    pub names: Names,
+    pub names: DigestNames,
     /// For Kerberos: whether the server must also authenticate itself.
     pub mutual: bool,
     /// The value of `fips-mode`, if it is set explicitly.
@@ -79,7 +79,7 @@ pub struct Outward {
 /// Starts any number of authentications with the same credentials.
 #[derive(Debug)]
 pub struct Initiator {
-    outward: Outward,
+    config: InitiatorConfig,
     /// `None` if the credentials are a password.
     tickets: Option<Tickets>,
 }
@@ -87,13 +87,17 @@ pub struct Initiator {
 impl Initiator {
     /// Creates an initiator. No file is read and no KDC is contacted until the first call to
     /// [`Initiator::begin`].
-    pub fn new(outward: Outward) -> Initiator {
+    pub fn new(outward: InitiatorConfig) -> Initiator {
         let source = match outward.credentials.clone() {
-            Credentials::Keytab { path, principal } => Some(Source::Keytab { path, principal }),
-            Credentials::TicketCache { name, principal } => Some(Source::Cache { name, principal }),
-            Credentials::Password { .. } => None,
+            InitiatorCredentials::Keytab { path, principal } => {
+                Some(TicketSource::Keytab { path, principal })
+            }
+            InitiatorCredentials::TicketCache { name, principal } => {
+                Some(TicketSource::Cache { name, principal })
+            }
+            InitiatorCredentials::Password { .. } => None,
         };
-        Initiator { outward, tickets: source.map(Tickets::new) }
+        Initiator { config: outward, tickets: source.map(Tickets::new) }
     }
 
     /// Starts an authentication to the server at `host`. May block on the KDC or on DNS.
@@ -101,8 +105,8 @@ impl Initiator {
     /// # Errors
     ///
     /// Fails if there are no usable credentials. The refusal gives the cause and the remedy.
-    pub fn begin(&self, host: &str) -> Result<Conversation, Refusal> {
-        self.converse(&self.outward.service, host)
+    pub fn begin(&self, host: &str) -> Result<Conversation, AuthRefusal> {
+        self.start_conversation(&self.config.service, host)
     }
 
     /// Starts an authentication to another ensemble member, whose principal is given by `service`.
@@ -113,47 +117,53 @@ impl Initiator {
     /// # Errors
     ///
     /// The same as for [`Initiator::begin`].
-    pub fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, Refusal> {
-        let mut conversation = self.converse(service, host)?;
+    pub fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, AuthRefusal> {
+        let mut conversation = self.start_conversation(service, host)?;
         conversation.offer = self.tickets.as_ref().map(Tickets::offer);
         Ok(conversation)
     }
 
-    fn converse(&self, service: &ServiceRule, host: &str) -> Result<Conversation, Refusal> {
+    fn start_conversation(&self, service: &ServiceRule, host: &str) -> Result<Conversation, AuthRefusal> {
         let mut ready = None;
-        let (supply, name) = match (&self.tickets, &self.outward.credentials) {
+        let (supply, name) = match (&self.tickets, &self.config.credentials) {
             (Some(tickets), _) => {
                 let ready = ready.insert(tickets.ready()?);
-                (Supply::Gss(self.ticket(ready, service, host)?), GSSAPI_NAME)
+                (ClientCallback::Gss(self.gssapi_parameters(ready, service, host)?), GSSAPI_NAME)
             }
-            (None, Credentials::Password { user, password }) => {
-                if forbidden(self.outward.fips) {
+            (None, InitiatorCredentials::Password { user, password }) => {
+                if forbidden_by_fips(self.config.fips) {
                     let text = "DIGEST-MD5 is not allowed in FIPS mode; use Kerberos instead";
-                    return Err(Refusal::new(Reason::DigestFips, text).of(user));
+                    return Err(AuthRefusal::new(Reason::DigestFips, text).with_peer_name(user));
                 }
-                let names = self.outward.names;
+                let names = self.config.names;
                 let pair = DigestPair { user: user.clone(), password: password.clone(), names };
-                (Supply::Digest(pair), DIGEST_NAME)
+                (ClientCallback::Digest(pair), DIGEST_NAME)
             }
-            (None, _) => return Err(Refusal::new(Reason::KrbOther, "no credentials are configured")),
+            (None, _) => return Err(AuthRefusal::new(Reason::KrbOther, "no credentials are configured")),
         };
-        let broken = |e: rsasl::prelude::SASLError| Refusal::new(Reason::SaslNotConfigured, e.to_string());
+        let broken =
+            |e: rsasl::prelude::SASLError| AuthRefusal::new(Reason::SaslNotConfigured, e.to_string());
         let registry = Registry::with_mechanisms(&MECHANISMS);
         let config = SASLConfig::builder().with_registry(registry).with_callback(supply).map_err(broken)?;
         let session = SASLClient::new(config).start_suggested(&[name]).map_err(broken)?;
-        Ok(Conversation { session, over: false, offer: None, _ticket: ready })
+        Ok(Conversation { session, finished: false, offer: None, _ticket: ready })
     }
 
     /// Acquires a GSSAPI credential for the tickets in `ready`, and determines the server's name.
-    fn ticket(&self, ready: &Ready, rule: &ServiceRule, host: &str) -> Result<GssPair, Refusal> {
+    fn gssapi_parameters(
+        &self,
+        ready: &ValidTicket,
+        rule: &ServiceRule,
+        host: &str,
+    ) -> Result<GssPair, AuthRefusal> {
         let credential = krb5_ffi::initiator(ready.cache())
-            .map_err(|e| Refusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
+            .map_err(|e| AuthRefusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
         let conf = Krb5Conf::of_process();
-        let mutual = self.outward.mutual;
+        let mutual = self.config.mutual;
         // With `dns_canonicalize_hostname = fallback`, leave the name to libkrb5. It tries the host name as
         // given, and then the canonical name if the KDC does not know the first.
         if rule.wants_canonical() && rule.realm.is_none() && conf.canonicalizes_as_fallback() {
-            let service = Service::OfHost(format!("{}@{host}", rule.username));
+            let service = TargetName::HostBased(format!("{}@{host}", rule.username));
             return Ok(GssPair { credential, service, mutual });
         }
         // If the host name cannot be canonicalized, use it as given.
@@ -162,18 +172,18 @@ impl Initiator {
         // realm.
         let own = ready.principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let realm_of = |host: &str| conf.realm_of(host).unwrap_or(own).to_owned();
-        let service = Service::Principal(rule.name(host, canonical.as_deref(), realm_of));
+        let service = TargetName::Principal(rule.name(host, canonical.as_deref(), realm_of));
         Ok(GssPair { credential, service, mutual })
     }
 }
 
 /// The rsasl callback that supplies the credentials to the selected mechanism.
-enum Supply {
+enum ClientCallback {
     Gss(GssPair),
     Digest(DigestPair),
 }
 
-impl SessionCallback for Supply {
+impl SessionCallback for ClientCallback {
     fn callback(
         &self,
         _: &SessionData,
@@ -181,8 +191,8 @@ impl SessionCallback for Supply {
         request: &mut Request<'_>,
     ) -> Result<(), SessionError> {
         match self {
-            Supply::Gss(pair) => request.satisfy::<GssLogin>(pair)?,
-            Supply::Digest(pair) => request.satisfy::<DigestLogin>(pair)?,
+            ClientCallback::Gss(pair) => request.satisfy::<GssLogin>(pair)?,
+            ClientCallback::Digest(pair) => request.satisfy::<DigestLogin>(pair)?,
         };
         Ok(())
     }
@@ -190,7 +200,7 @@ impl SessionCallback for Supply {
 
 /// The result of processing a token from the server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Next {
+pub enum InitiatorStep {
     /// Send this token and wait for the server's next one.
     Send(Vec<u8>),
     /// Send this final token. The server replies with success or failure, but with no further token.
@@ -202,13 +212,13 @@ pub enum Next {
 /// One authentication to one server.
 pub struct Conversation {
     session: Session,
-    over: bool,
+    finished: bool,
     /// Set until the server's first valid reply shows that it could decrypt the ticket. Dropping it before
     /// then triggers a replacement of the tickets.
-    offer: Option<Offer>,
+    offer: Option<TicketOffer>,
     /// Keeps the ticket cache alive. Otherwise it could be destroyed during the exchange, by a renewal or by
     /// dropping the `Initiator`.
-    _ticket: Option<Ready>,
+    _ticket: Option<ValidTicket>,
 }
 
 impl Conversation {
@@ -218,9 +228,12 @@ impl Conversation {
     ///
     /// Returns the reason why authentication failed. The exchange has then ended, and nothing more may be
     /// sent.
-    pub fn step(&mut self, token: Option<&[u8]>) -> Result<Next, Refusal> {
-        if self.over {
-            return Err(Refusal::new(Reason::SaslSequence, "received a token after the exchange had ended"));
+    pub fn step(&mut self, token: Option<&[u8]>) -> Result<InitiatorStep, AuthRefusal> {
+        if self.finished {
+            return Err(AuthRefusal::new(
+                Reason::SaslSequence,
+                "received a token after the exchange had ended",
+            ));
         }
         let mut out = Vec::new();
         let state = self.session.step(token, &mut out);
@@ -228,15 +241,15 @@ impl Conversation {
             offer.accepted();
         }
         match state {
-            Ok(State::Running) => Ok(Next::Send(out)),
+            Ok(State::Running) => Ok(InitiatorStep::Send(out)),
             Ok(State::Finished(sent)) => {
-                self.over = true;
-                Ok(if sent == MessageSent::Yes { Next::Last(out) } else { Next::Done })
+                self.finished = true;
+                Ok(if sent == MessageSent::Yes { InitiatorStep::Last(out) } else { InitiatorStep::Done })
             }
             Err(e) => {
-                self.over = true;
-                let rsasls_own = || Refusal::new(Reason::SaslSequence, e.to_string());
-                Err(auth_error::of(&e).unwrap_or_else(rsasls_own))
+                self.finished = true;
+                let rsasls_own = || AuthRefusal::new(Reason::SaslSequence, e.to_string());
+                Err(auth_error::refusal_of(&e).unwrap_or_else(rsasls_own))
             }
         }
     }
@@ -247,31 +260,38 @@ mod tests {
     use super::*;
     use crate::kerberos::digest_md5::CLIENTS;
 
-    fn outward(credentials: Credentials) -> Outward {
-        Outward { credentials, service: ServiceRule::default(), names: CLIENTS, mutual: true, fips: None }
+    fn outward(credentials: InitiatorCredentials) -> InitiatorConfig {
+        InitiatorConfig {
+            credentials,
+            service: ServiceRule::default(),
+            names: CLIENTS,
+            mutual: true,
+            fips: None,
+        }
     }
 
     #[test]
     fn a_password_answers_a_challenge() {
-        let credentials = Credentials::Password { user: "bob".into(), password: Secret::new("secret") };
+        let credentials =
+            InitiatorCredentials::Password { user: "bob".into(), password: Secret::new("secret") };
         let initiator = Initiator::new(outward(credentials.clone()));
         let mut login = initiator.begin("localhost").unwrap();
-        assert_eq!(login.step(None), Ok(Next::Send(Vec::new())));
+        assert_eq!(login.step(None), Ok(InitiatorStep::Send(Vec::new())));
         let challenge = b"realm=\"zk-sasl-md5\",nonce=\"n\",charset=utf-8,algorithm=md5-sess";
-        let Ok(Next::Send(answer)) = login.step(Some(challenge)) else { panic!("no answer") };
+        let Ok(InitiatorStep::Send(answer)) = login.step(Some(challenge)) else { panic!("no answer") };
         assert!(String::from_utf8(answer).unwrap().contains("username=\"bob\""));
         let refusal = login.step(Some(b"rspauth=no")).unwrap_err();
         assert_eq!(refusal.reason, Reason::DigestRefused);
         assert_eq!(login.step(None).unwrap_err().reason, Reason::SaslSequence);
 
-        let fips = Initiator::new(Outward { fips: Some(true), ..outward(credentials) });
+        let fips = Initiator::new(InitiatorConfig { fips: Some(true), ..outward(credentials) });
         assert_eq!(fips.begin("localhost").err().map(|r| r.reason), Some(Reason::DigestFips));
     }
 
     #[test]
     fn without_tickets_there_is_no_login() {
         let credentials =
-            Credentials::TicketCache { name: Some("FILE:/nonexistent/cc".into()), principal: None };
+            InitiatorCredentials::TicketCache { name: Some("FILE:/nonexistent/cc".into()), principal: None };
         let refusal = Initiator::new(outward(credentials)).begin("localhost").err().unwrap();
         assert!(refusal.detail.contains("kinit"), "{refusal:?}");
     }

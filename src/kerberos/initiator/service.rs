@@ -31,7 +31,7 @@ impl Default for ServiceRule {
 }
 
 /// The placeholder for the host name in `quorum.auth.kerberos.servicePrincipal`.
-const HOST: &str = "_HOST";
+const HOST_PLACEHOLDER: &str = "_HOST";
 
 impl ServiceRule {
     /// Returns the rule for connecting to another ensemble member. `pattern` is the value of
@@ -39,8 +39,8 @@ impl ServiceRule {
     /// in lower case.
     pub fn between_servers(pattern: &str, host: &str, realm: Option<String>) -> ServiceRule {
         let principal = match pattern.split_once('/') {
-            Some((name, HOST)) => format!("{name}/{}", host.to_lowercase()),
-            Some((name, rest)) => match rest.strip_prefix(HOST).filter(|r| r.starts_with('@')) {
+            Some((name, HOST_PLACEHOLDER)) => format!("{name}/{}", host.to_lowercase()),
+            Some((name, rest)) => match rest.strip_prefix(HOST_PLACEHOLDER).filter(|r| r.starts_with('@')) {
                 Some(realm) => format!("{name}/{}{realm}", host.to_lowercase()),
                 None => pattern.to_owned(),
             },
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rule_is_javas() {
+    fn the_principal_is_derived_as_in_java() {
         let plain = ServiceRule::default();
         let name = |rule: &ServiceRule, host, canonical| rule.name(host, canonical, |_| "R".to_owned());
         assert!(plain.wants_canonical());
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn host_is_put_in_between_servers() {
+    fn host_placeholder_is_replaced_between_members() {
         let of = |pattern: &str| {
             ServiceRule::between_servers(pattern, "ZK1.Example.com", None).name("", None, |_| "R".to_owned())
         };

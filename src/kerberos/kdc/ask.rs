@@ -12,34 +12,34 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs, UdpSock
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use super::reply::{Answer, read};
+use super::reply::{KdcResponse, read};
 use crate::limits::KDC_ANSWER_BYTES;
 
 /// The transport protocol used to reach a KDC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Transport {
+pub enum KdcTransport {
     /// Each message is preceded by its 4-byte length.
     Tcp,
     /// Each message is a single datagram.
     Udp,
 }
 
-impl fmt::Display for Transport {
+impl fmt::Display for KdcTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Transport::Tcp => "TCP",
-            Transport::Udp => "UDP",
+            KdcTransport::Tcp => "TCP",
+            KdcTransport::Udp => "UDP",
         })
     }
 }
 
 /// The result of one request to a KDC.
 #[derive(Debug)]
-pub struct Asked {
+pub struct KdcProbeResult {
     /// The KDC's response, or the reason why there is none.
-    pub answer: Result<Answer, String>,
+    pub answer: Result<KdcResponse, String>,
     /// The time from the start of the request to the response or the failure.
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 /// Resolves a host name, waiting at most `limit`.
@@ -67,20 +67,21 @@ pub fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAdd
 }
 
 /// Sends an encoded request to a KDC and waits for the response.
-pub fn ask(kdc: SocketAddr, transport: Transport, message: &[u8], limit: Duration) -> Asked {
+pub fn ask(kdc: SocketAddr, transport: KdcTransport, message: &[u8], limit: Duration) -> KdcProbeResult {
     let begun = Instant::now();
     let bytes = match transport {
-        Transport::Tcp => tcp(kdc, message, limit),
-        Transport::Udp => udp(kdc, message, limit),
+        KdcTransport::Tcp => tcp(kdc, message, limit),
+        KdcTransport::Udp => udp(kdc, message, limit),
     };
     let answer = match bytes {
-        Ok(bytes) => read(&bytes).ok_or_else(|| "the response is not a Kerberos message, so this is not a KDC".to_owned()),
+        Ok(bytes) => read(&bytes)
+            .ok_or_else(|| "the response is not a Kerberos message, so this is not a KDC".to_owned()),
         Err(why) if matches!(why.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
             Err(format!("no answer within {} ms", limit.as_millis()))
         }
         Err(why) => Err(why.to_string()),
     };
-    Asked { answer, took: begun.elapsed() }
+    KdcProbeResult { answer, elapsed: begun.elapsed() }
 }
 
 fn tcp(kdc: SocketAddr, message: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
@@ -94,7 +95,10 @@ fn tcp(kdc: SocketAddr, message: &[u8], limit: Duration) -> io::Result<Vec<u8>> 
     stream.read_exact(&mut head)?;
     let length = usize::try_from(u32::from_be_bytes(head)).unwrap_or(usize::MAX);
     if length > KDC_ANSWER_BYTES {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is not a Kerberos message, so this is not a KDC"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the response is not a Kerberos message, so this is not a KDC",
+        ));
     }
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer)?;
@@ -122,10 +126,10 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
-    fn silence_and_strangers_are_told() {
+    fn timeouts_and_non_kerberos_responses_are_reported() {
         let limit = Duration::from_millis(100);
         let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let asked = ask(silent.local_addr().unwrap(), Transport::Udp, b"?", limit);
+        let asked = ask(silent.local_addr().unwrap(), KdcTransport::Udp, b"?", limit);
         assert_eq!(asked.answer, Err("no answer within 100 ms".to_owned()));
 
         let stranger = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -136,7 +140,7 @@ mod tests {
             stream.read_exact(&mut asked).unwrap();
             stream.write_all(&[0, 0, 0, 1, 9]).unwrap();
         });
-        let asked = ask(address, Transport::Tcp, b"?", Duration::from_secs(10));
+        let asked = ask(address, KdcTransport::Tcp, b"?", Duration::from_secs(10));
         assert_eq!(asked.answer, Err("what answers there is no KDC".to_owned()));
         talk.join().unwrap();
     }

@@ -84,20 +84,20 @@ pub(super) fn time(seconds: i64) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::der::Der;
+    use super::super::super::der::DerReader;
     use super::*;
 
     #[test]
     fn what_is_written_is_read_again() {
         for value in [0, 1, -1, 127, 128, 255, 256, 65_535, 0x7fff_ffff, -129] {
-            assert_eq!(Der(&integer(value)).integer(), Some(value), "{value}");
+            assert_eq!(DerReader(&integer(value)).integer(), Some(value), "{value}");
         }
         assert_eq!(integer(127).len(), 3);
         for seconds in [0, 951_825_600, 1_795_173_081, 4_102_444_800] {
-            assert_eq!(Der(&time(seconds)).time(), Some(seconds), "{seconds}");
+            assert_eq!(DerReader(&time(seconds)).time(), Some(seconds), "{seconds}");
         }
         for size in [0, 127, 128, 255, 256, 70_000] {
-            assert_eq!(Der(&octets(&vec![7; size])).octets().map(<[u8]>::len), Some(size));
+            assert_eq!(DerReader(&octets(&vec![7; size])).octets().map(<[u8]>::len), Some(size));
         }
     }
 }

@@ -15,18 +15,18 @@ mod ask;
 mod encode;
 mod reply;
 
-pub use ask::{Asked, Transport, addresses, ask};
-pub use reply::{Answer, KdcError, Reply, TicketTimes, read};
+pub use ask::{KdcProbeResult, KdcTransport, addresses, ask};
+pub use reply::{AsReply, KdcError, KdcResponse, TicketTimes, read};
 
-use super::ffi::{self, Usage};
-use super::keytab::Entry;
+use super::ffi::{self, KeyUsage};
+use super::keytab::KeytabEntry;
 use crate::os::entropy;
 use encode::{element, field, flags, integer, name, octets, sequence, time};
 
 /// The name type `NT-PRINCIPAL`.
-const PRINCIPAL: i64 = 1;
+const NT_PRINCIPAL: i64 = 1;
 /// The name type `NT-SRV-INST`.
-const SERVICE: i64 = 2;
+const NT_SRV_INST: i64 = 2;
 /// The pre-authentication type `PA-ENC-TIMESTAMP`.
 const ENC_TIMESTAMP: i64 = 2;
 /// An unassigned pre-authentication type, used to pad a request.
@@ -34,14 +34,14 @@ const FILLER: i64 = 32_767;
 /// The `renewable` flag of `KDCOptions`.
 const RENEWABLE: u32 = 0x0080_0000;
 /// The requested ticket lifetime, in seconds.
-const LIFE: i64 = 600;
+const TICKET_LIFETIME_S: i64 = 600;
 
 /// The AES encryption types, newest first. They are requested unless krb5.conf lists others.
 pub const AES: [i32; 4] = [20, 19, 18, 17];
 
 /// The parameters of an AS-REQ.
 #[derive(Clone, Debug)]
-pub struct Question<'a> {
+pub struct AsRequest<'a> {
     /// The client principal, without the realm.
     pub client: &'a str,
     /// The service principal, without the realm.
@@ -51,24 +51,24 @@ pub struct Question<'a> {
     /// The acceptable encryption types, in order of preference.
     pub enctypes: &'a [i32],
     /// The key to pre-authenticate with, and the KDC's current time in seconds since the Unix epoch.
-    pub proof: Option<(&'a Entry, i64)>,
+    pub preauth: Option<(&'a KeytabEntry, i64)>,
     /// The number of padding bytes to add. Padding is used to test whether large UDP datagrams reach the KDC.
     pub filler: usize,
 }
 
-impl Question<'_> {
+impl AsRequest<'_> {
     /// Encodes the request. `now` is in seconds since the Unix epoch.
     pub fn encode(&self, now: i64) -> Vec<u8> {
         let mut padata = Vec::new();
-        if let Some((entry, kdc_time)) = self.proof
-            && let Some(value) = proof(entry, kdc_time)
+        if let Some((entry, kdc_time)) = self.preauth
+            && let Some(value) = encrypted_timestamp(entry, kdc_time)
         {
             padata.push(pa_data(ENC_TIMESTAMP, &value));
         }
         if self.filler > 0 {
             padata.push(pa_data(FILLER, &vec![0; self.filler]));
         }
-        let service_kind = if self.service.contains('/') { SERVICE } else { PRINCIPAL };
+        let service_kind = if self.service.contains('/') { NT_SRV_INST } else { NT_PRINCIPAL };
         // Use 31 bits, so that the nonce fits whether the KDC reads it as a signed or an unsigned 32-bit
         // integer.
         let nonce = i64::try_from(entropy::seed() >> 33).unwrap_or(0);
@@ -77,11 +77,11 @@ impl Question<'_> {
         // and encryption types.
         let body = sequence(&[
             field(0, flags(RENEWABLE)),
-            field(1, name(PRINCIPAL, self.client)),
+            field(1, name(NT_PRINCIPAL, self.client)),
             field(2, encode::string(self.realm)),
             field(3, name(service_kind, self.service)),
-            field(5, time(now + LIFE)),
-            field(6, time(now + 100 * LIFE)),
+            field(5, time(now + TICKET_LIFETIME_S)),
+            field(6, time(now + 100 * TICKET_LIFETIME_S)),
             field(7, integer(nonce)),
             field(8, sequence(&enctypes)),
         ]);
@@ -101,9 +101,9 @@ fn pa_data(kind: i64, value: &[u8]) -> Vec<u8> {
 
 /// Builds a `PA-ENC-TIMESTAMP` with a key from a keytab. Returns `None` if libkrb5 cannot encrypt with that
 /// key.
-fn proof(entry: &Entry, kdc_time: i64) -> Option<Vec<u8>> {
+fn encrypted_timestamp(entry: &KeytabEntry, kdc_time: i64) -> Option<Vec<u8>> {
     let stamp = sequence(&[field(0, time(kdc_time)), field(1, integer(0))]);
-    let cipher = ffi::encrypt(entry.enctype, &entry.key, Usage::Timestamp, &stamp)?;
+    let cipher = ffi::encrypt(entry.enctype, &entry.key, KeyUsage::Timestamp, &stamp)?;
     Some(sequence(&[field(0, integer(i64::from(entry.enctype))), field(2, octets(&cipher))]))
 }
 
@@ -130,17 +130,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_is_a_kdc_request() {
-        let question = Question {
+    fn request_is_encoded_as_an_as_req() {
+        let question = AsRequest {
             client: "zookeeper/zk1",
             service: "krbtgt/R",
             realm: "R",
             enctypes: &AES,
-            proof: None,
+            preauth: None,
             filler: 1500,
         };
         let bytes = question.encode(1_795_173_081);
-        let mut der = super::super::der::Der(&bytes);
+        let mut der = super::super::der::DerReader(&bytes);
         let mut fields = der.expect(0x6a).unwrap().expect(0x30).unwrap();
         assert_eq!(fields.expect(0xa1).unwrap().integer(), Some(5));
         assert_eq!(fields.expect(0xa2).unwrap().integer(), Some(10));

@@ -7,26 +7,26 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use super::super::der::{Der, tag};
-use super::super::ffi::{self, Usage};
-use super::super::keytab::Entry;
+use super::super::der::{DerReader, tag};
+use super::super::ffi::{self, KeyUsage};
+use super::super::keytab::KeytabEntry;
 use super::super::names;
 use super::super::token::{Encrypted, encrypted};
 
 /// The pre-authentication type `PA-ETYPE-INFO2`.
 const ETYPE_INFO2: i64 = 19;
 /// The maximum number of encryption types that are taken from one response.
-const ENCTYPES: usize = 32;
+const MAX_ENCTYPES: usize = 32;
 /// The `renewable` flag of `TicketFlags`.
 const RENEWABLE: u32 = 0x0080_0000;
 
 /// A KDC's response to an AS-REQ.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum KdcResponse {
     /// The KDC refused the request or needs pre-authentication.
     Error(KdcError),
     /// The KDC issued a ticket.
-    Reply(Reply),
+    Reply(AsReply),
 }
 
 /// The relevant fields of a KRB-ERROR message.
@@ -44,7 +44,7 @@ pub struct KdcError {
 
 /// The relevant fields of an AS-REP message.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Reply {
+pub struct AsReply {
     /// The version of the service key that the ticket is encrypted with.
     pub service_kvno: Option<u32>,
     /// The encryption type of that service key.
@@ -56,7 +56,7 @@ pub struct Reply {
     cipher: Vec<u8>,
 }
 
-impl fmt::Debug for Reply {
+impl fmt::Debug for AsReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Reply(kvno {:?}, enctype {})", self.client_kvno, self.client_enctype)
     }
@@ -75,33 +75,33 @@ pub struct TicketTimes {
     pub renew_till: Option<i64>,
 }
 
-impl Reply {
+impl AsReply {
     /// Decrypts the client's part of the reply. Returns `None` if `key` is not the key that the KDC used.
-    pub fn open(&self, key: &Entry) -> Option<TicketTimes> {
+    pub fn decrypt(&self, key: &KeytabEntry) -> Option<TicketTimes> {
         let data = Encrypted { enctype: self.client_enctype, kvno: self.client_kvno, cipher: &self.cipher };
         if key.enctype != self.client_enctype {
             return None;
         }
-        let plain: Zeroizing<Vec<u8>> = ffi::decrypt(&key.key, Usage::AsReply, &data)?;
-        times(Der(&plain))
+        let plain: Zeroizing<Vec<u8>> = ffi::decrypt(&key.key, KeyUsage::AsReply, &data)?;
+        parse_ticket_times(DerReader(&plain))
     }
 }
 
 /// Parses a KDC's response. Returns `None` if it is neither a valid KRB-ERROR nor a valid AS-REP.
-pub fn read(bytes: &[u8]) -> Option<Answer> {
-    let mut der = Der(bytes);
+pub fn read(bytes: &[u8]) -> Option<KdcResponse> {
+    let mut der = DerReader(bytes);
     match der.element()? {
         (t, mut inside) if t == tag::application(30) => {
-            error(inside.expect(tag::SEQUENCE)?).map(Answer::Error)
+            parse_error(inside.expect(tag::SEQUENCE)?).map(KdcResponse::Error)
         }
         (t, mut inside) if t == tag::application(11) => {
-            reply(inside.expect(tag::SEQUENCE)?).map(Answer::Reply)
+            parse_as_reply(inside.expect(tag::SEQUENCE)?).map(KdcResponse::Reply)
         }
         _ => None,
     }
 }
 
-fn error(mut fields: Der<'_>) -> Option<KdcError> {
+fn parse_error(mut fields: DerReader<'_>) -> Option<KdcError> {
     let mut found = KdcError { code: -1, time: 0, text: String::new(), enctypes: Vec::new() };
     while !fields.0.is_empty() {
         let (t, mut inside) = fields.element()?;
@@ -111,7 +111,8 @@ fn error(mut fields: Der<'_>) -> Option<KdcError> {
             _ if t == tag::context(11) => found.text = names::text(inside.string()?),
             // The `e-data` field holds `METHOD-DATA` only for some errors, so ignore it if it does not parse.
             _ if t == tag::context(12) => {
-                found.enctypes = inside.octets().and_then(|data| methods(Der(data))).unwrap_or_default();
+                found.enctypes =
+                    inside.octets().and_then(|data| parse_method_data(DerReader(data))).unwrap_or_default();
             }
             _ => {}
         }
@@ -120,7 +121,7 @@ fn error(mut fields: Der<'_>) -> Option<KdcError> {
 }
 
 /// Parses `METHOD-DATA` and returns the encryption types listed in its `PA-ETYPE-INFO2` entries.
-fn methods(mut der: Der<'_>) -> Option<Vec<i32>> {
+fn parse_method_data(mut der: DerReader<'_>) -> Option<Vec<i32>> {
     let mut methods = der.expect(tag::SEQUENCE)?;
     let mut found = Vec::new();
     while !methods.0.is_empty() {
@@ -130,8 +131,8 @@ fn methods(mut der: Der<'_>) -> Option<Vec<i32>> {
         if kind != ETYPE_INFO2 {
             continue;
         }
-        let mut list = Der(value.octets()?).expect(tag::SEQUENCE)?;
-        while !list.0.is_empty() && found.len() < ENCTYPES {
+        let mut list = DerReader(value.octets()?).expect(tag::SEQUENCE)?;
+        while !list.0.is_empty() && found.len() < MAX_ENCTYPES {
             let mut entry = list.expect(tag::SEQUENCE)?;
             found.push(i32::try_from(entry.expect(tag::context(0))?.integer()?).ok()?);
         }
@@ -139,7 +140,7 @@ fn methods(mut der: Der<'_>) -> Option<Vec<i32>> {
     Some(found)
 }
 
-fn reply(mut fields: Der<'_>) -> Option<Reply> {
+fn parse_as_reply(mut fields: DerReader<'_>) -> Option<AsReply> {
     // Skip the version, the message type, the optional pre-authentication data, and the client's realm and
     // name.
     fields.expect(tag::context(0))?;
@@ -153,7 +154,7 @@ fn reply(mut fields: Der<'_>) -> Option<Reply> {
     ticket.expect(tag::context(2))?;
     let service = encrypted(ticket.expect(tag::context(3))?)?;
     let client = encrypted(fields.expect(tag::context(6))?)?;
-    Some(Reply {
+    Some(AsReply {
         service_kvno: service.kvno,
         service_enctype: service.enctype,
         client_kvno: client.kvno,
@@ -163,7 +164,7 @@ fn reply(mut fields: Der<'_>) -> Option<Reply> {
 }
 
 /// Parses an `EncASRepPart`. The tag of `EncTGSRepPart` is accepted too, because some KDCs use it here.
-fn times(mut der: Der<'_>) -> Option<TicketTimes> {
+fn parse_ticket_times(mut der: DerReader<'_>) -> Option<TicketTimes> {
     let mut fields = match der.element()? {
         (t, inside) if t == tag::application(25) || t == tag::application(26) => inside,
         _ => return None,
@@ -211,15 +212,15 @@ mod tests {
     }
 
     #[test]
-    fn an_error_has_number_clock_and_types() {
-        let Some(Answer::Error(error)) = read(&an_error()) else { panic!("no error") };
+    fn an_error_has_its_code_time_and_encryption_types() {
+        let Some(KdcResponse::Error(error)) = read(&an_error()) else { panic!("no error") };
         assert_eq!((error.code, error.time), (25, 1_795_173_081));
         assert_eq!(error.enctypes, [18, 17]);
         assert_eq!(error.text, "NEEDED_PREAUTH");
     }
 
     #[test]
-    fn cut_and_changed_answers_are_nothing_or_something_but_no_panic() {
+    fn truncated_and_corrupted_responses_do_not_panic() {
         let whole = an_error();
         for at in 0..whole.len() {
             let cut = whole.get(..at).unwrap();

@@ -55,16 +55,16 @@ fn names_that_share_a_key_or_differ_in_case_are_found() {
         &key_of(&["ZOOKEEPER", "zk1"], 3, 17, None),
     ];
     let keytab = parse(&file.concat()).unwrap();
-    assert_eq!(keytab.sharing("zookeeper/zk1@ZK.TEST"), ["ZK1$@ZK.TEST"]);
-    assert!(keytab.sharing("ZOOKEEPER/zk1@ZK.TEST").is_empty(), "a key of another type");
-    let named = |name: &str| keytab.named(name).map(Entry::principal);
+    assert_eq!(keytab.principals_sharing_key("zookeeper/zk1@ZK.TEST"), ["ZK1$@ZK.TEST"]);
+    assert!(keytab.principals_sharing_key("ZOOKEEPER/zk1@ZK.TEST").is_empty(), "a key of another type");
+    let named = |name: &str| keytab.find_principal(name).map(KeytabEntry::principal);
     assert_eq!(named("ZOOKEEPER/zk1").as_deref(), Some("ZOOKEEPER/zk1@ZK.TEST"), "as it is written");
     assert_eq!(named("zookeeper/ZK1@zk.test").as_deref(), Some("zookeeper/zk1@ZK.TEST"));
     assert_eq!(named("zookeeper"), None);
 }
 
 #[test]
-fn what_is_no_keytab_is_told_with_its_place() {
+fn invalid_keytabs_are_reported_with_the_offset() {
     let good = [&VERSION[..], &key_of(&["zookeeper", "zk1"], 3, 18, None)].concat();
     for end in 3..good.len() {
         assert_eq!(parse(&good[..end]).unwrap_err().at, 2, "cut at {end}");

@@ -26,7 +26,7 @@ use std::fmt;
 use std::path::Path;
 use std::ptr::{null, null_mut};
 
-use super::ffi::{Role, credential};
+use super::ffi::{CredentialUsage, acquire_credential};
 
 /// An error from libkrb5.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,9 +57,9 @@ pub struct Tgt {
 
 /// An owned `krb5_context`, which is valid for as long as this value exists. The raw pointer makes this type
 /// neither `Send` nor `Sync`, so only one thread can use it.
-struct Context(*mut c_void);
+struct Krb5Context(*mut c_void);
 
-impl Drop for Context {
+impl Drop for Krb5Context {
     fn drop(&mut self) {
         // SAFETY: `self.0` comes from a successful `krb5_init_context` in `new`. The type is not `Clone` and
         // the context is freed nowhere else, so it is freed exactly once. Every `Owned` and `Creds` borrows
@@ -69,13 +69,13 @@ impl Drop for Context {
 }
 
 /// A function that frees a libkrb5 object. Its arguments are the context and the object.
-type Free = unsafe fn(*mut c_void, *mut c_void);
+type FreeFn = unsafe fn(*mut c_void, *mut c_void);
 
 /// An owned principal, cache handle or keytab handle. It is valid until it is dropped, which calls `free`.
 struct Owned<'c> {
-    context: &'c Context,
+    context: &'c Krb5Context,
     raw: *mut c_void,
-    free: Free,
+    free: FreeFn,
 }
 
 impl Drop for Owned<'_> {
@@ -126,12 +126,12 @@ unsafe fn close_keytab(context: *mut c_void, raw: *mut c_void) {
 
 /// A `krb5_creds` structure whose contents are freed on drop.
 struct Creds<'c> {
-    context: &'c Context,
+    context: &'c Krb5Context,
     raw: RawCreds,
 }
 
 impl<'c> Creds<'c> {
-    fn empty(context: &'c Context) -> Creds<'c> {
+    fn empty(context: &'c Krb5Context) -> Creds<'c> {
         // SAFETY: `RawCreds` and its nested structures contain only integers and raw pointers, for which all
         // zeroes is a valid value. libkrb5 treats such a structure as empty.
         Creds { context, raw: unsafe { std::mem::zeroed() } }
@@ -164,12 +164,12 @@ impl Drop for Creds<'_> {
     }
 }
 
-impl Context {
-    fn new() -> Result<Context, KrbError> {
+impl Krb5Context {
+    fn new() -> Result<Krb5Context, KrbError> {
         let mut raw = null_mut();
         // SAFETY: `raw` is a writable local. The pointer stored in it is used only if the call succeeds.
         match unsafe { krb5_init_context(&mut raw) } {
-            0 => Ok(Context(raw)),
+            0 => Ok(Krb5Context(raw)),
             code => Err(error(null_mut(), code)),
         }
     }
@@ -182,7 +182,7 @@ impl Context {
     ///
     /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
     /// that frees that kind of object.
-    fn own(&self, code: i32, raw: *mut c_void, free: Free) -> Result<Owned<'_>, KrbError> {
+    fn own(&self, code: i32, raw: *mut c_void, free: FreeFn) -> Result<Owned<'_>, KrbError> {
         self.check(code)?;
         Ok(Owned { context: self, raw, free })
     }
@@ -191,7 +191,7 @@ impl Context {
     ///
     /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
     /// that `krb5.h` specifies for that call's result.
-    fn text(
+    fn take_string(
         &self,
         code: i32,
         raw: *mut c_char,
@@ -208,7 +208,7 @@ impl Context {
         }
     }
 
-    fn principal(&self, name: &str) -> Result<Owned<'_>, KrbError> {
+    fn parse_principal(&self, name: &str) -> Result<Owned<'_>, KrbError> {
         let (name, mut raw) = (c_text(name)?, null_mut());
         // SAFETY: The context is valid, `name` is a `CString` that outlives the call, and `raw` is a writable
         // local.
@@ -217,16 +217,16 @@ impl Context {
     }
 
     /// Returns the text form of `principal`, which must be a principal of this context.
-    fn name(&self, principal: &Owned<'_>) -> Result<String, KrbError> {
+    fn principal_name(&self, principal: &Owned<'_>) -> Result<String, KrbError> {
         let mut raw = null_mut();
         // SAFETY: The context is valid. Every caller passes a principal of this context, and the borrow keeps
         // it alive. `raw` is a writable local.
         let code = unsafe { krb5_unparse_name(self.0, principal.raw, &mut raw) };
-        self.text(code, raw, krb5_free_unparsed_name)
+        self.take_string(code, raw, krb5_free_unparsed_name)
     }
 
     /// Opens the ticket cache with this name, or the user's default cache if `name` is `None`.
-    fn cache(&self, name: Option<&str>) -> Result<Owned<'_>, KrbError> {
+    fn open_cache(&self, name: Option<&str>) -> Result<Owned<'_>, KrbError> {
         let mut raw = null_mut();
         let code = match name {
             Some(name) => {
@@ -242,7 +242,7 @@ impl Context {
     }
 
     /// Returns the client principal of `cache`, which must be a cache handle of this context.
-    fn owner(&self, cache: &Owned<'_>) -> Result<Owned<'_>, KrbError> {
+    fn cache_principal(&self, cache: &Owned<'_>) -> Result<Owned<'_>, KrbError> {
         let mut raw = null_mut();
         // SAFETY: The context is valid. Every caller passes a handle from `open_cache` on this context, and
         // the borrow keeps it open. `raw` is a writable local.
@@ -255,9 +255,9 @@ impl Context {
     ///
     /// The cache is initialized with the client principal that the KDC returned, because tickets are looked
     /// up by that name. It may differ from the requested one if the KDC canonicalizes names.
-    fn keep(&self, creds: &mut Creds<'_>) -> Result<(MemoryCache, Tgt), KrbError> {
+    fn store_in_memory(&self, creds: &mut Creds<'_>) -> Result<(MemoryCache, Tgt), KrbError> {
         // The principal belongs to `creds`, so this wrapper must not free it.
-        let owner = Owned { context: self, raw: creds.raw.client, free: forget };
+        let owner = Owned { context: self, raw: creds.raw.client, free: no_free };
         let mut raw = null_mut();
         // SAFETY: The context is valid, and the cache type is a static C string. libkrb5 does not use the
         // hint, so it may be null. `raw` is a writable local.
@@ -268,7 +268,7 @@ impl Context {
         // local.
         let code = unsafe { krb5_cc_get_full_name(self.0, cache.raw, &mut name) };
         // From here on, an early return drops `kept` and thereby destroys the new cache.
-        let kept = MemoryCache(self.text(code, name, krb5_free_string)?);
+        let kept = MemoryCache(self.take_string(code, name, krb5_free_string)?);
         // SAFETY: The context is valid, and `cache` is the open handle created above. `owner.raw` is the
         // client principal of `creds`. It is valid, because both callers pass credentials that a successful
         // call has filled, and `creds` is borrowed for the whole function. libkrb5 copies it.
@@ -276,7 +276,7 @@ impl Context {
         // SAFETY: The context is valid, and `cache` is open and initialized. Both callers pass credentials
         // that a successful call has filled. The cache stores a copy, so `creds` still owns its contents.
         self.check(unsafe { krb5_cc_store_cred(self.0, cache.raw, &mut creds.raw) })?;
-        Ok((kept, creds.tgt(self.name(&owner)?)))
+        Ok((kept, creds.tgt(self.principal_name(&owner)?)))
     }
 }
 
@@ -301,7 +301,8 @@ fn error(context: *mut c_void, code: i32) -> KrbError {
 const INVALID: i32 = 22;
 
 fn c_text(text: &str) -> Result<CString, KrbError> {
-    CString::new(text).map_err(|_| KrbError { code: INVALID, text: "the name contains a NUL byte".to_owned() })
+    CString::new(text)
+        .map_err(|_| KrbError { code: INVALID, text: "the name contains a NUL byte".to_owned() })
 }
 
 /// An in-memory ticket cache (type `MEMORY`) that belongs to this process. Dropping it erases and frees the
@@ -318,10 +319,10 @@ impl MemoryCache {
 
 impl Drop for MemoryCache {
     fn drop(&mut self) {
-        let Ok(context) = Context::new() else { return };
-        let Ok(mut cache) = context.cache(Some(&self.0)) else { return };
+        let Ok(context) = Krb5Context::new() else { return };
+        let Ok(mut cache) = context.open_cache(Some(&self.0)) else { return };
         // `krb5_cc_destroy` also closes the handle, so the wrapper must not close it again.
-        cache.free = forget;
+        cache.free = no_free;
         // SAFETY: The context is valid, and `cache` is the open handle created above. The call invalidates
         // the handle, which is not used again because `free` now does nothing. Other users of this cache are
         // not affected: each keeps the `MemoryCache` alive through an `Arc` while it works with the cache
@@ -331,7 +332,7 @@ impl Drop for MemoryCache {
 }
 
 /// A `FreeFn` that does nothing, for an object that is freed elsewhere.
-unsafe fn forget(_: *mut c_void, _: *mut c_void) {}
+unsafe fn no_free(_: *mut c_void, _: *mut c_void) {}
 
 /// Returns the default realm from krb5.conf.
 ///
@@ -339,11 +340,11 @@ unsafe fn forget(_: *mut c_void, _: *mut c_void) {}
 ///
 /// Fails if no default realm is set or krb5.conf cannot be read.
 pub fn default_realm() -> Result<String, KrbError> {
-    let context = Context::new()?;
+    let context = Krb5Context::new()?;
     let mut raw = null_mut();
     // SAFETY: `context` is valid until the end of this function, and `raw` is a writable local.
     let code = unsafe { krb5_get_default_realm(context.0, &mut raw) };
-    context.text(code, raw, krb5_free_default_realm)
+    context.take_string(code, raw, krb5_free_default_realm)
 }
 
 /// Returns the canonical name of a host, following the settings `dns_canonicalize_hostname` and `rdns` in
@@ -353,7 +354,7 @@ pub fn default_realm() -> Result<String, KrbError> {
 ///
 /// Fails if `host` is not a valid name or krb5.conf cannot be read.
 pub fn canonical_host(host: &str) -> Result<String, KrbError> {
-    let context = Context::new()?;
+    let context = Krb5Context::new()?;
     let (host, mut raw) = (c_text(host)?, null_mut());
     // `krb5_expand_hostname` exists only since MIT Kerberos 1.15, so build a service principal and take the
     // host from that.
@@ -363,7 +364,7 @@ pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     let code = unsafe {
         krb5_sname_to_principal(context.0, host.as_ptr(), c"host".as_ptr(), HOST_BASED_SERVICE, &mut raw)
     };
-    let principal = context.name(&context.own(code, raw, free_principal)?)?;
+    let principal = context.principal_name(&context.own(code, raw, free_principal)?)?;
     let name = principal.rsplit_once('@').map_or(principal.as_str(), |(name, _realm)| name);
     Ok(name.strip_prefix("host/").unwrap_or(name).to_owned())
 }
@@ -373,13 +374,13 @@ pub fn canonical_host(host: &str) -> Result<String, KrbError> {
 /// # Errors
 ///
 /// Fails if the cache does not exist or has no ticket-granting ticket.
-pub fn look(cache: Option<&str>) -> Result<Tgt, KrbError> {
-    let context = Context::new()?;
-    let cache = context.cache(cache)?;
-    let owner = context.owner(&cache)?;
-    let principal = context.name(&owner)?;
+pub fn read_tgt(cache: Option<&str>) -> Result<Tgt, KrbError> {
+    let context = Krb5Context::new()?;
+    let cache = context.open_cache(cache)?;
+    let owner = context.cache_principal(&cache)?;
+    let principal = context.principal_name(&owner)?;
     let realm = principal.rsplit_once('@').map_or("", |(_, realm)| realm);
-    let service = context.principal(&format!("krbtgt/{realm}@{realm}"))?;
+    let service = context.parse_principal(&format!("krbtgt/{realm}@{realm}"))?;
     let mut wanted = Creds::empty(&context);
     (wanted.raw.client, wanted.raw.server) = (owner.raw, service.raw);
     let mut found = Creds::empty(&context);
@@ -401,11 +402,12 @@ pub fn look(cache: Option<&str>) -> Result<Tgt, KrbError> {
 ///
 /// Fails if the keytab cannot be read, or if the KDC is unreachable or rejects the key.
 pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
-    let context = Context::new()?;
-    let client = context.principal(principal)?;
-    let name = keytab
-        .to_str()
-        .ok_or_else(|| KrbError { code: INVALID, text: "the path of the keytab is not valid UTF-8".into() })?;
+    let context = Krb5Context::new()?;
+    let client = context.parse_principal(principal)?;
+    let name = keytab.to_str().ok_or_else(|| KrbError {
+        code: INVALID,
+        text: "the path of the keytab is not valid UTF-8".into(),
+    })?;
     let (name, mut raw) = (c_text(name)?, null_mut());
     // SAFETY: `context` is valid until the end of this function, `name` is a `CString` that outlives the
     // call, and `raw` is a writable local.
@@ -420,7 +422,7 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
         krb5_get_init_creds_keytab(context.0, &mut creds.raw, client.raw, keytab.raw, 0, null(), null_mut())
     };
     context.check(code)?;
-    context.keep(&mut creds)
+    context.store_in_memory(&mut creds)
 }
 
 /// Renews the ticket-granting ticket in a cache, and stores the result in a new in-memory cache. The source
@@ -430,16 +432,16 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
 ///
 /// Fails if the ticket cannot be renewed or the KDC is unreachable.
 pub fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
-    let context = Context::new()?;
-    let cache = context.cache(cache)?;
-    let owner = context.owner(&cache)?;
+    let context = Krb5Context::new()?;
+    let cache = context.open_cache(cache)?;
+    let owner = context.cache_principal(&cache)?;
     let mut creds = Creds::empty(&context);
     // SAFETY: `context` is valid. `owner` is a principal and `cache` an open cache handle, both created above
     // with this context and alive until the end of this function. `creds` is empty, and owns whatever the
     // call stores in it. The service name may be null, which selects the ticket-granting service.
     let code = unsafe { krb5_get_renewed_creds(context.0, &mut creds.raw, owner.raw, cache.raw, null()) };
     context.check(code)?;
-    context.keep(&mut creds)
+    context.store_in_memory(&mut creds)
 }
 
 /// Acquires a GSSAPI credential for authenticating with the tickets in a cache. `None` selects the default
@@ -450,5 +452,5 @@ pub fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
 /// Returns the library's error if the cache cannot be used.
 pub fn initiator(cache: Option<&str>) -> Result<Cred, GssError> {
     let store: Vec<_> = cache.iter().map(|name| (c"ccache", (*name).to_owned())).collect();
-    credential(Role::Initiate, &store)
+    acquire_credential(CredentialUsage::Initiate, &store)
 }

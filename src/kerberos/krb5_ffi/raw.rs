@@ -11,7 +11,7 @@ use std::ffi::{c_char, c_uint, c_void};
 
 /// `krb5_data`.
 #[repr(C)]
-pub struct Data {
+pub struct Krb5Data {
     pub magic: i32,
     pub length: c_uint,
     pub data: *mut c_char,
@@ -32,12 +32,12 @@ pub struct EncData {
     pub magic: i32,
     pub enctype: i32,
     pub kvno: c_uint,
-    pub ciphertext: Data,
+    pub ciphertext: Krb5Data,
 }
 
 /// `krb5_ticket_times`.
 #[repr(C)]
-pub struct Times {
+pub struct Krb5TicketTimes {
     pub auth: i32,
     pub start: i32,
     pub end: i32,
@@ -51,12 +51,12 @@ pub struct RawCreds {
     pub client: *mut c_void,
     pub server: *mut c_void,
     pub keyblock: Keyblock,
-    pub times: Times,
+    pub times: Krb5TicketTimes,
     pub is_skey: c_uint,
     pub ticket_flags: i32,
     pub addresses: *mut c_void,
-    pub ticket: Data,
-    pub second_ticket: Data,
+    pub ticket: Krb5Data,
+    pub second_ticket: Krb5Data,
     pub authdata: *mut c_void,
 }
 
@@ -137,9 +137,9 @@ unsafe extern "C" {
         context: *mut c_void,
         key: *const Keyblock,
         usage: i32,
-        cipher_state: *const Data,
+        cipher_state: *const Krb5Data,
         input: *const EncData,
-        output: *mut Data,
+        output: *mut Krb5Data,
     ) -> i32;
     pub fn krb5_c_encrypt_length(context: *mut c_void, enctype: i32, input: usize, length: *mut usize)
     -> i32;
@@ -147,8 +147,8 @@ unsafe extern "C" {
         context: *mut c_void,
         key: *const Keyblock,
         usage: i32,
-        cipher_state: *const Data,
-        input: *const Data,
+        cipher_state: *const Krb5Data,
+        input: *const Krb5Data,
         output: *mut EncData,
     ) -> i32;
 }

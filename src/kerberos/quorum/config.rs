@@ -14,26 +14,28 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use super::Members;
-use super::judge::names_now;
-use crate::auth::sasl::Refusal;
+use super::AllowedPrincipals;
+use super::judge::dynamic_name_mapper;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
-use crate::config::jaas::{LoginModule, Module};
+use crate::config::jaas::{LoginModule, LoginModuleKind};
 use crate::config::quorum::Ensemble;
 use crate::kerberos::acceptor::GssapiConfig;
-use crate::kerberos::digest_md5::{DigestConfig, QUORUM, forbidden};
+use crate::kerberos::digest_md5::{DigestConfig, QUORUM, forbidden_by_fips};
 use crate::kerberos::errors::KerberosError;
-use crate::kerberos::initiator::{Conversation, Credentials, Initiator, Outward, ServiceRule, of_module};
-use crate::kerberos::keytab::{self, Entry};
+use crate::kerberos::initiator::{
+    Conversation, Initiator, InitiatorConfig, InitiatorCredentials, ServiceRule, of_module,
+};
+use crate::kerberos::keytab::{self, KeytabEntry};
 use crate::kerberos::krb5_ffi::canonical_host;
-use crate::kerberos::server::{Digest, NoMeters, SaslServer, SaslServerConfig};
+use crate::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, SaslServerConfig};
 use crate::kerberos::{default_realm, keytab_of};
 
 /// The file name of the replay cache in the data directory. It is separate from the replay cache for clients.
 const REPLAY_CACHE: &str = "krb5-quorum.rcache2";
 
 /// The principals that may currently join. The value is replaced when the ensemble is reconfigured.
-pub type Allowed = Arc<ArcSwap<Members>>;
+pub type SharedAllowedPrincipals = Arc<ArcSwap<AllowedPrincipals>>;
 
 /// Returns the hosts of all members.
 fn hosts(ensemble: &Ensemble) -> impl Iterator<Item = &str> {
@@ -46,8 +48,9 @@ pub(super) fn section<'a>(
     name: &str,
 ) -> Result<(PathBuf, &'a LoginModule), KerberosError> {
     let file = settings.auth.login_config.as_deref().unwrap_or(Path::new("JAAS file")).to_owned();
-    let lacks =
-        |what: String| KerberosError::config(what, format!("add a section named {name} that has a login module"));
+    let lacks = |what: String| {
+        KerberosError::config(what, format!("add a section named {name} that has a login module"))
+    };
     let Some(jaas) = &settings.jaas else {
         let what = format!("quorum.auth.enableSasl=true, but there is no JAAS file with a section {name}");
         return Err(lacks(what));
@@ -66,7 +69,9 @@ pub(super) fn section<'a>(
 /// # Errors
 ///
 /// Fails if the JAAS section, its principal or its keytab is missing or unusable.
-pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)>, KerberosError> {
+pub fn server_logins(
+    settings: &Settings,
+) -> Result<Option<(SaslServer, SharedAllowedPrincipals)>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable {
         return Ok(None);
@@ -79,38 +84,42 @@ pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)
         gssapi: None,
         digest: None,
         names: Arc::new(|_, name| Ok(name.to_owned())),
-        meters: Arc::new(NoMeters),
+        meters: Arc::new(NoKerberosMetrics),
     };
     let mut own = None;
-    match module.module() {
-        Module::Kerberos | Module::IbmKerberos => {
+    match module.kind() {
+        LoginModuleKind::Kerberos | LoginModuleKind::IbmKerberos => {
             let kerberos = module.kerberos().unwrap_or_default();
             let keytab = keytab_of(&kerberos);
             let (Some(principal), Some(keytab)) = (kerberos.principal, keytab) else {
                 let cure = "add useKeyTab=true, keyTab=\"...\" and principal=\"zkquorum/host@REALM\"";
-                return Err(KerberosError::config(at("the login module needs both a principal and a keytab"), cure));
+                return Err(KerberosError::config(
+                    at("the login module needs both a principal and a keytab"),
+                    cure,
+                ));
             };
             own = Some(principal.clone());
             let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
             config.gssapi = Some(GssapiConfig { keytab, principal, replay_cache });
         }
-        Module::Digest if forbidden(settings.auth.fips_mode_written) => {
-            config.digest = Some(Digest::Forbidden)
+        LoginModuleKind::Digest if forbidden_by_fips(settings.auth.explicit_fips_mode) => {
+            config.digest = Some(DigestMode::Forbidden)
         }
-        Module::Digest => {
+        LoginModuleKind::Digest => {
             let users = DigestConfig::of_quorum(module).map_err(|what| {
                 KerberosError::config(at(&what), "correct the user_ entries of this module")
             })?;
-            config.digest = Some(Digest::Users(Arc::new(users)));
+            config.digest = Some(DigestMode::Users(Arc::new(users)));
         }
-        Module::Other => {
+        LoginModuleKind::Other => {
             let what = at(&format!("the login module {} is not supported", module.class));
             return Err(KerberosError::config(what, "use Krb5LoginModule or DigestLoginModule"));
         }
     }
-    let allowed: Allowed = Arc::new(ArcSwap::from_pointee(members(settings, own.as_deref())?));
+    let allowed: SharedAllowedPrincipals =
+        Arc::new(ArcSwap::from_pointee(allowed_principals(settings, own.as_deref())?));
     let now = Arc::clone(&allowed);
-    config.names = names_now(move |name| now.load().allow(name));
+    config.names = dynamic_name_mapper(move |name| now.load().allows(name));
     Ok(Some((SaslServer::new(config)?, allowed)))
 }
 
@@ -119,17 +128,20 @@ pub fn server_logins(settings: &Settings) -> Result<Option<(SaslServer, Allowed)
 /// `quorum.auth.allowedPrincipals` is used if it is set. Otherwise, the service name and realm are taken from
 /// this member's learner principal, because the other members authenticate with theirs. `own`, the principal
 /// of the server section, is the fallback.
-pub(super) fn members(settings: &Settings, own: Option<&str>) -> Result<Members, KerberosError> {
+pub(super) fn allowed_principals(
+    settings: &Settings,
+    own: Option<&str>,
+) -> Result<AllowedPrincipals, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.allowed_principals.is_empty() {
-        return Ok(Members::Listed(sasl.allowed_principals.iter().cloned().collect()));
+        return Ok(AllowedPrincipals::Listed(sasl.allowed_principals.iter().cloned().collect()));
     }
     // Without a server principal, Kerberos is not in use, so no principal is allowed.
-    let Some(own) = own else { return Ok(Members::Listed(BTreeSet::new())) };
+    let Some(own) = own else { return Ok(AllowedPrincipals::Listed(BTreeSet::new())) };
     let learner = learner_principal(settings);
     let name = learner.as_deref().unwrap_or(own);
     let ensemble = &settings.quorum.ensemble;
-    Members::of_servers(&with_realm(name)?, hosts(ensemble)).map_err(|what| {
+    AllowedPrincipals::for_hosts(&with_realm(name)?, hosts(ensemble)).map_err(|what| {
         KerberosError::config(what, "set quorum.auth.allowedPrincipals to the principals of the servers")
     })
 }
@@ -139,8 +151,9 @@ pub(super) fn with_realm(principal: &str) -> Result<String, KerberosError> {
     if principal.contains('@') {
         return Ok(principal.to_owned());
     }
-    let realm = default_realm()
-        .map_err(|e| KerberosError::config(e.to_string(), "include the realm in the principal, as in name/host@REALM"))?;
+    let realm = default_realm().map_err(|e| {
+        KerberosError::config(e.to_string(), "include the realm in the principal, as in name/host@REALM")
+    })?;
     Ok(format!("{principal}@{realm}"))
 }
 
@@ -151,7 +164,7 @@ pub(super) fn learner_principal(settings: &Settings) -> Option<String> {
     let kerberos = section.kerberos()?;
     let keytab = keytab_of(&kerberos).and_then(|path| keytab::read(&path).ok()).unwrap_or_default();
     let principal = kerberos.principal?;
-    Some(keytab.named(&principal).map_or(principal, Entry::principal))
+    Some(keytab.find_principal(&principal).map_or(principal, KeytabEntry::principal))
 }
 
 /// Authenticates this member to other members.
@@ -169,7 +182,7 @@ impl LearnerLogin {
     /// # Errors
     ///
     /// Fails if there are no usable credentials.
-    pub fn begin(&self, host: &str) -> Result<Conversation, Refusal> {
+    pub fn begin(&self, host: &str) -> Result<Conversation, AuthRefusal> {
         // If canonicalization yields only an IP address, keep the configured host.
         let named = |found: &String| found.parse::<std::net::IpAddr>().is_err();
         let canonical = self.canonicalize.then(|| canonical_host(host).ok().filter(named)).flatten();
@@ -191,17 +204,17 @@ pub fn learner_login(settings: &Settings) -> Result<Option<LearnerLogin>, Kerber
         return Ok(None);
     }
     let (file, module) = section(settings, &sasl.learner_login_context)?;
-    let credentials: Credentials = of_module(module).map_err(|what| {
+    let credentials: InitiatorCredentials = of_module(module).map_err(|what| {
         let at =
             format!("{}:{}: section {}: {what}", file.display(), module.line, sasl.learner_login_context);
         KerberosError::config(at, "this section is needed to authenticate to the other members")
     })?;
-    let outward = Outward {
+    let outward = InitiatorConfig {
         credentials,
         service: ServiceRule::default(),
         names: QUORUM,
         mutual: true,
-        fips: settings.auth.fips_mode_written,
+        fips: settings.auth.explicit_fips_mode,
     };
     Ok(Some(LearnerLogin {
         initiator: Initiator::new(outward),
@@ -230,7 +243,7 @@ pub(super) mod tests {
         QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username=\"zk\" password=\"p\"; };";
 
     #[test]
-    fn nothing_is_made_unless_it_is_asked_for() {
+    fn each_side_is_built_only_if_enabled() {
         let mut off = settings("");
         off.quorum.sasl.enable = false;
         assert!(server_logins(&off).unwrap().is_none() && learner_login(&off).unwrap().is_none());
@@ -254,11 +267,11 @@ pub(super) mod tests {
     fn members_are_listed_or_follow_from_our_own_name() {
         let krb = "QuorumLearner { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"/k\" principal=\"zkq/zk9@R\"; };";
         let mut of = settings(krb);
-        let made = members(&of, Some("other/zk9@R")).unwrap();
-        assert!(made.allow("zkq/zk1@R") && !made.allow("other/zk1@R") && !made.allow("zkq/zk2@R"));
-        assert!(members(&settings(""), Some("zks/zk9@R")).unwrap().allow("zks/zk1@R"));
+        let made = allowed_principals(&of, Some("other/zk9@R")).unwrap();
+        assert!(made.allows("zkq/zk1@R") && !made.allows("other/zk1@R") && !made.allows("zkq/zk2@R"));
+        assert!(allowed_principals(&settings(""), Some("zks/zk9@R")).unwrap().allows("zks/zk1@R"));
         of.quorum.sasl.allowed_principals = vec!["shared@R".to_owned()];
-        let listed = members(&of, Some("zks/zk9@R")).unwrap();
-        assert!(listed.allow("shared@R") && !listed.allow("zkq/zk1@R"));
+        let listed = allowed_principals(&of, Some("zks/zk9@R")).unwrap();
+        assert!(listed.allows("shared@R") && !listed.allows("zkq/zk1@R"));
     }
 }

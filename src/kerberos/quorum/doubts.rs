@@ -7,11 +7,13 @@
 //! Principals and passwords are checked by the same code as in a real authentication. No KDC is contacted and
 //! no file is written.
 
-use super::config::{learner_login, learner_principal, members, section, server_logins, with_realm};
-use super::{Learner, LearnerStep, Server, ServerStep, judge};
-use crate::auth::sasl::Refusal;
+use super::config::{
+    allowed_principals, learner_login, learner_principal, section, server_logins, with_realm,
+};
+use super::{AuthLearner, AuthServer, LearnerStep, ServerStep, judge};
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
-use crate::config::jaas::Module;
+use crate::config::jaas::LoginModuleKind;
 use crate::kerberos::errors::KerberosError;
 use crate::kerberos::initiator::ServiceRule;
 use crate::kerberos::{keytab, keytab_of};
@@ -23,7 +25,7 @@ use crate::limits::QUORUM_AUTH_ROUNDS;
 /// # Errors
 ///
 /// Fails if a JAAS section, principal or keytab is missing or unusable.
-pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
+pub fn config_warning(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable || !sasl.learner_require {
         return Ok(None);
@@ -31,7 +33,7 @@ pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let sections = [&sasl.learner_login_context, &sasl.server_login_context];
     let mut by_password = [false; 2];
     for (name, is_digest) in sections.iter().zip(&mut by_password) {
-        *is_digest = section(settings, name)?.1.module() == Module::Digest;
+        *is_digest = section(settings, name)?.1.kind() == LoginModuleKind::Digest;
     }
     let [learner, server] = sections;
     match by_password {
@@ -56,19 +58,19 @@ pub fn doubt(settings: &Settings) -> Result<Option<String>, KerberosError> {
 
 /// Runs a DIGEST-MD5 exchange in memory between this member's own learner and server sides. Returns the
 /// refusal if it fails.
-fn refused_password(settings: &Settings) -> Result<Option<Refusal>, KerberosError> {
+fn refused_password(settings: &Settings) -> Result<Option<AuthRefusal>, KerberosError> {
     let (Some((takes, _)), Some(login)) = (server_logins(settings)?, learner_login(settings)?) else {
         return Ok(None);
     };
-    let converse = || -> Result<(), Refusal> {
+    let converse = || -> Result<(), AuthRefusal> {
         let (mut learner, mut server) =
-            (Learner::new(login.begin("localhost")?), Server::new(judge(&takes), true));
+            (AuthLearner::new(login.begin("localhost")?), AuthServer::new(token_verifier(&takes), true));
         let mut step = learner.begin()?;
         for _ in 0..=QUORUM_AUTH_ROUNDS {
             let LearnerStep::Send(packet) = step else { break };
             step = match server.packet(&packet) {
                 ServerStep::Reply(packet) => learner.packet(&packet)?,
-                ServerStep::Enter(..) => break,
+                ServerStep::Admit(..) => break,
                 ServerStep::Close(_, refusal) => return Err(refusal),
             };
         }
@@ -83,12 +85,12 @@ fn unknown_principal(settings: &Settings) -> Result<Option<String>, KerberosErro
     let principal = with_realm(&principal)?;
     let quorum = &settings.quorum;
     let takes = section(settings, &quorum.sasl.server_login_context)?.1.kerberos().unwrap_or_default();
-    let mut members = members(settings, takes.principal.as_deref())?;
+    let mut members = allowed_principals(settings, takes.principal.as_deref())?;
     // The principal must match this member's own host, not just any host in the ensemble.
     if let Some(own) = quorum.my_id.and_then(|id| quorum.ensemble.members.get(&id)) {
         members = members.with_hosts(own.addresses.iter().map(|address| address.host.as_str()));
     }
-    Ok((!members.allow(&principal)).then(|| {
+    Ok((!members.allows(&principal)).then(|| {
         format!(
             "quorum.auth: the other members will reject this server's principal {principal}, because it \
              is not listed as allowed and does not match this server's host in the server.N lines; on \
@@ -167,8 +169,8 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_no_member_takes_is_a_doubt() {
-        let of = |user: &str, password: &str| doubt(&settings(&digest(user, password))).unwrap();
+    fn warns_about_a_password_that_members_would_reject() {
+        let of = |user: &str, password: &str| config_warning(&settings(&digest(user, password))).unwrap();
         assert_eq!(of("zk", "p"), None);
         for (user, password) in [("zk", "q"), ("zk1", "p")] {
             let told = of(user, password).unwrap();
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_principal_without_a_key_is_a_doubt() {
+    fn warns_about_a_service_principal_without_a_key() {
         let of = |principal: &str, pattern: Option<&str>| {
             let module = "com.sun.security.auth.module.Krb5LoginModule required";
             let mut settings = settings(&format!("QuorumServer {{ {module} principal=\"{principal}\"; }};"));
@@ -200,12 +202,12 @@ mod tests {
     }
 
     #[test]
-    fn two_mechanisms_are_a_doubt() {
+    fn warns_about_different_mechanisms() {
         let krb = "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true";
         let mixed = digest("zk", "p").replace("QuorumServer", "Old") + &format!("QuorumServer {{ {krb}; }};");
-        assert!(doubt(&settings(&mixed)).unwrap().unwrap().contains("another mechanism"));
+        assert!(config_warning(&settings(&mixed)).unwrap().unwrap().contains("another mechanism"));
         let mut off = settings(&mixed);
         off.quorum.sasl.learner_require = false;
-        assert_eq!(doubt(&off).unwrap(), None);
+        assert_eq!(config_warning(&off).unwrap(), None);
     }
 }

@@ -7,11 +7,11 @@
 //!   or election protocol. If the learner does not attempt to authenticate, the 8 bytes that were read to
 //!   find that out are returned to the caller.
 
-use super::{Entry, Judge, Learner, LearnerStep, Server, ServerStep};
+use super::{AuthLearner, AuthServer, LearnerAdmission, LearnerStep, ServerStep, TokenVerifier};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
-use crate::kerberos::quorum::learner::Speak;
-use crate::peer::auth_packet::{AuthPacket, BadPacket, Decoded};
+use crate::auth::sasl::AuthRefusal;
+use crate::kerberos::quorum::learner::SaslInitiator;
+use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
 use std::io::{self, Read, Write};
 
 /// The reason why an authentication between members failed.
@@ -20,7 +20,7 @@ pub enum DriveError {
     /// The connection failed or timed out.
     Io(io::Error),
     /// One side rejected the other.
-    Refused(Refusal),
+    Refused(AuthRefusal),
 }
 
 impl From<io::Error> for DriveError {
@@ -29,8 +29,8 @@ impl From<io::Error> for DriveError {
     }
 }
 
-impl From<Refusal> for DriveError {
-    fn from(refusal: Refusal) -> DriveError {
+impl From<AuthRefusal> for DriveError {
+    fn from(refusal: AuthRefusal) -> DriveError {
         DriveError::Refused(refusal)
     }
 }
@@ -40,8 +40,8 @@ impl From<Refusal> for DriveError {
 /// # Errors
 ///
 /// Fails on an I/O error or if authentication fails. The caller must then close the connection.
-pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl Speak) -> Result<(), DriveError> {
-    let mut learner = Learner::new(speak);
+pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl SaslInitiator) -> Result<(), DriveError> {
+    let mut learner = AuthLearner::new(speak);
     let mut step = learner.begin()?;
     loop {
         match step {
@@ -49,11 +49,13 @@ pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl Speak) -> Res
             LearnerStep::Send(packet) => send(stream, &packet)?,
         }
         match read(stream)? {
-            First::Packet(packet) => step = learner.packet(&packet)?,
-            First::Other(_) => {
-                return Err(
-                    Refusal::new(Reason::SaslSequence, "the other server did not respond with SASL authentication").into()
-                );
+            IncomingPacket::Packet(packet) => step = learner.packet(&packet)?,
+            IncomingPacket::Other(_) => {
+                return Err(AuthRefusal::new(
+                    Reason::SaslSequence,
+                    "the other server did not respond with SASL authentication",
+                )
+                .into());
             }
         }
     }
@@ -67,18 +69,18 @@ pub fn drive_learner(stream: &mut (impl Read + Write), speak: impl Speak) -> Res
 /// Fails on an I/O error or if authentication fails. The caller must then close the connection.
 pub fn drive_server(
     stream: &mut (impl Read + Write),
-    judge: impl Judge,
+    judge: impl TokenVerifier,
     required: bool,
-) -> Result<(Entry, Vec<u8>), DriveError> {
-    let mut server = Server::new(judge, required);
+) -> Result<(LearnerAdmission, Vec<u8>), DriveError> {
+    let mut server = AuthServer::new(judge, required);
     loop {
         let (step, rest) = match read(stream)? {
-            First::Packet(packet) => (server.packet(&packet), Vec::new()),
-            First::Other(bytes) => (server.no_attempt(), bytes),
+            IncomingPacket::Packet(packet) => (server.packet(&packet), Vec::new()),
+            IncomingPacket::Other(bytes) => (server.no_attempt(), bytes),
         };
         match step {
             ServerStep::Reply(packet) => send(stream, &packet)?,
-            ServerStep::Enter(packet, entry) => {
+            ServerStep::Admit(packet, entry) => {
                 packet.map_or(Ok(()), |packet| send(stream, &packet))?;
                 return Ok((entry, rest));
             }
@@ -93,7 +95,7 @@ pub fn drive_server(
 }
 
 /// What was read from the stream.
-enum First {
+enum IncomingPacket {
     Packet(AuthPacket),
     /// Bytes that are not the start of an authentication packet.
     Other(Vec<u8>),
@@ -107,19 +109,19 @@ fn send(stream: &mut impl Write, packet: &AuthPacket) -> io::Result<()> {
 }
 
 /// Reads one packet, without reading past its end.
-fn read(stream: &mut impl Read) -> Result<First, DriveError> {
+fn read(stream: &mut impl Read) -> Result<IncomingPacket, DriveError> {
     let mut bytes = Vec::new();
     loop {
         match AuthPacket::decode(&bytes) {
-            Ok(Decoded::Packet(packet, _)) => return Ok(First::Packet(packet)),
-            Ok(Decoded::Wants(n)) => {
+            Ok(Decoded::Packet(packet, _)) => return Ok(IncomingPacket::Packet(packet)),
+            Ok(Decoded::Incomplete(n)) => {
                 let have = bytes.len();
                 bytes.resize(n, 0);
                 stream.read_exact(bytes.get_mut(have..).unwrap_or_default())?;
             }
-            Err(BadPacket::NotAuth) => return Ok(First::Other(bytes)),
-            Err(BadPacket::Length(n)) => {
-                return Err(Refusal::new(Reason::SaslTooLong, format!("a token of {n} bytes")).into());
+            Err(BadAuthPacket::NotAuth) => return Ok(IncomingPacket::Other(bytes)),
+            Err(BadAuthPacket::Length(n)) => {
+                return Err(AuthRefusal::new(Reason::SaslTooLong, format!("a token of {n} bytes")).into());
             }
         }
     }

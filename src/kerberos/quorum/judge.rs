@@ -6,27 +6,27 @@
 //! * A learner is authorized as soon as its name is known, which is before the last reply. It is therefore
 //!   never told that it succeeded and then rejected.
 
-use super::{Judge, Members, Verdict};
+use super::{AllowedPrincipals, TokenVerdict, TokenVerifier};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Mechanism, Refusal, SaslStep};
-use crate::kerberos::server::{Names, SaslServer};
+use crate::auth::sasl::{AuthRefusal, Mechanism, SaslStep};
+use crate::kerberos::server::{NameMapper, SaslServer};
 use std::sync::Arc;
 
 /// Returns the name mapper for a [`SaslServer`] that authenticates members. A Kerberos principal must be
 /// allowed by `members`. Every DIGEST-MD5 user is allowed, because the JAAS section lists only members.
-pub fn names(members: Members) -> Names {
-    names_now(move |name| members.allow(name))
+pub fn member_name_mapper(members: AllowedPrincipals) -> NameMapper {
+    dynamic_name_mapper(move |name| members.allows(name))
 }
 
 /// Like `member_name_mapper`, but calls `allow` for each authentication, so the allowed principals can change
 /// at runtime.
-pub(super) fn names_now(allow: impl Fn(&str) -> bool + Send + Sync + 'static) -> Names {
+pub(super) fn dynamic_name_mapper(allow: impl Fn(&str) -> bool + Send + Sync + 'static) -> NameMapper {
     Arc::new(move |mechanism, name| match mechanism {
         Mechanism::Gssapi if !allow(name) => {
             let text = "this principal is not a member of the ensemble: it is not in \
                  quorum.auth.allowedPrincipals, and does not consist of this server's service name and \
                  realm with the host of a member";
-            Err(Refusal::new(Reason::AuthRefused, text).of(name))
+            Err(AuthRefusal::new(Reason::AuthRefused, text).with_peer_name(name))
         }
         Mechanism::Gssapi | Mechanism::DigestMd5 => Ok(name.to_owned()),
     })
@@ -34,11 +34,11 @@ pub(super) fn names_now(allow: impl Fn(&str) -> bool + Send + Sync + 'static) ->
 
 /// Returns the verifier for one connection. `server` must have been built with one of the name mappers in
 /// this module.
-pub fn judge(server: &SaslServer) -> impl Judge + use<> {
+pub fn token_verifier(server: &SaslServer) -> impl TokenVerifier + use<> {
     let mut exchange = server.exchange();
     move |token: &[u8]| match exchange.step(Some(token)) {
-        SaslStep::Challenge(token) => Verdict::Challenge(token),
-        SaslStep::Done { last, login } => Verdict::Proven { name: login.id, last },
-        SaslStep::Refused(refusal) | SaslStep::Broken(refusal) => Verdict::Refused(refusal),
+        SaslStep::Challenge(token) => TokenVerdict::Challenge(token),
+        SaslStep::Done { last, login } => TokenVerdict::Authenticated { name: login.id, last },
+        SaslStep::Refused(refusal) | SaslStep::ServerError(refusal) => TokenVerdict::Refused(refusal),
     }
 }

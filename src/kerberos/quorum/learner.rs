@@ -6,22 +6,22 @@
 //!   well.
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
-use crate::kerberos::initiator::{Conversation, Next};
-use crate::peer::auth_packet::{AuthPacket, Status};
+use crate::auth::sasl::AuthRefusal;
+use crate::kerberos::initiator::{Conversation, InitiatorStep};
+use crate::peer::auth_packet::{AuthPacket, AuthStatus};
 
 /// The client side of a SASL exchange.
-pub trait Speak: Send {
+pub trait SaslInitiator: Send {
     /// Processes the server's next token. Pass `None` to start the exchange.
     ///
     /// # Errors
     ///
     /// Returns the reason why authentication failed.
-    fn step(&mut self, token: Option<&[u8]>) -> Result<Next, Refusal>;
+    fn step(&mut self, token: Option<&[u8]>) -> Result<InitiatorStep, AuthRefusal>;
 }
 
-impl Speak for Conversation {
-    fn step(&mut self, token: Option<&[u8]>) -> Result<Next, Refusal> {
+impl SaslInitiator for Conversation {
+    fn step(&mut self, token: Option<&[u8]>) -> Result<InitiatorStep, AuthRefusal> {
         Conversation::step(self, token)
     }
 }
@@ -36,16 +36,16 @@ pub enum LearnerStep {
 }
 
 /// The learner's state for one connection.
-pub struct Learner<S> {
-    speak: S,
+pub struct AuthLearner<S> {
+    sasl: S,
     /// Whether the mechanism has sent its last token, so that only the server's final status is outstanding.
-    waiting: bool,
+    awaiting_status: bool,
 }
 
-impl<S: Speak> Learner<S> {
+impl<S: SaslInitiator> AuthLearner<S> {
     /// Creates a learner that has not sent anything yet.
-    pub fn new(speak: S) -> Learner<S> {
-        Learner { speak, waiting: false }
+    pub fn new(speak: S) -> AuthLearner<S> {
+        AuthLearner { sasl: speak, awaiting_status: false }
     }
 
     /// Returns the first packet to send.
@@ -53,7 +53,7 @@ impl<S: Speak> Learner<S> {
     /// # Errors
     ///
     /// Fails if there are no usable credentials.
-    pub fn begin(&mut self) -> Result<LearnerStep, Refusal> {
+    pub fn begin(&mut self) -> Result<LearnerStep, AuthRefusal> {
         self.advance(None, false)
     }
 
@@ -62,43 +62,48 @@ impl<S: Speak> Learner<S> {
     /// # Errors
     ///
     /// Fails if the server rejects this member, fails to authenticate itself, or violates the protocol.
-    pub fn packet(&mut self, packet: &AuthPacket) -> Result<LearnerStep, Refusal> {
+    pub fn packet(&mut self, packet: &AuthPacket) -> Result<LearnerStep, AuthRefusal> {
         let success = match packet.status {
-            Status::Error => {
+            AuthStatus::Error => {
                 let text = "the other server rejected the authentication; see its log for the reason";
-                return Err(Refusal::new(Reason::AuthRefused, text));
+                return Err(AuthRefusal::new(Reason::AuthRefused, text));
             }
-            Status::Success => true,
-            Status::InProgress => false,
+            AuthStatus::Success => true,
+            AuthStatus::InProgress => false,
         };
-        if self.waiting {
+        if self.awaiting_status {
             // With GSSAPI, the server's last packet carries a status but no token.
             return match (success, packet.token.as_deref().unwrap_or_default()) {
                 (true, []) => Ok(LearnerStep::Done),
-                _ => Err(out_of_turn()),
+                _ => Err(unexpected_status()),
             };
         }
         self.advance(Some(packet.token.as_deref().unwrap_or_default()), success)
     }
 
-    fn advance(&mut self, token: Option<&[u8]>, success: bool) -> Result<LearnerStep, Refusal> {
-        match (self.speak.step(token)?, success) {
-            (Next::Done, true) => Ok(LearnerStep::Done),
-            (Next::Send(token), false) => Ok(LearnerStep::Send(in_progress(token))),
-            (Next::Last(token), false) => {
-                self.waiting = true;
+    fn advance(&mut self, token: Option<&[u8]>, success: bool) -> Result<LearnerStep, AuthRefusal> {
+        match (self.sasl.step(token)?, success) {
+            (InitiatorStep::Done, true) => Ok(LearnerStep::Done),
+            (InitiatorStep::Send(token), false) => Ok(LearnerStep::Send(in_progress(token))),
+            (InitiatorStep::Last(token), false) => {
+                self.awaiting_status = true;
                 Ok(LearnerStep::Send(in_progress(token)))
             }
             // The server and the local mechanism disagree about whether the exchange is complete.
-            (Next::Done, false) | (Next::Send(_) | Next::Last(_), true) => Err(out_of_turn()),
+            (InitiatorStep::Done, false) | (InitiatorStep::Send(_) | InitiatorStep::Last(_), true) => {
+                Err(unexpected_status())
+            }
         }
     }
 }
 
 fn in_progress(token: Vec<u8>) -> AuthPacket {
-    AuthPacket { status: Status::InProgress, token: Some(token) }
+    AuthPacket { status: AuthStatus::InProgress, token: Some(token) }
 }
 
-fn out_of_turn() -> Refusal {
-    Refusal::new(Reason::SaslSequence, "the other server sent a status that is unexpected at this step of the authentication")
+fn unexpected_status() -> AuthRefusal {
+    AuthRefusal::new(
+        Reason::SaslSequence,
+        "the other server sent a status that is unexpected at this step of the authentication",
+    )
 }

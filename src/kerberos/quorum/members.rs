@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 /// The principals that may join the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Members {
+pub enum AllowedPrincipals {
     /// Exactly the full principals listed in `quorum.auth.allowedPrincipals`. An ensemble whose members share
     /// one principal needs this.
     Listed(BTreeSet<String>),
     /// Any principal `name/host@REALM` that has this member's service name and realm, and the host of an
     /// ensemble member.
-    OfServers {
+    EnsembleHosts {
         /// The first component of this member's principal.
         name: String,
         /// The realm of this member's principal.
@@ -23,36 +23,40 @@ pub enum Members {
     },
 }
 
-impl Members {
+impl AllowedPrincipals {
     /// Allows the given hosts, with the service name and realm of this member's principal `own`.
     ///
     /// # Errors
     ///
     /// Fails if `own` does not have the form `name/host@REALM` or `name@REALM`.
-    pub fn of_servers<'a>(own: &str, hosts: impl IntoIterator<Item = &'a str>) -> Result<Members, String> {
-        let wrong = || format!("{own:?} is not a valid server principal; the expected form is name/host@REALM");
+    pub fn for_hosts<'a>(
+        own: &str,
+        hosts: impl IntoIterator<Item = &'a str>,
+    ) -> Result<AllowedPrincipals, String> {
+        let wrong =
+            || format!("{own:?} is not a valid server principal; the expected form is name/host@REALM");
         let (name, realm) = own.rsplit_once('@').filter(|(_, realm)| !realm.is_empty()).ok_or_else(wrong)?;
         let name = name.split('/').next().filter(|n| !n.is_empty()).ok_or_else(wrong)?;
         let hosts = hosts.into_iter().map(str::to_lowercase).collect();
-        Ok(Members::OfServers { name: name.to_owned(), realm: realm.to_owned(), hosts })
+        Ok(AllowedPrincipals::EnsembleHosts { name: name.to_owned(), realm: realm.to_owned(), hosts })
     }
 
     /// Returns the host component of a principal, if principals are authorized by their host. Returns `None`
     /// if they are listed explicitly.
     pub fn host_of<'a>(&self, principal: &'a str) -> Option<&'a str> {
         match self {
-            Members::Listed(_) => None,
-            Members::OfServers { realm, .. } => split(principal, realm).map(|(_, host)| host),
+            AllowedPrincipals::Listed(_) => None,
+            AllowedPrincipals::EnsembleHosts { realm, .. } => split(principal, realm).map(|(_, host)| host),
         }
     }
 
     /// Returns a copy with the hosts replaced, for use after a reconfiguration. An explicit list is
     /// unchanged.
     #[must_use]
-    pub fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> Members {
+    pub fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> AllowedPrincipals {
         match self {
-            Members::Listed(list) => Members::Listed(list.clone()),
-            Members::OfServers { name, realm, .. } => Members::OfServers {
+            AllowedPrincipals::Listed(list) => AllowedPrincipals::Listed(list.clone()),
+            AllowedPrincipals::EnsembleHosts { name, realm, .. } => AllowedPrincipals::EnsembleHosts {
                 name: name.clone(),
                 realm: realm.clone(),
                 hosts: hosts.into_iter().map(str::to_lowercase).collect(),
@@ -61,10 +65,10 @@ impl Members {
     }
 
     /// Returns whether this full principal may join.
-    pub fn allow(&self, principal: &str) -> bool {
+    pub fn allows(&self, principal: &str) -> bool {
         match self {
-            Members::Listed(list) => list.contains(principal),
-            Members::OfServers { name, realm, hosts } => {
+            AllowedPrincipals::Listed(list) => list.contains(principal),
+            AllowedPrincipals::EnsembleHosts { name, realm, hosts } => {
                 let Some((theirs, host)) = split(principal, realm) else { return false };
                 theirs == name && hosts.contains(&host.to_lowercase())
             }
@@ -89,13 +93,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_whole_principal_counts() {
-        let servers =
-            Members::of_servers("zkquorum/zk1.example.com@R", ["zk1.example.com", "ZK2.example.com"])
-                .unwrap();
+    fn name_host_and_realm_must_all_match() {
+        let servers = AllowedPrincipals::for_hosts(
+            "zkquorum/zk1.example.com@R",
+            ["zk1.example.com", "ZK2.example.com"],
+        )
+        .unwrap();
         for good in ["zkquorum/zk1.example.com@R", "zkquorum/zk2.example.com@R", "zkquorum/ZK1.Example.com@R"]
         {
-            assert!(servers.allow(good), "{good}");
+            assert!(servers.allows(good), "{good}");
         }
         for bad in [
             "zkquorum@R",
@@ -113,33 +119,34 @@ mod tests {
             "@",
             "/@R",
         ] {
-            assert!(!servers.allow(bad), "{bad}");
+            assert!(!servers.allows(bad), "{bad}");
         }
     }
 
     #[test]
     fn a_list_is_exact() {
-        let list = Members::Listed(BTreeSet::from(["zookeeper/hadoop.hadoop.com@HADOOP.COM".to_owned()]));
-        assert!(list.allow("zookeeper/hadoop.hadoop.com@HADOOP.COM"));
-        assert!(!list.allow("zookeeper/hadoop.HADOOP.com@HADOOP.COM"));
-        assert!(!list.allow("zookeeper/hadoop.hadoop.com@hadoop.com"));
+        let list =
+            AllowedPrincipals::Listed(BTreeSet::from(["zookeeper/hadoop.hadoop.com@HADOOP.COM".to_owned()]));
+        assert!(list.allows("zookeeper/hadoop.hadoop.com@HADOOP.COM"));
+        assert!(!list.allows("zookeeper/hadoop.HADOOP.com@HADOOP.COM"));
+        assert!(!list.allows("zookeeper/hadoop.hadoop.com@hadoop.com"));
     }
 
     #[test]
     fn hosts_change_with_the_ensemble() {
-        let before = Members::of_servers("zk/a@R", ["a", "b"]).unwrap();
+        let before = AllowedPrincipals::for_hosts("zk/a@R", ["a", "b"]).unwrap();
         let after = before.with_hosts(["B", "c"]);
-        assert!(before.allow("zk/a@R") && !after.allow("zk/a@R") && after.allow("zk/c@R"));
+        assert!(before.allows("zk/a@R") && !after.allows("zk/a@R") && after.allows("zk/c@R"));
         assert_eq!((after.host_of("zk/B@R"), after.host_of("zk@R")), (Some("B"), None));
-        let listed = Members::Listed(BTreeSet::from(["zk/a@R".to_owned()]));
+        let listed = AllowedPrincipals::Listed(BTreeSet::from(["zk/a@R".to_owned()]));
         assert_eq!((listed.host_of("zk/a@R"), listed.with_hosts([])), (None, listed.clone()));
     }
 
     #[test]
-    fn our_own_name_must_be_one() {
+    fn own_principal_must_be_well_formed() {
         for wrong in ["", "a/b", "@R", "/h@R", "a@"] {
-            assert!(Members::of_servers(wrong, []).is_err(), "{wrong}");
+            assert!(AllowedPrincipals::for_hosts(wrong, []).is_err(), "{wrong}");
         }
-        assert!(Members::of_servers("zk@R", ["h"]).unwrap().allow("zk/h@R"));
+        assert!(AllowedPrincipals::for_hosts("zk@R", ["h"]).unwrap().allows("zk/h@R"));
     }
 }

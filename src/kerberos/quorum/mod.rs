@@ -26,10 +26,10 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Allowed, LearnerLogin, learner_login, server_logins};
-pub use doubts::doubt;
+pub use config::{LearnerLogin, SharedAllowedPrincipals, learner_login, server_logins};
+pub use doubts::config_warning;
 pub use drive::{DriveError, drive_learner, drive_server};
-pub use judge::{judge, names};
-pub use learner::{Learner, LearnerStep, Speak};
-pub use members::Members;
-pub use server::{Entry, Judge, Server, ServerStep, Verdict};
+pub use judge::{member_name_mapper, token_verifier};
+pub use learner::{AuthLearner, LearnerStep, SaslInitiator};
+pub use members::AllowedPrincipals;
+pub use server::{AuthServer, LearnerAdmission, ServerStep, TokenVerdict, TokenVerifier};

@@ -2,7 +2,7 @@
 //! the operation that failed, quotes libkrb5's error and suggests a remedy.
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::krb5_ffi::KrbError;
 
 /// The first error code of libkrb5 (`ERROR_TABLE_BASE_krb5`).
@@ -38,14 +38,18 @@ const KNOWN: &[(i32, Reason, &str)] = &[
     (37, Reason::KrbSkew, "synchronize the clocks of this host and the KDC (check with chronyc tracking)"),
     (141, Reason::KrbOther, "run kinit, or name the right cache with --ccache"),
     (154, Reason::KrbOther, "list the realm's KDC in krb5.conf, and check which krb5.conf is in use"),
-    (156, Reason::KrbOther, "check that the KDC listed in krb5.conf is running and that its port is reachable"),
+    (
+        156,
+        Reason::KrbOther,
+        "check that the KDC listed in krb5.conf is running and that its port is reachable",
+    ),
     (181, Reason::KrbKeytab, "the keytab has no key for this principal; list its contents with klist -k"),
     (195, Reason::KrbOther, "run kinit, or name the right cache with --ccache"),
     (224, Reason::KrbOther, "set default_realm in krb5.conf, and check which krb5.conf is in use"),
 ];
 
 /// Builds the refusal for a libkrb5 error. `what` describes the operation that failed.
-pub fn failure(error: &KrbError, what: &str) -> Refusal {
+pub fn failure(error: &KrbError, what: &str) -> AuthRefusal {
     let offset = error.code.checked_sub(BASE);
     let known = KNOWN.iter().find(|(code, ..)| Some(*code) == offset);
     let (reason, cure) = match known {
@@ -55,7 +59,7 @@ pub fn failure(error: &KrbError, what: &str) -> Refusal {
         }
         None => (Reason::KrbOther, "run it again with KRB5_TRACE=/dev/stderr to see each step"),
     };
-    Refusal::new(reason, format!("{what}: {error}; {cure}"))
+    AuthRefusal::new(reason, format!("{what}: {error}; {cure}"))
 }
 
 #[cfg(test)]
@@ -63,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_carry_text_and_cure() {
+    fn failures_include_the_library_text_and_a_remedy() {
         let of = |code| failure(&KrbError { code, text: "text".into() }, "trying");
         assert_eq!(of(-1_765_328_347).reason, Reason::KrbSkew);
         assert_eq!(of(-1_765_328_203).reason, Reason::KrbKeytab);

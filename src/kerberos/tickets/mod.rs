@@ -16,13 +16,13 @@ mod failure;
 mod plan;
 
 pub use failure::failure;
-pub use plan::{Life, Plan};
+pub use plan::{TicketAction, TicketLifetime};
 
 use super::keytab;
 use super::krb5_ffi::{self, MemoryCache, Tgt};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
-use crate::limits::{TICKET_LOOK_MIN_S, TICKET_REPLACE_PAUSE_S};
+use crate::auth::sasl::AuthRefusal;
+use crate::limits::{TICKET_CHECK_MIN_S, TICKET_REPLACE_PAUSE_S};
 use crate::os::clock;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -31,7 +31,7 @@ use std::time::Duration;
 
 /// Where the tickets come from.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Source {
+pub enum TicketSource {
     /// Tickets are obtained from the KDC with a key from a keytab.
     Keytab {
         /// The path of the keytab.
@@ -51,7 +51,7 @@ pub enum Source {
 
 /// A ticket-granting ticket that is ready for use.
 #[derive(Clone, Debug)]
-pub struct Ready {
+pub struct ValidTicket {
     /// The client principal.
     pub principal: String,
     /// When the ticket expires, in seconds since the Unix epoch.
@@ -61,7 +61,7 @@ pub struct Ready {
     _own: Option<Arc<MemoryCache>>,
 }
 
-impl Ready {
+impl ValidTicket {
     /// Returns the name of the cache that holds the ticket. `None` means the default cache.
     pub fn cache(&self) -> Option<&str> {
         self.cache.as_deref()
@@ -71,7 +71,7 @@ impl Ready {
 /// Provides tickets from one source, and keeps them valid until it is dropped.
 #[derive(Debug)]
 pub struct Tickets {
-    inner: Arc<Inner>,
+    inner: Arc<SharedTickets>,
     /// Asks the renewal thread to replace the tickets. Closing the channel stops that thread.
     refusals: Arc<SyncSender<()>>,
     /// The receiving end of `refusals`. It is stored here until the renewal thread is started.
@@ -80,23 +80,23 @@ pub struct Tickets {
 
 /// The state that is shared with the renewal thread.
 #[derive(Debug)]
-struct Inner {
-    source: Source,
-    state: Mutex<State>,
+struct SharedTickets {
+    source: TicketSource,
+    state: Mutex<TicketState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct TicketState {
     /// The in-memory cache and its ticket, once this process has obtained or renewed one.
     own: Option<(Arc<MemoryCache>, Tgt)>,
 }
 
 impl Tickets {
     /// Creates a provider for `source`. Nothing is read until the first call to [`Tickets::ready`].
-    pub fn new(source: Source) -> Tickets {
+    pub fn new(source: TicketSource) -> Tickets {
         let (sender, receiver) = sync_channel(1);
         Tickets {
-            inner: Arc::new(Inner { source, state: Mutex::default() }),
+            inner: Arc::new(SharedTickets { source, state: Mutex::default() }),
             refusals: Arc::new(sender),
             unstarted: Mutex::new(Some(receiver)),
         }
@@ -108,20 +108,20 @@ impl Tickets {
     /// # Errors
     ///
     /// Fails if a ticket is needed and cannot be obtained. The refusal gives the cause and the remedy.
-    pub fn ready(&self) -> Result<Ready, Refusal> {
-        let ready = self.inner.tend(&mut self.inner.lock(), seconds())?;
+    pub fn ready(&self) -> Result<ValidTicket, AuthRefusal> {
+        let ready = self.inner.refresh(&mut self.inner.lock(), unix_seconds())?;
         if let Some(refusals) = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let inner = Arc::downgrade(&self.inner);
             let named = std::thread::Builder::new().name("tickets".to_owned());
             // If the thread cannot be spawned, this method still renews the tickets on demand.
-            let _ = named.spawn(move || keep(&inner, &refusals));
+            let _ = named.spawn(move || run_renewal_thread(&inner, &refusals));
         }
         Ok(ready)
     }
 
     /// Returns a guard that tracks whether a server accepts one of these tickets.
-    pub fn offer(&self) -> Offer {
-        Offer { refusals: Arc::downgrade(&self.refusals) }
+    pub fn offer(&self) -> TicketOffer {
+        TicketOffer { refusals: Arc::downgrade(&self.refusals) }
     }
 }
 
@@ -132,18 +132,18 @@ impl Tickets {
 /// keytab. The server does not report that cause: it sends a generic error or closes the connection. Any
 /// ticket that is not accepted is therefore assumed to be outdated.
 #[derive(Debug)]
-pub struct Offer {
+pub struct TicketOffer {
     refusals: Weak<SyncSender<()>>,
 }
 
-impl Offer {
+impl TicketOffer {
     /// Records that the server could decrypt the ticket, so no replacement is needed.
     pub fn accepted(mut self) {
         self.refusals = Weak::new();
     }
 }
 
-impl Drop for Offer {
+impl Drop for TicketOffer {
     fn drop(&mut self) {
         if let Some(refusals) = self.refusals.upgrade() {
             // This may run on a thread of the async runtime, so it must not block. If the channel is full, a
@@ -155,8 +155,8 @@ impl Drop for Offer {
 
 /// The body of the renewal thread. It renews the tickets when they are due and replaces them after a
 /// rejection, until the [`Tickets`] value is dropped.
-fn keep(tickets: &Weak<Inner>, refusals: &Receiver<()>) {
-    let mut wait = TICKET_LOOK_MIN_S;
+fn run_renewal_thread(tickets: &Weak<SharedTickets>, refusals: &Receiver<()>) {
+    let mut wait = TICKET_CHECK_MIN_S;
     loop {
         let woken = refusals.recv_timeout(Duration::from_secs(wait));
         let Some(inner) = tickets.upgrade() else { return };
@@ -170,29 +170,29 @@ fn keep(tickets: &Weak<Inner>, refusals: &Receiver<()>) {
                 std::thread::sleep(Duration::from_secs(TICKET_REPLACE_PAUSE_S));
             }
         }
-        let now = seconds();
+        let now = unix_seconds();
         // An error is not logged here. The next caller of `ready` tries again and receives it.
-        wait = match inner.tend(&mut inner.lock(), now) {
-            Ok(ready) => ready.look_in(now),
-            Err(_) => TICKET_LOOK_MIN_S,
+        wait = match inner.refresh(&mut inner.lock(), now) {
+            Ok(ready) => ready.next_check_in(now),
+            Err(_) => TICKET_CHECK_MIN_S,
         };
     }
 }
 
-impl Ready {
-    fn look_in(&self, now: i64) -> u64 {
-        Life { start: now, end: self.ends, renew_till: None }.look_in(now)
+impl ValidTicket {
+    fn next_check_in(&self, now: i64) -> u64 {
+        TicketLifetime { start: now, end: self.ends, renew_till: None }.next_check_in(now)
     }
 }
 
-impl Inner {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl SharedTickets {
+    fn lock(&self) -> MutexGuard<'_, TicketState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Obtains or renews the ticket if that is due at `now`, and returns the best one available.
-    fn tend(&self, state: &mut State, now: i64) -> Result<Ready, Refusal> {
-        let foreign = self.foreign(state)?;
+    fn refresh(&self, state: &mut TicketState, now: i64) -> Result<ValidTicket, AuthRefusal> {
+        let foreign = self.external_ticket(state)?;
         // Plan for the ticket that expires last. The external one is newer if the user has run `kinit` since
         // the last renewal.
         let known = match (&state.own, &foreign) {
@@ -200,16 +200,16 @@ impl Inner {
             (_, Some(foreign)) => Some(foreign),
             (own, None) => own.as_ref().map(|(_, tgt)| tgt),
         };
-        let keytab = matches!(self.source, Source::Keytab { .. });
-        let plan = known.map_or(Plan::Login, |tgt| life(tgt).plan(now, keytab));
+        let keytab = matches!(self.source, TicketSource::Keytab { .. });
+        let plan = known.map_or(TicketAction::Login, |tgt| life(tgt).plan(now, keytab));
         let ours = known.is_some_and(|k| state.own.as_ref().is_some_and(|(_, own)| own == k));
         match plan {
-            Plan::Keep => {}
-            Plan::Renew => self.renew(state, ours, now)?,
-            Plan::Login => state.own = Some(self.login()?),
-            Plan::Ended => return Err(ended(known, now)),
+            TicketAction::Keep => {}
+            TicketAction::Renew => self.renew(state, ours, now)?,
+            TicketAction::Login => state.own = Some(self.login()?),
+            TicketAction::Expired => return Err(expired_refusal(known, now)),
         }
-        self.best(state, foreign).ok_or_else(|| ended(None, now))
+        self.best(state, foreign).ok_or_else(|| expired_refusal(None, now))
     }
 
     /// Switches to a new in-memory cache, which discards the cached service tickets.
@@ -223,12 +223,12 @@ impl Inner {
             renewed.map_err(|e| failure(&e, "renewing the ticket-granting ticket"))
         };
         let renewed_own =
-            |refusal: Refusal| own.as_ref().and_then(|own| renewed(Some(own.name())).ok()).ok_or(refusal);
+            |refusal: AuthRefusal| own.as_ref().and_then(|own| renewed(Some(own.name())).ok()).ok_or(refusal);
         // Fall back to renewing the in-memory ticket. Renewal needs no long-term key, so it works even if
         // this host's keytab is out of date.
         let fresh = match &self.source {
-            Source::Keytab { .. } => self.login().or_else(renewed_own),
-            Source::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
+            TicketSource::Keytab { .. } => self.login().or_else(renewed_own),
+            TicketSource::Cache { name, .. } => renewed(name.as_deref()).or_else(renewed_own),
         };
         match fresh {
             Ok(fresh) => {
@@ -246,16 +246,16 @@ impl Inner {
     }
 
     /// Reads the ticket from the external cache. Returns `None` if the source is a keytab.
-    fn foreign(&self, state: &State) -> Result<Option<Tgt>, Refusal> {
-        let Source::Cache { name, principal } = &self.source else { return Ok(None) };
-        let found = match krb5_ffi::look(name.as_deref()) {
+    fn external_ticket(&self, state: &TicketState) -> Result<Option<Tgt>, AuthRefusal> {
+        let TicketSource::Cache { name, principal } = &self.source else { return Ok(None) };
+        let found = match krb5_ffi::read_tgt(name.as_deref()) {
             Ok(found) => found,
             // The in-memory ticket remains usable after the cache that it was renewed from has been removed.
             Err(_) if state.own.is_some() => return Ok(None),
             Err(e) => return Err(failure(&e, &cache_name(name.as_deref()))),
         };
         match principal {
-            Some(wanted) if !is_of(&found.principal, wanted) => Err(Refusal::new(
+            Some(wanted) if !principal_matches(&found.principal, wanted) => Err(AuthRefusal::new(
                 Reason::KrbOther,
                 format!(
                     "{} holds tickets for {} instead of {wanted}; run kinit {wanted}, or select another \
@@ -269,27 +269,33 @@ impl Inner {
     }
 
     /// Obtains a new ticket-granting ticket from the KDC. This is possible only with a keytab.
-    fn login(&self) -> Result<(Arc<MemoryCache>, Tgt), Refusal> {
+    fn login(&self) -> Result<(Arc<MemoryCache>, Tgt), AuthRefusal> {
         match &self.source {
-            Source::Keytab { path, principal } => {
+            TicketSource::Keytab { path, principal } => {
                 // Check the keytab first. If the KDC is unreachable too, libkrb5 would report only that.
                 std::fs::File::open(path).map_err(|e| {
                     let cure = "check that the file exists and that this user can read it";
-                    Refusal::new(Reason::KrbKeytab, format!("{}: {e}; {cure}", path.display())).of(principal)
+                    AuthRefusal::new(Reason::KrbKeytab, format!("{}: {e}; {cure}", path.display()))
+                        .with_peer_name(principal)
                 })?;
                 // libkrb5 matches the principal case-sensitively, so use the spelling from the keytab.
                 let held = keytab::read(path).unwrap_or_default();
-                let spelled = held.named(principal).map(|e| match principal.contains('@') {
+                let spelled = held.find_principal(principal).map(|e| match principal.contains('@') {
                     true => e.principal(),
                     false => e.name.clone(),
                 });
                 krb5_ffi::login(spelled.as_ref().unwrap_or(principal), path)
                     .map(|(cache, tgt)| (Arc::new(cache), tgt))
-                    .map_err(|e| failure(&e, &format!("authenticating as {principal} with the keytab {}", path.display())))
+                    .map_err(|e| {
+                        failure(
+                            &e,
+                            &format!("authenticating as {principal} with the keytab {}", path.display()),
+                        )
+                    })
             }
-            Source::Cache { name, .. } => {
+            TicketSource::Cache { name, .. } => {
                 let text = format!("{} holds no ticket; run kinit", cache_name(name.as_deref()));
-                Err(Refusal::new(Reason::KrbTicketExpired, text))
+                Err(AuthRefusal::new(Reason::KrbTicketExpired, text))
             }
         }
     }
@@ -299,16 +305,16 @@ impl Inner {
     /// If renewal fails and the source is a keytab, a new ticket is requested instead. An error is returned
     /// only if that fails too and the current ticket has expired. With an external cache, a failure is only
     /// logged.
-    fn renew(&self, state: &mut State, ours: bool, now: i64) -> Result<(), Refusal> {
+    fn renew(&self, state: &mut TicketState, ours: bool, now: i64) -> Result<(), AuthRefusal> {
         let from = match (&self.source, &state.own) {
             (_, Some((own, _))) if ours => Some(own.name().to_owned()),
-            (Source::Cache { name, .. }, _) => name.clone(),
-            (Source::Keytab { .. }, _) => None,
+            (TicketSource::Cache { name, .. }, _) => name.clone(),
+            (TicketSource::Keytab { .. }, _) => None,
         };
         match krb5_ffi::renew(from.as_deref()) {
             Ok((cache, tgt)) => state.own = Some((Arc::new(cache), tgt)),
             Err(e) => match (&self.source, &state.own) {
-                (Source::Keytab { .. }, _) => {
+                (TicketSource::Keytab { .. }, _) => {
                     // The KDC may be down temporarily, so keep using the current ticket for as long as it is
                     // valid.
                     let alive = state.own.as_ref().is_some_and(|(_, own)| now < own.end);
@@ -318,7 +324,7 @@ impl Inner {
                         Err(_) => {}
                     }
                 }
-                (Source::Cache { name, .. }, _) => {
+                (TicketSource::Cache { name, .. }, _) => {
                     tracing::warn!(cause = %e, cache = %cache_name(name.as_deref()), "a ticket could not be renewed");
                 }
             },
@@ -327,11 +333,11 @@ impl Inner {
     }
 
     /// Returns whichever of the in-memory and the external ticket expires last.
-    fn best(&self, state: &State, foreign: Option<Tgt>) -> Option<Ready> {
+    fn best(&self, state: &TicketState, foreign: Option<Tgt>) -> Option<ValidTicket> {
         let own = state.own.as_ref();
         match (own, foreign) {
             (Some((cache, own)), foreign) if foreign.as_ref().is_none_or(|f| own.end >= f.end) => {
-                Some(Ready {
+                Some(ValidTicket {
                     principal: own.principal.clone(),
                     ends: own.end,
                     cache: Some(cache.name().to_owned()),
@@ -339,8 +345,8 @@ impl Inner {
                 })
             }
             (_, Some(foreign)) => {
-                let Source::Cache { name, .. } = &self.source else { return None };
-                Some(Ready {
+                let TicketSource::Cache { name, .. } = &self.source else { return None };
+                Some(ValidTicket {
                     principal: foreign.principal,
                     ends: foreign.end,
                     cache: name.clone(),
@@ -352,11 +358,11 @@ impl Inner {
     }
 }
 
-fn life(tgt: &Tgt) -> Life {
-    Life { start: tgt.start, end: tgt.end, renew_till: tgt.renew_till }
+fn life(tgt: &Tgt) -> TicketLifetime {
+    TicketLifetime { start: tgt.start, end: tgt.end, renew_till: tgt.renew_till }
 }
 
-fn seconds() -> i64 {
+fn unix_seconds() -> i64 {
     clock::wall_ms().div_euclid(1000)
 }
 
@@ -365,18 +371,18 @@ fn cache_name(name: Option<&str>) -> String {
 }
 
 /// Returns whether the principal `full` is the `wanted` one, which may be given without a realm.
-fn is_of(full: &str, wanted: &str) -> bool {
+fn principal_matches(full: &str, wanted: &str) -> bool {
     full == wanted || (!wanted.contains('@') && full.rsplit_once('@').is_some_and(|(name, _)| name == wanted))
 }
 
-fn ended(tgt: Option<&Tgt>, now: i64) -> Refusal {
+fn expired_refusal(tgt: Option<&Tgt>, now: i64) -> AuthRefusal {
     match tgt {
-        Some(tgt) => Refusal::new(
+        Some(tgt) => AuthRefusal::new(
             Reason::KrbTicketExpired,
             format!("the ticket expired {} s ago; run kinit, or use a keytab", now.saturating_sub(tgt.end)),
         )
-        .of(&*tgt.principal),
-        None => Refusal::new(Reason::KrbTicketExpired, "there is no ticket; run kinit, or use a keytab"),
+        .with_peer_name(&*tgt.principal),
+        None => AuthRefusal::new(Reason::KrbTicketExpired, "there is no ticket; run kinit, or use a keytab"),
     }
 }
 
@@ -385,14 +391,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cache_is_somebodys() {
-        assert!(is_of("a@R", "a@R") && is_of("a@R", "a") && is_of("a/h@R", "a/h"));
-        assert!(!is_of("a@R", "a@S") && !is_of("ab@R", "a") && !is_of("a/h@R", "a"));
+    fn principal_matches_with_or_without_realm() {
+        assert!(
+            principal_matches("a@R", "a@R")
+                && principal_matches("a@R", "a")
+                && principal_matches("a/h@R", "a/h")
+        );
+        assert!(
+            !principal_matches("a@R", "a@S")
+                && !principal_matches("ab@R", "a")
+                && !principal_matches("a/h@R", "a")
+        );
     }
 
     #[test]
-    fn a_cache_that_is_not_there_is_named_with_the_cure() {
-        let source = Source::Cache { name: Some("FILE:/nonexistent/cc".into()), principal: None };
+    fn missing_cache_is_reported_with_the_remedy() {
+        let source = TicketSource::Cache { name: Some("FILE:/nonexistent/cc".into()), principal: None };
         let refusal = Tickets::new(source).ready().unwrap_err();
         assert!(
             refusal.detail.contains("/nonexistent/cc") && refusal.detail.contains("kinit"),
@@ -402,7 +416,8 @@ mod tests {
 
     #[test]
     fn a_keytab_that_is_not_there_is_named() {
-        let source = Source::Keytab { path: "/nonexistent/keytab".into(), principal: "a@NOWHERE".into() };
+        let source =
+            TicketSource::Keytab { path: "/nonexistent/keytab".into(), principal: "a@NOWHERE".into() };
         let refusal = Tickets::new(source).ready().unwrap_err();
         assert_eq!(refusal.reason, Reason::KrbKeytab, "{refusal:?}");
         assert!(refusal.detail.contains("/nonexistent/keytab"), "{refusal:?}");

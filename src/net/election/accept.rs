@@ -20,19 +20,19 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use super::Shared;
-use super::address_book::believable;
+use super::ElectionContext;
+use super::address_book::verified_addresses;
 use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
 use crate::limits::ELECTION_BIND_PAUSE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
-use crate::net::peering::{Conn, Who, ended};
-use crate::peer::{Initial, InitialDecoded};
+use crate::net::peering::{PeerAuthStatus, PeerConnection, describe_io_error};
+use crate::peer::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
 
 /// The wildcard id sent by observers from before ZooKeeper 3.5, which have no id of their own.
-const OBSERVER: ServerId = ServerId(i64::MAX);
+const WILDCARD_OBSERVER_ID: ServerId = ServerId(i64::MAX);
 
 /// Binds all addresses in `listen`, making up to `most` attempts (unlimited if `None`) and sleeping between
 /// them.
@@ -60,24 +60,24 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
 }
 
 /// Starts accepting connections on a bound socket.
-pub fn open(shared: &Arc<Shared>, socket: Reserved) -> Result<(), String> {
+pub fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), String> {
     let at = socket.at().clone();
     let me = Arc::clone(shared);
     let greet = move |stream, from| {
         let me = Arc::clone(&me);
-        async move { incoming(&me, stream, from).await }
+        async move { handle_connection(&me, stream, from).await }
     };
     let task = shared.acceptor.open(socket, greet).map_err(|e| format!("cannot listen on {at}: {e}"))?;
-    shared.open.lock().insert(at, task);
+    shared.accept_tasks.lock().insert(at, task);
     Ok(())
 }
 
 /// Changes the set of listening addresses to `listen`. New addresses are bound before old ones are closed, so
 /// that a failure leaves the port reachable.
-pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
-    let _in_turn = shared.moving.lock().await;
+pub async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddress>) {
+    let _in_turn = shared.rebind_lock.lock().await;
     let new: Vec<PeerAddress> = {
-        let open = shared.open.lock();
+        let open = shared.accept_tasks.lock();
         listen.iter().filter(|at| !open.contains_key(at)).cloned().collect()
     };
     if !new.is_empty() {
@@ -93,7 +93,7 @@ pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
             return error!("{why}; the election port keeps its previous addresses");
         }
     }
-    shared.open.lock().retain(|at, task| {
+    shared.accept_tasks.lock().retain(|at, task| {
         let stays = listen.contains(at);
         if !stays {
             task.abort();
@@ -103,94 +103,111 @@ pub async fn move_to(shared: Arc<Shared>, listen: Vec<PeerAddress>) {
 }
 
 /// Performs the TLS and election handshakes on an accepted connection.
-async fn incoming(shared: &Arc<Shared>, stream: TcpStream, from: SocketAddr) {
-    notifications::socket_options(&stream, &shared.config);
+async fn handle_connection(shared: &Arc<ElectionContext>, stream: TcpStream, from: SocketAddr) {
+    notifications::set_socket_options(&stream, &shared.config);
     let conn = match shared.auth.encrypt_accepted(stream, from.ip()).await {
         Ok(conn) => conn,
-        Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
+        Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
     };
-    match timeout(shared.config.greeting, greet(shared, conn, from)).await {
+    match timeout(shared.config.handshake_timeout, handshake(shared, conn, from)).await {
         Ok(()) => {}
         Err(_) => {
-            let why = format!("the peer did not identify itself within {} ms", shared.config.greeting.as_millis());
-            shared.acceptor.complaints.closed(from, &why);
+            let why = format!(
+                "the peer did not identify itself within {} ms",
+                shared.config.handshake_timeout.as_millis()
+            );
+            shared.acceptor.log.closed(from, &why);
         }
     }
 }
 
 /// Reads the initial message, authenticates the peer and validates its server id. Then keeps the connection
 /// or calls the peer back.
-async fn greet(shared: &Arc<Shared>, mut conn: Conn, from: SocketAddr) {
+async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from: SocketAddr) {
     let initial = loop {
-        match Initial::decode(&conn.inbox) {
+        match InitialMessage::decode(&conn.read_buffer) {
             Ok(InitialDecoded::Initial(initial, used)) => {
-                conn.inbox.advance(used);
+                conn.read_buffer.advance(used);
                 break initial;
             }
-            Ok(InitialDecoded::Wants(_)) => {
-                if let Err(e) = conn.more().await {
-                    return shared.acceptor.complaints.left(from, &ended(&e));
+            Ok(InitialDecoded::Incomplete(_)) => {
+                if let Err(e) = conn.read_more().await {
+                    return shared.acceptor.log.handshake_abandoned(from, &describe_io_error(&e));
                 }
             }
             // A console inquiry starts with bytes that are deliberately not a valid initial message.
-            Err(_) if conn.inbox.starts_with(inquiry::MAGIC) => return answer(shared, conn, from).await,
-            Err(bad) => return shared.acceptor.complaints.garbage(from, &bad),
+            Err(_) if conn.read_buffer.starts_with(inquiry::MAGIC) => {
+                return serve_inquiry(shared, conn, from).await;
+            }
+            Err(bad) => return shared.acceptor.log.malformed(from, &bad),
         }
     };
-    let who = match shared.auth.admit(&mut conn).await {
+    let who = match shared.auth.authenticate_peer(&mut conn).await {
         Ok(who) => who,
-        Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
+        Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
     };
     let server = initial.server;
-    if let Err(refusal) = shared.auth.speaks_for(&who, server, &shared.book.ensembles()) {
-        return shared.acceptor.complaints.refused(from, &refusal);
+    if let Err(refusal) = shared.auth.authorize_server_id(&who, server, &shared.book.ensembles()) {
+        return shared.acceptor.log.refused(from, &refusal);
     }
-    if server == OBSERVER {
+    if server == WILDCARD_OBSERVER_ID {
         let why = "the peer is an observer from before ZooKeeper 3.5 that has no id; give it a myid file and \
              a server line";
-        return shared.acceptor.complaints.closed(from, why);
+        return shared.acceptor.log.closed(from, why);
     }
     if server.0 < 0 {
-        return shared.acceptor.complaints.closed(from, &format!("{server} is not a valid member id"));
+        return shared.acceptor.log.closed(from, &format!("{server} is not a valid member id"));
     }
     if server == shared.config.me {
-        let why =
-            format!("the peer identifies itself as {server}, which is this server's id; two servers have \
-                 the same myid");
-        return shared.acceptor.complaints.closed(from, &why);
+        let why = format!(
+            "the peer identifies itself as {server}, which is this server's id; two servers have \
+                 the same myid"
+        );
+        return shared.acceptor.log.closed(from, &why);
     }
-    let said = believable(initial.addresses, from.ip()).await;
+    let said = verified_addresses(initial.addresses, from.ip()).await;
     let book = &shared.book;
     if !book.knows(server) {
         info!(%from, %server, "a server that is not in the configuration has connected; it may be about to join");
     }
     if !shared.peers.announce(server, said, |id| book.knows(id)) {
-        return shared.acceptor.complaints.closed(from, "too many servers that are not in the configuration are connected");
+        return shared
+            .acceptor
+            .log
+            .closed(from, "too many servers that are not in the configuration are connected");
     }
-    decide(shared, conn, server, &who, from);
+    keep_or_call_back(shared, conn, server, &who, from);
 }
 
 /// Serves a console inquiry and logs a failure.
-async fn answer(shared: &Shared, mut conn: Conn, from: SocketAddr) {
+async fn serve_inquiry(shared: &ElectionContext, mut conn: PeerConnection, from: SocketAddr) {
     let Some(inquiries) = shared.inquiries.get() else {
         // Inquiries are not enabled yet. Acknowledge anyway, or the caller would conclude that this member
         // runs a release that does not support them.
         let _ = conn.write(inquiry::MAGIC).await;
         return;
     };
-    let complaints = &shared.acceptor.complaints;
+    let complaints = &shared.acceptor.log;
     match inquiries.serve(conn, from, &shared.book.ensembles()).await {
         Ok(()) => {}
         Err(InquiryError::Refused(refusal)) => complaints.refused(from, &refusal),
         Err(e @ InquiryError::NoMember) => complaints.closed(from, &e.to_string()),
-        Err(e) => complaints.left(from, &e.to_string()),
+        Err(e) => complaints.handshake_abandoned(from, &e.to_string()),
     }
 }
 
 /// Keeps the connection of an authenticated member, or calls the member back.
-fn decide(shared: &Arc<Shared>, conn: Conn, server: ServerId, who: &Who, from: SocketAddr) {
+fn keep_or_call_back(
+    shared: &Arc<ElectionContext>,
+    conn: PeerConnection,
+    server: ServerId,
+    who: &PeerAuthStatus,
+    from: SocketAddr,
+) {
     match shared.peers.incoming(server) {
-        Incoming::Keep if *who == Who::Left => shared.acceptor.complaints.left(from, "the peer closed the connection"),
+        Incoming::Keep if *who == PeerAuthStatus::Disconnected => {
+            shared.acceptor.log.handshake_abandoned(from, "the peer closed the connection")
+        }
         Incoming::Keep => notifications::begin(shared, server, conn, from, None),
         Incoming::CallBack => {
             drop(conn);

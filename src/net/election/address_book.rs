@@ -30,7 +30,7 @@ impl AddressBook {
     }
 
     /// Replaces this member's own addresses.
-    pub fn moved(&self, own: Vec<ElectionAddress>) {
+    pub fn set_own(&self, own: Vec<ElectionAddress>) {
         *self.own.write() = own;
     }
 
@@ -71,7 +71,7 @@ impl AddressBook {
 
 /// Returns those of a peer's announced addresses that resolve to `from`, the IP address that it connected
 /// from. Host names are resolved on a blocking thread.
-pub async fn believable(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
+pub async fn verified_addresses(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
     let from = from.to_canonical();
     let mut kept = Vec::new();
     for address in said {
@@ -110,10 +110,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_caller_is_believed_about_itself_alone() {
+    async fn only_announced_addresses_that_match_the_source_are_kept() {
         let at = |host: &str| ElectionAddress { host: host.to_owned(), port: 3888 };
         let said = vec![at("127.0.0.1"), at("192.0.2.7"), at("no-such-host.invalid")];
         let from: IpAddr = "::ffff:127.0.0.1".parse().unwrap();
-        assert_eq!(believable(said, from).await, [at("127.0.0.1")]);
+        assert_eq!(verified_addresses(said, from).await, [at("127.0.0.1")]);
     }
 }

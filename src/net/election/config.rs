@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::config::quorum::Member;
+use crate::config::quorum::ConfiguredMember;
 use crate::config::settings::IpStack;
 use crate::limits::{ELECTION_REDIAL_MS, QUORUM_AUTH_MS};
 use crate::net::peering::listen::PeerAddress;
@@ -25,7 +25,7 @@ pub struct ElectionConfig {
     pub listen: Vec<PeerAddress>,
     /// `quorumListenOnAllIPs`: listen on all addresses of this machine, regardless of the hosts in the server
     /// line.
-    pub everywhere: bool,
+    pub listen_on_all_ips: bool,
     /// The IP versions to listen on.
     pub stack: IpStack,
     /// `electionPortBindRetry`: the number of attempts to bind the port. `None` means no limit.
@@ -34,17 +34,17 @@ pub struct ElectionConfig {
     /// message.
     pub multi_address: bool,
     /// `cnxTimeout`: the time limit for connecting to another member.
-    pub connect: Duration,
+    pub connect_timeout: Duration,
     /// The initial delay before an unreachable member is dialled again. It doubles with each failure.
-    pub redial: Duration,
+    pub redial_delay: Duration,
     /// `quorumCnxnTimeoutMs`: the time limit for a connecting peer to identify itself and authenticate.
-    pub greeting: Duration,
+    pub handshake_timeout: Duration,
     /// `tcpKeepAlive`: whether to enable TCP keepalive.
     pub keep_alive: bool,
 }
 
 /// Returns the election addresses in a member's server line.
-pub fn own_addresses(own: &Member) -> Vec<ElectionAddress> {
+pub fn election_addresses(own: &ConfiguredMember) -> Vec<ElectionAddress> {
     own.addresses.iter().map(|a| ElectionAddress { host: a.host.clone(), port: a.election_port }).collect()
 }
 
@@ -53,7 +53,7 @@ impl ElectionConfig {
     pub fn of(settings: &Settings, me: ServerId) -> ElectionConfig {
         let quorum = &settings.quorum;
         let member = u64::try_from(me.0).ok().and_then(|id| quorum.ensemble.members.get(&id));
-        let own = member.map(own_addresses).unwrap_or_default();
+        let own = member.map(election_addresses).unwrap_or_default();
         let everywhere = quorum.listen_on_all_ips;
         let stack = settings.ip_stack;
         let listen =
@@ -66,13 +66,13 @@ impl ElectionConfig {
             me,
             own,
             listen,
-            everywhere,
+            listen_on_all_ips: everywhere,
             stack,
             bind_tries: quorum.election_port_bind_retry,
             multi_address: quorum.multi_address_enabled,
-            connect: Duration::from_millis(u64::from(quorum.cnx_timeout).max(1)),
-            redial: Duration::from_millis(ELECTION_REDIAL_MS),
-            greeting: Duration::from_millis(greeting),
+            connect_timeout: Duration::from_millis(u64::from(quorum.cnx_timeout).max(1)),
+            redial_delay: Duration::from_millis(ELECTION_REDIAL_MS),
+            handshake_timeout: Duration::from_millis(greeting),
             keep_alive: quorum.tcp_keep_alive,
         }
     }

@@ -13,21 +13,21 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use super::{ElectionEvent, Shared, notifications};
+use super::{ElectionContext, ElectionEvent, notifications};
 use crate::net::peering::dial::{Dialled, connect};
-use crate::peer::{ElectionAddress, Initial, InitialProtocol};
+use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol};
 use crate::types::ServerId;
 use crate::zab::dialling::DialStep;
 
 /// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
-pub fn begin_if_needed(shared: &Arc<Shared>, to: ServerId) {
+pub fn begin_if_needed(shared: &Arc<ElectionContext>, to: ServerId) {
     if shared.peers.claim_dialling(to) {
         shared.acceptor.spawn(run(Arc::clone(shared), to));
     }
 }
 
 /// Carries out the dial steps of a member's channel until the channel is idle.
-async fn run(shared: Arc<Shared>, to: ServerId) {
+async fn run(shared: Arc<ElectionContext>, to: ServerId) {
     // Replacing or dropping the set cancels its attempts.
     let mut attempts = JoinSet::new();
     loop {
@@ -57,7 +57,7 @@ async fn run(shared: Arc<Shared>, to: ServerId) {
 }
 
 /// Returns a member's configured addresses, followed by any others that it has announced.
-fn addresses(shared: &Shared, of: ServerId) -> Vec<ElectionAddress> {
+fn addresses(shared: &ElectionContext, of: ServerId) -> Vec<ElectionAddress> {
     let mut addresses = shared.book.configured(of);
     for announced in shared.peers.announced(of) {
         if !addresses.contains(&announced) {
@@ -68,20 +68,20 @@ fn addresses(shared: &Shared, of: ServerId) -> Vec<ElectionAddress> {
 }
 
 /// Opens a TCP connection.
-async fn attempt(shared: Arc<Shared>, to: ServerId) -> Result<Dialled, String> {
+async fn attempt(shared: Arc<ElectionContext>, to: ServerId) -> Result<Dialled, String> {
     let addresses = addresses(&shared, to);
     if addresses.is_empty() {
         return Err(format!("{to} is not in any known configuration"));
     }
     let history = shared.peers.history(to);
-    connect(&addresses, shared.config.connect, &[], &history).await.map_err(|e| e.to_string())
+    connect(&addresses, shared.config.connect_timeout, &[], &history).await.map_err(|e| e.to_string())
 }
 
 /// Performs the handshake if an attempt has connected, and reports the outcome to the channel. A failure is
 /// also reported to the election.
-async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, String>) {
+async fn finish(shared: &Arc<ElectionContext>, to: ServerId, attempt: Result<Dialled, String>) {
     let outcome = match attempt {
-        Ok(dialled) if shared.peers.reached(to) => greet(shared, to, dialled).await,
+        Ok(dialled) if shared.peers.reached(to) => handshake(shared, to, dialled).await,
         Ok(_) => return,
         Err(why) => Err(why),
     };
@@ -93,31 +93,31 @@ async fn finish(shared: &Arc<Shared>, to: ServerId, attempt: Result<Dialled, Str
     } else {
         debug!(%to, failures, "election: cannot reach this member: {why}");
     }
-    shared.tell(ElectionEvent::PeerLost(to));
+    shared.emit(ElectionEvent::PeerLost(to));
 }
 
 /// Performs the TLS handshake, sends the initial message and authenticates.
 ///
 /// If this member has the larger id, the connection is kept. Otherwise it is closed, and the peer is expected
 /// to connect back.
-async fn greet(shared: &Arc<Shared>, to: ServerId, dialled: Dialled) -> Result<(), String> {
+async fn handshake(shared: &Arc<ElectionContext>, to: ServerId, dialled: Dialled) -> Result<(), String> {
     let config = &shared.config;
     shared.peers.history(to).connected(&dialled);
-    notifications::socket_options(&dialled.stream, config);
-    let refused = |refusal: crate::auth::sasl::Refusal| {
+    notifications::set_socket_options(&dialled.stream, config);
+    let refused = |refusal: crate::auth::sasl::AuthRefusal| {
         let detail = refusal.detail.escape_debug();
-        format!("{}: {}: {detail}; {}", dialled.to, refusal.reason, refusal.reason.cure())
+        format!("{}: {}: {detail}; {}", dialled.to, refusal.reason, refusal.reason.remedy())
     };
     let mut conn = shared.auth.encrypt_dialled(dialled.stream, &dialled.host).await.map_err(refused)?;
     let protocol = if config.multi_address { InitialProtocol::Several } else { InitialProtocol::One };
-    let initial = Initial { protocol, server: config.me, addresses: shared.book.own() };
+    let initial = InitialMessage { protocol, server: config.me, addresses: shared.book.own() };
     let mut hello = Vec::new();
     initial.encode(&mut hello);
     conn.write(&hello).await.map_err(|e| format!("{}: {e}", dialled.to))?;
     shared.auth.log_in(&mut conn, &dialled.host).await.map_err(refused)?;
     if shared.peers.keeps_dialled(to) {
         // Giving up on a silent connection helps only if there is another address to try.
-        let patience = dialled.has_alternative.then_some(config.connect);
+        let patience = dialled.has_alternative.then_some(config.connect_timeout);
         notifications::begin(shared, to, conn, dialled.to, patience);
     } else {
         debug!(%to, "election: the peer has the larger id and will connect back");

@@ -31,20 +31,20 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::config::own_addresses;
-use crate::auth::sasl::Refusal;
-use crate::config::quorum::{Ensemble, Member};
+use super::config::election_addresses;
+use crate::auth::sasl::AuthRefusal;
+use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_ANSWER_BYTES, INQUIRY_MS, INQUIRY_QUESTION_BYTES};
 use crate::net::peering::dial::{Unreachable, connect};
 use crate::net::peering::history::AddressHistory;
-use crate::net::peering::{Conn, PeerAuth, Who};
+use crate::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
 use crate::types::ServerId;
 
 /// The first bytes of an inquiry. Read as the first field of an election connection, they form a negative
 /// number that is not a valid protocol version.
 pub(super) const MAGIC: &[u8; 8] = b"\xffoxkinq1";
 
-const LIMIT: Duration = Duration::from_millis(INQUIRY_MS);
+const INQUIRY_TIMEOUT: Duration = Duration::from_millis(INQUIRY_MS);
 
 /// The security properties of the connection on which an inquiry arrived.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,13 +68,13 @@ pub enum InquiryError {
     #[error("the member does not support console inquiries")]
     Unsupported,
     #[error("{}: {}", .0.reason.cause(), .0.detail)]
-    Refused(Refusal),
+    Refused(AuthRefusal),
     #[error("the server that sent the inquiry is not in the configuration")]
     NoMember,
     #[error("too many inquiries are in progress")]
     Busy,
     #[error("the member did not respond within {INQUIRY_MS} ms")]
-    Late,
+    TimedOut,
     #[error("this member has not opened its election port yet")]
     Starting,
     #[error(transparent)]
@@ -119,28 +119,30 @@ impl Inquiries {
     ///
     /// Fails if the member cannot be reached, refuses the inquiry, or does not answer completely within
     /// [`INQUIRY_MS`] milliseconds.
-    pub async fn ask(&self, member: &Member, question: &[u8]) -> Result<Vec<u8>, InquiryError> {
+    pub async fn ask(&self, member: &ConfiguredMember, question: &[u8]) -> Result<Vec<u8>, InquiryError> {
         let (me, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
         let exchange = async {
-            let dialled = connect(&own_addresses(member), LIMIT, &[], &AddressHistory::default()).await?;
+            let dialled =
+                connect(&election_addresses(member), INQUIRY_TIMEOUT, &[], &AddressHistory::default())
+                    .await?;
             let encrypted = auth.encrypt_dialled(dialled.stream, &dialled.host).await;
             let mut conn = encrypted.map_err(InquiryError::Refused)?;
             conn.write(&[*MAGIC, me.0.to_be_bytes()].concat()).await?;
-            if conn.fill(MAGIC.len()).await.is_err() || !conn.inbox.starts_with(MAGIC) {
+            if conn.fill(MAGIC.len()).await.is_err() || !conn.read_buffer.starts_with(MAGIC) {
                 return Err(InquiryError::Unsupported);
             }
-            conn.inbox.advance(MAGIC.len());
+            conn.read_buffer.advance(MAGIC.len());
             auth.log_in(&mut conn, &dialled.host).await.map_err(InquiryError::Refused)?;
             write_frame(&mut conn, question).await?;
             Ok(read_frame(&mut conn, INQUIRY_ANSWER_BYTES).await?)
         };
-        timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
+        timeout(INQUIRY_TIMEOUT, exchange).await.unwrap_or(Err(InquiryError::TimedOut))
     }
 
     /// Answers the inquiry on a connection whose read buffer starts with [`MAGIC`].
     pub(super) async fn serve(
         &self,
-        mut conn: Conn,
+        mut conn: PeerConnection,
         from: SocketAddr,
         ensembles: &[Arc<Ensemble>],
     ) -> Result<(), InquiryError> {
@@ -156,33 +158,34 @@ impl Inquiries {
                 responder(&question, protection)
             });
             let answer = answer.await.map_err(io::Error::from)?;
-            let answer = answer.ok_or_else(|| invalid("this release does not support the requested inquiry"))?;
+            let answer =
+                answer.ok_or_else(|| invalid("this release does not support the requested inquiry"))?;
             Ok(write_frame(&mut conn, &answer).await?)
         };
-        timeout(LIMIT, exchange).await.unwrap_or(Err(InquiryError::Late))
+        timeout(INQUIRY_TIMEOUT, exchange).await.unwrap_or(Err(InquiryError::TimedOut))
     }
 
     /// Acknowledges the inquiry, authenticates the caller and checks that it is a member.
     async fn admit(
         &self,
-        conn: &mut Conn,
+        conn: &mut PeerConnection,
         from: SocketAddr,
         ensembles: &[Arc<Ensemble>],
     ) -> Result<Protection, InquiryError> {
         let (_, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
         conn.fill(MAGIC.len() + size_of::<i64>()).await?;
-        conn.inbox.advance(MAGIC.len());
-        let caller = ServerId(conn.inbox.get_i64());
+        conn.read_buffer.advance(MAGIC.len());
+        let caller = ServerId(conn.read_buffer.get_i64());
         conn.write(MAGIC).await?;
-        let who = auth.admit(conn).await.map_err(InquiryError::Refused)?;
-        auth.speaks_for(&who, caller, ensembles).map_err(InquiryError::Refused)?;
+        let who = auth.authenticate_peer(conn).await.map_err(InquiryError::Refused)?;
+        auth.authorize_server_id(&who, caller, ensembles).map_err(InquiryError::Refused)?;
         if !ensembles.iter().any(|ensemble| ensemble.members.contains_key(&caller.0.cast_unsigned())) {
             return Err(InquiryError::NoMember);
         }
         Ok(Protection {
             is_encrypted: conn.stream.is_encrypted(),
             has_certificate: conn.stream.has_peer_certificate(),
-            has_login: matches!(who, Who::Proven(_)),
+            has_login: matches!(who, PeerAuthStatus::Authenticated(_)),
             is_loopback: from.ip().is_loopback(),
         })
     }
@@ -192,17 +195,17 @@ fn invalid(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-async fn write_frame(conn: &mut Conn, body: &[u8]) -> io::Result<()> {
+async fn write_frame(conn: &mut PeerConnection, body: &[u8]) -> io::Result<()> {
     let length = u32::try_from(body.len()).map_err(|_| invalid("the inquiry message is too long"))?;
     conn.write(&[&length.to_be_bytes(), body].concat()).await
 }
 
-async fn read_frame(conn: &mut Conn, limit: usize) -> io::Result<Vec<u8>> {
+async fn read_frame(conn: &mut PeerConnection, limit: usize) -> io::Result<Vec<u8>> {
     conn.fill(size_of::<u32>()).await?;
-    let length = conn.inbox.get_u32() as usize;
+    let length = conn.read_buffer.get_u32() as usize;
     if length > limit {
         return Err(invalid("the inquiry message is too long"));
     }
     conn.fill(length).await?;
-    Ok(conn.inbox.split_to(length).to_vec())
+    Ok(conn.read_buffer.split_to(length).to_vec())
 }

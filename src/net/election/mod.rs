@@ -40,7 +40,7 @@ use tokio::task::AbortHandle;
 
 use super::peering::listen::PeerAddress;
 use super::peering::{PeerAcceptor, PeerAuth};
-use crate::config::quorum::{Ensemble, Member};
+use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::jute::Writer;
 use crate::limits::ELECTION_THREADS;
 use crate::peer::{Heartbeat, Notification};
@@ -48,9 +48,9 @@ use crate::types::ServerId;
 
 use address_book::AddressBook;
 pub use config::ElectionConfig;
-use config::own_addresses;
+use config::election_addresses;
 pub use inquiry::{Inquiries, InquiryError, Protection};
-use peers::Peers;
+use peers::PeerTable;
 
 /// An event that the election network reports to the member.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,29 +73,29 @@ pub enum ElectionEvent {
 pub type ElectionEvents = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
 
 /// The state shared by all tasks of the election network.
-struct Shared {
+struct ElectionContext {
     config: ElectionConfig,
     auth: Arc<PeerAuth>,
     events: ElectionEvents,
     book: AddressBook,
-    peers: Peers,
+    peers: PeerTable,
     acceptor: Arc<PeerAcceptor>,
     /// The accept task of each address that this member listens on.
-    open: Mutex<BTreeMap<PeerAddress, AbortHandle>>,
+    accept_tasks: Mutex<BTreeMap<PeerAddress, AbortHandle>>,
     /// Serializes changes of the listening addresses.
-    moving: tokio::sync::Mutex<()>,
+    rebind_lock: tokio::sync::Mutex<()>,
     inquiries: OnceLock<Arc<Inquiries>>,
 }
 
-impl Shared {
-    fn tell(&self, event: ElectionEvent) {
+impl ElectionContext {
+    fn emit(&self, event: ElectionEvent) {
         (self.events)(event);
     }
 }
 
 /// A member's election port and its connections to the other members. Dropping it closes them all.
 pub struct ElectionNetwork {
-    shared: Arc<Shared>,
+    shared: Arc<ElectionContext>,
 }
 
 impl std::fmt::Debug for ElectionNetwork {
@@ -117,16 +117,16 @@ impl ElectionNetwork {
         events: ElectionEvents,
     ) -> Result<ElectionNetwork, String> {
         let sockets = accept::bind(&config.listen, config.bind_tries)?;
-        let peers = Peers::new(config.me, config.redial);
-        let shared = Arc::new(Shared {
+        let peers = PeerTable::new(config.me, config.redial_delay);
+        let shared = Arc::new(ElectionContext {
             book: AddressBook::new(config.own.clone()),
             config,
             auth,
             events,
             peers,
             acceptor: Arc::new(PeerAcceptor::new("election", ELECTION_THREADS)?),
-            open: Mutex::default(),
-            moving: tokio::sync::Mutex::default(),
+            accept_tasks: Mutex::default(),
+            rebind_lock: tokio::sync::Mutex::default(),
             inquiries: OnceLock::new(),
         });
         sockets.into_iter().try_for_each(|socket| accept::open(&shared, socket))?;
@@ -134,7 +134,7 @@ impl ElectionNetwork {
     }
 
     /// Enables this member to send and answer console inquiries.
-    pub fn take_inquiries(&self, inquiries: &Arc<Inquiries>) {
+    pub fn enable_inquiries(&self, inquiries: &Arc<Inquiries>) {
         inquiries.identify_as(self.shared.config.me, &self.shared.auth);
         self.shared.inquiries.get_or_init(|| Arc::clone(inquiries));
     }
@@ -149,10 +149,10 @@ impl ElectionNetwork {
     ///
     /// This returns immediately and does the work in the background. If the new addresses cannot be bound, an
     /// error is logged and the old ones stay in use.
-    pub fn move_to(&self, own: &Member) {
-        self.shared.book.moved(own_addresses(own));
+    pub fn move_to(&self, own: &ConfiguredMember) {
+        self.shared.book.set_own(election_addresses(own));
         let config = &self.shared.config;
-        let listen = PeerAddress::of(own, config.everywhere, config.stack, |a| a.election_port);
+        let listen = PeerAddress::of(own, config.listen_on_all_ips, config.stack, |a| a.election_port);
         self.shared.acceptor.spawn(accept::move_to(Arc::clone(&self.shared), listen));
     }
 
@@ -187,6 +187,6 @@ fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Bytes {
 
 impl Drop for ElectionNetwork {
     fn drop(&mut self) {
-        self.shared.acceptor.end();
+        self.shared.acceptor.shutdown();
     }
 }

@@ -17,27 +17,27 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::config::ElectionConfig;
-use super::{ElectionEvent, Shared};
+use super::{ElectionContext, ElectionEvent};
 use crate::limits::{
     ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
 };
-use crate::net::peering::{Conn, ended};
+use crate::net::peering::{PeerConnection, describe_io_error};
 use crate::peer::{BadPacket, Heartbeat, Notification};
 use crate::types::ServerId;
 
 /// The reason why an election connection ended.
-enum Ended {
+enum ElectionDisconnect {
     Io(io::Error),
-    Bad(BadPacket),
+    Malformed(BadPacket),
     /// A write did not complete within `ELECTION_WRITE_MS`.
     Stalled,
     /// The first message did not arrive in time.
     Silent,
 }
 
-impl From<io::Error> for Ended {
-    fn from(e: io::Error) -> Ended {
-        Ended::Io(e)
+impl From<io::Error> for ElectionDisconnect {
+    fn from(e: io::Error) -> ElectionDisconnect {
+        ElectionDisconnect::Io(e)
     }
 }
 
@@ -45,7 +45,7 @@ impl From<io::Error> for Ended {
 ///
 /// `TCP_NODELAY` sends small messages immediately. `TCP_USER_TIMEOUT` detects a dead host by closing the
 /// connection when sent data stays unacknowledged for too long.
-pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
+pub fn set_socket_options(stream: &TcpStream, config: &ElectionConfig) {
     let _ = stream.set_nodelay(true);
     let millis = u32::try_from(ELECTION_WRITE_MS).unwrap_or(u32::MAX);
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
@@ -56,9 +56,15 @@ pub fn socket_options(stream: &TcpStream, config: &ElectionConfig) {
 
 /// Registers a connection as the current one for `peer` and spawns its task. If `patience` is set, the
 /// connection is closed unless the peer's first message arrives within that time.
-pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr, patience: Option<Duration>) {
+pub fn begin(
+    shared: &Arc<ElectionContext>,
+    peer: ServerId,
+    conn: PeerConnection,
+    at: SocketAddr,
+    patience: Option<Duration>,
+) {
     let registered = shared.peers.connect(peer, at);
-    if let Some(before) = registered.instead_of
+    if let Some(before) = registered.replaced
         && before.ip() != at.ip()
     {
         warn!(%peer, %before, now = %at, "election: this peer has connected from a different address than before; if servers are \
@@ -74,29 +80,29 @@ pub fn begin(shared: &Arc<Shared>, peer: ServerId, conn: Conn, at: SocketAddr, p
             return;
         }
         match why {
-            Ended::Io(e) => info!(%peer, "election: lost the connection to this peer: {}", ended(&e)),
-            Ended::Bad(bad) => me.acceptor.complaints.garbage(at, &bad),
-            Ended::Stalled => warn!(%peer, "election: closed the connection to this peer because it is not reading messages"),
-            Ended::Silent => {
+            ElectionDisconnect::Io(e) => info!(%peer, "election: lost the connection to this peer: {}", describe_io_error(&e)),
+            ElectionDisconnect::Malformed(bad) => me.acceptor.log.malformed(at, &bad),
+            ElectionDisconnect::Stalled => warn!(%peer, "election: closed the connection to this peer because it is not reading messages"),
+            ElectionDisconnect::Silent => {
                 warn!(%peer, "election: {at} accepted a connection but sent nothing; this peer's other addresses \
                      will be tried first");
             }
         }
-        me.tell(ElectionEvent::PeerLost(peer));
+        me.emit(ElectionEvent::PeerLost(peer));
     });
-    shared.peers.runs(peer, number, task);
+    shared.peers.set_task(peer, number, task);
 }
 
 /// Sends queued messages and reports received ones until the connection ends.
 async fn run(
-    shared: &Shared,
+    shared: &ElectionContext,
     peer: ServerId,
-    mut conn: Conn,
+    mut conn: PeerConnection,
     wake: &tokio::sync::Notify,
     number: u64,
     patience: Option<Duration>,
-) -> Ended {
-    let mut pace = Pace::new();
+) -> ElectionDisconnect {
+    let mut pace = MessageRateLimit::new();
     let mut is_heard = false;
     let mut silence = pin!(sleep(patience.unwrap_or_default()));
     loop {
@@ -104,11 +110,11 @@ async fn run(
             match timeout(Duration::from_millis(ELECTION_WRITE_MS), conn.write(&frame)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(e)) => return e.into(),
-                Err(_) => return Ended::Stalled,
+                Err(_) => return ElectionDisconnect::Stalled,
             }
         }
         loop {
-            match take(&mut conn, peer) {
+            match next_message(&mut conn, peer) {
                 Ok(Some(event)) => {
                     if !std::mem::replace(&mut is_heard, true) {
                         // The peer is responsive, so the address that was last dialled is not silent. This
@@ -116,34 +122,39 @@ async fn run(
                         // call-back request.
                         shared.peers.history(peer).answered();
                     }
-                    event.into_iter().for_each(|event| shared.tell(event));
+                    event.into_iter().for_each(|event| shared.emit(event));
                     pace.wait().await;
                 }
                 Ok(None) => break,
-                Err(bad) => return Ended::Bad(bad),
+                Err(bad) => return ElectionDisconnect::Malformed(bad),
             }
         }
         tokio::select! {
             () = wake.notified() => {}
-            read = conn.more() => if let Err(e) = read { return e.into() },
-            () = &mut silence, if patience.is_some() && !is_heard => return Ended::Silent,
+            read = conn.read_more() => if let Err(e) = read { return e.into() },
+            () = &mut silence, if patience.is_some() && !is_heard => return ElectionDisconnect::Silent,
         }
     }
 }
 
 /// Removes one message from the read buffer and decodes it. Returns `None` if no complete message is
 /// buffered, and `Some(None)` for a message that is to be ignored.
-fn take(conn: &mut Conn, from: ServerId) -> Result<Option<Option<ElectionEvent>>, BadPacket> {
-    let Some(length) = conn.inbox.first_chunk::<4>().map(|b| i32::from_be_bytes(*b)) else { return Ok(None) };
+fn next_message(
+    conn: &mut PeerConnection,
+    from: ServerId,
+) -> Result<Option<Option<ElectionEvent>>, BadPacket> {
+    let Some(length) = conn.read_buffer.first_chunk::<4>().map(|b| i32::from_be_bytes(*b)) else {
+        return Ok(None);
+    };
     let bound = |n: &usize| (1..=PEER_NOTIFICATION_BYTES).contains(n);
     let Some(length) = usize::try_from(length).ok().filter(bound) else {
         return Err(BadPacket::Length("a notification", i64::from(length)));
     };
-    if conn.inbox.len() < 4 + length {
+    if conn.read_buffer.len() < 4 + length {
         return Ok(None);
     }
-    conn.inbox.advance(4);
-    let body = conn.inbox.split_to(length);
+    conn.read_buffer.advance(4);
+    let body = conn.read_buffer.split_to(length);
     Ok(Some(match Heartbeat::decode(&body) {
         Some(heartbeat) => Some(ElectionEvent::Heartbeat { from, heartbeat }),
         None => Notification::decode(&body)?.map(|note| ElectionEvent::Notification { from, note }),
@@ -151,24 +162,24 @@ fn take(conn: &mut Conn, from: ServerId) -> Result<Option<Option<ElectionEvent>>
 }
 
 /// A token bucket that limits how fast a peer's messages are processed. An election needs only a few.
-struct Pace {
-    left: f64,
-    at: Instant,
+struct MessageRateLimit {
+    tokens: f64,
+    refilled_at: Instant,
 }
 
-impl Pace {
-    fn new() -> Pace {
-        Pace { left: ELECTION_NOTES_BURST, at: Instant::now() }
+impl MessageRateLimit {
+    fn new() -> MessageRateLimit {
+        MessageRateLimit { tokens: ELECTION_NOTES_BURST, refilled_at: Instant::now() }
     }
 
     /// Takes a token for one message, and sleeps if the bucket is overdrawn.
     async fn wait(&mut self) {
         let now = Instant::now();
-        let back = now.duration_since(self.at).as_secs_f64() * ELECTION_NOTES_PER_SECOND;
-        self.left = (self.left + back).min(ELECTION_NOTES_BURST) - 1.0;
-        self.at = now;
-        if self.left < 0.0 {
-            sleep(Duration::from_secs_f64(-self.left / ELECTION_NOTES_PER_SECOND)).await;
+        let back = now.duration_since(self.refilled_at).as_secs_f64() * ELECTION_NOTES_PER_SECOND;
+        self.tokens = (self.tokens + back).min(ELECTION_NOTES_BURST) - 1.0;
+        self.refilled_at = now;
+        if self.tokens < 0.0 {
+            sleep(Duration::from_secs_f64(-self.tokens / ELECTION_NOTES_PER_SECOND)).await;
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::task::AbortHandle;
 
-use crate::limits::PEER_STRANGERS;
+use crate::limits::PEER_UNCONFIGURED_SERVERS;
 use crate::net::peering::clock::Clock;
 use crate::net::peering::history::AddressHistory;
 use crate::peer::ElectionAddress;
@@ -26,7 +26,7 @@ use crate::zab::dialling::{Channel, DialStep, Incoming};
 
 /// The current connection to a peer.
 #[derive(Debug)]
-struct Live {
+struct ActiveConnection {
     /// Distinguishes this connection from earlier and later ones to the same peer.
     number: u64,
     from: SocketAddr,
@@ -34,7 +34,7 @@ struct Live {
     task: Option<AbortHandle>,
 }
 
-impl Live {
+impl ActiveConnection {
     fn close(self) {
         if let Some(task) = self.task {
             task.abort();
@@ -43,9 +43,9 @@ impl Live {
 }
 
 #[derive(Debug)]
-struct Peer {
+struct ElectionPeer {
     channel: Channel,
-    live: Option<Live>,
+    connection: Option<ActiveConnection>,
     /// Whether a task is polling the channel for dials.
     has_dialler: bool,
     /// The number of failed dials since the last successful connection.
@@ -55,26 +55,26 @@ struct Peer {
     history: Arc<AddressHistory>,
 }
 
-impl Peer {
+impl ElectionPeer {
     fn uses(&self, connection: u64) -> bool {
-        self.live.as_ref().is_some_and(|live| live.number == connection)
+        self.connection.as_ref().is_some_and(|live| live.number == connection)
     }
 }
 
 /// The state of all peers, shared between the tasks of the election network.
 #[derive(Debug)]
-pub struct Peers {
+pub struct PeerTable {
     me: ServerId,
     first_pause: Duration,
     clock: Clock,
-    all: Mutex<State>,
+    all: Mutex<PeerTableState>,
     /// Notified when a member connects or asks for a call-back.
     contact: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
-    peers: BTreeMap<ServerId, Peer>,
+struct PeerTableState {
+    peers: BTreeMap<ServerId, ElectionPeer>,
     /// The number of connections registered so far, used to number the next one.
     connections: u64,
 }
@@ -86,13 +86,13 @@ pub struct Registered {
     /// Notified when there is something to send.
     pub wake: Arc<Notify>,
     /// The remote address of the connection that this one replaces, if any.
-    pub instead_of: Option<SocketAddr>,
+    pub replaced: Option<SocketAddr>,
 }
 
-impl Peers {
+impl PeerTable {
     /// Creates an empty table. `first_pause` is the delay after the first failed dial of a peer.
-    pub fn new(me: ServerId, first_pause: Duration) -> Peers {
-        Peers { me, first_pause, clock: Clock::start(), all: Mutex::default(), contact: Notify::new() }
+    pub fn new(me: ServerId, first_pause: Duration) -> PeerTable {
+        PeerTable { me, first_pause, clock: Clock::start(), all: Mutex::default(), contact: Notify::new() }
     }
 
     /// Returns the clock that the times in a [`DialStep`] refer to.
@@ -100,10 +100,10 @@ impl Peers {
         self.clock
     }
 
-    fn entry<'a>(&self, all: &'a mut State, member: ServerId) -> &'a mut Peer {
-        all.peers.entry(member).or_insert_with(|| Peer {
+    fn entry<'a>(&self, all: &'a mut PeerTableState, member: ServerId) -> &'a mut ElectionPeer {
+        all.peers.entry(member).or_insert_with(|| ElectionPeer {
             channel: Channel::new(self.me, member, self.first_pause),
-            live: None,
+            connection: None,
             has_dialler: false,
             failures: 0,
             announced: Vec::new(),
@@ -111,7 +111,7 @@ impl Peers {
         })
     }
 
-    fn with<T>(&self, member: ServerId, change: impl FnOnce(&mut Peer) -> T) -> T {
+    fn with<T>(&self, member: ServerId, change: impl FnOnce(&mut ElectionPeer) -> T) -> T {
         change(self.entry(&mut self.all.lock(), member))
     }
 
@@ -119,13 +119,13 @@ impl Peers {
     pub fn post(&self, to: ServerId, post: impl FnOnce(&mut Channel)) {
         self.with(to, |peer| {
             post(&mut peer.channel);
-            if let Some(live) = &peer.live {
+            if let Some(live) = &peer.connection {
                 live.wake.notify_one();
             }
         });
     }
 
-    /// Returns true if the caller must start a task that polls [`Peers::poll_dial`] until the channel is idle.
+    /// Returns true if the caller must start a task that polls [`PeerTable::poll_dial`] until the channel is idle.
     pub fn claim_dialling(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.is_dialling() && !std::mem::replace(&mut peer.has_dialler, true))
     }
@@ -177,7 +177,7 @@ impl Peers {
         self.with(from, |peer| {
             let incoming = peer.channel.incoming();
             if incoming == Incoming::CallBack {
-                if let Some(live) = peer.live.take() {
+                if let Some(live) = peer.connection.take() {
                     live.close();
                 }
                 self.contact.notify_waiters();
@@ -189,7 +189,7 @@ impl Peers {
     /// Returns the peers that currently have a connection.
     pub fn connected(&self) -> Vec<ServerId> {
         let all = self.all.lock();
-        all.peers.iter().filter(|(_, peer)| peer.live.is_some()).map(|(id, _)| *id).collect()
+        all.peers.iter().filter(|(_, peer)| peer.connection.is_some()).map(|(id, _)| *id).collect()
     }
 
     /// Returns the addresses that a peer announced in its last initial message.
@@ -214,9 +214,9 @@ impl Peers {
         if !all.peers.contains_key(&of) && !known(of) {
             // Make room by forgetting unknown peers that are neither connected nor being dialled.
             all.peers.retain(|id, peer| {
-                known(*id) || peer.live.is_some() || peer.has_dialler || peer.channel.is_dialling()
+                known(*id) || peer.connection.is_some() || peer.has_dialler || peer.channel.is_dialling()
             });
-            if all.peers.keys().filter(|id| !known(**id)).count() >= PEER_STRANGERS {
+            if all.peers.keys().filter(|id| !known(**id)).count() >= PEER_UNCONFIGURED_SERVERS {
                 return false;
             }
         }
@@ -233,19 +233,21 @@ impl Peers {
         peer.failures = 0;
         peer.channel.connected();
         let wake = Arc::new(Notify::new());
-        let before = peer.live.replace(Live { number, from, wake: Arc::clone(&wake), task: None });
+        let before =
+            peer.connection.replace(ActiveConnection { number, from, wake: Arc::clone(&wake), task: None });
         self.contact.notify_waiters();
         let instead_of = before.as_ref().map(|live| live.from);
         if let Some(live) = before {
             live.close();
         }
-        Registered { number, wake, instead_of }
+        Registered { number, wake, replaced: instead_of }
     }
 
     /// Records the task of a connection, so that it can be closed.
-    pub fn runs(&self, to: ServerId, number: u64, task: AbortHandle) {
+    pub fn set_task(&self, to: ServerId, number: u64, task: AbortHandle) {
         let mut all = self.all.lock();
-        match all.peers.get_mut(&to).and_then(|p| p.live.as_mut()).filter(|live| live.number == number) {
+        match all.peers.get_mut(&to).and_then(|p| p.connection.as_mut()).filter(|live| live.number == number)
+        {
             Some(live) => live.task = Some(task),
             // The connection has been replaced already.
             None => task.abort(),
@@ -257,7 +259,7 @@ impl Peers {
     pub fn ended(&self, from: ServerId, number: u64) -> bool {
         let mut all = self.all.lock();
         let Some(peer) = all.peers.get_mut(&from).filter(|peer| peer.uses(number)) else { return false };
-        peer.live = None;
+        peer.connection = None;
         peer.channel.disconnected();
         true
     }
@@ -276,8 +278,8 @@ mod tests {
 
     const A: ServerId = ServerId(1);
 
-    fn peers() -> Peers {
-        Peers::new(ServerId(1000), Duration::ZERO)
+    fn peers() -> PeerTable {
+        PeerTable::new(ServerId(1000), Duration::ZERO)
     }
 
     fn from(port: u16) -> SocketAddr {
@@ -290,7 +292,7 @@ mod tests {
         peers.post(A, |channel| channel.post(Bytes::from("vote"), PeerState::Looking));
         let first = peers.connect(A, from(1));
         let second = peers.connect(A, from(2));
-        assert_eq!(second.instead_of, Some(from(1)));
+        assert_eq!(second.replaced, Some(from(1)));
         assert_eq!(peers.next(A, first.number), None);
         assert!(!peers.ended(A, first.number));
         assert_eq!(peers.next(A, second.number), Some(Bytes::from("vote")));
@@ -314,7 +316,7 @@ mod tests {
     fn unknown_members_are_bounded_and_idle_ones_make_room() {
         let peers = peers();
         let known = |id: ServerId| id == A;
-        let count = i64::try_from(PEER_STRANGERS).unwrap();
+        let count = i64::try_from(PEER_UNCONFIGURED_SERVERS).unwrap();
         for id in 2..2 + count {
             assert!(peers.announce(ServerId(id), Vec::new(), known));
             peers.connect(ServerId(id), from(1));

@@ -1,11 +1,11 @@
 //! Tests of the election network on loopback, with real members and with peers simulated on raw sockets.
 
 use super::*;
-use crate::config::quorum::{Member, MemberAddress, MemberKind};
+use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
-use crate::peer::{ElectionAddress, Initial, InitialProtocol, PeerState};
+use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol, PeerState};
 use crate::types::Zxid;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,9 +20,10 @@ fn ensemble(members: &[(u64, u16)]) -> Arc<Ensemble> {
     let mut ensemble = Ensemble::default();
     for (id, port) in members {
         let address = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port: *port };
-        ensemble
-            .members
-            .insert(*id, Member { addresses: vec![address], role: MemberKind::Participant, client: None });
+        ensemble.members.insert(
+            *id,
+            ConfiguredMember { addresses: vec![address], role: MemberKind::Participant, client: None },
+        );
     }
     Arc::new(ensemble)
 }
@@ -45,13 +46,13 @@ impl Node {
             me: ServerId(i64::try_from(me).unwrap()),
             own: vec![ElectionAddress { host: host.clone(), port }],
             listen: vec![PeerAddress { host: Some(host), port, stack: IpStack::Dual }],
-            everywhere: false,
+            listen_on_all_ips: false,
             stack: IpStack::Dual,
             bind_tries: Some(1),
             multi_address: false,
-            connect: Duration::from_secs(5),
-            redial: Duration::from_millis(crate::limits::ELECTION_REDIAL_MS),
-            greeting: Duration::from_secs(20),
+            connect_timeout: Duration::from_secs(5),
+            redial_delay: Duration::from_millis(crate::limits::ELECTION_REDIAL_MS),
+            handshake_timeout: Duration::from_secs(20),
             keep_alive: false,
         };
         change(&mut config);
@@ -92,7 +93,7 @@ async fn call(node: &Node, id: i64, own: u16) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", node.port)).await.unwrap();
     let addresses = vec![ElectionAddress { host: "127.0.0.1".to_owned(), port: own }];
     let mut hello = Vec::new();
-    Initial { protocol: InitialProtocol::One, server: ServerId(id), addresses }.encode(&mut hello);
+    InitialMessage { protocol: InitialProtocol::One, server: ServerId(id), addresses }.encode(&mut hello);
     stream.write_all(&hello).await.unwrap();
     stream
 }
@@ -119,12 +120,12 @@ async fn closed(mut stream: TcpStream) {
 }
 
 #[tokio::test]
-async fn members_hear_each_other_whoever_begins() {
+async fn members_exchange_notifications_whichever_connects_first() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free()), (3, ports::free())]);
     let mut nodes = [1, 2, 3].map(|id| Node::start(id, &members));
     let until = tokio::time::Instant::now() + LIMIT;
     for round in 1..4 {
-        tell_all(&nodes, round);
+        notify_all(&nodes, round);
         for i in 0..nodes.len() {
             let mut senders = BTreeSet::new();
             while senders.len() < 2 {
@@ -132,7 +133,7 @@ async fn members_hear_each_other_whoever_begins() {
                 // replaced.
                 let Ok((from, heard)) = timeout(Duration::from_secs(1), nodes[i].heard()).await else {
                     assert!(tokio::time::Instant::now() < until, "in time");
-                    tell_all(&nodes, round);
+                    notify_all(&nodes, round);
                     continue;
                 };
                 assert!(heard <= round);
@@ -146,7 +147,7 @@ async fn members_hear_each_other_whoever_begins() {
 
 /// Sets a redial delay that is longer than any timeout in these tests.
 fn endless_pause(config: &mut ElectionConfig) {
-    config.redial = 100 * LIMIT;
+    config.redial_delay = 100 * LIMIT;
 }
 
 #[tokio::test]
@@ -177,7 +178,7 @@ async fn a_connection_ends_the_pause() {
     timeout(LIMIT, listener.accept()).await.expect("the member is dialled again").unwrap();
 }
 
-fn tell_all(nodes: &[Node; 3], round: i64) {
+fn notify_all(nodes: &[Node; 3], round: i64) {
     for (i, node) in nodes.iter().enumerate() {
         for to in (1..4).filter(|to| *to != i as i64 + 1) {
             node.network.send(ServerId(to), &note(round));
@@ -186,7 +187,7 @@ fn tell_all(nodes: &[Node; 3], round: i64) {
 }
 
 #[tokio::test]
-async fn the_smaller_id_says_who_it_is_and_is_called_back() {
+async fn the_smaller_id_identifies_itself_and_is_called_back() {
     let own = ports::free();
     let members = ensemble(&[(1, own), (2, ports::free())]);
     let mut node = Node::start(2, &members);
@@ -206,7 +207,7 @@ async fn the_smaller_id_says_who_it_is_and_is_called_back() {
 }
 
 #[tokio::test]
-async fn the_larger_id_keeps_its_connection_and_a_new_one_hears_the_last_word_again() {
+async fn the_larger_id_keeps_its_connection_and_the_last_vote_is_resent_on_a_new_one() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
     let mut node = Node::start(1, &members);
     let mut first = call(&node, 2, 1).await;
@@ -222,7 +223,7 @@ async fn the_larger_id_keeps_its_connection_and_a_new_one_hears_the_last_word_ag
 }
 
 #[tokio::test]
-async fn what_was_overtaken_is_never_said() {
+async fn a_superseded_notification_is_never_sent() {
     let later = ports::free();
     let members = ensemble(&[(1, later), (2, ports::free())]);
     let mut node = Node::start(2, &members);
@@ -239,7 +240,7 @@ async fn what_was_overtaken_is_never_said() {
 }
 
 #[tokio::test]
-async fn whoever_is_no_member_harms_its_own_connection_alone() {
+async fn invalid_input_closes_only_its_own_connection() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free()), (3, ports::free())]);
     let mut node = Node::start(1, &members);
     let mut good = call(&node, 3, 1).await;
@@ -282,7 +283,7 @@ async fn whoever_is_no_member_harms_its_own_connection_alone() {
 }
 
 #[tokio::test]
-async fn servers_of_every_age_are_served() {
+async fn the_oldest_handshake_and_notification_formats_are_accepted() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
     let mut node = Node::start(1, &members);
     let mut old = TcpStream::connect(("127.0.0.1", node.port)).await.unwrap();
@@ -298,18 +299,22 @@ async fn servers_of_every_age_are_served() {
 #[tokio::test]
 async fn a_silent_caller_is_closed_in_time_and_others_come_in_meanwhile() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
-    let mut node = Node::with(1, &members, |c| c.greeting = Duration::from_secs(2));
+    let mut node = Node::with(1, &members, |c| c.handshake_timeout = Duration::from_secs(2));
     let silent = TcpStream::connect(("127.0.0.1", node.port)).await.unwrap();
     let mut good = call(&node, 2, 1).await;
     say(&mut good, &note(1)).await;
     assert_eq!(node.heard().await, (2, 1));
     closed(silent).await;
     say(&mut good, &note(2)).await;
-    assert_eq!(node.heard().await, (2, 2), "the handshake timeout does not apply to a peer that has identified itself");
+    assert_eq!(
+        node.heard().await,
+        (2, 2),
+        "the handshake timeout does not apply to a peer that has identified itself"
+    );
 }
 
 #[tokio::test]
-async fn all_addresses_of_a_member_are_told_and_tried() {
+async fn all_addresses_of_a_member_are_announced_and_tried() {
     let (dead, alive) = (ports::free(), ports::free());
     let mut members = Ensemble::clone(&ensemble(&[(1, dead), (2, ports::free())]));
     let second = MemberAddress { host: "localhost".to_owned(), quorum_port: 1, election_port: alive };
@@ -332,14 +337,14 @@ async fn all_addresses_of_a_member_are_told_and_tried() {
 }
 
 #[tokio::test]
-async fn whoever_takes_all_handshakes_is_turned_away_and_members_go_on() {
+async fn the_handshake_limit_refuses_new_connections_but_keeps_established_ones() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
     let mut node = Node::start(1, &members);
     let mut good = call(&node, 2, 1).await;
     say(&mut good, &note(1)).await;
     assert_eq!(node.heard().await, (2, 1));
     let mut silent = Vec::new();
-    for _ in 0..crate::limits::PEER_HANDSHAKES_OF_ONE {
+    for _ in 0..crate::limits::PEER_HANDSHAKES_PER_ADDRESS {
         silent.push(TcpStream::connect(("127.0.0.1", node.port)).await.unwrap());
     }
     closed(TcpStream::connect(("127.0.0.1", node.port)).await.unwrap()).await;
@@ -348,7 +353,7 @@ async fn whoever_takes_all_handshakes_is_turned_away_and_members_go_on() {
 }
 
 #[tokio::test]
-async fn the_election_port_moves_with_the_server_line_and_stays_where_it_cannot() {
+async fn the_election_port_follows_the_server_line_unless_the_new_port_is_in_use() {
     let members = ensemble(&[(1, ports::free()), (2, ports::free())]);
     let mut node = Node::start(1, &members);
     let before = node.port;
@@ -358,7 +363,11 @@ async fn the_election_port_moves_with_the_server_line_and_stays_where_it_cannot(
     let line = |port| {
         members.members[&1].addresses.iter().map(move |a| MemberAddress { election_port: port, ..a.clone() })
     };
-    let own = |port| Member { addresses: line(port).collect(), role: MemberKind::Participant, client: None };
+    let own = |port| ConfiguredMember {
+        addresses: line(port).collect(),
+        role: MemberKind::Participant,
+        client: None,
+    };
     node.port = ports::free();
     node.network.move_to(&own(node.port));
     timeout(LIMIT, async {
@@ -406,8 +415,9 @@ async fn a_member_is_reached_although_its_first_address_accepts_and_stays_silent
         let silent = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port };
         let mut with_proxy = Ensemble::clone(&members);
         with_proxy.members.get_mut(&called).unwrap().addresses.insert(0, silent);
-        let node =
-            Node::with(caller, &Arc::new(with_proxy), |config| config.connect = Duration::from_secs(1));
+        let node = Node::with(caller, &Arc::new(with_proxy), |config| {
+            config.connect_timeout = Duration::from_secs(1)
+        });
         let to = ServerId(i64::try_from(called).unwrap());
 
         // The member is still down, so the silent address wins.

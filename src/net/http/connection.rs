@@ -29,39 +29,44 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use super::pace::Pace;
+use super::pace::ConnectionDeadline;
 use super::reply::{Reply, ReplyBody};
 use super::request::{Body, HttpRequest};
 use super::target;
-use super::{Site, Taken};
+use super::{HttpHandler, TransferMode};
 use crate::limits::{
     HTTP_ANSWERS, HTTP_BODY_BYTES, HTTP_BODY_MS, HTTP_CHUNK, HTTP_CHUNKS_AHEAD, HTTP_HEAD_BYTES,
-    HTTP_HEADERS, HTTP_LARGE, HTTP_LARGE_ANSWERS, HTTP_STALL_MS, HTTP_TURN_MS,
+    HTTP_HEADERS, HTTP_LARGE, HTTP_LARGE_ANSWERS, HTTP_QUEUE_TIMEOUT_MS, HTTP_STALL_MS,
 };
 use crate::tls::X509Identity;
 
 /// The value of the `Strict-Transport-Security` header, the same as in ZooKeeper's admin server.
-const SECURE_FOR: &str = "max-age=86400; includeSubDomains";
+const HSTS_POLICY: &str = "max-age=86400; includeSubDomains";
 
 /// The state shared by all connections of one HTTP port.
 pub(super) struct PortContext {
-    pub site: Arc<dyn Site>,
+    pub handler: Arc<dyn HttpHandler>,
     idle: Duration,
     /// Limits the number of concurrent handler calls.
-    turns: Arc<Semaphore>,
+    handler_permits: Arc<Semaphore>,
     /// Limits the number of large replies that are being sent.
-    large: Arc<Semaphore>,
+    large_reply_permits: Arc<Semaphore>,
 }
 
 impl PortContext {
-    pub fn new(site: Arc<dyn Site>, idle: Duration) -> PortContext {
+    pub fn new(site: Arc<dyn HttpHandler>, idle: Duration) -> PortContext {
         let (turns, large) = (Semaphore::new(HTTP_ANSWERS), Semaphore::new(HTTP_LARGE_ANSWERS));
-        PortContext { site, idle, turns: Arc::new(turns), large: Arc::new(large) }
+        PortContext {
+            handler: site,
+            idle,
+            handler_permits: Arc::new(turns),
+            large_reply_permits: Arc::new(large),
+        }
     }
 }
 
 /// The client of a connection.
-struct Caller {
+struct HttpCaller {
     peer: SocketAddr,
     secure: bool,
     certificate: Option<X509Identity>,
@@ -77,8 +82,8 @@ pub(super) async fn run<S>(
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let pace = Arc::new(Pace::new(context.idle));
-    let caller = Arc::new(Caller { peer, secure: tls.is_some(), certificate: tls.flatten() });
+    let pace = Arc::new(ConnectionDeadline::new(context.idle));
+    let caller = Arc::new(HttpCaller { peer, secure: tls.is_some(), certificate: tls.flatten() });
     let service = {
         let pace = Arc::clone(&pace);
         service_fn(move |request| {
@@ -93,7 +98,7 @@ pub(super) async fn run<S>(
     let asked = tokio::select! {
         // An error here affects only this client, and hyper has already sent it an error status if possible.
         _ = &mut connection => return,
-        asked = pace.over() => asked,
+        asked = pace.expired() => asked,
     };
     if !asked {
         let mut stream = connection.into_parts().io.into_inner();
@@ -107,41 +112,41 @@ pub(super) async fn run<S>(
 async fn answer(
     request: Request<Incoming>,
     context: &Arc<PortContext>,
-    caller: &Caller,
-    pace: Arc<Pace>,
-) -> Response<Answer> {
+    caller: &HttpCaller,
+    pace: Arc<ConnectionDeadline>,
+) -> Response<ResponseBody> {
     let is_head = request.method() == Method::HEAD;
-    let reply = match take(request, context, caller, &pace).await {
+    let reply = match dispatch(request, context, caller, &pace).await {
         Ok(reply) | Err(reply) => reply,
     };
     let mut response = respond(reply, is_head, context, pace);
     if caller.secure {
-        response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(SECURE_FOR));
+        response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(HSTS_POLICY));
     }
     response
 }
 
 /// Validates a request and passes it to the handler. `Err` holds an error reply that this module generated in
 /// place of the handler's.
-async fn take(
+async fn dispatch(
     request: Request<Incoming>,
     context: &Arc<PortContext>,
-    caller: &Caller,
-    pace: &Pace,
+    caller: &HttpCaller,
+    pace: &ConnectionDeadline,
 ) -> Result<Reply, Reply> {
     let (head, incoming) = request.into_parts();
     let uri = &head.uri;
-    let target = target::read(uri.path(), uri.query());
+    let target = target::parse(uri.path(), uri.query());
     let target = target.map_err(|what| Reply::text(StatusCode::BAD_REQUEST, format!("{what}\n")))?;
-    if let Some(reply) = context.site.at_once(&head.method, &target.path) {
-        pace.asked(false);
+    if let Some(reply) = context.handler.answer_immediately(&head.method, &target.path) {
+        pace.request_started(false);
         return Ok(reply);
     }
-    let taken = context.site.taken(&head.method, &target.path);
-    pace.asked(taken == Taken::Streamed);
+    let taken = context.handler.transfer_mode(&head.method, &target.path);
+    pace.request_started(taken == TransferMode::Streamed);
     let (body, pump) = match taken {
-        Taken::Whole => (Body::whole(whole(incoming).await?), None),
-        Taken::Streamed => {
+        TransferMode::Buffered => (Body::whole(read_body(incoming).await?), None),
+        TransferMode::Streamed => {
             let (ask, asked) = oneshot::channel();
             let (parts, received) = mpsc::channel(HTTP_CHUNKS_AHEAD);
             (Body::streamed(ask, received), Some(pump(incoming, asked, parts)))
@@ -157,10 +162,10 @@ async fn take(
         secure: caller.secure,
         certificate: caller.certificate.clone(),
     };
-    let turn = Arc::clone(&context.turns).acquire_owned();
-    let turn = tokio::time::timeout(Duration::from_millis(HTTP_TURN_MS), turn).await;
+    let turn = Arc::clone(&context.handler_permits).acquire_owned();
+    let turn = tokio::time::timeout(Duration::from_millis(HTTP_QUEUE_TIMEOUT_MS), turn).await;
     let Ok(Ok(turn)) = turn else { return Err(busy()) };
-    let site = Arc::clone(&context.site);
+    let site = Arc::clone(&context.handler);
     let mut work = tokio::task::spawn_blocking(move || {
         // The permit moves into the closure, so that it stays taken even if the connection closes while the
         // handler is still running.
@@ -175,7 +180,9 @@ async fn take(
             () = pump => work.await,
         },
     };
-    done.map_err(|_| Reply::text(StatusCode::INTERNAL_SERVER_ERROR, "bug: the request handler failed unexpectedly\n"))
+    done.map_err(|_| {
+        Reply::text(StatusCode::INTERNAL_SERVER_ERROR, "bug: the request handler failed unexpectedly\n")
+    })
 }
 
 fn busy() -> Reply {
@@ -184,7 +191,7 @@ fn busy() -> Reply {
 }
 
 /// Returns the next chunk of a request body, or `None` at its end.
-async fn part(incoming: &mut Incoming) -> Option<io::Result<Bytes>> {
+async fn next_chunk(incoming: &mut Incoming) -> Option<io::Result<Bytes>> {
     loop {
         let frame = poll_fn(|cx| Pin::new(&mut *incoming).poll_frame(cx)).await?;
         match frame.map(Frame::into_data) {
@@ -197,7 +204,7 @@ async fn part(incoming: &mut Incoming) -> Option<io::Result<Bytes>> {
 }
 
 /// Reads a request body into memory, subject to the size and time limits.
-async fn whole(mut incoming: Incoming) -> Result<Bytes, Reply> {
+async fn read_body(mut incoming: Incoming) -> Result<Bytes, Reply> {
     let refuse = |status, text: &str| Err(Reply::text(status, text));
     let announced = incoming.size_hint().lower();
     if announced > HTTP_BODY_BYTES as u64 {
@@ -205,8 +212,10 @@ async fn whole(mut incoming: Incoming) -> Result<Bytes, Reply> {
     }
     let read = async {
         let mut body = BytesMut::new();
-        while let Some(part) = part(&mut incoming).await {
-            let Ok(part) = part else { return refuse(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed\n") };
+        while let Some(part) = next_chunk(&mut incoming).await {
+            let Ok(part) = part else {
+                return refuse(StatusCode::BAD_REQUEST, "the request body is incomplete or malformed\n");
+            };
             if body.len() + part.len() > HTTP_BODY_BYTES {
                 return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large\n");
             }
@@ -226,11 +235,14 @@ async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc:
         return;
     }
     loop {
-        let next = tokio::time::timeout(Duration::from_millis(HTTP_STALL_MS), part(&mut incoming)).await;
+        let next =
+            tokio::time::timeout(Duration::from_millis(HTTP_STALL_MS), next_chunk(&mut incoming)).await;
         let next = match next {
             Ok(Some(next)) => next,
             Ok(None) => return,
-            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while reading the request body")),
+            Err(_) => {
+                Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while reading the request body"))
+            }
         };
         let broken = next.is_err();
         if parts.send(next).await.is_err() || broken {
@@ -241,13 +253,18 @@ async fn pump(mut incoming: Incoming, asked: oneshot::Receiver<()>, parts: mpsc:
 
 /// Converts a [`Reply`] to a hyper response. A large reply is replaced by status 503 if too many are already
 /// being sent.
-fn respond(reply: Reply, is_head: bool, context: &PortContext, pace: Arc<Pace>) -> Response<Answer> {
+fn respond(
+    reply: Reply,
+    is_head: bool,
+    context: &PortContext,
+    pace: Arc<ConnectionDeadline>,
+) -> Response<ResponseBody> {
     let mut reply = reply;
     let mut large = None;
     if let ReplyBody::Bytes(bytes) = &reply.body
         && bytes.len() >= HTTP_LARGE
     {
-        match Arc::clone(&context.large).try_acquire_owned() {
+        match Arc::clone(&context.large_reply_permits).try_acquire_owned() {
             Ok(permit) => large = Some(permit),
             Err(_) => reply = busy(),
         }
@@ -257,12 +274,12 @@ fn respond(reply: Reply, is_head: bool, context: &PortContext, pace: Arc<Pace>) 
         ReplyBody::Stream { length, .. } => *length,
     };
     let source = match reply.body {
-        _ if is_head => Source::Bytes(Bytes::new()),
-        ReplyBody::Bytes(bytes) => Source::Bytes(bytes),
-        ReplyBody::Stream { from, .. } => Source::Parts(stream(from)),
+        _ if is_head => BodySource::Bytes(Bytes::new()),
+        ReplyBody::Bytes(bytes) => BodySource::Bytes(bytes),
+        ReplyBody::Stream { from, .. } => BodySource::Parts(stream(from)),
     };
     let left = if is_head { Some(0) } else { length };
-    let mut response = Response::new(Answer { source, left, pace, _large: large });
+    let mut response = Response::new(ResponseBody { source, remaining: left, deadline: pace, _large: large });
     *response.status_mut() = reply.status;
     let headers = response.headers_mut();
     for (name, value) in reply.headers {
@@ -298,56 +315,56 @@ fn stream(mut from: Box<dyn io::Read + Send>) -> mpsc::Receiver<io::Result<Bytes
     received
 }
 
-enum Source {
+enum BodySource {
     Bytes(Bytes),
     Parts(mpsc::Receiver<io::Result<Bytes>>),
 }
 
 /// A response body in the form that hyper polls.
-struct Answer {
-    source: Source,
+struct ResponseBody {
+    source: BodySource,
     /// The number of bytes still to be sent, if known.
-    left: Option<u64>,
-    pace: Arc<Pace>,
+    remaining: Option<u64>,
+    deadline: Arc<ConnectionDeadline>,
     /// The permit for a large reply, released when the body is dropped.
     _large: Option<OwnedSemaphorePermit>,
 }
 
-impl hyper::body::Body for Answer {
+impl hyper::body::Body for ResponseBody {
     type Data = Bytes;
     type Error = io::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let part = match &mut self.source {
-            Source::Bytes(bytes) if bytes.is_empty() => return Poll::Ready(None),
-            Source::Bytes(bytes) => Ok(bytes.split_to(bytes.len().min(HTTP_CHUNK))),
-            Source::Parts(parts) => match parts.poll_recv(cx) {
+            BodySource::Bytes(bytes) if bytes.is_empty() => return Poll::Ready(None),
+            BodySource::Bytes(bytes) => Ok(bytes.split_to(bytes.len().min(HTTP_CHUNK))),
+            BodySource::Parts(parts) => match parts.poll_recv(cx) {
                 Poll::Ready(Some(part)) => {
-                    self.pace.streams();
+                    self.deadline.chunk_sent();
                     part
                 }
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => return Poll::Pending,
             },
         };
-        if let (Ok(part), Some(left)) = (&part, &mut self.left) {
+        if let (Ok(part), Some(left)) = (&part, &mut self.remaining) {
             *left = left.saturating_sub(part.len() as u64);
         }
         Poll::Ready(Some(part.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.left == Some(0)
+        self.remaining == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.left.map(SizeHint::with_exact).unwrap_or_default()
+        self.remaining.map(SizeHint::with_exact).unwrap_or_default()
     }
 }
 
-impl Drop for Answer {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         // hyper drops the body when it has taken the last chunk, so the idle timeout starts here.
-        self.pace.answered();
+        self.deadline.reply_finished();
     }
 }

@@ -14,30 +14,30 @@ use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::debug;
 
-use super::Site;
+use super::HttpHandler;
 use super::connection::{PortContext, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::net::sockets::{Listener, Listening};
 use crate::tls::ServerTls;
-use crate::tls::unify::{Speaks, detect_within};
+use crate::tls::unify::{DetectedProtocol, detect_within};
 
 /// Whether a port accepts HTTP, HTTPS or both.
 #[derive(Debug, Clone)]
-pub enum HttpWire {
+pub enum HttpSecurity {
     /// HTTP only.
     Plain,
     /// HTTPS only.
     Tls(Arc<ServerTls>),
     /// Both, distinguished by the first byte that the client sends.
-    Either(Arc<ServerTls>),
+    Unified(Arc<ServerTls>),
 }
 
 /// A bound HTTP port, ready to be passed to [`serve`].
 #[derive(Debug)]
 pub struct HttpListener {
     listener: Listening,
-    wire: HttpWire,
+    security: HttpSecurity,
     idle: Duration,
 }
 
@@ -47,8 +47,8 @@ impl HttpListener {
     /// # Errors
     ///
     /// Fails if the address cannot be bound.
-    pub fn bind(at: &ListenAddress, wire: HttpWire, idle: Duration) -> io::Result<HttpListener> {
-        Ok(HttpListener { listener: bind(at)?, wire, idle })
+    pub fn bind(at: &ListenAddress, wire: HttpSecurity, idle: Duration) -> io::Result<HttpListener> {
+        Ok(HttpListener { listener: bind(at)?, security: wire, idle })
     }
 
     /// Returns the address that the port is bound to.
@@ -67,13 +67,13 @@ impl HttpListener {
 /// # Errors
 ///
 /// Fails if the runtime cannot register the socket.
-pub fn serve(listener: HttpListener, site: Arc<dyn Site>) -> io::Result<JoinHandle<()>> {
-    let HttpListener { listener, wire, idle } = listener;
+pub fn serve(listener: HttpListener, site: Arc<dyn HttpHandler>) -> io::Result<JoinHandle<()>> {
+    let HttpListener { listener, security: wire, idle } = listener;
     let listener = listener.register()?;
     Ok(tokio::spawn(accept(listener, wire, Arc::new(PortContext::new(site, idle)))))
 }
 
-async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext>) {
+async fn accept(mut listener: Listener, wire: HttpSecurity, context: Arc<PortContext>) {
     // Dropping the set aborts its tasks, so the connections end together with this task.
     let mut connections = JoinSet::new();
     let limiter = Arc::new(ConnectionLimiter::default());
@@ -82,9 +82,9 @@ async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext
             biased;
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
-                Ok((stream, peer)) => match ConnectionLimiter::take(&limiter, peer.ip().to_canonical()) {
+                Ok((stream, peer)) => match ConnectionLimiter::try_acquire(&limiter, peer.ip().to_canonical()) {
                     Some(permit) => {
-                        connections.spawn(greet(stream, peer, wire.clone(), Arc::clone(&context), permit));
+                        connections.spawn(handle_connection(stream, peer, wire.clone(), Arc::clone(&context), permit));
                     }
                     None => debug!(%peer, "refused an HTTP connection because the connection limit is reached"),
                 },
@@ -98,22 +98,23 @@ async fn accept(mut listener: Listener, wire: HttpWire, context: Arc<PortContext
 }
 
 /// Performs the TLS handshake if the client uses TLS, then serves the connection's requests.
-async fn greet(
+async fn handle_connection(
     stream: TcpStream,
     peer: SocketAddr,
-    wire: HttpWire,
+    wire: HttpSecurity,
     context: Arc<PortContext>,
-    _permit: Permit,
+    _permit: HttpConnectionPermit,
 ) {
     // An error is ignored because the connection also works without this option.
     let _ = stream.set_nodelay(true);
     let tls = match wire {
-        HttpWire::Plain => None,
-        HttpWire::Tls(tls) => Some(tls),
-        HttpWire::Either(tls) => match detect_within(&stream, Duration::from_millis(HTTP_HEAD_MS)).await {
-            Ok(Speaks::Tls) => Some(tls),
-            Ok(Speaks::Plain) => {
-                context.site.came_plain();
+        HttpSecurity::Plain => None,
+        HttpSecurity::Tls(tls) => Some(tls),
+        HttpSecurity::Unified(tls) => match detect_within(&stream, Duration::from_millis(HTTP_HEAD_MS)).await
+        {
+            Ok(DetectedProtocol::Tls) => Some(tls),
+            Ok(DetectedProtocol::Plain) => {
+                context.handler.plaintext_accepted();
                 None
             }
             Err(_) => return,
@@ -124,7 +125,7 @@ async fn greet(
         Ok((stream, certificate)) => run(stream, peer, Some(certificate), context).await,
         Err(refusal) => {
             debug!(%peer, reason = %refusal.reason, "refused an HTTPS handshake");
-            context.site.tls_refused(peer, &refusal);
+            context.handler.tls_refused(peer, &refusal);
         }
     }
 }
@@ -135,13 +136,13 @@ struct ConnectionLimiter(Mutex<(usize, HashMap<IpAddr, usize>)>);
 
 /// Counts one connection against the limits until it is dropped.
 #[derive(Debug)]
-struct Permit {
+struct HttpConnectionPermit {
     limiter: Arc<ConnectionLimiter>,
     from: IpAddr,
 }
 
 impl ConnectionLimiter {
-    fn take(limiter: &Arc<ConnectionLimiter>, from: IpAddr) -> Option<Permit> {
+    fn try_acquire(limiter: &Arc<ConnectionLimiter>, from: IpAddr) -> Option<HttpConnectionPermit> {
         let mut inner = limiter.0.lock();
         let of_address = inner.1.get(&from).copied().unwrap_or(0);
         if inner.0 >= HTTP_CONNECTIONS || of_address >= HTTP_CONNECTIONS_PER_ADDRESS {
@@ -150,11 +151,11 @@ impl ConnectionLimiter {
         inner.0 += 1;
         inner.1.insert(from, of_address + 1);
         drop(inner);
-        Some(Permit { limiter: Arc::clone(limiter), from })
+        Some(HttpConnectionPermit { limiter: Arc::clone(limiter), from })
     }
 }
 
-impl Drop for Permit {
+impl Drop for HttpConnectionPermit {
     fn drop(&mut self) {
         let mut inner = self.limiter.0.lock();
         inner.0 -= 1;

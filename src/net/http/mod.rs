@@ -31,45 +31,45 @@ mod tests;
 
 pub use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 pub use hyper::{Method, StatusCode};
-pub use listener::{HttpListener, HttpWire, serve};
+pub use listener::{HttpListener, HttpSecurity, serve};
 pub use reply::{Reply, ReplyBody};
 pub use request::{Body, HttpRequest};
 
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use std::net::SocketAddr;
 
 /// Whether a request and its reply are buffered or streamed. This depends only on the method and the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Taken {
+pub enum TransferMode {
     /// The request body is limited in size and is read completely before the handler is called.
     #[default]
-    Whole,
+    Buffered,
     /// The handler reads the request body itself, or the reply is long. The request may take up to
     /// [`HTTP_STREAM_MS`](crate::limits::HTTP_STREAM_MS) milliseconds, provided that data keeps flowing.
     Streamed,
 }
 
 /// Answers the requests that arrive on an HTTP port.
-pub trait Site: Send + Sync + 'static {
+pub trait HttpHandler: Send + Sync + 'static {
     /// Answers a request. This runs on a blocking thread, and only a few calls run concurrently.
     fn answer(&self, asked: HttpRequest) -> Reply;
 
     /// Returns whether a request is buffered or streamed.
-    fn taken(&self, _method: &Method, _path: &str) -> Taken {
-        Taken::Whole
+    fn transfer_mode(&self, _method: &Method, _path: &str) -> TransferMode {
+        TransferMode::Buffered
     }
 
     /// Answers a request that needs neither blocking work nor a request body, such as a health probe. Returns
     /// `None` for all other requests.
     ///
     /// This bypasses the concurrency limit, so it works even when the port is busy. It must not block.
-    fn at_once(&self, _method: &Method, _path: &str) -> Option<Reply> {
+    fn answer_immediately(&self, _method: &Method, _path: &str) -> Option<Reply> {
         None
     }
 
     /// Reports that a client connected without TLS to a port that accepts both HTTP and HTTPS.
-    fn came_plain(&self) {}
+    fn plaintext_accepted(&self) {}
 
     /// Reports that a TLS handshake was refused.
-    fn tls_refused(&self, _peer: SocketAddr, _refusal: &Refusal) {}
+    fn tls_refused(&self, _peer: SocketAddr, _refusal: &AuthRefusal) {}
 }

@@ -9,64 +9,64 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::{
-    HTTP_ANSWER_MS, HTTP_BODY_MS, HTTP_HEAD_MS, HTTP_STALL_MS, HTTP_STREAM_MS, HTTP_TURN_MS,
+    HTTP_ANSWER_MS, HTTP_BODY_MS, HTTP_HEAD_MS, HTTP_QUEUE_TIMEOUT_MS, HTTP_STALL_MS, HTTP_STREAM_MS,
 };
 
 /// The time at which an HTTP connection is closed unless it makes progress.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct ConnectionDeadline {
     idle: Duration,
-    now: Mutex<Now>,
+    state: Mutex<DeadlineState>,
 }
 
 #[derive(Debug)]
-struct Now {
+struct DeadlineState {
     deadline: Instant,
     /// Whether the client has sent a request yet.
-    asked: bool,
+    has_request: bool,
 }
 
-impl Pace {
+impl ConnectionDeadline {
     /// Starts the timeout for the first request's headers. `idle` is the time allowed between two requests.
-    pub fn new(idle: Duration) -> Pace {
+    pub fn new(idle: Duration) -> ConnectionDeadline {
         let deadline = Instant::now() + Duration::from_millis(HTTP_HEAD_MS);
-        Pace { idle, now: Mutex::new(Now { deadline, asked: false }) }
+        ConnectionDeadline { idle, state: Mutex::new(DeadlineState { deadline, has_request: false }) }
     }
 
-    fn until(&self, limit: Duration) {
-        let mut now = self.now.lock();
-        *now = Now { deadline: Instant::now() + limit, asked: true };
+    fn reset(&self, limit: Duration) {
+        let mut now = self.state.lock();
+        *now = DeadlineState { deadline: Instant::now() + limit, has_request: true };
     }
 
     /// Starts the timeout for handling a request whose headers have been read. A streamed request gets a much
     /// longer one.
-    pub fn asked(&self, streams: bool) {
-        self.until(Duration::from_millis(match streams {
+    pub fn request_started(&self, streams: bool) {
+        self.reset(Duration::from_millis(match streams {
             true => HTTP_STREAM_MS,
-            false => HTTP_BODY_MS + HTTP_TURN_MS + HTTP_ANSWER_MS,
+            false => HTTP_BODY_MS + HTTP_QUEUE_TIMEOUT_MS + HTTP_ANSWER_MS,
         }));
     }
 
     /// Restarts the stall timeout after a chunk of a streamed reply has been passed to hyper.
-    pub fn streams(&self) {
-        self.until(Duration::from_millis(HTTP_STALL_MS));
+    pub fn chunk_sent(&self) {
+        self.reset(Duration::from_millis(HTTP_STALL_MS));
     }
 
     /// Starts the idle timeout after a reply has been passed to hyper. Within it, the client must read the
     /// rest of the reply and send the headers of its next request.
-    pub fn answered(&self) {
-        self.until(self.idle);
+    pub fn reply_finished(&self) {
+        self.reset(self.idle);
     }
 
     /// Waits until the deadline has passed, and returns whether the client has sent any request.
-    pub async fn over(&self) -> bool {
+    pub async fn expired(&self) -> bool {
         loop {
-            let deadline = self.now.lock().deadline;
+            let deadline = self.state.lock().deadline;
             tokio::time::sleep_until(deadline).await;
             // The deadline may have been reset during the sleep, so check it again.
-            let now = self.now.lock();
+            let now = self.state.lock();
             if now.deadline <= Instant::now() {
-                return now.asked;
+                return now.has_request;
             }
         }
     }

@@ -49,26 +49,26 @@ impl HttpRequest {
 #[derive(Debug, Default)]
 pub struct Body {
     ready: Bytes,
-    rest: Option<Rest>,
+    stream: Option<BodyStream>,
 }
 
 /// The part of a streamed body that the handler has not received yet.
 #[derive(Debug)]
-struct Rest {
+struct BodyStream {
     /// Tells the connection to start reading the body. The first read uses it up.
-    ask: Option<oneshot::Sender<()>>,
+    start: Option<oneshot::Sender<()>>,
     parts: mpsc::Receiver<io::Result<Bytes>>,
 }
 
 impl Body {
     /// Creates a body that is already in memory.
     pub fn whole(bytes: Bytes) -> Body {
-        Body { ready: bytes, rest: None }
+        Body { ready: bytes, stream: None }
     }
 
     /// Creates a body whose chunks arrive on `parts` after a signal has been sent on `ask`.
     pub(super) fn streamed(ask: oneshot::Sender<()>, parts: mpsc::Receiver<io::Result<Bytes>>) -> Body {
-        Body { ready: Bytes::new(), rest: Some(Rest { ask: Some(ask), parts }) }
+        Body { ready: Bytes::new(), stream: Some(BodyStream { start: Some(ask), parts }) }
     }
 }
 
@@ -76,8 +76,8 @@ impl Read for Body {
     /// Reads from the body. For a streamed body, this blocks until the next chunk arrives.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.ready.is_empty() {
-            let Some(rest) = &mut self.rest else { return Ok(0) };
-            if let Some(ask) = rest.ask.take() {
+            let Some(rest) = &mut self.stream else { return Ok(0) };
+            if let Some(ask) = rest.start.take() {
                 // Sending fails if the connection has closed. In that case `parts` is closed too.
                 let _ = ask.send(());
             }

@@ -10,7 +10,7 @@ use crate::limits::HTTP_PARAMETERS;
 
 /// The decoded path and query of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct RequestTarget {
     pub path: String,
     /// The query parameters, in their original order.
     pub query: Vec<(String, String)>,
@@ -21,7 +21,7 @@ pub struct Target {
 /// # Errors
 ///
 /// Returns a message for the client that describes what is invalid.
-pub fn read(path: &str, query: Option<&str>) -> Result<Target, &'static str> {
+pub fn parse(path: &str, query: Option<&str>) -> Result<RequestTarget, &'static str> {
     if !path.starts_with('/') {
         return Err("the request path must start with a slash");
     }
@@ -39,7 +39,7 @@ pub fn read(path: &str, query: Option<&str>) -> Result<Target, &'static str> {
     }
     let path = segments.iter().flat_map(|segment| ["/", segment]).collect();
     let query = query.map(parameters).transpose()?.unwrap_or_default();
-    Ok(Target { path, query })
+    Ok(RequestTarget { path, query })
 }
 
 /// Parses a query of the form `name=value&name=value`.
@@ -87,16 +87,16 @@ mod tests {
 
     #[test]
     fn paths_and_queries_are_decoded_once() {
-        let target = read("/commands/stmk", Some("traceMask=3%30+6&x&y=%2Fa%2525")).expect("fine");
+        let target = parse("/commands/stmk", Some("traceMask=3%30+6&x&y=%2Fa%2525")).expect("fine");
         assert_eq!(target.path, "/commands/stmk");
         let query: Vec<_> = target.query.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
         assert_eq!(query, [("traceMask", "30 6"), ("x", ""), ("y", "/a%25")]);
-        assert_eq!(read("/", None).expect("fine").path, "/");
-        assert_eq!(read("/a%20b/", None).expect("fine").path, "/a b/");
+        assert_eq!(parse("/", None).expect("fine").path, "/");
+        assert_eq!(parse("/a%20b/", None).expect("fine").path, "/a b/");
     }
 
     #[test]
-    fn paths_that_mean_another_place_are_refused() {
+    fn ambiguous_and_malformed_targets_are_refused() {
         for path in [
             "/../etc",
             "/commands/..",
@@ -116,17 +116,17 @@ mod tests {
             "",
             "http://x/",
         ] {
-            assert!(read(path, None).is_err(), "{path}");
+            assert!(parse(path, None).is_err(), "{path}");
         }
         let many: String = (0..=HTTP_PARAMETERS).map(|n| format!("{n}=1&")).collect();
-        assert!(read("/", Some(&many)).is_err());
-        assert!(read("/", Some("a=%0")).is_err());
+        assert!(parse("/", Some(&many)).is_err());
+        assert!(parse("/", Some("a=%0")).is_err());
     }
 
     proptest! {
         #[test]
-        fn whatever_comes_a_path_stays_in_its_place(path in "[/.%2eEfF5cC\\\\a-c0 \u{0}-\u{20}]{0,24}", query in ".{0,64}") {
-            if let Ok(target) = read(&path, Some(&query)) {
+        fn every_accepted_path_is_normalized(path in "[/.%2eEfF5cC\\\\a-c0 \u{0}-\u{20}]{0,24}", query in ".{0,64}") {
+            if let Ok(target) = parse(&path, Some(&query)) {
                 prop_assert!(target.path.starts_with('/'));
                 prop_assert!(target.path.split('/').all(|s| s != "." && s != ".."));
                 prop_assert!(!target.path.chars().any(|c| c.is_control() || c == '\\'));

@@ -13,9 +13,9 @@ use crate::net::ListenAddress;
 
 /// A handler that describes each request in its reply and counts its calls.
 #[derive(Default)]
-struct Echo(AtomicUsize);
+struct EchoHandler(AtomicUsize);
 
-impl Site for Echo {
+impl HttpHandler for EchoHandler {
     fn answer(&self, mut asked: HttpRequest) -> Reply {
         self.0.fetch_add(1, Ordering::SeqCst);
         if asked.path == "/refused" {
@@ -37,39 +37,44 @@ impl Site for Echo {
         Reply::text(StatusCode::OK, text)
     }
 
-    fn taken(&self, _method: &Method, path: &str) -> Taken {
-        if path == "/streamed" || path == "/refused" { Taken::Streamed } else { Taken::Whole }
+    fn transfer_mode(&self, _method: &Method, path: &str) -> TransferMode {
+        if path == "/streamed" || path == "/refused" {
+            TransferMode::Streamed
+        } else {
+            TransferMode::Buffered
+        }
     }
 
-    fn at_once(&self, _method: &Method, path: &str) -> Option<Reply> {
+    fn answer_immediately(&self, _method: &Method, path: &str) -> Option<Reply> {
         (path == "/livez").then(|| Reply::text(StatusCode::OK, "ok\n"))
     }
 }
 
-struct Port {
+struct TestHttpPort {
     at: SocketAddr,
-    site: Arc<Echo>,
+    site: Arc<EchoHandler>,
     _runtime: tokio::runtime::Runtime,
 }
 
-fn port() -> Port {
+fn port() -> TestHttpPort {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
         .expect("a runtime");
-    let site = Arc::new(Echo::default());
+    let site = Arc::new(EchoHandler::default());
     let at =
         ListenAddress { host: Some("127.0.0.1".to_owned()), port: 0, backlog: None, stack: IpStack::Dual };
-    let listener = HttpListener::bind(&at, HttpWire::Plain, Duration::from_secs(30)).expect("a free port");
+    let listener =
+        HttpListener::bind(&at, HttpSecurity::Plain, Duration::from_secs(30)).expect("a free port");
     let at = listener.local_addr().expect("an address");
     let inside = runtime.enter();
-    serve(listener, Arc::clone(&site) as Arc<dyn Site>).expect("served");
+    serve(listener, Arc::clone(&site) as Arc<dyn HttpHandler>).expect("served");
     drop(inside);
-    Port { at, site, _runtime: runtime }
+    TestHttpPort { at, site, _runtime: runtime }
 }
 
-impl Port {
+impl TestHttpPort {
     fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.at).expect("connected");
         stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a bound");
@@ -169,7 +174,7 @@ fn long_answers_are_streamed() {
 }
 
 #[test]
-fn one_address_cannot_take_every_connection_and_gives_its_places_back() {
+fn connections_per_address_are_limited_and_released_on_close() {
     let port = port();
     let mut held: Vec<TcpStream> = (0..HTTP_CONNECTIONS_PER_ADDRESS).map(|_| port.connect()).collect();
     for stream in &mut held {

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tracing::debug;
 
-use super::complain::Complaints;
+use super::complain::PeerConnectionLog;
 use super::handshake_limiter::HandshakeLimiter;
 use super::listen::Reserved;
 use super::runtime::PeerRuntime;
@@ -29,7 +29,7 @@ use crate::net::sockets::Listener;
 /// Accepts the connections of one port, on all addresses that the port is bound to.
 pub struct PeerAcceptor {
     /// Logs why connections are refused or closed.
-    pub complaints: Complaints,
+    pub log: PeerConnectionLog,
     port: &'static str,
     handshake_limiter: Arc<HandshakeLimiter>,
     runtime: PeerRuntime,
@@ -45,7 +45,7 @@ impl PeerAcceptor {
     pub fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, String> {
         let runtime = PeerRuntime::start(port, threads)?;
         Ok(PeerAcceptor {
-            complaints: Complaints::new(port),
+            log: PeerConnectionLog::new(port),
             port,
             handshake_limiter: Arc::default(),
             runtime,
@@ -87,7 +87,7 @@ impl PeerAcceptor {
                 Ok((stream, from)) => {
                     // Convert an IPv4-mapped IPv6 address to plain IPv4.
                     let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-                    match self.handshake_limiter.enter(from.ip()) {
+                    match self.handshake_limiter.try_acquire(from.ip()) {
                         Ok(place) => {
                             let greeting = greet(stream, from);
                             self.spawn(async move {
@@ -95,7 +95,7 @@ impl PeerAcceptor {
                                 drop(place);
                             });
                         }
-                        Err(why) => self.complaints.closed(from, why),
+                        Err(why) => self.log.closed(from, why),
                     }
                 }
                 Err(e) => {
@@ -107,7 +107,7 @@ impl PeerAcceptor {
     }
 
     /// Aborts all tasks and shuts down the port's runtime.
-    pub fn end(&self) {
-        self.runtime.end();
+    pub fn shutdown(&self) {
+        self.runtime.shutdown();
     }
 }

@@ -20,39 +20,39 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::conn::{Conn, ended};
+use super::conn::{PeerConnection, describe_io_error};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::quorum::Ensemble;
 use crate::kerberos::quorum::{
-    Allowed, Entry, Learner, LearnerLogin, LearnerStep, Server, ServerStep, doubt, judge, learner_login,
-    server_logins,
+    AuthLearner, AuthServer, LearnerAdmission, LearnerLogin, LearnerStep, ServerStep,
+    SharedAllowedPrincipals, config_warning, learner_login, server_logins, token_verifier,
 };
 use crate::kerberos::server::SaslServer;
 use crate::limits::{QUORUM_AUTH_MS, TLS_RELOAD_MS};
-use crate::peer::auth_packet::{AuthPacket, BadPacket, Decoded};
-use crate::tls::Polled;
+use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
+use crate::tls::ReloadOutcome;
 use crate::tls::quorum::{PeerStream, QuorumTls};
 use crate::types::ServerId;
 
 /// The result of SASL authentication for a peer that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Who {
+pub enum PeerAuthStatus {
     /// This server does not have quorum SASL enabled.
-    Unasked,
+    NotConfigured,
     /// The peer did not attempt to authenticate, and authentication is optional.
-    Unproven,
+    Unauthenticated,
     /// The peer authenticated with this full Kerberos principal or DIGEST-MD5 user name.
-    Proven(String),
+    Authenticated(String),
     /// The peer closed the connection without attempting to authenticate, and authentication is optional.
-    Left,
+    Disconnected,
 }
 
 /// The server side of quorum SASL, which authenticates incoming connections.
-struct Logins {
+struct IncomingSasl {
     server: SaslServer,
-    allowed: Allowed,
+    allowed: SharedAllowedPrincipals,
     required: bool,
 }
 
@@ -60,7 +60,7 @@ struct Logins {
 #[derive(Default)]
 pub struct PeerAuth {
     tls: Option<QuorumTls>,
-    logins: Option<Logins>,
+    incoming_sasl: Option<IncomingSasl>,
     /// This member's own credentials, for outgoing connections.
     learner: Option<Arc<LearnerLogin>>,
     /// Whether to reload the TLS files when they change (`sslQuorumReloadCertFiles`).
@@ -69,17 +69,20 @@ pub struct PeerAuth {
 
 impl std::fmt::Debug for PeerAuth {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (tls, sasl) = (self.tls.is_some(), self.logins.is_some());
+        let (tls, sasl) = (self.tls.is_some(), self.incoming_sasl.is_some());
         write!(f, "PeerAuth(tls: {tls}, sasl: {sasl})")
     }
 }
 
-fn broken(e: &io::Error) -> Refusal {
-    Refusal::new(Reason::SaslEnded, ended(e))
+fn io_refusal(e: &io::Error) -> AuthRefusal {
+    AuthRefusal::new(Reason::SaslEnded, describe_io_error(e))
 }
 
-fn late() -> Refusal {
-    Refusal::new(Reason::AuthTimeout, format!("authentication did not complete within {QUORUM_AUTH_MS} ms"))
+fn timeout_refusal() -> AuthRefusal {
+    AuthRefusal::new(
+        Reason::AuthTimeout,
+        format!("authentication did not complete within {QUORUM_AUTH_MS} ms"),
+    )
 }
 
 impl PeerAuth {
@@ -95,12 +98,12 @@ impl PeerAuth {
         });
         let logins = server_logins(settings).map_err(|e| e.to_string())?;
         let required = settings.quorum.sasl.server_require;
-        let logins = logins.map(|(server, allowed)| Logins { server, allowed, required });
+        let logins = logins.map(|(server, allowed)| IncomingSasl { server, allowed, required });
         let learner = learner_login(settings).map_err(|e| e.to_string())?.map(Arc::new);
-        if let Ok(Some(doubt)) = doubt(settings) {
+        if let Ok(Some(doubt)) = config_warning(settings) {
             warn!("{doubt}");
         }
-        Ok(PeerAuth { tls, logins, learner, reload: settings.quorum.ssl_reload_cert_files })
+        Ok(PeerAuth { tls, incoming_sasl: logins, learner, reload: settings.quorum.ssl_reload_cert_files })
     }
 
     /// Returns the last second in which this member's certificate is valid, as Unix time, or `None` without
@@ -114,7 +117,7 @@ impl PeerAuth {
     pub fn set_ensembles(&self, active: &Ensemble, next: Option<&Ensemble>) {
         let members = || active.members.values().chain(next.iter().flat_map(|e| e.members.values()));
         let hosts = || members().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()));
-        if let Some(logins) = &self.logins {
+        if let Some(logins) = &self.incoming_sasl {
             let changed = logins.allowed.load().with_hosts(hosts());
             logins.allowed.store(Arc::new(changed));
         }
@@ -130,10 +133,14 @@ impl PeerAuth {
     /// # Errors
     ///
     /// Returns the reason why the connection is refused.
-    pub async fn encrypt_accepted(&self, stream: TcpStream, from: IpAddr) -> Result<Conn, Refusal> {
+    pub async fn encrypt_accepted(
+        &self,
+        stream: TcpStream,
+        from: IpAddr,
+    ) -> Result<PeerConnection, AuthRefusal> {
         match &self.tls {
-            Some(tls) => tls.accept(stream, from).await.map(|(stream, _)| Conn::new(stream)),
-            None => Ok(Conn::new(PeerStream::Plain(stream))),
+            Some(tls) => tls.accept(stream, from).await.map(|(stream, _)| PeerConnection::new(stream)),
+            None => Ok(PeerConnection::new(PeerStream::Plain(stream))),
         }
     }
 
@@ -143,10 +150,14 @@ impl PeerAuth {
     /// # Errors
     ///
     /// Returns the reason why either side refused the other.
-    pub async fn encrypt_dialled(&self, stream: TcpStream, host: &str) -> Result<Conn, Refusal> {
+    pub async fn encrypt_dialled(
+        &self,
+        stream: TcpStream,
+        host: &str,
+    ) -> Result<PeerConnection, AuthRefusal> {
         match &self.tls {
-            Some(tls) => tls.connect(stream, host).await.map(Conn::new),
-            None => Ok(Conn::new(PeerStream::Plain(stream))),
+            Some(tls) => tls.connect(stream, host).await.map(PeerConnection::new),
+            None => Ok(PeerConnection::new(PeerStream::Plain(stream))),
         }
     }
 
@@ -156,10 +167,10 @@ impl PeerAuth {
     ///
     /// Returns the reason why the peer is refused. The peer has already been notified, where the protocol
     /// allows that.
-    pub async fn admit(&self, conn: &mut Conn) -> Result<Who, Refusal> {
-        let Some(logins) = &self.logins else { return Ok(Who::Unasked) };
+    pub async fn authenticate_peer(&self, conn: &mut PeerConnection) -> Result<PeerAuthStatus, AuthRefusal> {
+        let Some(logins) = &self.incoming_sasl else { return Ok(PeerAuthStatus::NotConfigured) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
-        timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(late()))
+        timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(timeout_refusal()))
     }
 
     /// Authenticates this member to a peer with SASL, if that is configured. `host` is the peer's host as
@@ -169,10 +180,12 @@ impl PeerAuth {
     ///
     /// Fails if this member has no usable credentials, if the peer refuses them, or if the peer's own
     /// response cannot be verified.
-    pub async fn log_in(&self, conn: &mut Conn, host: &str) -> Result<(), Refusal> {
+    pub async fn log_in(&self, conn: &mut PeerConnection, host: &str) -> Result<(), AuthRefusal> {
         let Some(learner) = &self.learner else { return Ok(()) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
-        timeout(limit, log_in(Arc::clone(learner), conn, host)).await.unwrap_or_else(|_| Err(late()))
+        timeout(limit, log_in(Arc::clone(learner), conn, host))
+            .await
+            .unwrap_or_else(|_| Err(timeout_refusal()))
     }
 
     /// Checks that a peer that authenticated as `who` may use the member id `server`.
@@ -180,13 +193,15 @@ impl PeerAuth {
     /// # Errors
     ///
     /// Fails if the host in the peer's principal is not one of that member's hosts.
-    pub fn speaks_for(
+    pub fn authorize_server_id(
         &self,
-        who: &Who,
+        who: &PeerAuthStatus,
         server: ServerId,
         ensembles: &[Arc<Ensemble>],
-    ) -> Result<(), Refusal> {
-        let (Who::Proven(principal), Some(logins)) = (who, &self.logins) else { return Ok(()) };
+    ) -> Result<(), AuthRefusal> {
+        let (PeerAuthStatus::Authenticated(principal), Some(logins)) = (who, &self.incoming_sasl) else {
+            return Ok(());
+        };
         let allowed = logins.allowed.load();
         // If principals are authorized by an explicit list, they are not tied to a host.
         let Some(host) = allowed.host_of(principal) else { return Ok(()) };
@@ -200,7 +215,7 @@ impl PeerAuth {
             return Ok(());
         }
         let text = format!("the host in this principal is not one of the hosts of {server}");
-        Err(Refusal::new(Reason::AuthRefused, text).of(principal))
+        Err(AuthRefusal::new(Reason::AuthRefused, text).with_peer_name(principal))
     }
 
     /// Periodically reloads the key store, trust store and revocation lists until the task is aborted.
@@ -209,32 +224,36 @@ impl PeerAuth {
         while self.reload && self.tls.is_some() {
             tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
             let me = Arc::clone(&self);
-            if spawn_blocking(move || me.look()).await.is_err() {
+            if spawn_blocking(move || me.reload_tls()).await.is_err() {
                 return;
             }
         }
     }
 
     /// Checks the key store, trust store and revocation lists now, and reloads any that have changed.
-    pub fn look(&self) {
+    pub fn reload_tls(&self) {
         for side in self.tls.iter().flat_map(QuorumTls::poll) {
             match side {
-                Polled::Unchanged => {}
-                Polled::Reloaded(notices) => {
+                ReloadOutcome::Unchanged => {}
+                ReloadOutcome::Reloaded(notices) => {
                     notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
-                    info!("quorum tls: reloaded the changed key or trust files; they apply to new \
-                         connections between servers");
+                    info!(
+                        "quorum tls: reloaded the changed key or trust files; they apply to new \
+                         connections between servers"
+                    );
                 }
-                Polled::Kept(e) => warn!("{e}; the previously loaded keys and certificates remain in use"),
+                ReloadOutcome::Failed(e) => {
+                    warn!("{e}; the previously loaded keys and certificates remain in use")
+                }
             }
         }
     }
 }
 
-impl Logins {
+impl IncomingSasl {
     /// Runs the server side of the SASL exchange.
-    async fn admit(&self, conn: &mut Conn) -> Result<Who, Refusal> {
-        let mut server = Server::new(judge(&self.server), self.required);
+    async fn admit(&self, conn: &mut PeerConnection) -> Result<PeerAuthStatus, AuthRefusal> {
+        let mut server = AuthServer::new(token_verifier(&self.server), self.required);
         loop {
             let step = match read(conn).await {
                 Ok(Some(packet)) => {
@@ -244,7 +263,7 @@ impl Logins {
                         (server, step)
                     });
                     let (again, step) =
-                        done.await.map_err(|e| Refusal::new(Reason::KrbOther, e.to_string()))?;
+                        done.await.map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
                     server = again;
                     step
                 }
@@ -252,26 +271,26 @@ impl Logins {
                 Ok(None) => server.no_attempt(),
                 // A clean close is not necessarily an error: a member that asks for a call-back on the
                 // election port closes the connection right after its initial message.
-                Err(e) if e.kind() == io::ErrorKind::UnexpectedEof && conn.inbox.is_empty() => {
+                Err(e) if e.kind() == io::ErrorKind::UnexpectedEof && conn.read_buffer.is_empty() => {
                     match server.no_attempt() {
-                        ServerStep::Enter(..) => return Ok(Who::Left),
-                        ServerStep::Reply(_) | ServerStep::Close(..) => return Err(broken(&e)),
+                        ServerStep::Admit(..) => return Ok(PeerAuthStatus::Disconnected),
+                        ServerStep::Reply(_) | ServerStep::Close(..) => return Err(io_refusal(&e)),
                     }
                 }
                 Err(e) if e.kind() == io::ErrorKind::InvalidData => {
-                    return Err(Refusal::new(Reason::SaslTooLong, e.to_string()));
+                    return Err(AuthRefusal::new(Reason::SaslTooLong, e.to_string()));
                 }
-                Err(e) => return Err(broken(&e)),
+                Err(e) => return Err(io_refusal(&e)),
             };
             match step {
-                ServerStep::Reply(packet) => send(conn, &packet).await.map_err(|e| broken(&e))?,
-                ServerStep::Enter(packet, entry) => {
+                ServerStep::Reply(packet) => send(conn, &packet).await.map_err(|e| io_refusal(&e))?,
+                ServerStep::Admit(packet, entry) => {
                     if let Some(packet) = packet {
-                        send(conn, &packet).await.map_err(|e| broken(&e))?;
+                        send(conn, &packet).await.map_err(|e| io_refusal(&e))?;
                     }
                     return Ok(match entry {
-                        Entry::Proven(name) => Who::Proven(name),
-                        Entry::Unproven => Who::Unproven,
+                        LearnerAdmission::Authenticated(name) => PeerAuthStatus::Authenticated(name),
+                        LearnerAdmission::Unauthenticated => PeerAuthStatus::Unauthenticated,
                     });
                 }
                 ServerStep::Close(packet, refusal) => {
@@ -289,32 +308,35 @@ impl Logins {
 
 /// Runs the client side of the SASL exchange. Each step runs on a blocking thread, because it may contact the
 /// KDC.
-async fn log_in(login: Arc<LearnerLogin>, conn: &mut Conn, host: &str) -> Result<(), Refusal> {
-    let lost = |e: tokio::task::JoinError| Refusal::new(Reason::KrbOther, e.to_string());
+async fn log_in(login: Arc<LearnerLogin>, conn: &mut PeerConnection, host: &str) -> Result<(), AuthRefusal> {
+    let lost = |e: tokio::task::JoinError| AuthRefusal::new(Reason::KrbOther, e.to_string());
     let name = host.to_owned();
     let begun = spawn_blocking(move || {
-        let mut learner = Learner::new(login.begin(&name)?);
+        let mut learner = AuthLearner::new(login.begin(&name)?);
         let step = learner.begin()?;
-        Ok::<_, Refusal>((learner, step))
+        Ok::<_, AuthRefusal>((learner, step))
     });
     let (mut learner, mut step) = begun.await.map_err(lost)??;
     loop {
         match step {
             LearnerStep::Done => return Ok(()),
-            LearnerStep::Send(packet) => send(conn, &packet).await.map_err(|e| broken(&e))?,
+            LearnerStep::Send(packet) => send(conn, &packet).await.map_err(|e| io_refusal(&e))?,
         }
-        let packet = read(conn).await.map_err(|e| broken(&e))?.ok_or_else(|| {
-            Refusal::new(Reason::SaslSequence, "the other server did not respond with SASL authentication")
+        let packet = read(conn).await.map_err(|e| io_refusal(&e))?.ok_or_else(|| {
+            AuthRefusal::new(
+                Reason::SaslSequence,
+                "the other server did not respond with SASL authentication",
+            )
         })?;
         let done = spawn_blocking(move || {
             let step = learner.packet(&packet)?;
-            Ok::<_, Refusal>((learner, step))
+            Ok::<_, AuthRefusal>((learner, step))
         });
         (learner, step) = done.await.map_err(lost)??;
     }
 }
 
-async fn send(conn: &mut Conn, packet: &AuthPacket) -> io::Result<()> {
+async fn send(conn: &mut PeerConnection, packet: &AuthPacket) -> io::Result<()> {
     let mut out = Vec::new();
     packet.encode(&mut out);
     conn.write(&out).await
@@ -322,17 +344,20 @@ async fn send(conn: &mut Conn, packet: &AuthPacket) -> io::Result<()> {
 
 /// Reads one SASL packet. Returns `None` if the next bytes are not a SASL packet, and leaves them in the read
 /// buffer.
-async fn read(conn: &mut Conn) -> io::Result<Option<AuthPacket>> {
+async fn read(conn: &mut PeerConnection) -> io::Result<Option<AuthPacket>> {
     loop {
-        match AuthPacket::decode(&conn.inbox) {
+        match AuthPacket::decode(&conn.read_buffer) {
             Ok(Decoded::Packet(packet, used)) => {
-                conn.inbox.advance(used);
+                conn.read_buffer.advance(used);
                 return Ok(Some(packet));
             }
-            Ok(Decoded::Wants(_)) => conn.more().await?,
-            Err(BadPacket::NotAuth) => return Ok(None),
-            Err(BadPacket::Length(n)) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("invalid SASL token length of {n} bytes")));
+            Ok(Decoded::Incomplete(_)) => conn.read_more().await?,
+            Err(BadAuthPacket::NotAuth) => return Ok(None),
+            Err(BadAuthPacket::Length(n)) => {
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("invalid SASL token length of {n} bytes"),
+                ));
             }
         }
     }

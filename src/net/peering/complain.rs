@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use parking_lot::Mutex;
 use tracing::{debug, info, warn};
 
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::limits::REFUSALS_LOGGED_PER_SECOND;
 use crate::os::clock;
 use crate::peer::BadPacket;
@@ -19,20 +19,20 @@ use crate::types::ServerId;
 
 /// The rate-limited connection log of one port.
 #[derive(Debug)]
-pub struct Complaints {
+pub struct PeerConnectionLog {
     port: &'static str,
     /// The current second on the monotonic clock, and the number of lines requested in it.
     logged: Mutex<(u64, u32)>,
 }
 
-impl Complaints {
+impl PeerConnectionLog {
     /// Creates a log whose lines are labelled with the port name `port`.
-    pub fn new(port: &'static str) -> Complaints {
-        Complaints { port, logged: Mutex::default() }
+    pub fn new(port: &'static str) -> PeerConnectionLog {
+        PeerConnectionLog { port, logged: Mutex::default() }
     }
 
     /// Counts one line and returns whether the rate limit allows it.
-    fn may(&self) -> bool {
+    fn allow_line(&self) -> bool {
         let second = clock::mono().millis() / 1000;
         let mut logged = self.logged.lock();
         if logged.0 != second {
@@ -43,18 +43,18 @@ impl Complaints {
     }
 
     /// Logs that a connection failed TLS or SASL authentication, with the cause and the remedy.
-    pub fn refused(&self, from: SocketAddr, refusal: &Refusal) {
-        if !self.may() {
+    pub fn refused(&self, from: SocketAddr, refusal: &AuthRefusal) {
+        if !self.allow_line() {
             return;
         }
-        let Refusal { reason, who, detail } = refusal;
+        let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.cure(), detail.escape_debug().to_string());
+        let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());
         warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {cure}");
     }
 
     /// Logs that a connection was closed because it sent data that violates the protocol.
-    pub fn garbage(&self, from: SocketAddr, bad: &BadPacket) {
+    pub fn malformed(&self, from: SocketAddr, bad: &BadPacket) {
         let cure = "an ensemble member would not send this, so check what is connecting to this port";
         self.closed(from, &format!("{bad}; {cure}"));
     }
@@ -62,7 +62,7 @@ impl Complaints {
     /// Logs that an incoming connection was closed. The caller must escape any text in `why` that came from
     /// the peer.
     pub fn closed(&self, from: SocketAddr, why: &str) {
-        if self.may() {
+        if self.allow_line() {
             warn!(port = self.port, %from, "closed an incoming connection (other connections are not affected): {why}");
         }
     }
@@ -70,21 +70,21 @@ impl Complaints {
     /// Logs that this server closed its connection to a member. The protocol cannot carry the reason, so it
     /// appears only in this server's log.
     pub fn hung_up(&self, member: Option<ServerId>, why: &str) {
-        if self.may() {
+        if self.allow_line() {
             info!(port = self.port, "closed the connection to {}: {}", named(member), why.escape_debug());
         }
     }
 
     /// Logs that the connection to a member ended without this server having asked for that.
     pub fn ended(&self, member: Option<ServerId>, why: &str) {
-        if self.may() {
+        if self.allow_line() {
             info!(port = self.port, "the connection to {} ended: {}", named(member), why.escape_debug());
         }
     }
 
     /// Logs that a connection ended during its handshake. Port scanners and health checks cause this
     /// routinely, so it is logged at debug level.
-    pub fn left(&self, from: SocketAddr, why: &str) {
+    pub fn handshake_abandoned(&self, from: SocketAddr, why: &str) {
         debug!(port = self.port, %from, "a connection ended during its handshake: {why}");
     }
 }

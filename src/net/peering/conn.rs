@@ -16,7 +16,7 @@ use crate::tls::quorum::PeerStream;
 
 /// Describes an I/O error for the log. The most common one, an unexpected end of stream, is reported as the
 /// peer closing the connection.
-pub fn ended(e: &io::Error) -> String {
+pub fn describe_io_error(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::UnexpectedEof => "the other end closed the connection".to_owned(),
         _ => e.to_string(),
@@ -25,16 +25,16 @@ pub fn ended(e: &io::Error) -> String {
 
 /// A plaintext or TLS connection to another server.
 #[derive(Debug)]
-pub struct Conn {
+pub struct PeerConnection {
     pub stream: PeerStream,
     /// Bytes that have been read but not consumed yet.
-    pub inbox: BytesMut,
+    pub read_buffer: BytesMut,
 }
 
-impl Conn {
+impl PeerConnection {
     /// Wraps a stream, with an empty read buffer.
-    pub fn new(stream: PeerStream) -> Conn {
-        Conn { stream, inbox: BytesMut::new() }
+    pub fn new(stream: PeerStream) -> PeerConnection {
+        PeerConnection { stream, read_buffer: BytesMut::new() }
     }
 
     /// Reads at least one more byte into the read buffer. This is cancel safe.
@@ -43,11 +43,11 @@ impl Conn {
     ///
     /// Fails if the read fails. If the peer has closed the connection, the error is
     /// [`io::ErrorKind::UnexpectedEof`].
-    pub async fn more(&mut self) -> io::Result<()> {
-        if self.inbox.capacity() - self.inbox.len() < READ_BUFFER / 4 {
-            self.inbox.reserve(READ_BUFFER);
+    pub async fn read_more(&mut self) -> io::Result<()> {
+        if self.read_buffer.capacity() - self.read_buffer.len() < READ_BUFFER / 4 {
+            self.read_buffer.reserve(READ_BUFFER);
         }
-        match self.stream.read_buf(&mut self.inbox).await? {
+        match self.stream.read_buf(&mut self.read_buffer).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
         }
@@ -59,8 +59,8 @@ impl Conn {
     ///
     /// As for [`PeerConnection::read_more`].
     pub async fn fill(&mut self, want: usize) -> io::Result<()> {
-        while self.inbox.len() < want {
-            self.more().await?;
+        while self.read_buffer.len() < want {
+            self.read_more().await?;
         }
         Ok(())
     }

@@ -34,7 +34,7 @@ pub struct Dialled {
 /// No address of a member could be reached. The message names each address with its latest failure.
 #[derive(Debug)]
 pub struct Unreachable {
-    failures: BTreeMap<Target, Failure>,
+    failures: BTreeMap<DialTarget, DialFailure>,
 }
 
 impl fmt::Display for Unreachable {
@@ -51,38 +51,38 @@ impl std::error::Error for Unreachable {}
 
 /// The latest failure of a target. The two `Silent` variants mean that there has been no result yet.
 #[derive(Debug)]
-enum Failure {
+enum DialFailure {
     ResolverSilent,
     Unresolved(io::Error),
     Silent,
     Connect(io::Error),
 }
 
-impl Failure {
+impl DialFailure {
     fn is_refusal(&self) -> bool {
-        matches!(self, Failure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused)
+        matches!(self, DialFailure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for DialFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::ResolverSilent => f.write_str("is still being resolved"),
-            Failure::Unresolved(e) => write!(f, "cannot be resolved: {e}"),
-            Failure::Silent => f.write_str("does not respond"),
-            Failure::Connect(e) => write!(f, "cannot be reached: {e}"),
+            DialFailure::ResolverSilent => f.write_str("is still being resolved"),
+            DialFailure::Unresolved(e) => write!(f, "cannot be resolved: {e}"),
+            DialFailure::Silent => f.write_str("does not respond"),
+            DialFailure::Connect(e) => write!(f, "cannot be reached: {e}"),
         }
     }
 }
 
 /// A host name to resolve or, if `address` is set, one of its addresses to connect to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Target {
+struct DialTarget {
     name: ElectionAddress,
     address: Option<SocketAddr>,
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for DialTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.address.filter(|address| self.name.host.parse() != Ok(address.ip())) {
             Some(address) => write!(f, "{} at {}", self.name, address.ip()),
@@ -91,23 +91,23 @@ impl fmt::Display for Target {
     }
 }
 
-enum Outcome {
+enum AttemptOutcome {
     Resolved(Vec<SocketAddr>),
     Connected(TcpStream, SocketAddr),
-    Failed(Failure),
+    Failed(DialFailure),
 }
 
 /// Resolves a name, or connects to an address.
-async fn attempt(target: Target) -> (Target, Outcome) {
+async fn attempt(target: DialTarget) -> (DialTarget, AttemptOutcome) {
     let ElectionAddress { host, port } = target.name.clone();
     let outcome = match target.address {
         Some(to) => match TcpStream::connect(to).await {
-            Ok(stream) => Outcome::Connected(stream, to),
-            Err(e) => Outcome::Failed(Failure::Connect(e)),
+            Ok(stream) => AttemptOutcome::Connected(stream, to),
+            Err(e) => AttemptOutcome::Failed(DialFailure::Connect(e)),
         },
         None => match lookup(host, port).await {
-            Ok(addresses) => Outcome::Resolved(addresses),
-            Err(e) => Outcome::Failed(Failure::Unresolved(e)),
+            Ok(addresses) => AttemptOutcome::Resolved(addresses),
+            Err(e) => AttemptOutcome::Failed(DialFailure::Unresolved(e)),
         },
     };
     (target, outcome)
@@ -139,8 +139,8 @@ pub async fn connect(
     let mut attempts = JoinSet::new();
     let mut failures = BTreeMap::new();
     for name in names {
-        let target = Target { name: name.clone(), address: None };
-        failures.insert(target.clone(), Failure::ResolverSilent);
+        let target = DialTarget { name: name.clone(), address: None };
+        failures.insert(target.clone(), DialFailure::ResolverSilent);
         // There is an order of preference among the addresses of one name, but not among names, so all names
         // start at once.
         race.add([target], clock.now());
@@ -161,7 +161,7 @@ pub async fn connect(
             () = clock.sleep_until(Some(until)) => continue,
         };
         match outcome {
-            Outcome::Connected(stream, to) => {
+            AttemptOutcome::Connected(stream, to) => {
                 let _ = stream.set_nodelay(true);
                 return Ok(Dialled {
                     stream,
@@ -171,10 +171,11 @@ pub async fn connect(
                     has_alternative: failures.len() > 1,
                 });
             }
-            Outcome::Resolved(addresses) => {
-                let at = |address: &SocketAddr| Target { name: target.name.clone(), address: Some(*address) };
+            AttemptOutcome::Resolved(addresses) => {
+                let at =
+                    |address: &SocketAddr| DialTarget { name: target.name.clone(), address: Some(*address) };
                 failures.remove(&target);
-                failures.extend(addresses.iter().map(|address| (at(address), Failure::Silent)));
+                failures.extend(addresses.iter().map(|address| (at(address), DialFailure::Silent)));
                 for address in &addresses {
                     if let Some(delay) = history.delay(*address, limit) {
                         race.add([at(address)], clock.now() + delay);
@@ -183,7 +184,7 @@ pub async fn connect(
                 // Addresses that were just added with a delay keep their later start time.
                 race.resolved(&target, addresses.iter().map(at), clock.now());
             }
-            Outcome::Failed(failure) => {
+            AttemptOutcome::Failed(failure) => {
                 if let Some(address) = target.address {
                     // An address that refuses connections cannot win the race, so delaying it next time would
                     // only delay the report of its failure.

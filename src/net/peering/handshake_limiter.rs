@@ -9,17 +9,17 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::limits::{PEER_HANDSHAKES, PEER_HANDSHAKES_OF_ONE};
+use crate::limits::{PEER_HANDSHAKES, PEER_HANDSHAKES_PER_ADDRESS};
 
 /// Counts the handshakes in progress on one port, by IP address.
 #[derive(Debug, Default)]
 pub struct HandshakeLimiter {
-    standing: Mutex<BTreeMap<IpAddr, usize>>,
+    in_progress: Mutex<BTreeMap<IpAddr, usize>>,
 }
 
 /// Counts one handshake against a [`HandshakeLimiter`] until it is dropped.
 #[derive(Debug)]
-pub struct Permit {
+pub struct HandshakePermit {
     handshake_limiter: Arc<HandshakeLimiter>,
     from: IpAddr,
 }
@@ -30,23 +30,23 @@ impl HandshakeLimiter {
     /// # Errors
     ///
     /// Returns a message for the log if a limit is reached.
-    pub fn enter(self: &Arc<Self>, from: IpAddr) -> Result<Permit, &'static str> {
-        let mut standing = self.standing.lock();
+    pub fn try_acquire(self: &Arc<Self>, from: IpAddr) -> Result<HandshakePermit, &'static str> {
+        let mut standing = self.in_progress.lock();
         if standing.values().sum::<usize>() >= PEER_HANDSHAKES {
             return Err("too many handshakes are in progress");
         }
         let own = standing.entry(from).or_default();
-        if *own >= PEER_HANDSHAKES_OF_ONE {
+        if *own >= PEER_HANDSHAKES_PER_ADDRESS {
             return Err("too many handshakes from this address are in progress");
         }
         *own += 1;
-        Ok(Permit { handshake_limiter: Arc::clone(self), from })
+        Ok(HandshakePermit { handshake_limiter: Arc::clone(self), from })
     }
 }
 
-impl Drop for Permit {
+impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        let mut standing = self.handshake_limiter.standing.lock();
+        let mut standing = self.handshake_limiter.in_progress.lock();
         if let Some(own) = standing.get_mut(&self.from) {
             *own -= 1;
             if *own == 0 {
@@ -67,20 +67,20 @@ mod tests {
     #[test]
     fn one_address_does_not_keep_the_others_out() {
         let handshake_limiter = Arc::new(HandshakeLimiter::default());
-        let own: Vec<Permit> =
-            (0..PEER_HANDSHAKES_OF_ONE).map(|_| handshake_limiter.enter(at(1)).unwrap()).collect();
-        assert!(handshake_limiter.enter(at(1)).is_err());
+        let own: Vec<HandshakePermit> =
+            (0..PEER_HANDSHAKES_PER_ADDRESS).map(|_| handshake_limiter.try_acquire(at(1)).unwrap()).collect();
+        assert!(handshake_limiter.try_acquire(at(1)).is_err());
         let mut others = Vec::new();
         for n in 2.. {
-            match handshake_limiter.enter(at(n)) {
+            match handshake_limiter.try_acquire(at(n)) {
                 Ok(place) => others.push(place),
                 Err(_) => break,
             }
         }
         assert_eq!(own.len() + others.len(), PEER_HANDSHAKES);
         drop(own);
-        assert!(handshake_limiter.enter(at(1)).is_ok());
+        assert!(handshake_limiter.try_acquire(at(1)).is_ok());
         drop(others);
-        assert!(handshake_limiter.standing.lock().is_empty());
+        assert!(handshake_limiter.in_progress.lock().is_empty());
     }
 }

@@ -19,11 +19,11 @@ use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
 /// The silent addresses of one port of one member.
 #[derive(Debug, Default)]
 pub struct AddressHistory {
-    state: Mutex<State>,
+    state: Mutex<PeerHistoryState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct PeerHistoryState {
     /// The addresses whose last connection delivered nothing, oldest first.
     silent: Vec<SocketAddr>,
     /// The address of the latest connection, until the member responds.

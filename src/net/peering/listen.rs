@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io;
 
-use crate::config::quorum::{Member, MemberAddress};
+use crate::config::quorum::{ConfiguredMember, MemberAddress};
 use crate::config::settings::IpStack;
 use crate::limits::DEFAULT_LISTEN_BACKLOG;
 use crate::net::sockets::{Listening, Sockets};
@@ -38,7 +38,7 @@ impl PeerAddress {
     /// Returns the addresses to listen on for the server line `own`: one for each of its hosts, or the
     /// wildcard address if `everywhere` is set. `port` selects the election or the quorum port.
     pub fn of(
-        own: &Member,
+        own: &ConfiguredMember,
         everywhere: bool,
         stack: IpStack,
         port: impl Fn(&MemberAddress) -> u16,
@@ -62,7 +62,7 @@ impl PeerAddress {
     pub fn reserve(&self) -> Result<Reserved, String> {
         let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
             let remedy = match e.kind() {
-                io::ErrorKind::AddrInUse => listeners::cure(self.port, "the server line"),
+                io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(self.port, "the server line"),
                 io::ErrorKind::AddrNotAvailable => {
                     "make sure that the host in this server's server line is an address of this \
                      machine, or set quorumListenOnAllIPs=true"

@@ -30,5 +30,5 @@ pub mod listen;
 pub mod runtime;
 
 pub use acceptor::PeerAcceptor;
-pub use auth::{PeerAuth, Who};
-pub use conn::{Conn, ended};
+pub use auth::{PeerAuth, PeerAuthStatus};
+pub use conn::{PeerConnection, describe_io_error};

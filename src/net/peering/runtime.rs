@@ -24,7 +24,7 @@ use crate::limits::{PEER_BLOCKING_THREADS, PEER_PRIORITY};
 
 thread_local! {
     /// The normal nice value of the process, if this thread's priority has been raised above it.
-    static FIRST_OF: Cell<Option<i32>> = const { Cell::new(None) };
+    static NORMAL_NICENESS: Cell<Option<i32>> = const { Cell::new(None) };
 }
 
 /// A tokio runtime and the tasks spawned on it.
@@ -48,7 +48,7 @@ impl PeerRuntime {
             .thread_name(name)
             .worker_threads(threads)
             .max_blocking_threads(PEER_BLOCKING_THREADS)
-            .on_thread_start(move || go_first(usual))
+            .on_thread_start(move || raise_priority(usual))
             .enable_all()
             .build()
             .map_err(|e| format!("cannot start the threads of the {name} port: {e}"))?;
@@ -72,7 +72,7 @@ impl PeerRuntime {
 
     /// Aborts all tasks and shuts down the runtime without waiting. Each thread exits when its current work
     /// is done.
-    pub fn end(&self) {
+    pub fn shutdown(&self) {
         self.tasks.lock().abort_all();
         // Shut down with no lock held, because a task that is ending may still call `spawn`.
         let runtime = self.runtime.lock().take();
@@ -84,15 +84,15 @@ impl PeerRuntime {
 
 /// Raises the calling thread's priority. On Linux the nice value applies to a single thread. If the system
 /// refuses, the thread keeps the normal priority.
-fn go_first(usual: i32) {
+fn raise_priority(usual: i32) {
     let allowed = setpriority_process(None, usual - PEER_PRIORITY).is_ok();
-    FIRST_OF.set(allowed.then_some(usual));
+    NORMAL_NICENESS.set(allowed.then_some(usual));
 }
 
 /// Returns the calling thread to the normal priority for the rest of its life. A blocking thread calls this
 /// before it starts long-running work.
-pub fn step_back() {
-    if let Some(usual) = FIRST_OF.take() {
+pub fn restore_normal_priority() {
+    if let Some(usual) = NORMAL_NICENESS.take() {
         // Lowering the priority needs no privilege, so this does not fail.
         let _ = setpriority_process(None, usual);
     }
@@ -100,7 +100,7 @@ pub fn step_back() {
 
 impl Drop for PeerRuntime {
     fn drop(&mut self) {
-        self.end();
+        self.shutdown();
     }
 }
 
@@ -111,15 +111,15 @@ mod tests {
     use std::sync::mpsc::channel;
 
     #[test]
-    fn long_work_does_not_come_first() {
+    fn long_work_runs_at_normal_priority() {
         let runtime = PeerRuntime::start("quorum", 1).unwrap();
         let usual = getpriority_process(None).unwrap();
         let (tell, told) = channel();
         let niceness = || getpriority_process(None).unwrap();
         runtime.spawn(async move {
-            let first = (niceness(), FIRST_OF.get().is_some());
+            let first = (niceness(), NORMAL_NICENESS.get().is_some());
             let long = tokio::task::spawn_blocking(move || {
-                step_back();
+                restore_normal_priority();
                 niceness()
             });
             tell.send((first, long.await.unwrap())).unwrap();
@@ -136,7 +136,7 @@ mod tests {
         let me = Arc::clone(&runtime);
         runtime.spawn(async move {
             let name = std::thread::current().name().map(str::to_owned);
-            me.end();
+            me.shutdown();
             tell.send(name).unwrap();
         });
         assert_eq!(told.recv().unwrap().as_deref(), Some("quorum"));

@@ -15,13 +15,13 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use super::bandwidth::Limited;
-use super::receive::{Ended, Receiver};
-use super::types::{Charge, LinkEvent};
-use super::{Port, Shared, send};
+use super::bandwidth::RateLimitedWriter;
+use super::receive::{ReceiveError, Receiver};
+use super::types::{InboxPermit, LinkEvent};
+use super::{LinkPort, LinksContext, send};
 use crate::limits::LINK_FIRST_PACKET_BYTES;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
-use crate::net::peering::{Conn, Who, ended};
+use crate::net::peering::{PeerAuthStatus, PeerConnection, describe_io_error};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
@@ -37,13 +37,13 @@ pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
 }
 
 /// Opens the port if `wanted` is true, and closes it otherwise.
-pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String> {
+pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), String> {
     let mut listener = shared.listeners.of(port).lock();
     if !wanted {
-        listener.open.drain(..).for_each(|task| task.abort());
+        listener.accept_tasks.drain(..).for_each(|task| task.abort());
         return Ok(());
     }
-    if !listener.open.is_empty() {
+    if !listener.accept_tasks.is_empty() {
         return Ok(());
     }
     // Closing a port releases its sockets, so they must be bound again each time it is reopened.
@@ -57,14 +57,14 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
         let me = Arc::clone(shared);
         let greet = move |stream, from| {
             let me = Arc::clone(&me);
-            async move { incoming(&me, port, stream, from).await }
+            async move { handle_connection(&me, port, stream, from).await }
         };
         match shared.acceptor.open(socket, greet) {
-            Ok(task) => listener.open.push(task),
+            Ok(task) => listener.accept_tasks.push(task),
             Err(e) => failures.push(format!("cannot listen on {at}: {e}")),
         }
     }
-    if listener.open.is_empty() {
+    if listener.accept_tasks.is_empty() {
         return Err(failures.join("; "));
     }
     failures.iter().for_each(|why| warn!("{why}"));
@@ -73,14 +73,14 @@ pub fn open(shared: &Arc<Shared>, port: Port, wanted: bool) -> Result<(), String
 
 /// Sets the addresses that the port uses the next time it is opened. An open port is left alone, because a
 /// change of the server line ends the role for which it was opened.
-pub fn move_to(shared: &Shared, port: Port, listen: Vec<PeerAddress>) {
+pub fn move_to(shared: &LinksContext, port: LinkPort, listen: Vec<PeerAddress>) {
     let mut listener = shared.listeners.of(port).lock();
     if listener.listen == listen {
         return;
     }
     listener.reserved.clear();
     listener.listen = listen;
-    if port == Port::Quorum {
+    if port == LinkPort::Quorum {
         match reserve(&listener.listen) {
             Ok(reserved) => listener.reserved = reserved,
             Err(why) => error!("{why}; the server will try again when it becomes the leader"),
@@ -90,93 +90,112 @@ pub fn move_to(shared: &Shared, port: Port, listen: Vec<PeerAddress>) {
 
 /// Performs the TLS and SASL handshakes and reads the first packet, all within one timeout. On success the
 /// connection becomes a link.
-async fn incoming(shared: &Arc<Shared>, port: Port, stream: TcpStream, from: SocketAddr) {
+async fn handle_connection(shared: &Arc<LinksContext>, port: LinkPort, stream: TcpStream, from: SocketAddr) {
     let _ = stream.set_nodelay(shared.config.leader_nodelay);
     let greeting = async {
         let mut conn = match shared.auth.encrypt_accepted(stream, from.ip()).await {
             Ok(conn) => conn,
-            Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
+            Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
         };
-        let who = match shared.auth.admit(&mut conn).await {
-            Ok(Who::Left) => return shared.acceptor.complaints.left(from, "the peer closed the connection"),
+        let who = match shared.auth.authenticate_peer(&mut conn).await {
+            Ok(PeerAuthStatus::Disconnected) => {
+                return shared.acceptor.log.handshake_abandoned(from, "the peer closed the connection");
+            }
             Ok(who) => who,
-            Err(refusal) => return shared.acceptor.complaints.refused(from, &refusal),
+            Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
         };
-        if let Some(first) = first(shared, port, &mut conn, &who, from).await {
+        if let Some(first) = read_first_packet(shared, port, &mut conn, &who, from).await {
             admit(shared, conn, &who, first, from);
         }
     };
-    if timeout(shared.config.greeting, greeting).await.is_err() {
-        let why = format!("the peer did not identify itself within {} ms", shared.config.greeting.as_millis());
-        shared.acceptor.complaints.closed(from, &why);
+    if timeout(shared.config.handshake_timeout, greeting).await.is_err() {
+        let why = format!(
+            "the peer did not identify itself within {} ms",
+            shared.config.handshake_timeout.as_millis()
+        );
+        shared.acceptor.log.closed(from, &why);
     }
 }
 
 /// Reads and validates a learner's first packet. On failure, logs the reason and returns `None`.
-async fn first(shared: &Shared, port: Port, conn: &mut Conn, who: &Who, from: SocketAddr) -> Option<Packet> {
+async fn read_first_packet(
+    shared: &LinksContext,
+    port: LinkPort,
+    conn: &mut PeerConnection,
+    who: &PeerAuthStatus,
+    from: SocketAddr,
+) -> Option<Packet> {
     let packet = loop {
-        match Packet::decode(&mut conn.inbox, LINK_FIRST_PACKET_BYTES) {
+        match Packet::decode(&mut conn.read_buffer, LINK_FIRST_PACKET_BYTES) {
             Ok(Some(packet)) => break packet,
             Ok(None) => {
-                if let Err(e) = conn.more().await {
-                    shared.acceptor.complaints.left(from, &ended(&e));
+                if let Err(e) = conn.read_more().await {
+                    shared.acceptor.log.handshake_abandoned(from, &describe_io_error(&e));
                     return None;
                 }
             }
             Err(bad) => {
-                shared.acceptor.complaints.garbage(from, &bad);
+                shared.acceptor.log.malformed(from, &bad);
                 return None;
             }
         }
     };
-    if port == Port::Observers && packet.kind == PacketKind::FollowerInfo {
-        shared.acceptor.complaints.closed(from, "a follower connected to the observerMasterPort; followers must connect to the leader");
+    if port == LinkPort::Observers && packet.kind == PacketKind::FollowerInfo {
+        shared.acceptor.log.closed(
+            from,
+            "a follower connected to the observerMasterPort; followers must connect to the leader",
+        );
         return None;
     }
-    match who_it_is(shared, &packet, who) {
+    match validate_first_packet(shared, &packet, who) {
         Ok(()) => Some(packet),
-        Err(Objection::Garbage(bad)) => {
-            shared.acceptor.complaints.garbage(from, &bad);
+        Err(FirstPacketError::Malformed(bad)) => {
+            shared.acceptor.log.malformed(from, &bad);
             None
         }
-        Err(Objection::Closed(why)) => {
-            shared.acceptor.complaints.closed(from, &why);
+        Err(FirstPacketError::InvalidId(why)) => {
+            shared.acceptor.log.closed(from, &why);
             None
         }
-        Err(Objection::Refused(refusal)) => {
-            shared.acceptor.complaints.refused(from, &refusal);
+        Err(FirstPacketError::Refused(refusal)) => {
+            shared.acceptor.log.refused(from, &refusal);
             None
         }
     }
 }
 
 /// The reason why a learner's first packet is rejected.
-enum Objection {
-    Garbage(BadPacket),
-    Closed(String),
-    Refused(crate::auth::sasl::Refusal),
+enum FirstPacketError {
+    Malformed(BadPacket),
+    InvalidId(String),
+    Refused(crate::auth::sasl::AuthRefusal),
 }
 
 /// Checks that `packet` is a valid first packet, and that the peer may use the server id in it.
-fn who_it_is(shared: &Shared, packet: &Packet, who: &Who) -> Result<(), Objection> {
+fn validate_first_packet(
+    shared: &LinksContext,
+    packet: &Packet,
+    who: &PeerAuthStatus,
+) -> Result<(), FirstPacketError> {
     if !matches!(packet.kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo) {
         let bad = BadPacket::Form("the first packet is neither FOLLOWERINFO nor OBSERVERINFO");
-        return Err(Objection::Garbage(bad));
+        return Err(FirstPacketError::Malformed(bad));
     }
     let Some(data) = &packet.data else { return Ok(()) };
-    let info = LearnerInfo::decode(data).map_err(Objection::Garbage)?;
+    let info = LearnerInfo::decode(data).map_err(FirstPacketError::Malformed)?;
     let Some(server) = info.server else { return Ok(()) };
     if server.0 < 0 {
-        return Err(Objection::Closed(format!("{server} is not a valid member id")));
+        return Err(FirstPacketError::InvalidId(format!("{server} is not a valid member id")));
     }
     if server == shared.config.me {
-        let why =
-            format!("the peer identifies itself as {server}, which is this server's id; two servers have \
-                 the same myid");
-        return Err(Objection::Closed(why));
+        let why = format!(
+            "the peer identifies itself as {server}, which is this server's id; two servers have \
+                 the same myid"
+        );
+        return Err(FirstPacketError::InvalidId(why));
     }
     let ensembles = shared.ensembles.read().clone();
-    shared.auth.speaks_for(who, server, &ensembles).map_err(Objection::Refused)?;
+    shared.auth.authorize_server_id(who, server, &ensembles).map_err(FirstPacketError::Refused)?;
     let id = u64::try_from(server.0).unwrap_or_default();
     if !ensembles.iter().any(|e| e.members.contains_key(&id)) {
         info!(%server, "a learner that is not in the configuration has connected; it has no vote");
@@ -185,17 +204,25 @@ fn who_it_is(shared: &Shared, packet: &Packet, who: &Who) -> Result<(), Objectio
 }
 
 /// Turns a validated connection into a link, and reports the link and its first packet to the core loop.
-fn admit(shared: &Arc<Shared>, conn: Conn, who: &Who, first: Packet, from: SocketAddr) {
-    let link = shared.number();
+fn admit(
+    shared: &Arc<LinksContext>,
+    conn: PeerConnection,
+    who: &PeerAuthStatus,
+    first: Packet,
+    from: SocketAddr,
+) {
+    let link = shared.allocate_link_id();
     let from_text = match who {
-        Who::Proven(name) => format!("{from} as {}", name.escape_debug()),
-        Who::Unasked | Who::Unproven | Who::Left => from.to_string(),
+        PeerAuthStatus::Authenticated(name) => format!("{from} as {}", name.escape_debug()),
+        PeerAuthStatus::NotConfigured | PeerAuthStatus::Unauthenticated | PeerAuthStatus::Disconnected => {
+            from.to_string()
+        }
     };
     let said = first.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok());
-    shared.enter(link, said.and_then(|info| info.server), true);
+    shared.register(link, said.and_then(|info| info.server), true);
     run_link(shared, link, conn, false, Some(from), || {
-        shared.tell(LinkEvent::Accepted { link, from: from_text });
-        shared.tell(LinkEvent::Packets { link, packets: vec![first], charge: Charge::default() });
+        shared.emit(LinkEvent::Accepted { link, from: from_text });
+        shared.emit(LinkEvent::Packets { link, packets: vec![first], permit: InboxPermit::default() });
     });
 }
 
@@ -207,9 +234,9 @@ fn admit(shared: &Arc<Shared>, conn: Conn, who: &Who, first: Packet, from: Socke
 /// `announce` is called when the link is ready to send, but before anything is read from it. The receiver of
 /// the announcement can therefore send packets and hang up immediately.
 pub fn run_link(
-    shared: &Arc<Shared>,
+    shared: &Arc<LinksContext>,
     link: super::LinkId,
-    conn: Conn,
+    conn: PeerConnection,
     learns: bool,
     stranger: Option<SocketAddr>,
     announce: impl FnOnce(),
@@ -217,7 +244,7 @@ pub fn run_link(
     let found = shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
     // The link was hung up while it was connecting, so just drop the connection.
     let Some((outbox, member)) = found else { return };
-    let (reading, writing): (super::receive::Half, send::Half) = match conn.stream {
+    let (reading, writing): (super::receive::LinkReadHalf, send::LinkWriteHalf) = match conn.stream {
         PeerStream::Plain(stream) => {
             let (reading, writing) = stream.into_split();
             (Box::new(reading), Box::new(writing))
@@ -230,7 +257,7 @@ pub fn run_link(
     // The bandwidth limit applies only to data that this member sends to a learner in the other site.
     let crosses = !learns && member.is_some_and(|member| shared.config.other_site.contains(&member));
     outbox.connected(match shared.bandwidth.clone().filter(|_| crosses) {
-        Some(bandwidth) => Box::new(Limited::new(writing, bandwidth)),
+        Some(bandwidth) => Box::new(RateLimitedWriter::new(writing, bandwidth)),
         None => writing,
     });
     announce();
@@ -242,20 +269,20 @@ pub fn run_link(
         crosses && shared.bandwidth.is_some(),
         Arc::clone(&is_native),
     ));
-    shared.belongs(link, sending);
+    shared.attach_task(link, sending);
     let me = Arc::clone(shared);
-    let inbox = conn.inbox;
+    let inbox = conn.read_buffer;
     let receiving = shared.acceptor.spawn(async move {
         let why = match Receiver::new(reading, inbox, learns, is_native).run(&me, link).await {
-            Ended::Other(why) => why,
-            Ended::Bad(bad) => {
+            ReceiveError::Other(why) => why,
+            ReceiveError::Malformed(bad) => {
                 if let Some(from) = stranger {
-                    me.acceptor.complaints.garbage(from, &bad);
+                    me.acceptor.log.malformed(from, &bad);
                 }
                 bad.to_string()
             }
         };
-        me.over(link, why);
+        me.close_link(link, why);
     });
-    shared.belongs(link, receiving);
+    shared.attach_task(link, receiving);
 }

@@ -25,56 +25,56 @@ const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
 
 /// A rate limit shared by several links.
 pub struct Bandwidth {
-    bytes_a_second: u64,
+    bytes_per_second: u64,
     /// The time at which all bytes written so far would have been sent at the configured rate.
     free_at: Mutex<Instant>,
 }
 
 impl Bandwidth {
     pub fn new(bytes_a_second: u64) -> Bandwidth {
-        Bandwidth { bytes_a_second, free_at: Mutex::new(Instant::now()) }
+        Bandwidth { bytes_per_second: bytes_a_second, free_at: Mutex::new(Instant::now()) }
     }
 
     fn burst_bytes(&self) -> usize {
-        usize::try_from(self.bytes_a_second * BANDWIDTH_BURST_MS / 1000).unwrap_or(usize::MAX).max(1)
+        usize::try_from(self.bytes_per_second * BANDWIDTH_BURST_MS / 1000).unwrap_or(usize::MAX).max(1)
     }
 
     /// Accounts for bytes that have been written. Returns the time until which the writer must pause, if it
     /// must.
     fn charge(&self, bytes: usize) -> Option<Instant> {
         let (now, mut free_at) = (Instant::now(), self.free_at.lock());
-        *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_a_second as f64);
+        *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
         (*free_at > now + BURST).then(|| *free_at - BURST)
     }
 }
 
 /// A writer whose throughput is limited by a [`Bandwidth`].
-pub struct Limited<W> {
+pub struct RateLimitedWriter<W> {
     writer: W,
     bandwidth: Arc<Bandwidth>,
     /// Created once and then reset. A timer can only be created inside the runtime, but threads outside it
     /// write as well.
     timer: Pin<Box<Sleep>>,
-    waits: bool,
+    is_paused: bool,
 }
 
-impl<W> Limited<W> {
-    pub fn new(writer: W, bandwidth: Arc<Bandwidth>) -> Limited<W> {
-        Limited { writer, bandwidth, timer: Box::pin(sleep(Duration::ZERO)), waits: false }
+impl<W> RateLimitedWriter<W> {
+    pub fn new(writer: W, bandwidth: Arc<Bandwidth>) -> RateLimitedWriter<W> {
+        RateLimitedWriter { writer, bandwidth, timer: Box::pin(sleep(Duration::ZERO)), is_paused: false }
     }
 }
 
-impl<W: AsyncWrite + Unpin> AsyncWrite for Limited<W> {
+impl<W: AsyncWrite + Unpin> AsyncWrite for RateLimitedWriter<W> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.waits {
+        if self.is_paused {
             ready!(self.timer.as_mut().poll(cx));
-            self.waits = false;
+            self.is_paused = false;
         }
         let burst = &bytes[..bytes.len().min(self.bandwidth.burst_bytes())];
         let written = ready!(Pin::new(&mut self.writer).poll_write(cx, burst))?;
         if let Some(until) = self.bandwidth.charge(written) {
             self.timer.as_mut().reset(until);
-            self.waits = true;
+            self.is_paused = true;
         }
         Poll::Ready(Ok(written))
     }
@@ -97,7 +97,7 @@ mod tests {
     async fn two_links_share_the_rate_and_lose_nothing() {
         let (begun, bandwidth) = (Instant::now(), Arc::new(Bandwidth::new(1_000_000)));
         let bytes: Vec<u8> = (0..=250).cycle().take(150_000).collect();
-        let [mut a, mut b] = [(); 2].map(|()| Limited::new(Vec::new(), Arc::clone(&bandwidth)));
+        let [mut a, mut b] = [(); 2].map(|()| RateLimitedWriter::new(Vec::new(), Arc::clone(&bandwidth)));
         tokio::try_join!(a.write_all(&bytes), b.write_all(&bytes)).unwrap();
         assert!(a.writer == bytes && b.writer == bytes);
         assert!(begun.elapsed() >= Duration::from_millis(300) - 3 * BURST);

@@ -25,16 +25,16 @@ pub struct LinksConfig {
     pub observers: Option<u16>,
     /// `quorumListenOnAllIPs`: listen on all addresses of this machine, regardless of the hosts in the server
     /// line.
-    pub everywhere: bool,
+    pub listen_on_all_ips: bool,
     /// The IP versions to listen on.
     pub stack: IpStack,
     /// The time limit for all attempts to connect to a leader: `connectToLearnerMasterLimit` ticks, or
     /// `initLimit` ticks if that is not set.
-    pub connect: Duration,
+    pub connect_timeout: Duration,
     /// `leaderConnectDelayDuringRetryMs`: the delay between attempts to connect.
-    pub retry: Duration,
+    pub retry_delay: Duration,
     /// The time limit for a connecting learner to authenticate and identify itself: `initLimit` ticks.
-    pub greeting: Duration,
+    pub handshake_timeout: Duration,
     /// The maximum payload of a packet in bytes. It must be large enough for any transaction that a client
     /// can request.
     pub largest_packet: usize,
@@ -82,11 +82,11 @@ impl LinksConfig {
             me,
             listen,
             observers: quorum.observer_master_port,
-            everywhere,
+            listen_on_all_ips: everywhere,
             stack,
-            connect: ticks(limit),
-            retry: Duration::from_millis(u64::from(quorum.leader_connect_delay_ms)),
-            greeting: ticks(quorum.init_limit),
+            connect_timeout: ticks(limit),
+            retry_delay: Duration::from_millis(u64::from(quorum.leader_connect_delay_ms)),
+            handshake_timeout: ticks(quorum.init_limit),
             largest_packet: settings
                 .limits
                 .jute_maxbuffer
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_client_may_ask_for_fits_a_packet() {
+    fn the_largest_client_request_fits_in_a_packet() {
         let mut settings = Settings::default();
         settings.limits.jute_maxbuffer = 200 << 20;
         assert!(LinksConfig::of(&settings, ServerId(1)).largest_packet > 201 << 20);

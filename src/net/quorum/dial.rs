@@ -15,9 +15,9 @@ use tracing::{debug, warn};
 
 use super::accept::run_link;
 use super::types::LinkEvent;
-use super::{Port, Shared};
-use crate::auth::sasl::Refusal;
-use crate::net::peering::Conn;
+use super::{LinkPort, LinksContext};
+use crate::auth::sasl::AuthRefusal;
+use crate::net::peering::PeerConnection;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
 use crate::types::{LinkId, ServerId};
@@ -25,33 +25,33 @@ use crate::zab::dialling::leader_pauses;
 
 /// Registers a link and starts a task that connects it. The task reports [`LinkEvent::Up`] or
 /// [`LinkEvent::Down`].
-pub fn begin(shared: &Arc<Shared>, link: LinkId, to: ServerId, port: Port) {
-    shared.enter(link, Some(to), false);
+pub fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port: LinkPort) {
+    shared.register(link, Some(to), false);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {
-        let outcome = match tries(&me, link, to, port).await {
+        let outcome = match connect_with_retries(&me, link, to, port).await {
             Ok(connected) => log_in(&me, connected).await,
             Err(why) => Err(why),
         };
         match outcome {
-            Ok(conn) => run_link(&me, link, conn, true, None, || me.tell(LinkEvent::Up { link })),
+            Ok(conn) => run_link(&me, link, conn, true, None, || me.emit(LinkEvent::Up { link })),
             Err(why) => {
                 warn!(%to, ?port, "cannot connect to this member to synchronize with it: {why}");
-                me.over(link, why);
+                me.close_link(link, why);
             }
         }
     });
-    shared.belongs(link, task);
+    shared.attach_task(link, task);
 }
 
 /// A connection that is ready for SASL authentication, with the peer's configured host name and its address.
 struct Connected {
-    conn: Conn,
+    conn: PeerConnection,
     host: String,
     at: SocketAddr,
 }
 
-async fn log_in(shared: &Shared, connected: Connected) -> Result<Conn, String> {
+async fn log_in(shared: &LinksContext, connected: Connected) -> Result<PeerConnection, String> {
     let Connected { mut conn, host, at } = connected;
     match shared.auth.log_in(&mut conn, &host).await {
         Ok(()) => Ok(conn),
@@ -59,20 +59,25 @@ async fn log_in(shared: &Shared, connected: Connected) -> Result<Conn, String> {
     }
 }
 
-fn refused(at: SocketAddr, refusal: &Refusal) -> String {
+fn refused(at: SocketAddr, refusal: &AuthRefusal) -> String {
     let detail = refusal.detail.escape_debug();
-    format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.cure())
+    format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.remedy())
 }
 
 /// Opens a TCP connection and performs the TLS handshake, retrying until the connect timeout expires or no
 /// retries are left.
-async fn tries(shared: &Shared, link: LinkId, to: ServerId, port: Port) -> Result<Connected, String> {
+async fn connect_with_retries(
+    shared: &LinksContext,
+    link: LinkId,
+    to: ServerId,
+    port: LinkPort,
+) -> Result<Connected, String> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
         return Err(format!("{to} is not in any known configuration"));
     }
-    let deadline = Instant::now() + shared.config.connect;
-    let pauses = leader_pauses(shared.config.retry);
+    let deadline = Instant::now() + shared.config.connect_timeout;
+    let pauses = leader_pauses(shared.config.retry_delay);
     let history = Arc::clone(shared.histories.lock().entry((to, port)).or_default());
     let mut handshake_pauses = pauses.iter();
     loop {
@@ -100,14 +105,14 @@ async fn tries(shared: &Shared, link: LinkId, to: ServerId, port: Port) -> Resul
 }
 
 /// Returns the addresses of a member's port from all known configurations, without duplicates.
-fn addresses(shared: &Shared, of: ServerId, port: Port) -> Vec<ElectionAddress> {
+fn addresses(shared: &LinksContext, of: ServerId, port: LinkPort) -> Vec<ElectionAddress> {
     let Ok(id) = u64::try_from(of.0) else { return Vec::new() };
     let ensembles = shared.ensembles.read();
     let mut found: Vec<ElectionAddress> = Vec::new();
     for address in ensembles.iter().filter_map(|e| e.members.get(&id)).flat_map(|m| &m.addresses) {
         let port = match port {
-            Port::Quorum => Some(address.quorum_port),
-            Port::Observers => shared.config.observers,
+            LinkPort::Quorum => Some(address.quorum_port),
+            LinkPort::Observers => shared.config.observers,
         };
         let Some(port) = port else { continue };
         let address = ElectionAddress { host: address.host.clone(), port };

@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn zookeeper_is_sent_none() {
+    fn zookeeper_peers_get_no_keep_alives() {
         assert!(!is_understood(&Packet::bare(PacketKind::Ping, Zxid::new(1 << 30, 0)), true));
         assert!(!is_understood(&Packet::bare(PacketKind::Ping, Zxid(7)), false));
     }

@@ -53,21 +53,21 @@ use tracing::warn;
 use super::peering::history::AddressHistory;
 use super::peering::listen::{PeerAddress, Reserved};
 use super::peering::{PeerAcceptor, PeerAuth};
-use crate::config::quorum::{Ensemble, Member};
-use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_ON_THE_SPOT};
+use crate::config::quorum::{ConfiguredMember, Ensemble};
+use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_SENT_INLINE};
 use crate::metrics::Metrics;
 use crate::types::{LinkId, ServerId};
 
 use bandwidth::Bandwidth;
 pub use config::LinksConfig;
-use outbox::{Meter, Outbox};
-pub use types::{Charge, Chunks, LinkEvent, LinkEvents, LinkOut, Staging, Store};
+use outbox::{LinkOutbox, QueueMeter};
+pub use types::{Chunks, InboxPermit, LinkEvent, LinkEvents, LinkOut, Staging, StagingProvider};
 
 /// A link that is established or still connecting.
-struct Link {
+struct LinkEntry {
     /// The peer's id, if known.
     member: Option<ServerId>,
-    outbox: Arc<Outbox>,
+    outbox: Arc<LinkOutbox>,
     /// The tasks to abort when the link ends.
     tasks: Vec<AbortHandle>,
     /// The address that was dialled and its history, kept until the first packet arrives. It is set only if
@@ -77,7 +77,7 @@ struct Link {
 
 /// One of the two ports on which a member accepts links.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Port {
+pub enum LinkPort {
     /// The quorum port, on which the leader accepts all learners.
     Quorum,
     /// The port on which a follower accepts observers (`observerMasterPort`).
@@ -86,57 +86,57 @@ pub enum Port {
 
 /// The listening state of one port.
 #[derive(Default)]
-struct Listener {
+struct PortListener {
     /// The addresses to bind.
     listen: Vec<PeerAddress>,
     /// Sockets that are bound but not listening yet.
     reserved: Vec<Reserved>,
     /// The accept tasks. This is empty while the port is closed.
-    open: Vec<AbortHandle>,
+    accept_tasks: Vec<AbortHandle>,
 }
 
 /// The listening state of both ports.
 struct Listeners {
-    quorum: Mutex<Listener>,
-    observers: Mutex<Listener>,
+    quorum: Mutex<PortListener>,
+    observers: Mutex<PortListener>,
 }
 
 impl Listeners {
-    fn of(&self, port: Port) -> &Mutex<Listener> {
+    fn of(&self, port: LinkPort) -> &Mutex<PortListener> {
         match port {
-            Port::Quorum => &self.quorum,
-            Port::Observers => &self.observers,
+            LinkPort::Quorum => &self.quorum,
+            LinkPort::Observers => &self.observers,
         }
     }
 }
 
 /// The state shared by the tasks of all links.
-struct Shared {
+struct LinksContext {
     config: LinksConfig,
     auth: Arc<PeerAuth>,
-    store: Arc<dyn Store>,
+    store: Arc<dyn StagingProvider>,
     events: LinkEvents,
     ensembles: RwLock<Vec<Arc<Ensemble>>>,
-    links: Mutex<BTreeMap<LinkId, Link>>,
-    histories: Mutex<BTreeMap<(ServerId, Port), Arc<AddressHistory>>>,
+    links: Mutex<BTreeMap<LinkId, LinkEntry>>,
+    histories: Mutex<BTreeMap<(ServerId, LinkPort), Arc<AddressHistory>>>,
     listeners: Listeners,
     /// The id for the next accepted link.
-    accepted: AtomicU64,
+    next_accepted_id: AtomicU64,
     /// The bandwidth limit shared by all links to learners in the other site.
     bandwidth: Option<Arc<Bandwidth>>,
     /// The link whose reading is paused, if any.
-    held: watch::Sender<Option<LinkId>>,
+    paused: watch::Sender<Option<LinkId>>,
     acceptor: Arc<PeerAcceptor>,
     metrics: Arc<Metrics>,
 }
 
-impl Shared {
-    fn tell(&self, event: LinkEvent) {
+impl LinksContext {
+    fn emit(&self, event: LinkEvent) {
         (self.events)(event);
     }
 
     /// Reports an event of a link, unless the link has ended or this member has hung it up.
-    fn tell_of(&self, link: LinkId, event: LinkEvent) {
+    fn emit_if_open(&self, link: LinkId, event: LinkEvent) {
         let mut links = self.links.lock();
         let Some(found) = links.get_mut(&link).filter(|l| !l.outbox.was_hung_up()) else { return };
         if let Some((_, history)) = found.unanswered.take() {
@@ -144,26 +144,26 @@ impl Shared {
         }
         // Release the lock first, because the callback may run the core loop, which sends on links.
         drop(links);
-        self.tell(event);
+        self.emit(event);
     }
 
     /// Allocates the id of an accepted link. These ids are even and start at 2.
-    fn number(&self) -> LinkId {
-        LinkId(self.accepted.fetch_add(2, Ordering::Relaxed))
+    fn allocate_link_id(&self) -> LinkId {
+        LinkId(self.next_accepted_id.fetch_add(2, Ordering::Relaxed))
     }
 
     /// Registers a new link. `learns` says that the peer is a learner, in which case the link's outbox
     /// records queue metrics.
-    fn enter(&self, link: LinkId, member: Option<ServerId>, learns: bool) {
+    fn register(&self, link: LinkId, member: Option<ServerId>, learns: bool) {
         let learner = member.filter(|_| learns);
-        let meter = learner.map(|learner| Meter::new(Arc::clone(&self.metrics), learner));
-        let outbox = Arc::new(Outbox::measured(meter));
-        self.links.lock().insert(link, Link { member, outbox, tasks: Vec::new(), unanswered: None });
+        let meter = learner.map(|learner| QueueMeter::new(Arc::clone(&self.metrics), learner));
+        let outbox = Arc::new(LinkOutbox::measured(meter));
+        self.links.lock().insert(link, LinkEntry { member, outbox, tasks: Vec::new(), unanswered: None });
     }
 
     /// Attaches a task to a link, so that it is aborted when the link ends. If the link has already ended,
     /// the task is aborted now.
-    fn belongs(&self, link: LinkId, task: AbortHandle) {
+    fn attach_task(&self, link: LinkId, task: AbortHandle) {
         match self.links.lock().get_mut(&link) {
             Some(found) => found.tasks.push(task),
             None => task.abort(),
@@ -172,7 +172,7 @@ impl Shared {
 
     /// Removes a link and aborts its tasks. Reports [`LinkEvent::Down`] unless this member hung up the link.
     /// Does nothing if the link has already ended.
-    fn over(&self, link: LinkId, why: String) {
+    fn close_link(&self, link: LinkId, why: String) {
         let Some(ended) = self.links.lock().remove(&link) else { return };
         let told = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
@@ -183,15 +183,15 @@ impl Shared {
             );
         }
         if told {
-            self.acceptor.complaints.ended(ended.member, &why);
-            self.tell(LinkEvent::Down { link, why });
+            self.acceptor.log.ended(ended.member, &why);
+            self.emit(LinkEvent::Down { link, why });
         }
     }
 }
 
 /// All links of a member. Dropping this closes them.
 pub struct Links {
-    shared: Arc<Shared>,
+    shared: Arc<LinksContext>,
 }
 
 impl std::fmt::Debug for Links {
@@ -210,22 +210,22 @@ impl Links {
     pub fn start(
         config: LinksConfig,
         auth: Arc<PeerAuth>,
-        store: Arc<dyn Store>,
+        store: Arc<dyn StagingProvider>,
         events: LinkEvents,
         metrics: Arc<Metrics>,
     ) -> Result<Links, String> {
         let listeners = Listeners {
-            observers: Mutex::new(Listener {
+            observers: Mutex::new(PortListener {
                 listen: config.observers_at(&config.listen),
-                ..Listener::default()
+                ..PortListener::default()
             }),
-            quorum: Mutex::new(Listener {
+            quorum: Mutex::new(PortListener {
                 reserved: accept::reserve(&config.listen)?,
                 listen: config.listen.clone(),
-                open: Vec::new(),
+                accept_tasks: Vec::new(),
             }),
         };
-        let shared = Shared {
+        let shared = LinksContext {
             bandwidth: config.site_bandwidth.map(|rate| Arc::new(Bandwidth::new(rate))),
             config,
             auth,
@@ -235,8 +235,8 @@ impl Links {
             links: Mutex::default(),
             histories: Mutex::default(),
             listeners,
-            accepted: AtomicU64::new(2),
-            held: watch::Sender::new(None),
+            next_accepted_id: AtomicU64::new(2),
+            paused: watch::Sender::new(None),
             acceptor: Arc::new(PeerAcceptor::new("quorum", LINK_THREADS)?),
             metrics,
         };
@@ -254,7 +254,7 @@ impl Links {
     ///
     /// Fails if the port cannot listen on any of its addresses. The member cannot lead in that case.
     pub fn lead(&self, leads: bool) -> Result<(), String> {
-        accept::open(&self.shared, Port::Quorum, leads)
+        accept::open(&self.shared, LinkPort::Quorum, leads)
     }
 
     /// Opens the observer port if `serves` is true, and closes it otherwise. Established links are not
@@ -266,21 +266,21 @@ impl Links {
     /// member.
     pub fn serve_observers(&self, serves: bool) -> Result<(), String> {
         let serves = serves && self.shared.config.observers.is_some();
-        accept::open(&self.shared, Port::Observers, serves)
+        accept::open(&self.shared, LinkPort::Observers, serves)
     }
 
     /// Applies a change of this member's server line. Each port uses its new addresses the next time it is
     /// opened.
-    pub fn move_to(&self, own: &Member) {
+    pub fn move_to(&self, own: &ConfiguredMember) {
         let config = &self.shared.config;
-        let quorum = PeerAddress::of(own, config.everywhere, config.stack, |a| a.quorum_port);
-        accept::move_to(&self.shared, Port::Observers, config.observers_at(&quorum));
-        accept::move_to(&self.shared, Port::Quorum, quorum);
+        let quorum = PeerAddress::of(own, config.listen_on_all_ips, config.stack, |a| a.quorum_port);
+        accept::move_to(&self.shared, LinkPort::Observers, config.observers_at(&quorum));
+        accept::move_to(&self.shared, LinkPort::Quorum, quorum);
     }
 
     /// Starts connecting to a port of another member. The result is reported as [`LinkEvent::Up`] or
     /// [`LinkEvent::Down`].
-    pub fn dial(&self, link: LinkId, to: ServerId, port: Port) {
+    pub fn dial(&self, link: LinkId, to: ServerId, port: LinkPort) {
         dial::begin(&self.shared, link, to, port);
     }
 
@@ -292,18 +292,18 @@ impl Links {
         };
         let Some((outbox, links)) = found else { return };
         match outbox.push(out) {
-            Err(why) => self.shared.over(link, why),
+            Err(why) => self.shared.close_link(link, why),
             // With many links, the caller would spend too long making one write after another, so their tasks
             // do the writing.
-            Ok(()) if links <= LINKS_ON_THE_SPOT && send::on_the_spot(&outbox) => {}
+            Ok(()) if links <= LINKS_SENT_INLINE && send::try_send_directly(&outbox) => {}
             Ok(()) => outbox.notify(),
         }
     }
 
     /// Pauses reading from `link`, and resumes the link that was paused before, if any. At most one link is
     /// paused at a time. A learner pauses its link while it installs a snapshot.
-    pub fn hold(&self, link: Option<LinkId>) {
-        self.shared.held.send_if_modified(|held| std::mem::replace(held, link) != link);
+    pub fn pause_reading(&self, link: Option<LinkId>) {
+        self.shared.paused.send_if_modified(|held| std::mem::replace(held, link) != link);
     }
 
     /// Closes a link after its queued data has been sent, or after [`LINK_HANGUP_MS`] milliseconds if the
@@ -311,15 +311,15 @@ impl Links {
     pub fn hangup(&self, link: LinkId, why: &str) {
         let found = self.shared.links.lock().get(&link).map(|l| (Arc::clone(&l.outbox), l.member));
         let Some((outbox, member)) = found else { return };
-        self.shared.acceptor.complaints.hung_up(member, why);
+        self.shared.acceptor.log.hung_up(member, why);
         if !outbox.hang_up() {
             // The link is still connecting, so there is no point in waiting for its queue to drain.
-            return self.shared.over(link, why.to_owned());
+            return self.shared.close_link(link, why.to_owned());
         }
         let shared = Arc::clone(&self.shared);
         self.shared.acceptor.spawn(async move {
             sleep(Duration::from_millis(LINK_HANGUP_MS)).await;
-            shared.over(link, "the peer did not read the remaining data in time".to_owned());
+            shared.close_link(link, "the peer did not read the remaining data in time".to_owned());
         });
     }
 
@@ -336,6 +336,6 @@ impl Links {
 
 impl Drop for Links {
     fn drop(&mut self) {
-        self.shared.acceptor.end();
+        self.shared.acceptor.shutdown();
     }
 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::send::{Half, IdleSender};
+use super::send::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
 use crate::limits::{LINK_MARK_EVERY, LINK_OUTBOX_BYTES};
 use crate::metrics::Metrics;
@@ -22,62 +22,62 @@ use crate::types::ServerId;
 
 /// The packets and streams that are waiting to be sent on one link.
 #[derive(Default)]
-pub struct Outbox {
+pub struct LinkOutbox {
     pub idle_sender: IdleSender,
-    state: Mutex<State>,
+    state: Mutex<OutboxState>,
     filled: Notify,
-    meter: Option<Meter>,
+    meter: Option<QueueMeter>,
 }
 
 /// Records the length of the queue to one learner and the time that packets spend in it.
-pub struct Meter {
+pub struct QueueMeter {
     metrics: Arc<Metrics>,
     /// The learner's id, used as the metrics key.
     learner: String,
 }
 
-impl Meter {
+impl QueueMeter {
     /// Creates a meter for the queue to `learner`.
-    pub fn new(metrics: Arc<Metrics>, learner: ServerId) -> Meter {
-        Meter { metrics, learner: learner.0.to_string() }
+    pub fn new(metrics: Arc<Metrics>, learner: ServerId) -> QueueMeter {
+        QueueMeter { metrics, learner: learner.0.to_string() }
     }
 }
 
 /// The queued item whose waiting time is being measured. Only one in [`LINK_MARK_EVERY`] items is timed, to
 /// avoid reading the clock for each.
-struct Mark {
+struct WaitSample {
     since: Instant,
     /// The number of items ahead of it in the queue.
     ahead: usize,
 }
 
 #[derive(Default)]
-struct State {
+struct OutboxState {
     waiting: VecDeque<LinkOut>,
     /// The total size of the queued packets. Streams are not counted.
     bytes: usize,
     connected: bool,
     hung_up: bool,
     /// The number of items pushed since the last sample was started.
-    unmarked: u32,
-    mark: Option<Mark>,
+    pushes_since_sample: u32,
+    sample: Option<WaitSample>,
 }
 
-impl State {
+impl OutboxState {
     /// Records that `taken` items were removed from the queue. If the sampled item was one of them, returns
     /// how long it waited.
-    fn left(&mut self, taken: usize) -> Option<Duration> {
-        let mark = self.mark.as_mut()?;
+    fn record_dequeued(&mut self, taken: usize) -> Option<Duration> {
+        let mark = self.sample.as_mut()?;
         if mark.ahead >= taken {
             mark.ahead -= taken;
             return None;
         }
-        self.mark.take().map(|mark| mark.since.elapsed())
+        self.sample.take().map(|mark| mark.since.elapsed())
     }
 }
 
 /// The next unit of work for the sending task.
-pub enum Taken {
+pub enum OutboxBatch {
     /// Consecutive encoded packets.
     Bytes(Vec<Bytes>),
     Stream(Box<dyn Chunks>),
@@ -85,11 +85,11 @@ pub enum Taken {
     End,
 }
 
-impl Outbox {
+impl LinkOutbox {
     /// Creates an outbox that reports to `meter`, if there is one. The first item pushed is sampled.
-    pub fn measured(meter: Option<Meter>) -> Outbox {
-        let state = State { unmarked: LINK_MARK_EVERY, ..State::default() };
-        Outbox { meter, state: Mutex::new(state), ..Outbox::default() }
+    pub fn measured(meter: Option<QueueMeter>) -> LinkOutbox {
+        let state = OutboxState { pushes_since_sample: LINK_MARK_EVERY, ..OutboxState::default() };
+        LinkOutbox { meter, state: Mutex::new(state), ..LinkOutbox::default() }
     }
 
     /// Appends an item, or discards it if the link has been hung up. The caller must then either call
@@ -107,13 +107,15 @@ impl Outbox {
             state.bytes += bytes.len();
             if state.bytes > LINK_OUTBOX_BYTES {
                 let mib = LINK_OUTBOX_BYTES >> 20;
-                return Err(format!("the peer is not keeping up: more than {mib} MiB are waiting to be sent to it"));
+                return Err(format!(
+                    "the peer is not keeping up: more than {mib} MiB are waiting to be sent to it"
+                ));
             }
         }
-        state.unmarked += 1;
-        if self.meter.is_some() && state.unmarked >= LINK_MARK_EVERY && state.mark.is_none() {
-            state.mark = Some(Mark { since: Instant::now(), ahead: state.waiting.len() });
-            state.unmarked = 0;
+        state.pushes_since_sample += 1;
+        if self.meter.is_some() && state.pushes_since_sample >= LINK_MARK_EVERY && state.sample.is_none() {
+            state.sample = Some(WaitSample { since: Instant::now(), ahead: state.waiting.len() });
+            state.pushes_since_sample = 0;
         }
         state.waiting.push_back(out);
         Ok(())
@@ -130,7 +132,7 @@ impl Outbox {
     }
 
     /// Supplies the write half of the established connection, so that queued items can be sent.
-    pub fn connected(&self, half: Half) {
+    pub fn connected(&self, half: LinkWriteHalf) {
         self.idle_sender.open(half);
         self.state.lock().connected = true;
     }
@@ -152,25 +154,25 @@ impl Outbox {
 
     /// Takes the whole queue for a direct write. Returns `None` if the queue is empty, holds a stream or more
     /// than `most` bytes, or if the link has been hung up.
-    pub fn take_little(&self, most: usize) -> Option<Vec<Bytes>> {
+    pub fn take_if_small(&self, most: usize) -> Option<Vec<Bytes>> {
         let mut state = self.state.lock();
         let packets = state.waiting.iter().all(|out| matches!(out, LinkOut::Bytes(_)));
         if state.bytes > most || state.hung_up || !packets {
             return None;
         }
         match self.take_from(&mut state, usize::MAX) {
-            Some(Taken::Bytes(packets)) => Some(packets),
+            Some(OutboxBatch::Bytes(packets)) => Some(packets),
             _ => None,
         }
     }
 
     /// Takes either the next stream or a batch of packets. A batch ends before the next stream, or as soon as
     /// it reaches `most` bytes. Returns `None` if the queue is empty and the link has not been hung up.
-    pub fn take_now(&self, most: usize) -> Option<Taken> {
+    pub fn take_batch(&self, most: usize) -> Option<OutboxBatch> {
         self.take_from(&mut self.state.lock(), most)
     }
 
-    fn take_from(&self, state: &mut State, most: usize) -> Option<Taken> {
+    fn take_from(&self, state: &mut OutboxState, most: usize) -> Option<OutboxBatch> {
         let (mut packets, mut sum) = (Vec::new(), 0usize);
         while sum < most {
             match state.waiting.pop_front() {
@@ -180,8 +182,8 @@ impl Outbox {
                 }
                 Some(LinkOut::Stream(stream)) if packets.is_empty() => {
                     // Advance the sample, but discard the result: the metric covers only packets.
-                    let _ = state.left(1);
-                    return Some(Taken::Stream(stream));
+                    let _ = state.record_dequeued(1);
+                    return Some(OutboxBatch::Stream(stream));
                 }
                 Some(stream) => {
                     state.waiting.push_front(stream);
@@ -195,14 +197,14 @@ impl Outbox {
             let metrics = &meter.metrics;
             let waiting = i64::try_from(state.waiting.len()).unwrap_or(i64::MAX);
             metrics.learner_handler_qp_size.record(&meter.learner, waiting);
-            if let Some(waited) = state.left(packets.len()) {
+            if let Some(waited) = state.record_dequeued(packets.len()) {
                 let millis = i64::try_from(waited.as_millis()).unwrap_or(i64::MAX);
                 metrics.learner_handler_qp_time_ms.record(&meter.learner, millis);
             }
         }
         match packets.is_empty() {
-            false => Some(Taken::Bytes(packets)),
-            true => state.hung_up.then_some(Taken::End),
+            false => Some(OutboxBatch::Bytes(packets)),
+            true => state.hung_up.then_some(OutboxBatch::End),
         }
     }
 }
@@ -219,20 +221,20 @@ mod tests {
         }
     }
 
-    fn shown(taken: Option<Taken>) -> String {
+    fn shown(taken: Option<OutboxBatch>) -> String {
         match taken {
-            Some(Taken::Bytes(list)) => {
+            Some(OutboxBatch::Bytes(list)) => {
                 list.iter().map(|b| String::from_utf8_lossy(b).into_owned()).collect()
             }
-            Some(Taken::Stream(_)) => "stream".to_owned(),
-            Some(Taken::End) => "end".to_owned(),
+            Some(OutboxBatch::Stream(_)) => "stream".to_owned(),
+            Some(OutboxBatch::End) => "end".to_owned(),
             None => "nothing".to_owned(),
         }
     }
 
     #[test]
     fn packets_and_streams_leave_in_order() {
-        let outbox = Outbox::default();
+        let outbox = LinkOutbox::default();
         outbox.connected(Box::new(tokio::io::sink()));
         for out in ["a", "b", "-", "c", "d"] {
             let out = match out {
@@ -243,36 +245,36 @@ mod tests {
         }
         assert!(outbox.hang_up());
         outbox.push(LinkOut::Bytes(Bytes::from_static(b"late"))).unwrap();
-        let order: Vec<String> = (0..5).map(|_| shown(outbox.take_now(1))).collect();
+        let order: Vec<String> = (0..5).map(|_| shown(outbox.take_batch(1))).collect();
         assert_eq!(order, ["a", "b", "stream", "c", "d"]);
-        assert_eq!(shown(outbox.take_now(1)), "end");
+        assert_eq!(shown(outbox.take_batch(1)), "end");
     }
 
     #[test]
-    fn little_is_taken_whole_and_much_or_a_stream_not_at_all() {
-        let outbox = Outbox::default();
+    fn take_if_small_takes_only_a_small_queue_of_packets() {
+        let outbox = LinkOutbox::default();
         let put =
             |text: &'static str| outbox.push(LinkOut::Bytes(Bytes::from_static(text.as_bytes()))).unwrap();
-        assert!(outbox.take_little(4).is_none());
+        assert!(outbox.take_if_small(4).is_none());
         put("ab");
         put("cd");
-        assert_eq!(outbox.take_little(4).unwrap().concat(), b"abcd");
+        assert_eq!(outbox.take_if_small(4).unwrap().concat(), b"abcd");
         put("abcde");
-        assert!(outbox.take_little(4).is_none());
-        assert_eq!(shown(outbox.take_now(9)), "abcde");
+        assert!(outbox.take_if_small(4).is_none());
+        assert_eq!(shown(outbox.take_batch(9)), "abcde");
         outbox.push(LinkOut::Stream(Box::new(Nothing))).unwrap();
         put("a");
-        assert!(outbox.take_little(4).is_none(), "the packet is queued after a stream");
-        assert_eq!((shown(outbox.take_now(9)), shown(outbox.take_now(9))), ("stream".into(), "a".into()));
+        assert!(outbox.take_if_small(4).is_none(), "the packet is queued after a stream");
+        assert_eq!((shown(outbox.take_batch(9)), shown(outbox.take_batch(9))), ("stream".into(), "a".into()));
         put("b");
         outbox.hang_up();
-        assert!(outbox.take_little(4).is_none(), "the task has to see the end");
+        assert!(outbox.take_if_small(4).is_none(), "the task has to see the end");
     }
 
     #[test]
     fn the_queue_to_a_learner_is_measured() {
         let metrics = Arc::new(Metrics::default());
-        let outbox = Outbox::measured(Some(Meter::new(metrics.clone(), ServerId(3))));
+        let outbox = LinkOutbox::measured(Some(QueueMeter::new(metrics.clone(), ServerId(3))));
         let puts = LINK_MARK_EVERY as usize + 2;
         for _ in 0..puts {
             outbox.push(LinkOut::Bytes(Bytes::from_static(b"x"))).unwrap();
@@ -281,21 +283,21 @@ mod tests {
             let read = set.entry("3").read();
             (read.count, read.max)
         };
-        assert_eq!(shown(outbox.take_now(1)), "x");
+        assert_eq!(shown(outbox.take_batch(1)), "x");
         assert_eq!(of(&metrics.learner_handler_qp_size), (1, puts as i64 - 1));
         assert_eq!(of(&metrics.learner_handler_qp_time_ms).0, 1, "the first one is timed");
         outbox.push(LinkOut::Bytes(Bytes::from_static(b"y"))).unwrap();
-        assert_eq!(shown(outbox.take_now(40)).len(), 40);
+        assert_eq!(shown(outbox.take_batch(40)).len(), 40);
         assert_eq!(of(&metrics.learner_handler_qp_time_ms).0, 1, "the next one waits");
-        assert_eq!(shown(outbox.take_now(100)).len(), puts - 40);
+        assert_eq!(shown(outbox.take_batch(100)).len(), puts - 40);
         assert_eq!(of(&metrics.learner_handler_qp_size).0, 3);
         assert_eq!(of(&metrics.learner_handler_qp_time_ms).0, 2);
     }
 
     #[test]
-    fn what_waits_is_bounded() {
-        let outbox = Outbox::default();
-        assert_eq!(shown(outbox.take_now(1)), "nothing");
+    fn the_queue_size_is_limited() {
+        let outbox = LinkOutbox::default();
+        assert_eq!(shown(outbox.take_batch(1)), "nothing");
         let half = Bytes::from(vec![0; LINK_OUTBOX_BYTES / 2]);
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();
         outbox.push(LinkOut::Bytes(half.clone())).unwrap();

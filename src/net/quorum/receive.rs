@@ -20,35 +20,35 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use super::types::{Charge, LinkEvent};
-use super::{Shared, keep_alive};
+use super::types::{InboxPermit, LinkEvent};
+use super::{LinksContext, keep_alive};
 use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS, LINK_READ_BYTES};
-use crate::net::peering::ended;
-use crate::net::peering::runtime::step_back;
+use crate::net::peering::describe_io_error;
+use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
 /// The read half of a link's connection.
-pub type Half = Box<dyn AsyncRead + Send + Unpin>;
+pub type LinkReadHalf = Box<dyn AsyncRead + Send + Unpin>;
 
 /// The reason why the receiving task ended.
-pub enum Ended {
+pub enum ReceiveError {
     /// The peer sent data that violates the protocol.
-    Bad(BadPacket),
+    Malformed(BadPacket),
     /// The connection closed or failed, or a snapshot could not be staged.
     Other(String),
 }
 
 /// The state of a link's receiving task.
 pub struct Receiver {
-    half: Half,
-    inbox: BytesMut,
+    half: LinkReadHalf,
+    read_buffer: BytesMut,
     /// Has one permit for each byte of packets that may be waiting for the core loop.
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
     /// The time of the last rate-limited progress report.
-    told: Instant,
+    last_progress: Instant,
     /// Whether this member is the learner on this link. Only then may the peer send a snapshot.
-    learns: bool,
+    is_learner: bool,
     /// Set once the peer has shown that it understands keep-alives. The sending task reads it.
     is_native: Arc<AtomicBool>,
 }
@@ -56,44 +56,51 @@ pub struct Receiver {
 impl Receiver {
     /// Creates a receiver. `inbox` holds any bytes that were already read during the handshake. `learns` is
     /// true if this member is the learner on the link.
-    pub fn new(half: Half, inbox: BytesMut, learns: bool, is_native: Arc<AtomicBool>) -> Receiver {
+    pub fn new(half: LinkReadHalf, inbox: BytesMut, learns: bool, is_native: Arc<AtomicBool>) -> Receiver {
         let room = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
-        Receiver { half, inbox, room, told: Instant::now(), learns, is_native }
+        Receiver {
+            half,
+            read_buffer: inbox,
+            capacity: room,
+            last_progress: Instant::now(),
+            is_learner: learns,
+            is_native,
+        }
     }
 
     /// Reads until the link ends, and returns the reason.
-    pub async fn run(&mut self, shared: &Shared, link: LinkId) -> Ended {
-        let mut held = shared.held.subscribe();
+    pub async fn run(&mut self, shared: &LinksContext, link: LinkId) -> ReceiveError {
+        let mut held = shared.paused.subscribe();
         loop {
-            match self.packets(shared, link).await {
+            match self.deliver_packets(shared, link).await {
                 Ok(None) => {}
                 Ok(Some(zxid)) => {
-                    if let Err(why) = self.snapshot(shared, link, zxid).await {
-                        return Ended::Other(why);
+                    if let Err(why) = self.receive_snapshot(shared, link, zxid).await {
+                        return ReceiveError::Other(why);
                     }
                     // Packets that follow the snapshot may already be buffered, so decode again before
                     // reading.
                     continue;
                 }
-                Err(bad) => return Ended::Bad(bad),
+                Err(bad) => return ReceiveError::Malformed(bad),
             }
             // Wait while reading from this link is paused. This could fail only if the channel's sender were
             // dropped, and that outlives the link.
             let _ = held.wait_for(|held| *held != Some(link)).await;
-            if let Err(why) = self.more().await {
-                return Ended::Other(why);
+            if let Err(why) = self.read_more().await {
+                return ReceiveError::Other(why);
             }
         }
     }
 
-    async fn more(&mut self) -> Result<(), String> {
-        if self.inbox.capacity() - self.inbox.len() < LINK_READ_BYTES / 4 {
-            self.inbox.reserve(LINK_READ_BYTES);
+    async fn read_more(&mut self) -> Result<(), String> {
+        if self.read_buffer.capacity() - self.read_buffer.len() < LINK_READ_BYTES / 4 {
+            self.read_buffer.reserve(LINK_READ_BYTES);
         }
-        match self.half.read_buf(&mut self.inbox).await {
-            Ok(0) => Err(ended(&io::ErrorKind::UnexpectedEof.into())),
+        match self.half.read_buf(&mut self.read_buffer).await {
+            Ok(0) => Err(describe_io_error(&io::ErrorKind::UnexpectedEof.into())),
             Ok(_) => Ok(()),
-            Err(e) => Err(ended(&e)),
+            Err(e) => Err(describe_io_error(&e)),
         }
     }
 
@@ -101,13 +108,17 @@ impl Receiver {
     ///
     /// Decoding stops after a SNAP packet, because raw snapshot data follows it. In that case the snapshot's
     /// zxid is returned.
-    async fn packets(&mut self, shared: &Shared, link: LinkId) -> Result<Option<Zxid>, BadPacket> {
+    async fn deliver_packets(
+        &mut self,
+        shared: &LinksContext,
+        link: LinkId,
+    ) -> Result<Option<Zxid>, BadPacket> {
         let mut packets = Vec::new();
-        let (before, mut snapshot) = (self.inbox.len(), None);
+        let (before, mut snapshot) = (self.read_buffer.len(), None);
         let mut is_native = self.is_native.load(Relaxed);
-        while let Some(packet) = Packet::decode(&mut self.inbox, shared.config.largest_packet)? {
+        while let Some(packet) = Packet::decode(&mut self.read_buffer, shared.config.largest_packet)? {
             let (kind, zxid) = (packet.kind, packet.zxid);
-            if !is_native && keep_alive::is_understood(&packet, self.learns) {
+            if !is_native && keep_alive::is_understood(&packet, self.is_learner) {
                 is_native = true;
                 self.is_native.store(true, Relaxed);
             }
@@ -116,7 +127,7 @@ impl Receiver {
             }
             packets.push(packet);
             if kind == PacketKind::Snap {
-                if !self.learns {
+                if !self.is_learner {
                     return Err(BadPacket::Form("a learner sent a snapshot, which only a leader may do"));
                 }
                 snapshot = Some(zxid);
@@ -125,12 +136,14 @@ impl Receiver {
         }
         if !packets.is_empty() {
             // Cap the cost at the semaphore's size, or a very large packet could never be delivered.
-            let cost = (before - self.inbox.len()).clamp(1, LINK_INBOX_BYTES);
+            let cost = (before - self.read_buffer.len()).clamp(1, LINK_INBOX_BYTES);
             let cost = u32::try_from(cost).unwrap_or(u32::MAX);
             // This waits while the core loop is behind. It cannot fail, because the semaphore is never
             // closed.
-            let Ok(permit) = Arc::clone(&self.room).acquire_many_owned(cost).await else { return Ok(None) };
-            shared.tell_of(link, LinkEvent::Packets { link, packets, charge: Charge::new(permit) });
+            let Ok(permit) = Arc::clone(&self.capacity).acquire_many_owned(cost).await else {
+                return Ok(None);
+            };
+            shared.emit_if_open(link, LinkEvent::Packets { link, packets, permit: InboxPermit::new(permit) });
         } else if is_native && before > 0 {
             // Only a keep-alive or part of a large packet has arrived. The core loop must still learn that
             // the peer is alive.
@@ -140,12 +153,17 @@ impl Receiver {
     }
 
     /// Feeds the snapshot data that follows a SNAP packet to a staging area until the snapshot is complete.
-    async fn snapshot(&mut self, shared: &Shared, link: LinkId, zxid: Zxid) -> Result<(), String> {
+    async fn receive_snapshot(
+        &mut self,
+        shared: &LinksContext,
+        link: LinkId,
+        zxid: Zxid,
+    ) -> Result<(), String> {
         let mut staging = shared.store.receive(link, zxid);
         loop {
-            let mut inbox = std::mem::take(&mut self.inbox);
+            let mut inbox = std::mem::take(&mut self.read_buffer);
             let mut fed = spawn_blocking(move || {
-                step_back();
+                restore_normal_priority();
                 let complete = staging.feed(&mut inbox);
                 (staging, inbox, complete)
             });
@@ -154,25 +172,25 @@ impl Receiver {
             let done = loop {
                 match timeout(Duration::from_millis(LINK_PROGRESS_MS), &mut fed).await {
                     Ok(done) => break done,
-                    Err(_) => shared.tell_of(link, LinkEvent::Progress { link }),
+                    Err(_) => shared.emit_if_open(link, LinkEvent::Progress { link }),
                 }
             };
             let complete;
-            (staging, self.inbox, complete) = done.map_err(|e| e.to_string())?;
+            (staging, self.read_buffer, complete) = done.map_err(|e| e.to_string())?;
             if complete? {
-                shared.tell_of(link, LinkEvent::SnapshotReceived { link, zxid });
+                shared.emit_if_open(link, LinkEvent::SnapshotReceived { link, zxid });
                 return Ok(());
             }
             self.progress(shared, link);
-            self.more().await?;
+            self.read_more().await?;
         }
     }
 
     /// Reports progress to the core loop, at most once every [`LINK_PROGRESS_MS`] milliseconds.
-    fn progress(&mut self, shared: &Shared, link: LinkId) {
-        if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
-            self.told = Instant::now();
-            shared.tell_of(link, LinkEvent::Progress { link });
+    fn progress(&mut self, shared: &LinksContext, link: LinkId) {
+        if self.last_progress.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
+            self.last_progress = Instant::now();
+            shared.emit_if_open(link, LinkEvent::Progress { link });
         }
     }
 }

@@ -27,34 +27,35 @@ use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use super::Shared;
+use super::LinksContext;
 use super::keep_alive::Idleness;
-use super::outbox::{Outbox, Taken};
+use super::outbox::{LinkOutbox, OutboxBatch};
 use super::types::{Chunks, LinkEvent};
 use crate::limits::{
-    KEEP_ALIVE_TICK_MS, LINK_COPY_BYTES, LINK_HANGUP_MS, LINK_PROGRESS_MS, LINK_SPOT_BYTES, LINK_WRITE_BYTES,
+    KEEP_ALIVE_TICK_MS, LINK_COPY_BYTES, LINK_HANGUP_MS, LINK_INLINE_SEND_BYTES, LINK_PROGRESS_MS,
+    LINK_WRITE_BYTES,
 };
-use crate::net::peering::runtime::step_back;
+use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
 
 /// The write half of a link's connection.
-pub type Half = Box<dyn AsyncWrite + Send + Unpin>;
+pub type LinkWriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// Holds a link's [`LinkSender`] while the sending task is idle, so that other threads can use it for direct
 /// writes. It is empty while the task is sending, and before the link is connected.
 #[derive(Default)]
 pub struct IdleSender {
-    resting: Mutex<Option<Sender>>,
+    sender: Mutex<Option<LinkSender>>,
 }
 
 impl IdleSender {
     /// Creates the sender once the connection is established.
-    pub fn open(&self, half: Half) {
-        *self.resting.lock() = Some(Sender {
+    pub fn open(&self, half: LinkWriteHalf) {
+        *self.sender.lock() = Some(LinkSender {
             half,
             buffer: BytesMut::new(),
-            told: Instant::now(),
+            last_progress: Instant::now(),
             idleness: Idleness::default(),
         });
     }
@@ -62,11 +63,11 @@ impl IdleSender {
 
 /// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
 /// caller must notify the link's task.
-pub fn on_the_spot(outbox: &Outbox) -> bool {
-    let mut resting = outbox.idle_sender.resting.lock();
+pub fn try_send_directly(outbox: &LinkOutbox) -> bool {
+    let mut resting = outbox.idle_sender.sender.lock();
     // Leave the work to the task if it is already sending, or if an earlier direct write left bytes behind.
     let Some(sender) = resting.as_mut().filter(|sender| sender.buffer.is_empty()) else { return false };
-    outbox.take_little(LINK_SPOT_BYTES).is_some_and(|packets| sender.at_once(&packets))
+    outbox.take_if_small(LINK_INLINE_SEND_BYTES).is_some_and(|packets| sender.try_write(&packets))
 }
 
 /// The sending task of a link. It runs until the link ends.
@@ -74,9 +75,9 @@ pub fn on_the_spot(outbox: &Outbox) -> bool {
 /// `limited` says whether the link has a bandwidth limit. `is_native` is set once the peer has shown that it
 /// understands keep-alives.
 pub async fn run(
-    shared: Arc<Shared>,
+    shared: Arc<LinksContext>,
     link: LinkId,
-    outbox: Arc<Outbox>,
+    outbox: Arc<LinkOutbox>,
     limited: bool,
     is_native: Arc<AtomicBool>,
 ) {
@@ -84,13 +85,13 @@ pub async fn run(
         let is_tick = timeout(Duration::from_millis(KEEP_ALIVE_TICK_MS), outbox.notified()).await.is_err();
         // Only this task removes the sender, so it is expected to be present. Direct writes are impossible
         // until it is put back.
-        let Some(mut sender) = outbox.idle_sender.resting.lock().take() else { continue };
+        let Some(mut sender) = outbox.idle_sender.sender.lock().take() else { continue };
         if is_tick && sender.idleness.tick() && is_native.load(Relaxed) {
             sender.buffer.extend_from_slice(&KEEP_ALIVE.to_bytes());
         }
-        let why = match sender.all(&shared, link, &outbox, limited).await {
+        let why = match sender.drain(&shared, link, &outbox, limited).await {
             Ok(true) => {
-                *outbox.idle_sender.resting.lock() = Some(sender);
+                *outbox.idle_sender.sender.lock() = Some(sender);
                 continue;
             }
             Ok(false) => "this server closed the connection".to_owned(),
@@ -98,23 +99,23 @@ pub async fn run(
         };
         // End the link while `sender` still exists. Dropping it closes the connection, the peer then closes
         // its side, and the receiving task could report that as the reason instead.
-        return shared.over(link, why);
+        return shared.close_link(link, why);
     }
 }
 
 /// The write half of a link and the state needed to write to it.
-struct Sender {
-    half: Half,
+struct LinkSender {
+    half: LinkWriteHalf,
     /// Small packets that are being combined into one write, or the remainder of a partial direct write.
     buffer: BytesMut,
     /// The time of the last progress report.
-    told: Instant,
+    last_progress: Instant,
     idleness: Idleness,
 }
 
-impl Sender {
+impl LinkSender {
     /// Writes `packets` without blocking. Returns false if the write is incomplete or failed.
-    fn at_once(&mut self, packets: &[Bytes]) -> bool {
+    fn try_write(&mut self, packets: &[Bytes]) -> bool {
         self.idleness.reset();
         packets.iter().for_each(|packet| self.buffer.extend_from_slice(packet));
         // Poll once with a no-op waker. If the write is incomplete or fails, the task retries it and reports
@@ -134,29 +135,29 @@ impl Sender {
 
     /// Sends everything in the outbox. Returns true if the link stays open, and false if it was hung up and
     /// has now been shut down.
-    async fn all(
+    async fn drain(
         &mut self,
-        shared: &Shared,
+        shared: &LinksContext,
         link: LinkId,
-        outbox: &Outbox,
+        outbox: &LinkOutbox,
         limited: bool,
     ) -> Result<bool, String> {
         // First send whatever is in the buffer: the remainder of a direct write, or a keep-alive.
-        self.packets(&[]).await.map_err(|e| e.to_string())?;
+        self.write_packets(&[]).await.map_err(|e| e.to_string())?;
         loop {
-            match outbox.take_now(LINK_WRITE_BYTES) {
+            match outbox.take_batch(LINK_WRITE_BYTES) {
                 None => return Ok(true),
-                Some(Taken::Bytes(packets)) => {
+                Some(OutboxBatch::Bytes(packets)) => {
                     self.idleness.reset();
-                    self.packets(&packets).await.map_err(|e| e.to_string())?;
+                    self.write_packets(&packets).await.map_err(|e| e.to_string())?;
                     // On a rate-limited link, pings are queued after the backlog, so the peer cannot answer
                     // them yet. Report progress to keep the link from timing out.
                     if limited && packets.iter().map(Bytes::len).sum::<usize>() >= LINK_WRITE_BYTES {
                         self.progress(shared, link);
                     }
                 }
-                Some(Taken::Stream(chunks)) => self.stream(shared, link, chunks).await?,
-                Some(Taken::End) => {
+                Some(OutboxBatch::Stream(chunks)) => self.write_stream(shared, link, chunks).await?,
+                Some(OutboxBatch::End) => {
                     let limit = Duration::from_millis(LINK_HANGUP_MS);
                     // The link ends whether or not the shutdown succeeds.
                     let _ = timeout(limit, self.half.shutdown()).await;
@@ -168,7 +169,7 @@ impl Sender {
 
     /// Writes and flushes `packets`. Small packets are combined in the buffer, and large ones are written
     /// without copying.
-    async fn packets(&mut self, packets: &[Bytes]) -> io::Result<()> {
+    async fn write_packets(&mut self, packets: &[Bytes]) -> io::Result<()> {
         if let [one] = packets {
             self.half.write_all(one).await?;
             return self.half.flush().await;
@@ -194,12 +195,17 @@ impl Sender {
     }
 
     /// Sends a stream, producing each chunk only after the previous one has been written.
-    async fn stream(&mut self, shared: &Shared, link: LinkId, chunks: Box<dyn Chunks>) -> Result<(), String> {
+    async fn write_stream(
+        &mut self,
+        shared: &LinksContext,
+        link: LinkId,
+        chunks: Box<dyn Chunks>,
+    ) -> Result<(), String> {
         let mut chunks = chunks;
         let mut piece = Vec::new();
         loop {
             let made = spawn_blocking(move || {
-                step_back();
+                restore_normal_priority();
                 let more = chunks.next(&mut piece);
                 (chunks, piece, more)
             });
@@ -213,17 +219,17 @@ impl Sender {
             piece.clear();
             if !more {
                 self.half.flush().await.map_err(|e| e.to_string())?;
-                shared.tell_of(link, LinkEvent::Sent { link });
+                shared.emit_if_open(link, LinkEvent::Sent { link });
                 return Ok(());
             }
         }
     }
 
     /// Reports progress to the core loop, at most once every [`LINK_PROGRESS_MS`] milliseconds.
-    fn progress(&mut self, shared: &Shared, link: LinkId) {
-        if self.told.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
-            self.told = Instant::now();
-            shared.tell_of(link, LinkEvent::Progress { link });
+    fn progress(&mut self, shared: &LinksContext, link: LinkId) {
+        if self.last_progress.elapsed() >= Duration::from_millis(LINK_PROGRESS_MS) {
+            self.last_progress = Instant::now();
+            shared.emit_if_open(link, LinkEvent::Progress { link });
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of links on loopback, with real learners and with learners simulated on raw sockets.
 
 use super::*;
-use crate::config::quorum::{Member, MemberAddress, MemberKind};
+use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
@@ -17,17 +17,17 @@ use tokio::time::timeout;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A fake snapshot store. A snapshot ends at the first `!`, and is invalid if it contains a `?`.
-struct Stages;
+struct FakeSnapshotStore;
 
-struct Staged(u64);
+struct FakeStaging(u64);
 
-impl Store for Stages {
+impl StagingProvider for FakeSnapshotStore {
     fn receive(&self, _: LinkId, _: Zxid) -> Box<dyn Staging> {
-        Box::new(Staged(0))
+        Box::new(FakeStaging(0))
     }
 }
 
-impl Staging for Staged {
+impl Staging for FakeStaging {
     fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
         let end = from.iter().position(|b| *b == b'!');
         let taken = from.split_to(end.map_or(from.len(), |at| at + 1));
@@ -37,9 +37,9 @@ impl Staging for Staged {
 }
 
 /// A stream that yields the given chunks.
-struct Pieces(Vec<Vec<u8>>);
+struct FixedChunks(Vec<Vec<u8>>);
 
-impl Chunks for Pieces {
+impl Chunks for FixedChunks {
     fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String> {
         if self.0.is_empty() {
             return Err("nothing to send".to_owned());
@@ -67,11 +67,11 @@ impl Node {
             me: ServerId(me),
             listen: vec![PeerAddress { host: Some(host.clone()), port, stack: IpStack::Dual }],
             observers: Some(observers),
-            everywhere: false,
+            listen_on_all_ips: false,
             stack: IpStack::Dual,
-            connect: Duration::from_secs(20),
-            retry: Duration::from_millis(500),
-            greeting: Duration::from_secs(20),
+            connect_timeout: Duration::from_secs(20),
+            retry_delay: Duration::from_millis(500),
+            handshake_timeout: Duration::from_secs(20),
             largest_packet: crate::limits::LINK_PACKET_BYTES,
             leader_nodelay: true,
             follower_nodelay: true,
@@ -86,9 +86,14 @@ impl Node {
                 std::thread::sleep(Duration::from_millis(20));
             }
         });
-        let links =
-            Links::start(config, Arc::new(PeerAuth::default()), Arc::new(Stages), tell, Arc::default())
-                .unwrap();
+        let links = Links::start(
+            config,
+            Arc::new(PeerAuth::default()),
+            Arc::new(FakeSnapshotStore),
+            tell,
+            Arc::default(),
+        )
+        .unwrap();
         links.set_ensembles(members, None);
         Node { links, events, port, observers }
     }
@@ -103,7 +108,9 @@ impl Node {
     }
 
     async fn accepted(&mut self) -> LinkId {
-        let LinkEvent::Accepted { link, .. } = self.event().await else { panic!("expected an Accepted event") };
+        let LinkEvent::Accepted { link, .. } = self.event().await else {
+            panic!("expected an Accepted event")
+        };
         let first = self.packets().await;
         assert!(matches!(first[0].kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo));
         link
@@ -134,9 +141,10 @@ fn pair() -> (Node, Node) {
     for (id, port) in [(1, leader), (2, learner)] {
         let host = format!("127.0.0.{id}");
         let address = MemberAddress { host, quorum_port: port, election_port: 1 };
-        ensemble
-            .members
-            .insert(id, Member { addresses: vec![address], role: MemberKind::Participant, client: None });
+        ensemble.members.insert(
+            id,
+            ConfiguredMember { addresses: vec![address], role: MemberKind::Participant, client: None },
+        );
     }
     let ensemble = Arc::new(ensemble);
     (Node::start(1, leader, observers, &ensemble), Node::start(2, learner, observers, &ensemble))
@@ -160,7 +168,7 @@ fn commit(zxid: i64) -> LinkOut {
 /// Connects the learner to the leader and returns the link's id on the leader.
 async fn linked(leader: &mut Node, learner: &mut Node, link: LinkId) -> LinkId {
     leader.links.lead(true).unwrap();
-    learner.links.dial(link, ServerId(1), Port::Quorum);
+    learner.links.dial(link, ServerId(1), LinkPort::Quorum);
     assert!(matches!(learner.event().await, LinkEvent::Up { link: up } if up == link));
     learner.links.send(link, LinkOut::Bytes(hello(2)));
     leader.accepted().await
@@ -229,14 +237,14 @@ async fn a_link_that_was_hung_up_says_nothing_and_ends_even_if_the_other_end_is_
 }
 
 #[tokio::test]
-async fn a_snapshot_goes_to_its_staging_place_and_packets_behind_it_follow() {
+async fn a_snapshot_is_staged_and_later_packets_are_delivered() {
     let (mut leader, mut learner) = pair();
     let up = LinkId(3);
     let down = linked(&mut leader, &mut learner, up).await;
     let snap = Packet::bare(PacketKind::Snap, Zxid(9)).to_bytes();
     leader.links.send(down, LinkOut::Bytes(snap));
     let body = vec![vec![b'n'; 300_000], vec![b'n'; 700_000], b"end!".to_vec()];
-    leader.links.send(down, LinkOut::Stream(Box::new(Pieces(body))));
+    leader.links.send(down, LinkOut::Stream(Box::new(FixedChunks(body))));
     leader.links.send(down, commit(10));
     assert_eq!(learner.packets().await[0].kind, PacketKind::Snap);
     assert!(
@@ -246,12 +254,12 @@ async fn a_snapshot_goes_to_its_staging_place_and_packets_behind_it_follow() {
     assert!(matches!(leader.event().await, LinkEvent::Sent { link } if link == down));
     // An invalid snapshot ends the link, and so does a stream that fails to produce its next chunk.
     leader.links.send(down, LinkOut::Bytes(Packet::bare(PacketKind::Snap, Zxid(11)).to_bytes()));
-    leader.links.send(down, LinkOut::Stream(Box::new(Pieces(vec![b"what?".to_vec()]))));
+    leader.links.send(down, LinkOut::Stream(Box::new(FixedChunks(vec![b"what?".to_vec()]))));
     assert_eq!(learner.packets().await[0].kind, PacketKind::Snap);
     assert_eq!(learner.down().await, "no snapshot");
     assert!(leader.down().await.contains("closed"));
     let down = linked(&mut leader, &mut learner, LinkId(5)).await;
-    leader.links.send(down, LinkOut::Stream(Box::new(Pieces(Vec::new()))));
+    leader.links.send(down, LinkOut::Stream(Box::new(FixedChunks(Vec::new()))));
     assert_eq!(leader.down().await, "nothing to send");
 }
 
@@ -259,8 +267,8 @@ async fn a_snapshot_goes_to_its_staging_place_and_packets_behind_it_follow() {
 async fn a_link_that_is_held_is_not_read() {
     let (mut leader, _) = pair();
     let link = LinkId(3);
-    leader.links.shared.enter(link, None, false);
-    leader.links.hold(Some(link));
+    leader.links.shared.register(link, None, false);
+    leader.links.pause_reading(Some(link));
     let waiting = std::io::Cursor::new(Packet::bare(PacketKind::Commit, Zxid(1)).to_bytes());
     let mut receiver = receive::Receiver::new(Box::new(waiting), BytesMut::new(), true, Arc::default());
     let shared = Arc::clone(&leader.links.shared);
@@ -268,17 +276,20 @@ async fn a_link_that_is_held_is_not_read() {
     let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(reading.as_mut().poll(&mut cx).is_pending());
     assert!(leader.events.try_recv().is_err(), "a paused link is not read although data is available");
-    leader.links.hold(Some(LinkId(5)));
-    assert!(matches!(reading.await, receive::Ended::Other(why) if why.contains("closed")));
+    leader.links.pause_reading(Some(LinkId(5)));
+    assert!(matches!(reading.await, receive::ReceiveError::Other(why) if why.contains("closed")));
     assert_eq!(leader.packets().await[0].zxid, Zxid(1));
 }
 
 #[tokio::test]
 async fn a_learner_tries_until_the_leader_opens_its_port() {
     let (mut leader, mut learner) = pair();
-    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_err(), "the port is closed until the member leads");
-    learner.links.dial(LinkId(1), ServerId(1), Port::Quorum);
-    learner.links.dial(LinkId(3), ServerId(9), Port::Quorum);
+    assert!(
+        TcpStream::connect(("127.0.0.1", leader.port)).await.is_err(),
+        "the port is closed until the member leads"
+    );
+    learner.links.dial(LinkId(1), ServerId(1), LinkPort::Quorum);
+    learner.links.dial(LinkId(3), ServerId(9), LinkPort::Quorum);
     assert_eq!(learner.down().await, "no configuration has server.9");
     leader.links.lead(true).unwrap();
     assert!(matches!(learner.event().await, LinkEvent::Up { link: LinkId(1) }));
@@ -287,7 +298,7 @@ async fn a_learner_tries_until_the_leader_opens_its_port() {
     while TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    learner.links.dial(LinkId(5), ServerId(1), Port::Quorum);
+    learner.links.dial(LinkId(5), ServerId(1), LinkPort::Quorum);
     // Closing the port may also end the first link, so skip its events.
     let why = loop {
         if let LinkEvent::Down { link: LinkId(5), why } = learner.event().await {
@@ -301,7 +312,7 @@ async fn a_learner_tries_until_the_leader_opens_its_port() {
 #[tokio::test]
 async fn observers_come_to_a_follower_at_a_port_of_their_own() {
     let (mut observer, mut follower) = pair();
-    observer.links.dial(LinkId(1), ServerId(2), Port::Observers);
+    observer.links.dial(LinkId(1), ServerId(2), LinkPort::Observers);
     follower.links.serve_observers(true).unwrap();
     assert!(matches!(observer.event().await, LinkEvent::Up { link: LinkId(1) }));
     observer.links.send(LinkId(1), observes(1));
@@ -325,8 +336,15 @@ async fn the_quorum_port_moves_with_the_server_line() {
     leader.links.lead(true).unwrap();
     let moved = ports::free();
     let address = MemberAddress { host: "127.0.0.1".to_owned(), quorum_port: moved, election_port: 1 };
-    leader.links.move_to(&Member { addresses: vec![address], role: MemberKind::Participant, client: None });
-    assert!(TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok(), "the old port stays open while the member leads");
+    leader.links.move_to(&ConfiguredMember {
+        addresses: vec![address],
+        role: MemberKind::Participant,
+        client: None,
+    });
+    assert!(
+        TcpStream::connect(("127.0.0.1", leader.port)).await.is_ok(),
+        "the old port stays open while the member leads"
+    );
     leader.links.lead(false).unwrap();
     leader.links.lead(true).unwrap();
     assert!(TcpStream::connect(("127.0.0.1", moved)).await.is_ok());
@@ -340,7 +358,7 @@ async fn the_quorum_port_moves_with_the_server_line() {
 }
 
 #[tokio::test]
-async fn a_stalled_learner_holds_nobody_up() {
+async fn a_stalled_learner_does_not_delay_the_others() {
     let (mut leader, mut learner) = pair();
     leader.links.lead(true).unwrap();
     let mut stalled = TcpStream::connect(("127.0.0.1", leader.port)).await.unwrap();
@@ -377,7 +395,9 @@ async fn a_core_that_is_busy_stops_the_reading() {
     }
     let (mut charges, mut held) = (Vec::new(), 0);
     while held < crate::limits::LINK_INBOX_BYTES - 2 * packet.len() {
-        let LinkEvent::Packets { packets, charge, .. } = leader.event().await else { panic!("packets") };
+        let LinkEvent::Packets { packets, permit: charge, .. } = leader.event().await else {
+            panic!("packets")
+        };
         held += packets.len() * packet.len();
         charges.push(charge);
     }
@@ -390,7 +410,7 @@ async fn a_core_that_is_busy_stops_the_reading() {
 }
 
 #[tokio::test]
-async fn strangers_never_reach_the_core() {
+async fn invalid_handshakes_never_reach_the_core() {
     let (mut leader, mut learner) = pair();
     leader.links.lead(true).unwrap();
     let closed = |bytes: Vec<u8>| {
@@ -439,10 +459,10 @@ async fn an_address_that_delivered_nothing_goes_last() {
     learner.links.set_ensembles(&Arc::new(ensemble), None);
 
     // The leader's own port is still closed, so the silent address wins.
-    learner.links.dial(LinkId(1), ServerId(1), Port::Quorum);
+    learner.links.dial(LinkId(1), ServerId(1), LinkPort::Quorum);
     assert!(matches!(learner.event().await, LinkEvent::Up { .. }));
     learner.links.hangup(LinkId(1), "no answer");
-    let history = Arc::clone(&learner.links.shared.histories.lock()[&(ServerId(1), Port::Quorum)]);
+    let history = Arc::clone(&learner.links.shared.histories.lock()[&(ServerId(1), LinkPort::Quorum)]);
     assert!(history.delay(proxy.local_addr().unwrap(), LIMIT).is_some());
 
     let down = linked(&mut leader, &mut learner, LinkId(3)).await;
@@ -452,13 +472,13 @@ async fn an_address_that_delivered_nothing_goes_last() {
 }
 
 #[tokio::test]
-async fn links_between_oxkeeper_members_give_signs_of_life_by_themselves() {
-    use crate::peer::{Ping, Pong, Round};
+async fn links_between_oxkeeper_members_send_keep_alives() {
+    use crate::peer::{Ping, PingRound, Pong};
     let (mut leader, mut learner) = pair();
     let up = LinkId(1);
     let down = linked(&mut leader, &mut learner, up).await;
-    let ping = Ping { round: Round(1), interval: Duration::from_millis(100), vouched: None }.to_packet();
-    let pong = Packet::bare(PacketKind::Ping, Pong { round: Round(1), is_native: true }.to_zxid());
+    let ping = Ping { round: PingRound(1), interval: Duration::from_millis(100), vouched: None }.to_packet();
+    let pong = Packet::bare(PacketKind::Ping, Pong { round: PingRound(1), is_native: true }.to_zxid());
     leader.links.send(down, LinkOut::Bytes(ping.to_bytes()));
     assert_eq!(learner.packets().await, std::slice::from_ref(&ping));
     learner.links.send(up, LinkOut::Bytes(pong.to_bytes()));

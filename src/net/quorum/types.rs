@@ -54,7 +54,7 @@ pub trait Staging: Send {
 }
 
 /// Provides staging areas for incoming snapshots.
-pub trait Store: Send + Sync {
+pub trait StagingProvider: Send + Sync {
     /// Creates the staging area for a snapshot with this zxid that is starting to arrive on `link`.
     fn receive(&self, link: LinkId, zxid: Zxid) -> Box<dyn Staging>;
 }
@@ -63,13 +63,13 @@ pub trait Store: Send + Sync {
 ///
 /// Drop it as soon as the packets have been handled, because the link is not read while the limit is reached.
 #[derive(Debug, Default)]
-pub struct Charge {
+pub struct InboxPermit {
     _room: Option<OwnedSemaphorePermit>,
 }
 
-impl Charge {
-    pub(super) fn new(permit: OwnedSemaphorePermit) -> Charge {
-        Charge { _room: Some(permit) }
+impl InboxPermit {
+    pub(super) fn new(permit: OwnedSemaphorePermit) -> InboxPermit {
+        InboxPermit { _room: Some(permit) }
     }
 }
 
@@ -77,9 +77,7 @@ impl Charge {
 #[derive(Debug)]
 pub enum LinkEvent {
     /// An outgoing connection has been established.
-    Up {
-        link: LinkId,
-    },
+    Up { link: LinkId },
     /// A learner has connected. Its first packet follows in the next event for this link.
     Accepted {
         link: LinkId,
@@ -87,27 +85,20 @@ pub enum LinkEvent {
         from: String,
     },
     /// A link has ended, or could not be established.
-    Down {
-        link: LinkId,
-        why: String,
-    },
+    Down { link: LinkId, why: String },
     /// Packets have arrived.
     Packets {
         link: LinkId,
         /// The packets, in the order in which they were received.
         packets: Vec<Packet>,
         /// Must be dropped when the packets have been handled.
-        charge: Charge,
+        permit: InboxPermit,
     },
     /// The link is active although it has no packet to deliver: a stream or snapshot has advanced in either
     /// direction, or a keep-alive or part of a packet has arrived.
-    Progress {
-        link: LinkId,
-    },
+    Progress { link: LinkId },
     /// A [`LinkOut::Stream`] and everything queued before it have been written to the connection.
-    Sent {
-        link: LinkId,
-    },
+    Sent { link: LinkId },
     /// The snapshot that followed a SNAP packet is complete and staged. The packets after it are reported
     /// next.
     SnapshotReceived {

@@ -9,14 +9,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-struct Rig {
+struct DirectTestConnection {
     client: Arc<EchoClient>,
-    far: TcpStream,
+    client_stream: TcpStream,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Rig {
-    async fn connected() -> Rig {
+impl DirectTestConnection {
+    async fn connected() -> DirectTestConnection {
         let service = Arc::new(Echo::default());
         let registry = Registry::new(None, None, 1000);
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -28,15 +28,15 @@ impl Rig {
         let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: None });
         let task = tokio::spawn(Connection::plain(near, service, place, limits));
         far.write_all(&connect_frame(0)).await.expect("written");
-        let mut rig = Rig { client, far, task };
+        let mut rig = DirectTestConnection { client, client_stream: far, task };
         assert_eq!(rig.reply().await, b"welcome");
         rig
     }
 
     async fn reply(&mut self) -> Vec<u8> {
-        let length = self.far.read_u32().await.expect("a length");
+        let length = self.client_stream.read_u32().await.expect("a length");
         let mut body = vec![0; length as usize];
-        self.far.read_exact(&mut body).await.expect("a body");
+        self.client_stream.read_exact(&mut body).await.expect("a body");
         body
     }
 
@@ -48,8 +48,8 @@ impl Rig {
 /// On a single-threaded runtime, the connection's task cannot run until the test awaits. If the queue is
 /// empty before that, the reply must have been written directly.
 #[tokio::test]
-async fn an_answer_leaves_without_the_task() {
-    let mut rig = Rig::connected().await;
+async fn a_reply_is_written_without_waking_the_task() {
+    let mut rig = DirectTestConnection::connected().await;
     tokio::task::yield_now().await;
     rig.client.answer(b"by the sender");
     rig.send();
@@ -58,8 +58,8 @@ async fn an_answer_leaves_without_the_task() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_task_and_sender_write_keeps_its_order() {
-    let mut rig = Rig::connected().await;
+async fn direct_writes_and_task_writes_stay_in_order() {
+    let mut rig = DirectTestConnection::connected().await;
     let (client, total) = (Arc::clone(&rig.client), 3000u32);
     let sender = std::thread::spawn(move || {
         for i in 0..total {
@@ -78,7 +78,7 @@ async fn what_task_and_sender_write_keeps_its_order() {
 
 #[tokio::test]
 async fn what_the_socket_does_not_take_is_sent_by_the_task() {
-    let mut rig = Rig::connected().await;
+    let mut rig = DirectTestConnection::connected().await;
     tokio::task::yield_now().await;
     let large = vec![b'l'; 16 << 20];
     rig.client.answer(&large);
@@ -90,10 +90,10 @@ async fn what_the_socket_does_not_take_is_sent_by_the_task() {
 }
 
 #[tokio::test]
-async fn a_held_connection_goes_on_and_the_last_answer_ends_it() {
-    let mut rig = Rig::connected().await;
+async fn a_direct_write_wakes_the_task_to_resume_or_close() {
+    let mut rig = DirectTestConnection::connected().await;
     rig.client.held.store(true, Relaxed);
-    rig.far.write_all(&frame(b"held")).await.expect("written");
+    rig.client_stream.write_all(&frame(b"held")).await.expect("written");
     rig.client.answer(b"core");
     rig.send();
     assert_eq!(rig.reply().await, b"core");

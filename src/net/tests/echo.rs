@@ -1,8 +1,8 @@
 //! An echo service for the connection tests.
 
 use super::super::*;
-use crate::auth::sasl::Refusal;
-use crate::limits::OUTGOING_PORTION;
+use crate::auth::sasl::AuthRefusal;
+use crate::limits::OUTGOING_CHUNK_BYTES;
 use crate::proto::ConnectRequest;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Instant, Now};
@@ -61,13 +61,13 @@ impl Service for Echo {
     fn now(&self) -> Now {
         Now { mono: Instant::from_millis(self.now_ms.load(Relaxed)), wall_ms: 0 }
     }
-    fn open(&self, _: ConnId, _: Peer, waker: &Arc<TaskWaker>) -> Arc<EchoClient> {
+    fn open(&self, _: ConnId, _: ClientEndpoint, waker: &Arc<TaskWaker>) -> Arc<EchoClient> {
         let client = EchoClient::default();
         *client.waker.lock() = Some(Arc::clone(waker));
         Arc::new(client)
     }
-    fn secured(&self, _: &Arc<EchoClient>, _: Option<&X509Identity>) {}
-    fn tls_refused(&self, _: Peer, _: &Refusal) {}
+    fn tls_established(&self, _: &Arc<EchoClient>, _: Option<&X509Identity>) {}
+    fn tls_refused(&self, _: ClientEndpoint, _: &AuthRefusal) {}
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes {
         match &bytes {
             b"ruok" => FirstBytes::Word(0),
@@ -76,30 +76,36 @@ impl Service for Echo {
         }
     }
     fn answer_word(&self, _: &Arc<EchoClient>, word: [u8; 4], argument: &[u8]) -> WordAnswer {
-        WordAnswer { bytes: [&word[..], argument].concat(), until_sent: None }
+        WordAnswer { bytes: [&word[..], argument].concat(), guard: None }
     }
     fn is_serving(&self) -> bool {
         !self.not_serving.load(Relaxed)
     }
-    fn connect(&self, client: &Arc<EchoClient>, body: &[u8], _: Now, _: &mut Self::Batch) -> Verdict {
+    fn connect(&self, client: &Arc<EchoClient>, body: &[u8], _: Now, _: &mut Self::Batch) -> FrameOutcome {
         let Ok(request) = ConnectRequest::decode(body) else {
-            return Verdict::Close(CloseReason::Malformed("no connect request"));
+            return FrameOutcome::Close(CloseReason::Malformed("no connect request"));
         };
         client.held.store(request.session_id == 7, Relaxed);
         client.answer(b"welcome");
-        Verdict::Taken
+        FrameOutcome::Accepted
     }
-    fn request(&self, client: &Arc<EchoClient>, body: &[u8], _: Now, batch: &mut Self::Batch) -> Verdict {
+    fn request(
+        &self,
+        client: &Arc<EchoClient>,
+        body: &[u8],
+        _: Now,
+        batch: &mut Self::Batch,
+    ) -> FrameOutcome {
         match body.get(..4) {
             Some(b"core") => batch.push(body.to_vec()),
             Some(b"many") => client.answer(&vec![b'm'; 300 << 10]),
-            Some(b"late") if self.offers.fetch_add(1, Relaxed) < 2 => return Verdict::Later,
+            Some(b"late") if self.offers.fetch_add(1, Relaxed) < 2 => return FrameOutcome::Deferred,
             Some(b"long") => {
                 client.answer(&vec![b'l'; 300 << 10]);
                 let mut rest = client.rest.lock();
                 std::mem::swap(&mut *client.outgoing.lock(), &mut *rest);
             }
-            Some(b"junk") => return Verdict::Close(CloseReason::Ended("junk")),
+            Some(b"junk") => return FrameOutcome::Close(CloseReason::Ended("junk")),
             Some(b"bye!") => {
                 client.answer(body);
                 client.close_after.store(true, Relaxed);
@@ -107,7 +113,7 @@ impl Service for Echo {
             _ => client.answer(body),
         }
         self.largest_outgoing.fetch_max(client.outgoing.lock().len(), Relaxed);
-        Verdict::Taken
+        FrameOutcome::Accepted
     }
     fn submit(&self, batch: Self::Batch) {
         if !batch.is_empty() {
@@ -121,21 +127,25 @@ impl Service for Echo {
         let rest = client.rest.lock().len();
         rest + client.outgoing.lock().len()
     }
-    fn lend(&self, client: &EchoClient, buffer: &mut Vec<u8>) {
+    fn lend_buffer(&self, client: &EchoClient, buffer: &mut Vec<u8>) {
         let mut out = client.outgoing.lock();
         if out.is_empty() {
             std::mem::swap(&mut *out, buffer);
         }
     }
-    fn take_outgoing(&self, client: &Arc<EchoClient>, into: &mut Vec<u8>) -> Outgoing {
+    fn take_outgoing(&self, client: &Arc<EchoClient>, into: &mut Vec<u8>) -> OutputStatus {
         let mut rest = client.rest.lock();
         if !rest.is_empty() {
-            let portion = rest.len().min(OUTGOING_PORTION);
+            let portion = rest.len().min(OUTGOING_CHUNK_BYTES);
             into.extend(rest.drain(..portion));
-            return Outgoing { close_after: false, held: false, more: true };
+            return OutputStatus { close_after: false, withheld: false, has_more_chunks: true };
         }
         std::mem::swap(&mut *client.outgoing.lock(), into);
-        Outgoing { close_after: client.close_after.load(Relaxed), held: false, more: false }
+        OutputStatus {
+            close_after: client.close_after.load(Relaxed),
+            withheld: false,
+            has_more_chunks: false,
+        }
     }
     fn session_timeout(&self, client: &EchoClient) -> Option<Duration> {
         match client.timeout_ms.load(Relaxed) {

@@ -18,7 +18,7 @@ use crate::types::text::escape;
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
+pub enum LogFormat {
     /// Plain text with the time, level, module, message and fields.
     Text,
     /// Like text, but with a journald priority prefix instead of the time.
@@ -27,7 +27,7 @@ pub enum Format {
     Json,
 }
 
-impl Format {
+impl LogFormat {
     /// Returns whether standard error is connected to journald. systemd sets `JOURNAL_STREAM` to the
     /// `device:inode` of that connection.
     pub fn journal_is_listening() -> bool {
@@ -49,7 +49,7 @@ fn priority(level: Level) -> u8 {
     }
 }
 
-impl<S, N> FormatEvent<S, N> for Format
+impl<S, N> FormatEvent<S, N> for LogFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -62,7 +62,7 @@ where
     ) -> fmt::Result {
         let meta = event.metadata();
         let level = *meta.level();
-        if *self == Format::Journal {
+        if *self == LogFormat::Journal {
             write!(line, "<{}>", priority(level))?;
         } else {
             write!(line, "{} ", java_iso8601(clock::wall_ms()))?;
@@ -70,7 +70,7 @@ where
         let module = meta.target().strip_prefix("oxkeeper::").unwrap_or(meta.target());
         write!(line, "{level:<5} {module}: ")?;
         let tabs = meta.target() == AUDIT;
-        let mut clean = Clean { line: &mut line, tabs };
+        let mut clean = EscapingWriter { line: &mut line, keep_tabs: tabs };
         context.field_format().format_fields(Writer::new(&mut clean), event)?;
         line.write_char('\n')
     }
@@ -81,17 +81,17 @@ where
 const AUDIT: &str = "audit";
 
 /// A writer that escapes control characters.
-struct Clean<'a, 'w> {
+struct EscapingWriter<'a, 'w> {
     line: &'a mut Writer<'w>,
     /// Whether tabs are passed through instead of being escaped.
-    tabs: bool,
+    keep_tabs: bool,
 }
 
-impl fmt::Write for Clean<'_, '_> {
+impl fmt::Write for EscapingWriter<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         for (index, field) in text.split('\t').enumerate() {
             if index > 0 {
-                self.line.write_str(if self.tabs { "\t" } else { "\\t" })?;
+                self.line.write_str(if self.keep_tabs { "\t" } else { "\\t" })?;
             }
             self.line.write_str(&escape(field))?;
         }
@@ -102,12 +102,12 @@ impl fmt::Write for Clean<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::log::sink::Queue;
+    use crate::os::log::sink::LogQueue;
     use std::sync::Arc;
     use tracing_subscriber::layer::SubscriberExt as _;
 
-    fn logged(format: Format) -> String {
-        let queue = Arc::new(Queue::default());
+    fn logged(format: LogFormat) -> String {
+        let queue = Arc::new(LogQueue::default());
         let writer = Arc::clone(&queue);
         let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.line());
         let subscriber = tracing_subscriber::registry().with(layer.event_format(format));
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn text_has_time_level_module_message_and_fields() {
-        let line = logged(Format::Text);
+        let line = logged(LogFormat::Text);
         let (time, rest) = line.split_at(24);
         assert!(time.starts_with("20") && time.ends_with(' '), "{line}");
         assert_eq!(rest, "WARN  net: refused x\\ny peer=10.0.0.1:7 what=\"a b\"\n");
@@ -127,6 +127,6 @@ mod tests {
 
     #[test]
     fn journald_gets_its_level_and_no_time() {
-        assert_eq!(logged(Format::Journal), "<4>WARN  net: refused x\\ny peer=10.0.0.1:7 what=\"a b\"\n");
+        assert_eq!(logged(LogFormat::Journal), "<4>WARN  net: refused x\\ny peer=10.0.0.1:7 what=\"a b\"\n");
     }
 }

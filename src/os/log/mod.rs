@@ -18,9 +18,9 @@ mod level;
 mod rolling;
 mod sink;
 
-pub use format::Format;
+pub use format::LogFormat;
 pub use level::{LevelWarning, LogLevel};
-pub use rolling::Rolling;
+pub use rolling::RollingFile;
 
 use std::fmt;
 use std::io;
@@ -32,7 +32,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
-use sink::Queue;
+use sink::LogQueue;
 
 /// The logging configuration.
 #[derive(Debug, Clone)]
@@ -41,14 +41,14 @@ pub struct LogOptions {
     pub level: LogLevel,
     /// The line format. If `None`, the journal format is used when the log goes to journald, and the text
     /// format otherwise.
-    pub format: Option<Format>,
+    pub format: Option<LogFormat>,
     /// The file to log to, or `None` for standard error.
-    pub file: Option<LogFile>,
+    pub file: Option<LogFileOptions>,
 }
 
 /// The settings for a rotating log file.
 #[derive(Debug, Clone)]
-pub struct LogFile {
+pub struct LogFileOptions {
     /// The path of the current file. Older files are named `<path>.1`, `<path>.2` and so on.
     pub path: PathBuf,
     /// The size in bytes at which the file is rotated.
@@ -70,7 +70,11 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogError::File(path, e) => {
-                write!(f, "cannot open the log file {}: {e}; choose a different path with --log-file", path.display())
+                write!(
+                    f,
+                    "cannot open the log file {}: {e}; choose a different path with --log-file",
+                    path.display()
+                )
             }
             LogError::System(why) => write!(f, "cannot set up logging: {why}"),
         }
@@ -82,7 +86,7 @@ impl fmt::Display for LogError {
 #[derive(Debug)]
 #[must_use = "lines that were not flushed are lost at exit"]
 pub struct LogGuard {
-    queue: Arc<Queue>,
+    queue: Arc<LogQueue>,
     filter: reload::Handle<EnvFilter, Registry>,
 }
 
@@ -94,7 +98,7 @@ impl LogGuard {
     /// Returns an error if the subscriber no longer exists.
     pub fn set_level(&self, level: &LogLevel) -> Result<(), LogError> {
         self.filter.reload(level.filter()).map_err(|e| LogError::System(e.to_string()))?;
-        report(level);
+        log_level_warnings(level);
         Ok(())
     }
 
@@ -119,31 +123,31 @@ pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
     let (filter, handle) = reload::Layer::new(options.level.filter());
     let file = match &options.file {
         None => None,
-        Some(f) => {
-            Some(Rolling::open(&f.path, f.max_bytes, f.keep).map_err(|e| LogError::File(f.path.clone(), e))?)
-        }
+        Some(f) => Some(
+            RollingFile::open(&f.path, f.max_bytes, f.keep).map_err(|e| LogError::File(f.path.clone(), e))?,
+        ),
     };
     let format = match (options.format, &file) {
         (Some(format), _) => format,
-        (None, None) if Format::journal_is_listening() => Format::Journal,
-        (None, _) => Format::Text,
+        (None, None) if LogFormat::journal_is_listening() => LogFormat::Journal,
+        (None, _) => LogFormat::Text,
     };
     let queue = sink::start(file).map_err(|e| LogError::System(e.to_string()))?;
     let writer = Arc::clone(&queue);
     let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.line());
     let registry = tracing_subscriber::registry().with(filter);
     let installed = match format {
-        Format::Json => registry.with(layer.json().flatten_event(true).with_span_list(false)).try_init(),
+        LogFormat::Json => registry.with(layer.json().flatten_event(true).with_span_list(false)).try_init(),
         format => registry.with(layer.event_format(format)).try_init(),
     };
     installed.map_err(|e| LogError::System(e.to_string()))?;
-    std::panic::set_hook(Box::new(panicked(format, Arc::clone(&queue))));
+    std::panic::set_hook(Box::new(panic_hook(format, Arc::clone(&queue))));
     // Problems with the log level can only be reported now that the logger is installed.
-    report(&options.level);
+    log_level_warnings(&options.level);
     Ok(LogGuard { queue, filter: handle })
 }
 
-fn report(level: &LogLevel) {
+fn log_level_warnings(level: &LogLevel) {
     for warning in level.warnings() {
         tracing::warn!("{warning}");
     }
@@ -151,13 +155,13 @@ fn report(level: &LogLevel) {
 
 /// Returns a panic hook that flushes the log and then reports the panic on standard error, so that the report
 /// follows the lines that led up to it.
-fn panicked(format: Format, queue: Arc<Queue>) -> impl Fn(&std::panic::PanicHookInfo<'_>) {
+fn panic_hook(format: LogFormat, queue: Arc<LogQueue>) -> impl Fn(&std::panic::PanicHookInfo<'_>) {
     move |info| {
         queue.flush(Duration::from_millis(200));
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("unnamed").to_owned();
         // journald reads the prefix `<2>` as the priority "critical".
-        let mark = if format == Format::Journal { "<2>" } else { "" };
+        let mark = if format == LogFormat::Journal { "<2>" } else { "" };
         let trace = std::backtrace::Backtrace::capture();
         let info = info.to_string();
         let info = crate::types::text::escape_lines(&info);

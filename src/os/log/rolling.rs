@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// A rotating log file. The current file is `path`, and the older ones are `path.1` (the newest) to
 /// `path.<keep>`.
 #[derive(Debug)]
-pub struct Rolling {
+pub struct RollingFile {
     path: PathBuf,
     file: File,
     size: u64,
@@ -20,16 +20,16 @@ pub struct Rolling {
     keep: u32,
 }
 
-impl Rolling {
+impl RollingFile {
     /// Opens the file at `path` for appending, and creates it if necessary.
     ///
     /// # Errors
     ///
     /// Returns an error if the file cannot be opened.
-    pub fn open(path: &Path, max_bytes: u64, keep: u32) -> io::Result<Rolling> {
+    pub fn open(path: &Path, max_bytes: u64, keep: u32) -> io::Result<RollingFile> {
         let file = open(path)?;
         let size = file.metadata()?.len();
-        Ok(Rolling { path: path.to_owned(), file, size, max_bytes: max_bytes.max(1), keep })
+        Ok(RollingFile { path: path.to_owned(), file, size, max_bytes: max_bytes.max(1), keep })
     }
 
     /// Appends complete lines. The file is rotated before any line that would make it exceed the maximum
@@ -86,7 +86,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("ox.log");
         std::fs::write(&path, "old\n").expect("written");
-        let mut log = Rolling::open(&path, 20, 2).expect("opened");
+        let mut log = RollingFile::open(&path, 20, 2).expect("opened");
         let lines: String = (0..12).map(|i| format!("line {i:02}\n")).collect();
         log.append(lines.as_bytes()).expect("appended");
         let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).expect("a file");
@@ -101,7 +101,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("ox.log");
         for text in ["one\n", "two\n"] {
-            Rolling::open(&path, 100, 0).expect("opened").append(text.as_bytes()).expect("appended");
+            RollingFile::open(&path, 100, 0).expect("opened").append(text.as_bytes()).expect("appended");
         }
         assert_eq!(std::fs::read_to_string(&path).expect("a text"), "one\ntwo\n");
     }

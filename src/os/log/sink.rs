@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::rolling::Rolling;
+use super::rolling::RollingFile;
 use crate::limits::LOG_QUEUE;
 use crate::types::text::escape_lines;
 
 #[derive(Debug, Default)]
-struct State {
+struct LogQueueState {
     lines: String,
     /// The number of lines that were dropped since the writer thread last took a batch.
     lost: u64,
@@ -27,18 +27,18 @@ struct State {
 
 /// The log lines that are waiting to be written.
 #[derive(Debug, Default)]
-pub struct Queue {
-    state: Mutex<State>,
+pub struct LogQueue {
+    state: Mutex<LogQueueState>,
     /// Wakes the writer thread when the queue is no longer empty.
     filled: Condvar,
     /// Wakes the callers of `flush` when everything has been written.
     emptied: Condvar,
 }
 
-impl Queue {
+impl LogQueue {
     /// Returns a writer for one log event.
-    pub fn line(self: &Arc<Self>) -> Line {
-        Line(Arc::clone(self))
+    pub fn line(self: &Arc<Self>) -> LineWriter {
+        LineWriter(Arc::clone(self))
     }
 
     fn push(&self, line: &str) {
@@ -72,7 +72,7 @@ impl Queue {
 
     /// Marks the previous batch as written, and blocks until there are more lines. Returns them and the
     /// number of dropped lines.
-    fn next(&self) -> (String, u64) {
+    fn next_batch(&self) -> (String, u64) {
         let mut state = self.state.lock();
         state.writing = false;
         while state.lines.is_empty() {
@@ -86,9 +86,9 @@ impl Queue {
 
 /// A writer that adds the text of one event to the queue.
 #[derive(Debug)]
-pub struct Line(Arc<Queue>);
+pub struct LineWriter(Arc<LogQueue>);
 
-impl Write for Line {
+impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // The JSON formatter escapes only what JSON requires, so C1 control characters and Unicode line
         // separators must be escaped here.
@@ -103,16 +103,18 @@ impl Write for Line {
 
 /// Starts the writer thread and returns its queue. The thread writes to `file`, or to standard error if that
 /// is `None`.
-pub fn start(mut file: Option<Rolling>) -> io::Result<Arc<Queue>> {
-    let queue = Arc::new(Queue::default());
+pub fn start(mut file: Option<RollingFile>) -> io::Result<Arc<LogQueue>> {
+    let queue = Arc::new(LogQueue::default());
     let lines = Arc::clone(&queue);
     let work = move || {
         loop {
-            let (text, lost) = lines.next();
+            let (text, lost) = lines.next_batch();
             let _ = write_out(file.as_mut(), text.as_bytes());
             if lost > 0 {
-                let note = format!("WARN  os::log: {lost} log lines were dropped because they could not be written \
-                     fast enough\n");
+                let note = format!(
+                    "WARN  os::log: {lost} log lines were dropped because they could not be written \
+                     fast enough\n"
+                );
                 let _ = write_out(file.as_mut(), note.as_bytes());
             }
         }
@@ -121,7 +123,7 @@ pub fn start(mut file: Option<Rolling>) -> io::Result<Arc<Queue>> {
     Ok(queue)
 }
 
-fn write_out(file: Option<&mut Rolling>, text: &[u8]) -> io::Result<()> {
+fn write_out(file: Option<&mut RollingFile>, text: &[u8]) -> io::Result<()> {
     match file {
         Some(file) => file.append(text),
         None => io::stderr().lock().write_all(text),
@@ -134,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_queue_that_is_full_drops_lines_and_counts_them() {
-        let queue = Queue::default();
+        let queue = LogQueue::default();
         let line = "x".repeat(1000);
         for _ in 0..LOG_QUEUE / 1000 + 5 {
             queue.push(&line);
@@ -149,7 +151,7 @@ mod tests {
     fn a_flush_waits_for_the_file() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("log");
-        let queue = start(Some(Rolling::open(&path, 1 << 20, 1).expect("a file"))).expect("a thread");
+        let queue = start(Some(RollingFile::open(&path, 1 << 20, 1).expect("a file"))).expect("a thread");
         for i in 0..100 {
             let _ = writeln!(queue.line(), "line {i}");
         }

@@ -56,7 +56,7 @@ pub struct NodeState {
 impl NodeState {
     /// Replaces the stat and updates the digest to match.
     pub fn with_stat(mut self, stat: StatPersisted) -> NodeState {
-        self.digest = digest::moved(self.digest, &self.stat, &stat);
+        self.digest = digest::with_changed_stat(self.digest, &self.stat, &stat);
         self.stat = stat;
         self
     }
@@ -96,7 +96,7 @@ pub struct ChangeSlot {
 
 /// The state of a znode after the transaction `zxid`.
 #[derive(Debug)]
-struct Change {
+struct PathChange {
     zxid: Zxid,
     /// `None` if the transaction deletes the znode.
     state: Option<NodeState>,
@@ -105,16 +105,16 @@ struct Change {
 /// The entry for one path. When the entry is freed, its string is kept so that another path can reuse the
 /// allocation.
 #[derive(Debug, Default)]
-struct Entry {
+struct PathEntry {
     path: String,
     hash: u64,
-    change: Option<Change>,
+    change: Option<PathChange>,
 }
 
 /// The changes that have been admitted but not yet applied.
 #[derive(Debug, Default)]
 pub struct OutstandingChanges {
-    entries: Vec<Entry>,
+    entries: Vec<PathEntry>,
     /// The indexes of the entries that are in use, by path.
     by_path: HashTable<u32>,
     /// The indexes of the free entries.
@@ -122,31 +122,31 @@ pub struct OutstandingChanges {
     /// The change records, oldest first. Each is a zxid and the index of the entry that it changed.
     order: VecDeque<(Zxid, u32)>,
     /// The number of records at the front of `order` whose transactions have been applied.
-    needless: usize,
+    obsolete: usize,
     /// Set while a multi or a close is being admitted. No record may be removed during that time.
     pinned: bool,
     /// The owner and index of each entry whose znode has an owner.
     owned: BTreeSet<(i64, u32)>,
     /// The sessions whose ephemerals in the tree are hidden, because their close is admitted but not yet
     /// applied.
-    ended: BTreeSet<i64>,
+    closed_sessions: BTreeSet<i64>,
     /// The same sessions in zxid order, each with the number of ephemerals that its close deletes without a
     /// change record.
-    ends: VecDeque<(Zxid, i64, usize)>,
+    closes: VecDeque<(Zxid, i64, usize)>,
     /// The total number of ephemerals that `closes` accounts for.
-    going: usize,
+    unrecorded_deletes: usize,
     hash: FixedState,
     digest: i64,
-    digesting: bool,
+    digest_enabled: bool,
     /// The number of changes since the last call to `take_recorded`.
     recorded: usize,
     /// The emptied undo list of the last multi, kept to reuse its allocation.
-    spare: Vec<Undo>,
+    spare: Vec<UndoRecord>,
     /// How much the outstanding changes add to the subtrees that have a size limit.
     pub growth: PendingGrowth,
 }
 
-impl Change {
+impl PathChange {
     /// Returns the znode's `ephemeral_owner`, or 0 if the znode is deleted.
     fn owner(&self) -> i64 {
         self.state.as_ref().map_or(0, |node| node.stat.ephemeral_owner)
@@ -155,18 +155,18 @@ impl Change {
 
 /// What an entry held before a part of a multi changed it.
 #[derive(Debug)]
-enum Undo {
+enum UndoRecord {
     /// The entry's index and its previous change, or `None` if the entry was newly allocated.
-    Whole(u32, Option<Change>),
+    Whole(u32, Option<PathChange>),
     /// The entry's index, and the previous zxid and data fields of a change that `setData` updated in place.
     Data(u32, Zxid, NewData),
 }
 
 /// The state at the start of a multi, and the undo list that leads back to it.
 #[derive(Debug)]
-pub struct Mark {
+pub struct Savepoint {
     digest: i64,
-    undo: Vec<Undo>,
+    undo: Vec<UndoRecord>,
     /// The number of change records at the start of the multi.
     order: usize,
 }
@@ -175,17 +175,17 @@ impl OutstandingChanges {
     /// Creates an empty overlay for a tree that has no transactions in flight.
     pub fn new(tree: &Tree, digesting: bool) -> OutstandingChanges {
         let hash = FixedState::with_seed(tree.config().hash_seed);
-        OutstandingChanges { hash, digest: tree.digest(), digesting, ..Default::default() }
+        OutstandingChanges { hash, digest: tree.digest(), digest_enabled: digesting, ..Default::default() }
     }
 
     /// Returns the digest that the tree will have once all admitted transactions are applied, or `None` if
     /// digests are disabled.
     pub fn digest(&self) -> Option<i64> {
-        self.digesting.then_some(self.digest)
+        self.digest_enabled.then_some(self.digest)
     }
 
     /// Looks up the entry for a path.
-    pub fn spot(&self, path: &str) -> ChangeSlot {
+    pub fn slot(&self, path: &str) -> ChangeSlot {
         let path = key(path);
         let hash = self.hash.hash_one(path);
         let is = |number: &u32| self.entries.get(*number as usize).is_some_and(|p| p.path == path);
@@ -230,20 +230,20 @@ impl OutstandingChanges {
     /// Returns the znode from the tree, unless an outstanding close of its session will delete it.
     fn in_tree<'t>(&self, tree: &'t Tree, path: &str) -> Option<NodeView<'t>> {
         let goes = |node: &NodeView<'_>| {
-            !self.ended.is_empty()
-                && matches!(node.owner(), Owner::Session(session) if self.ended.contains(&session))
+            !self.closed_sessions.is_empty()
+                && matches!(node.owner(), Owner::Session(session) if self.closed_sessions.contains(&session))
         };
         tree.get(key(path)).filter(|node| !goes(node))
     }
 
-    fn change(&self, spot: ChangeSlot) -> Option<&Change> {
+    fn change(&self, spot: ChangeSlot) -> Option<&PathChange> {
         self.entries.get(spot.number? as usize)?.change.as_ref()
     }
 
     /// Replaces a znode's contribution to the tree's digest, which is the sum over all znodes. A znode that
     /// does not exist contributes 0.
-    fn count_digest(&mut self, path: &str, old: u32, new: u32) {
-        if self.digesting && !digest::excluded(path) {
+    fn update_digest(&mut self, path: &str, old: u32, new: u32) {
+        if self.digest_enabled && !digest::excluded(path) {
             self.digest = self.digest.wrapping_sub(i64::from(old)).wrapping_add(i64::from(new));
         }
     }
@@ -259,25 +259,25 @@ impl OutstandingChanges {
         spot: ChangeSlot,
         old: u32,
         new: Option<NodeState>,
-        mark: Option<&mut Mark>,
+        mark: Option<&mut Savepoint>,
     ) {
         let path = key(path);
-        self.count_digest(path, old, new.as_ref().map_or(0, |node| node.digest));
+        self.update_digest(path, old, new.as_ref().map_or(0, |node| node.digest));
         let number = spot.number.unwrap_or_else(|| self.allocate_entry(spot.hash, path));
-        let before = self.set_change(number, Some(Change { zxid, state: new }));
+        let before = self.set_change(number, Some(PathChange { zxid, state: new }));
         if let Some(mark) = mark {
-            mark.undo.push(Undo::Whole(number, before));
+            mark.undo.push(UndoRecord::Whole(number, before));
         }
         self.order.push_back((zxid, number));
         self.recorded += 1;
     }
 
     /// Replaces the change in an entry, keeps `owned` up to date, and returns the previous change.
-    fn set_change(&mut self, number: u32, change: Option<Change>) -> Option<Change> {
+    fn set_change(&mut self, number: u32, change: Option<PathChange>) -> Option<PathChange> {
         let entry = self.entries.get_mut(number as usize)?;
-        let owner = change.as_ref().map_or(0, Change::owner);
+        let owner = change.as_ref().map_or(0, PathChange::owner);
         let before = std::mem::replace(&mut entry.change, change);
-        let owner_before = before.as_ref().map_or(0, Change::owner);
+        let owner_before = before.as_ref().map_or(0, PathChange::owner);
         if owner != owner_before {
             if owner_before != 0 {
                 self.owned.remove(&(owner_before, number));
@@ -299,7 +299,7 @@ impl OutstandingChanges {
         spot: ChangeSlot,
         owned: Option<NodeState>,
         new: NewData,
-        mark: Option<&mut Mark>,
+        mark: Option<&mut Savepoint>,
     ) {
         if let Some(mut node) = owned {
             let old = node.digest;
@@ -313,9 +313,9 @@ impl OutstandingChanges {
         let Some(node) = change.state.as_mut() else { return };
         let before = node.swap_data(new);
         let of = std::mem::replace(&mut change.zxid, new.zxid);
-        self.count_digest(key(path), before.digest, new.digest);
+        self.update_digest(key(path), before.digest, new.digest);
         if let Some(mark) = mark {
-            mark.undo.push(Undo::Data(number, of, before));
+            mark.undo.push(UndoRecord::Data(number, of, before));
         }
         self.order.push_back((new.zxid, number));
         self.recorded += 1;
@@ -324,7 +324,7 @@ impl OutstandingChanges {
     /// Allocates an entry for a path that has none, and returns its index.
     fn allocate_entry(&mut self, hash: u64, path: &str) -> u32 {
         let number = self.free.pop().unwrap_or_else(|| {
-            self.entries.push(Entry::default());
+            self.entries.push(PathEntry::default());
             self.entries.len() as u32 - 1
         });
         if let Some(entry) = self.entries.get_mut(number as usize) {
@@ -359,13 +359,13 @@ impl OutstandingChanges {
 
     /// Begins a multi. The caller must pass the savepoint to [`OutstandingChanges::release_savepoint`] when
     /// the multi ends.
-    pub fn mark(&mut self) -> Mark {
+    pub fn savepoint(&mut self) -> Savepoint {
         self.pin();
-        Mark { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
+        Savepoint { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
     }
 
     /// Ends a multi. Any changes that have not been undone remain.
-    pub fn keep(&mut self, mut mark: Mark) {
+    pub fn release_savepoint(&mut self, mut mark: Savepoint) {
         self.unpin();
         mark.undo.clear();
         if mark.undo.capacity() <= CHANGES_KEPT {
@@ -375,7 +375,7 @@ impl OutstandingChanges {
 
     /// Undoes up to `most` of the changes made since the savepoint, newest first. Returns true when none is
     /// left.
-    pub fn undo(&mut self, mark: &mut Mark, most: usize) -> bool {
+    pub fn undo(&mut self, mark: &mut Savepoint, most: usize) -> bool {
         // The counters, the records and the digest are restored by the first call. Repeating this in later
         // calls has no effect.
         self.recorded = self.recorded.saturating_sub(self.order.len().saturating_sub(mark.order));
@@ -386,9 +386,9 @@ impl OutstandingChanges {
         self.digest = mark.digest;
         for undo in mark.undo.drain(mark.undo.len().saturating_sub(most)..).rev() {
             match undo {
-                Undo::Whole(number, Some(before)) => _ = self.set_change(number, Some(before)),
-                Undo::Whole(number, None) => self.free_entry(number),
-                Undo::Data(number, of, before) => {
+                UndoRecord::Whole(number, Some(before)) => _ = self.set_change(number, Some(before)),
+                UndoRecord::Whole(number, None) => self.free_entry(number),
+                UndoRecord::Data(number, of, before) => {
                     let entry = self.entries.get_mut(number as usize);
                     if let Some(change) = entry.and_then(|entry| entry.change.as_mut()) {
                         change.zxid = of;
@@ -414,50 +414,50 @@ impl OutstandingChanges {
 
     /// Returns the number of records whose transactions have been applied.
     #[inline]
-    pub fn needless(&self) -> usize {
-        self.needless
+    pub fn obsolete(&self) -> usize {
+        self.obsolete
     }
 
     /// Returns the number of ephemerals that outstanding closes will delete without a change record.
     pub fn unrecorded(&self) -> usize {
-        self.going
+        self.unrecorded_deletes
     }
 
     /// Marks the records of all transactions up to `zxid` as obsolete. Returns the number of changes that
     /// those transactions had, including ephemerals that were deleted without a record.
     pub fn applied(&mut self, zxid: Zxid) -> usize {
         self.growth.applied(zxid);
-        let going = self.going;
+        let going = self.unrecorded_deletes;
         // The ephemerals of an applied close are gone from the tree, so they no longer need to be hidden.
-        while let Some((at, session, znodes)) = self.ends.front().copied()
+        while let Some((at, session, znodes)) = self.closes.front().copied()
             && at <= zxid
         {
-            self.ends.pop_front();
-            self.ended.remove(&session);
-            self.going -= znodes;
+            self.closes.pop_front();
+            self.closed_sessions.remove(&session);
+            self.unrecorded_deletes -= znodes;
         }
-        let changes = self.order.range(self.needless..).take_while(|(at, _)| *at <= zxid).count();
-        self.needless += changes;
+        let changes = self.order.range(self.obsolete..).take_while(|(at, _)| *at <= zxid).count();
+        self.obsolete += changes;
         // This removes only one batch. `Task::Cleanup` removes the remainder in later turns.
-        self.remove_needless();
-        changes + going - self.going
+        self.remove_obsolete();
+        changes + going - self.unrecorded_deletes
     }
 
     /// Returns whether [`OutstandingChanges::remove_obsolete`] would remove anything.
     #[inline]
-    pub fn has_needless(&self) -> bool {
-        self.needless > 0 && !self.pinned
+    pub fn has_obsolete(&self) -> bool {
+        self.obsolete > 0 && !self.pinned
     }
 
     /// Removes up to `CHANGES_AT_ONCE` obsolete records.
     #[inline]
-    pub fn remove_needless(&mut self) {
-        if !self.has_needless() {
+    pub fn remove_obsolete(&mut self) {
+        if !self.has_obsolete() {
             return;
         }
-        for _ in 0..self.needless.min(CHANGES_AT_ONCE) {
+        for _ in 0..self.obsolete.min(CHANGES_AT_ONCE) {
             let Some((at, number)) = self.order.pop_front() else { break };
-            self.needless -= 1;
+            self.obsolete -= 1;
             let entry = self.entries.get(number as usize);
             // If a later transaction has changed the same path, the entry stays until that transaction's
             // record is removed.
@@ -479,8 +479,8 @@ impl OutstandingChanges {
     }
 
     /// Returns whether an outstanding close already accounts for the session's ephemerals in the tree.
-    pub fn has_ended(&self, session: i64) -> bool {
-        self.ended.contains(&session)
+    pub fn has_outstanding_close(&self, session: i64) -> bool {
+        self.closed_sessions.contains(&session)
     }
 
     /// Subtracts an ephemeral of a closing session from the digest, without creating a change record.
@@ -488,21 +488,21 @@ impl OutstandingChanges {
     /// Returns false and does nothing if the path already has a change, because that change supersedes the
     /// znode in the tree.
     pub fn delete_unrecorded(&mut self, path: &str, digest: u32) -> bool {
-        let is_unrecorded = self.change(self.spot(path)).is_none();
+        let is_unrecorded = self.change(self.slot(path)).is_none();
         if is_unrecorded {
-            self.count_digest(path, digest, 0);
+            self.update_digest(path, digest, 0);
         }
         is_unrecorded
     }
 
     /// Hides the session's ephemerals in the tree until the transaction `zxid` is applied. `unrecorded` is
     /// the number of those ephemerals.
-    pub fn end_session(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
+    pub fn record_close(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
         if unrecorded > 0 {
-            self.ended.insert(session);
-            self.ends.push_back((zxid, session, unrecorded));
+            self.closed_sessions.insert(session);
+            self.closes.push_back((zxid, session, unrecorded));
         }
-        self.going += unrecorded;
+        self.unrecorded_deletes += unrecorded;
         self.recorded += unrecorded;
     }
 }
@@ -518,8 +518,14 @@ mod tests {
     use super::*;
     use crate::tree::TreeConfig;
 
-    fn set(changes: &mut OutstandingChanges, tree: &Tree, zxid: i64, digest: u32, mark: Option<&mut Mark>) {
-        let spot = changes.spot("/");
+    fn set(
+        changes: &mut OutstandingChanges,
+        tree: &Tree,
+        zxid: i64,
+        digest: u32,
+        mark: Option<&mut Savepoint>,
+    ) {
+        let spot = changes.slot("/");
         let owned = match changes.get(tree, "/", spot).expect("it exists") {
             Cow::Borrowed(_) => None,
             Cow::Owned(node) => Some(node),
@@ -528,35 +534,35 @@ mod tests {
         changes.put_data("/", spot, owned, new, mark);
     }
 
-    fn look(changes: &OutstandingChanges, tree: &Tree) -> (i64, i32, u32, i64, i64) {
-        let node = changes.get(tree, "/", changes.spot("/")).expect("it exists");
+    fn root_state(changes: &OutstandingChanges, tree: &Tree) -> (i64, i32, u32, i64, i64) {
+        let node = changes.get(tree, "/", changes.slot("/")).expect("it exists");
         (node.stat.mzxid, node.stat.version, node.digest, node.data_len, changes.digest)
     }
 
     /// When a failed multi has updated a change in place, undoing it must restore the values of the previous
     /// transaction, which may still be in flight.
     #[test]
-    fn a_failed_multi_gives_data_back() {
+    fn a_failed_multi_restores_the_previous_data() {
         let tree = Tree::new(TreeConfig::default());
         let mut changes = OutstandingChanges::new(&tree, true);
-        let untouched = look(&changes, &tree);
-        let mut mark = changes.mark();
+        let untouched = root_state(&changes, &tree);
+        let mut mark = changes.savepoint();
         set(&mut changes, &tree, 1, 10, Some(&mut mark));
         assert!(changes.undo(&mut mark, usize::MAX));
-        changes.keep(mark);
-        assert_eq!(look(&changes, &tree), untouched);
+        changes.release_savepoint(mark);
+        assert_eq!(root_state(&changes, &tree), untouched);
         assert!(changes.order.is_empty() && changes.by_path.is_empty());
 
         set(&mut changes, &tree, 1, 10, None);
-        let before = look(&changes, &tree);
-        let mut mark = changes.mark();
+        let before = root_state(&changes, &tree);
+        let mut mark = changes.savepoint();
         set(&mut changes, &tree, 2, 20, Some(&mut mark));
         set(&mut changes, &tree, 2, 30, Some(&mut mark));
-        assert_eq!(look(&changes, &tree).2, 30);
+        assert_eq!(root_state(&changes, &tree).2, 30);
         assert!(changes.undo(&mut mark, usize::MAX));
-        changes.keep(mark);
-        assert_eq!(look(&changes, &tree), before);
+        changes.release_savepoint(mark);
+        assert_eq!(root_state(&changes, &tree), before);
         assert_eq!(changes.applied(Zxid(1)), 1);
-        assert_eq!(look(&changes, &tree).0, untouched.0, "the state is read from the tree again");
+        assert_eq!(root_state(&changes, &tree).0, untouched.0, "the state is read from the tree again");
     }
 }

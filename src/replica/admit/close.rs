@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The units of work per ephemeral: one to look it up, and one to record its deletion.
-const UNITS_AN_EPHEMERAL: usize = 2;
+const UNITS_PER_EPHEMERAL: usize = 2;
 
 /// The state of a close between two steps of its admission.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Admission<'_> {
         // Marking the session as closing makes all its later writes fail, so it cannot gain new ephemerals.
         self.sessions.set_closing(self.session);
         self.outstanding.pin();
-        let most = self.config.portion("large-session-ends-at-once").div_ceil(UNITS_AN_EPHEMERAL);
+        let most = self.config.batch_size("large-session-ends-at-once").div_ceil(UNITS_PER_EPHEMERAL);
         let mut visited = 0;
         // An ephemeral either has an outstanding change or exists only in the tree. The two groups are
         // handled one after the other.
@@ -66,15 +66,18 @@ impl Admission<'_> {
         if mutant::on("crowd-ends-at-once") {
             visited += self.outstanding.records() + self.outstanding.unrecorded();
         }
-        let cost = (UNITS_AN_EPHEMERAL * visited) as u64;
+        let cost = (UNITS_PER_EPHEMERAL * visited) as u64;
         if !is_complete {
             return CloseStep { record: None, cost };
         }
         self.outstanding.unpin();
-        self.outstanding.end_session(self.zxid, self.session.0, close.unrecorded);
-        let paths = self.config.close_session_paths.then(|| txn::named(std::mem::take(&mut close.listed)));
-        let record = if paths.as_deref().is_none_or(|paths| self.room.fits_paths(paths)) {
-            self.record(kind::CLOSE_SESSION, Txn::CloseSession { paths })
+        self.outstanding.record_close(self.zxid, self.session.0, close.unrecorded);
+        let paths = self
+            .config
+            .close_session_paths
+            .then(|| txn::limit_close_paths(std::mem::take(&mut close.listed)));
+        let record = if paths.as_deref().is_none_or(|paths| self.size_budget.fits_paths(paths)) {
+            self.make_record(kind::CLOSE_SESSION, Txn::CloseSession { paths })
         } else {
             // The list would make the transaction too large. Fall back to the format of ZooKeeper 3.5, which
             // has no body: every version can read it, and finds the ephemerals by their owner. The digest
@@ -113,7 +116,7 @@ impl Admission<'_> {
         visited: &mut usize,
     ) -> bool {
         // An earlier close of the same session has already accounted for them.
-        if self.outstanding.has_ended(self.session.0) {
+        if self.outstanding.has_outstanding_close(self.session.0) {
             return true;
         }
         let tree = &self.store.tree;
@@ -151,7 +154,7 @@ impl Admission<'_> {
             let mut deleted = 0;
             let mut next = Some(first);
             while let Some(path) = next {
-                let at = self.outstanding.spot(path);
+                let at = self.outstanding.slot(path);
                 if let Some(digest) = self.outstanding.digest_at(tree, path, at) {
                     self.outstanding.put(self.zxid, path, at, digest, None, None);
                     deleted += 1;
@@ -164,7 +167,7 @@ impl Admission<'_> {
 
     /// Records that `deleted` children of this parent are deleted.
     fn record_deleted_children(&mut self, parent_path: &str, deleted: i64) {
-        let from = self.outstanding.spot(parent_path);
+        let from = self.outstanding.slot(parent_path);
         let parent = self.outstanding.get(&self.store.tree, parent_path, from).map(Cow::into_owned);
         if let (Ok(parent), true) = (parent, deleted > 0) {
             let (stat, before) = (parent.stat, parent.digest);

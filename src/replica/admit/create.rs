@@ -5,8 +5,8 @@
 //! ordinary znode. The digest must be computed from the znode that is actually created, not from the flags
 //! alone.
 
-use super::changes::{ChangeSlot, Mark, NodeState};
-use super::{Admission, Refusal, parent_of, share, valid};
+use super::changes::{ChangeSlot, NodeState, Savepoint};
+use super::{Admission, AdmissionError, parent_of, share_data, validate_path};
 use crate::error::Code;
 use crate::proto::{CreateKind, OpCode};
 use crate::tree::{AclList, digest};
@@ -16,7 +16,7 @@ use crate::types::{Acl, CreateMode, Owner, StatPersisted, mutant};
 use bytes::Bytes;
 
 /// The arguments of a create request, apart from its ACL.
-pub(super) struct New<'r> {
+pub(super) struct CreateArgs<'r> {
     pub kind: CreateKind,
     pub path: &'r str,
     pub data: Option<&'r [u8]>,
@@ -26,11 +26,11 @@ pub(super) struct New<'r> {
 impl Admission<'_> {
     pub(super) fn create(
         &mut self,
-        new: &New<'_>,
+        new: &CreateArgs<'_>,
         acl: Vec<Acl>,
         frame: &Bytes,
-        mark: Option<&mut Mark>,
-    ) -> Result<SubTxn, Refusal> {
+        mark: Option<&mut Savepoint>,
+    ) -> Result<SubTxn, AdmissionError> {
         // The order of these checks must match ZooKeeper's, so that a request with several faults gets the
         // same error.
         let mode = CreateMode::from_flags(new.flags).ok_or(Code::BadArguments)?;
@@ -42,10 +42,10 @@ impl Admission<'_> {
         }
         let parent_path = parent_of(new.path)?;
         let acl = self.fix_up(acl)?;
-        let from = self.outstanding.spot(parent_path);
+        let from = self.outstanding.slot(parent_path);
         let parent = self.outstanding.get(&self.store.tree, parent_path, from);
         let parent = if mutant::on("error-code") { parent.map_err(|_| Code::NodeExists)? } else { parent? };
-        self.require(&parent.acl, OpCode::Create)?;
+        self.check_permission(&parent.acl, OpCode::Create)?;
         let path = if mode.is_sequential() && mutant::on("sequence-without-padding") {
             format!("{}{}", new.path, parent.sequence)
         } else if mode.is_sequential() {
@@ -55,8 +55,8 @@ impl Admission<'_> {
         };
         // The path is validated with its sequence number, so the path in a sequential request may end in a
         // slash.
-        valid(&path)?;
-        let at = self.outstanding.spot(&path);
+        validate_path(&path)?;
+        let at = self.outstanding.slot(&path);
         if self.outstanding.exists(&self.store.tree, &path, at) {
             return Err(Code::NodeExists.into());
         }
@@ -64,11 +64,11 @@ impl Admission<'_> {
             return Err(Code::NoChildrenForEphemerals.into());
         }
         let len = new.data.map_or(0, <[u8]>::len) as i64;
-        self.quota(&path, len, 1)?;
-        self.may_grow()?;
+        self.check_quota(&path, len, 1)?;
+        self.check_disk_space()?;
         // The encoded fields are the data, its 4-byte length, and either the TTL or the ephemeral flag.
         let kind_bytes = if matches!(new.kind, CreateKind::Ttl(_)) { 8 } else { 1 };
-        self.room.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
+        self.size_budget.reserve_operation(&path, 4 + len as usize + kind_bytes)?;
         // All checks have passed. Nothing below can fail, so a refused create records no changes.
         let cversion = parent.sequence.wrapping_add(1);
         // Most znodes have their parent's ACL, and sharing it saves an allocation.
@@ -79,7 +79,7 @@ impl Admission<'_> {
         self.record_growth(&path, len, 1);
         let ephemeral = mode.is_ephemeral() && matches!(new.kind, CreateKind::Create | CreateKind::Create2);
         let body =
-            CreateTxn { path, data: share(frame, new.data), acl, ephemeral, parent_cversion: cversion };
+            CreateTxn { path, data: share_data(frame, new.data), acl, ephemeral, parent_cversion: cversion };
         let txn = match new.kind {
             CreateKind::Create | CreateKind::Create2 => Txn::Create(body),
             CreateKind::Container => Txn::CreateContainer(body),
@@ -92,7 +92,7 @@ impl Admission<'_> {
     ///
     /// A TTL mode requires extended types, and the request must have a TTL if and only if the mode is a TTL
     /// mode. A `createTTL` request with another mode is refused, because it would not create a TTL znode.
-    fn check_ttl(&self, kind: CreateKind, mode: CreateMode) -> Result<(), Refusal> {
+    fn check_ttl(&self, kind: CreateKind, mode: CreateMode) -> Result<(), AdmissionError> {
         if mode.is_ttl() && !self.config.tree.extended_types {
             return Err(Code::Unimplemented.into());
         }
@@ -124,7 +124,7 @@ impl Admission<'_> {
         node: (&str, ChangeSlot, NodeState),
         parent: (&str, ChangeSlot, NodeState),
         cversion: i32,
-        mut mark: Option<&mut Mark>,
+        mut mark: Option<&mut Savepoint>,
     ) {
         let (parent_path, from, parent) = parent;
         let (mut stat, before) = (parent.stat, parent.digest);

@@ -27,8 +27,8 @@ mod update;
 pub(super) use changes::OutstandingChanges;
 pub(super) use close::OpenClose;
 pub(super) use multi::OpenMulti;
-pub use reconfig::Standing;
-pub(super) use room::Room;
+pub use reconfig::ReconfigState;
+pub(super) use room::TxnSizeBudget;
 pub(super) use txn_pool::TxnPool;
 
 use super::config::ReplicaConfig;
@@ -36,16 +36,16 @@ use super::observe::{Event, Observe};
 use super::store::Store;
 use super::subtree_limits::Growth;
 use crate::auth::rules::rule;
-use crate::auth::{AclChecks, Caller, fix_up, is_super};
+use crate::auth::{AclCaller, AclChecks, fix_up, is_super};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::proto::{OpCode, Request};
-use crate::session::Tracker;
+use crate::session::SessionTracker;
 use crate::tree::AclList;
 use crate::txn::{DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind};
 use crate::types::{Acl, Id, SessionId, Zxid, mutant, path};
 use bytes::Bytes;
-use changes::Mark;
+use changes::Savepoint;
 use std::cell::OnceCell;
 
 /// Everything that is needed to admit one request: the state to check it against, and the request's session,
@@ -54,43 +54,43 @@ pub(super) struct Admission<'a> {
     pub config: &'a ReplicaConfig,
     pub store: &'a Store,
     pub observer: &'a dyn Observe,
-    pub sessions: &'a mut Tracker,
+    pub sessions: &'a mut SessionTracker,
     pub outstanding: &'a mut OutstandingChanges,
     /// Reusable allocations for the transaction.
     pub txn_pool: &'a mut TxnPool,
     pub session: SessionId,
     /// The cached result of [`Admission::check_session`], so that all parts of a multi get the same result.
-    pub checked: OnceCell<Result<(), Refusal>>,
+    pub session_check: OnceCell<Result<(), AdmissionError>>,
     pub identities: &'a [Id],
     pub checks: &'a AclChecks,
     /// The number of bytes by which the transaction may still grow.
-    pub room: Room,
+    pub size_budget: TxnSizeBudget,
     /// Whether the session is owned by a server other than the one that received the request.
     pub moved: bool,
     /// Whether this server is the leader of an ensemble.
-    pub leads: bool,
+    pub is_leader: bool,
     pub xid: i32,
     pub zxid: Zxid,
     pub wall_ms: i64,
     /// Whether the write may add data. False while the disk is full.
-    pub growth: bool,
+    pub may_add_data: bool,
     /// The state that a reconfiguration is checked against. `None` on a standalone server.
-    pub standing: Option<&'a mut Standing>,
+    pub reconfig_state: Option<&'a mut ReconfigState>,
 }
 
 /// The error with which an operation is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Refusal(pub Code);
+pub(super) struct AdmissionError(pub Code);
 
-impl From<Code> for Refusal {
-    fn from(code: Code) -> Refusal {
-        Refusal(code)
+impl From<Code> for AdmissionError {
+    fn from(code: Code) -> AdmissionError {
+        AdmissionError(code)
     }
 }
 
 /// The error for a write while the disk is full. It is sent without logging an error transaction, which would
 /// itself need disk space.
-const NO_ROOM: Refusal = Refusal(Code::SystemError);
+const DISK_FULL: AdmissionError = AdmissionError(Code::SystemError);
 
 /// The result of admission.
 pub(super) enum Admitted {
@@ -107,17 +107,17 @@ impl Admission<'_> {
     /// Admits a client's write.
     pub fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
         // The cached ACL results are those of the previous request, which may have come from another client.
-        self.checks.forget_verdicts();
+        self.checks.clear_cache();
         if op == OpCode::Multi {
             return self.multi(record);
         }
         match Request::decode(op, &mut Reader::new(record)) {
             Err(_) => Admitted::Refused(Code::MarshallingError),
-            Ok(mut request) => match self.one(&mut request, record, None) {
-                Ok(SubTxn { kind, txn }) => Admitted::Txn(self.record(kind, txn)),
-                Err(NO_ROOM) => Admitted::Refused(NO_ROOM.0),
+            Ok(mut request) => match self.admit_operation(&mut request, record, None) {
+                Ok(SubTxn { kind, txn }) => Admitted::Txn(self.make_record(kind, txn)),
+                Err(DISK_FULL) => Admitted::Refused(DISK_FULL.0),
                 // As in ZooKeeper, a write that fails its checks is still logged, as an error transaction.
-                Err(Refusal(code)) => Admitted::Txn(self.failed(code)),
+                Err(AdmissionError(code)) => Admitted::Txn(self.error_txn(code)),
             },
         }
     }
@@ -125,26 +125,26 @@ impl Admission<'_> {
     /// Builds the record for a transaction that needs no checks, such as the creation of a session or a
     /// delete by the server itself.
     pub fn admit_own(&mut self, kind: i32, txn: Txn) -> Record {
-        self.record(kind, txn)
+        self.make_record(kind, txn)
     }
 
     /// Adds the header and the expected digest to a transaction. Its changes must already be recorded in
     /// `outstanding`.
-    fn record(&self, kind: i32, txn: Txn) -> Record {
+    fn make_record(&self, kind: i32, txn: Txn) -> Record {
         let digest = self.outstanding.digest().map(|digest| TxnDigest { version: DIGEST_VERSION, digest });
         Record { header: self.header(kind), txn, digest }
     }
 
     /// Returns an error transaction with this code.
-    pub fn failed(&self, code: Code) -> Record {
+    pub fn error_txn(&self, code: Code) -> Record {
         Record { header: self.header(kind::ERROR), txn: Txn::Error { err: code.number() }, digest: None }
     }
 
     /// Turns a refusal into an error transaction. A learner waits for a transaction for every write that it
     /// has forwarded, so such a write cannot be refused without one.
-    pub fn logged_anyway(&self, admitted: Admitted) -> Admitted {
+    pub fn refusal_to_error_txn(&self, admitted: Admitted) -> Admitted {
         match admitted {
-            Admitted::Refused(code) => Admitted::Txn(self.failed(code)),
+            Admitted::Refused(code) => Admitted::Txn(self.error_txn(code)),
             other => other,
         }
     }
@@ -155,15 +155,15 @@ impl Admission<'_> {
 
     /// Admits one operation. `mark` is given if the operation is part of a multi. Any ACL is moved out of
     /// `request`.
-    fn one(
+    fn admit_operation(
         &mut self,
         request: &mut Request<'_>,
         frame: &Bytes,
-        mark: Option<&mut Mark>,
-    ) -> Result<SubTxn, Refusal> {
+        mark: Option<&mut Savepoint>,
+    ) -> Result<SubTxn, AdmissionError> {
         match request {
             Request::Create { kind, path, data, acl, flags } => {
-                let new = create::New { kind: *kind, path, data: *data, flags: *flags };
+                let new = create::CreateArgs { kind: *kind, path, data: *data, flags: *flags };
                 self.create(&new, std::mem::take(acl), frame, mark)
             }
             Request::Delete { path, version } => self.delete(path, *version, mark),
@@ -186,27 +186,27 @@ impl Admission<'_> {
     ///
     /// A leader treats an unknown session as expired, unless it could be a local session of another server
     /// (`LeaderSessionTracker.checkSession`).
-    fn check_session(&self) -> Result<(), Refusal> {
-        *self.checked.get_or_init(|| self.look_up_session())
+    fn check_session(&self) -> Result<(), AdmissionError> {
+        *self.session_check.get_or_init(|| self.look_up_session())
     }
 
-    fn look_up_session(&self) -> Result<(), Refusal> {
+    fn look_up_session(&self) -> Result<(), AdmissionError> {
         match self.sessions.get(self.session) {
             Some(s) if s.is_closing => Err(Code::SessionExpired.into()),
             Some(_) if self.moved => Err(Code::SessionMoved.into()),
             Some(_) => Ok(()),
-            None if !self.leads => Err(Code::UnknownSession.into()),
+            None if !self.is_leader => Err(Code::UnknownSession.into()),
             // The leader does not track the local sessions of other servers, so it relies on the server that
             // forwarded the request.
-            None if self.config.local_sessions && !self.is_from_here() => Ok(()),
+            None if self.config.local_sessions && !self.is_session_created_here() => Ok(()),
             None => Err(Code::SessionExpired.into()),
         }
     }
 
     /// Checks that the session may own an ephemeral. Only a global session may (`checkGlobalSession` in
     /// ZooKeeper).
-    fn check_owner(&self) -> Result<(), Refusal> {
-        let unknown = self.leads && self.sessions.get(self.session).is_none();
+    fn check_owner(&self) -> Result<(), AdmissionError> {
+        let unknown = self.is_leader && self.sessions.get(self.session).is_none();
         if unknown && !mutant::on("upgrade-untold") {
             return Err(Code::SessionExpired.into());
         }
@@ -214,16 +214,16 @@ impl Admission<'_> {
     }
 
     /// Returns whether this server created the session, according to the top byte of its id.
-    fn is_from_here(&self) -> bool {
+    fn is_session_created_here(&self) -> bool {
         self.session.0.to_be_bytes()[0] == self.config.server_id
     }
 
-    fn caller(&self) -> Caller<'_> {
-        Caller { providers: &self.config.providers, identities: self.identities }
+    fn caller(&self) -> AclCaller<'_> {
+        AclCaller { providers: &self.config.providers, identities: self.identities }
     }
 
     /// Validates the ACL that a client sent and returns the list to store, with `auth` entries expanded.
-    fn fix_up(&mut self, list: Vec<Acl>) -> Result<Vec<Acl>, Refusal> {
+    fn fix_up(&mut self, list: Vec<Acl>) -> Result<Vec<Acl>, AdmissionError> {
         let acl = match list.as_slice() {
             // `world:anyone` is the most common ACL, and needs neither validation nor a copy.
             [only] if only.id.scheme == "world" && only.id.id == "anyone" => list,
@@ -232,12 +232,12 @@ impl Admission<'_> {
                 fix_up(&list, self.caller(), &mut expansion).map_err(|_| Code::InvalidAcl)?
             }
         };
-        self.room.reserve_acl(self.config, &acl)?;
+        self.size_budget.reserve_acl(self.config, &acl)?;
         Ok(acl)
     }
 
     /// Fails unless the ACL grants the caller the permission that `op` needs.
-    fn require(&self, list: &AclList, op: OpCode) -> Result<(), Refusal> {
+    fn check_permission(&self, list: &AclList, op: OpCode) -> Result<(), AdmissionError> {
         if self.checks.any_of(list, rule(op).bits(), self.caller()) {
             Ok(())
         } else {
@@ -247,7 +247,7 @@ impl Admission<'_> {
 
     /// Checks a write that adds `bytes` of data and `count` znodes, first against the subtree limits and then
     /// against ZooKeeper's quotas. Super users are exempt from the subtree limits.
-    fn quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), Refusal> {
+    fn check_quota(&self, path: &str, bytes: i64, count: i64) -> Result<(), AdmissionError> {
         let growth = Growth { znodes: count, bytes };
         let pending = &self.outstanding.growth;
         if let Some(excess) = self.config.subtree_limits.excess(&self.store.tree, pending, path, growth)
@@ -282,8 +282,8 @@ impl Admission<'_> {
     }
 
     /// Fails if the disk is too full for a write that adds data.
-    fn may_grow(&self) -> Result<(), Refusal> {
-        if self.growth { Ok(()) } else { Err(NO_ROOM) }
+    fn check_disk_space(&self) -> Result<(), AdmissionError> {
+        if self.may_add_data { Ok(()) } else { Err(DISK_FULL) }
     }
 }
 
@@ -291,20 +291,20 @@ impl Admission<'_> {
 ///
 /// Like ZooKeeper's `validatePathForCreate`, this requires only that the path contains a slash and no NUL. A
 /// create validates the full path later, after it has checked the parent's existence and ACL.
-fn parent_of(path: &str) -> Result<&str, Refusal> {
+fn parent_of(path: &str) -> Result<&str, AdmissionError> {
     match path.rfind('/') {
         Some(at) if !path.contains('\0') => Ok(&path[..at]),
         _ => Err(Code::BadArguments.into()),
     }
 }
 
-fn valid(path: &str) -> Result<(), Refusal> {
-    path::validate(path).map_err(|_| Refusal(Code::BadArguments))
+fn validate_path(path: &str) -> Result<(), AdmissionError> {
+    path::validate(path).map_err(|_| AdmissionError(Code::BadArguments))
 }
 
 /// Checks the expected version, where -1 matches any version, and returns the next version. It wraps around
 /// like a Java `int`.
-fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
+fn next_version(current: i32, expected: i32) -> Result<i32, AdmissionError> {
     if expected != -1 && expected != current {
         return Err(Code::BadVersion.into());
     }
@@ -312,6 +312,6 @@ fn next_version(current: i32, expected: i32) -> Result<i32, Refusal> {
 }
 
 /// Returns a request's data as a slice of its frame, without copying it.
-fn share(frame: &Bytes, data: Option<&[u8]>) -> Option<Bytes> {
+fn share_data(frame: &Bytes, data: Option<&[u8]>) -> Option<Bytes> {
     data.map(|d| if d.is_empty() { Bytes::new() } else { frame.slice_ref(d) })
 }

@@ -11,8 +11,8 @@
 //! * A part that cannot be decoded, or that is not allowed in a multi, fails the whole request with
 //!   `MarshallingError`, even if it comes after a refused part.
 
-use super::changes::Mark;
-use super::{Admission, Admitted, NO_ROOM, Refusal, Room};
+use super::changes::Savepoint;
+use super::{Admission, AdmissionError, Admitted, DISK_FULL, TxnSizeBudget};
 use crate::auth::rules::{PartOf, part_of};
 use crate::error::Code;
 use crate::proto::MultiCursor;
@@ -22,21 +22,21 @@ use bytes::Bytes;
 use std::cell::OnceCell;
 
 /// The maximum number of changes that one part records: one for its znode and one for the parent.
-const CHANGES_A_PART: usize = 2;
+const CHANGES_PER_PART: usize = 2;
 
 /// A multi between two steps of its admission.
 pub struct OpenMulti {
-    progress: Progress,
+    progress: MultiAdmission,
     frame: Bytes,
-    checked: OnceCell<Result<(), Refusal>>,
-    room: Room,
+    session_check: OnceCell<Result<(), AdmissionError>>,
+    size_budget: TxnSizeBudget,
     wall_ms: i64,
 }
 
 /// How far the admission of a multi has got.
-struct Progress {
+struct MultiAdmission {
     cursor: MultiCursor,
-    mark: Mark,
+    savepoint: Savepoint,
     parts: Vec<SubTxn>,
     /// The index of the part that was refused, and its error.
     refused: Option<(usize, Code)>,
@@ -49,41 +49,52 @@ struct Progress {
 impl Admission<'_> {
     /// Runs the first step of admitting a multi.
     pub(super) fn multi(&mut self, frame: &Bytes) -> Admitted {
-        let (cursor, mark, parts) = (MultiCursor::default(), self.outstanding.mark(), self.txn_pool.list());
-        self.multi_step(Progress { cursor, mark, parts, refused: None, malformed: false, errors: 0 }, frame)
+        let (cursor, mark, parts) =
+            (MultiCursor::default(), self.outstanding.savepoint(), self.txn_pool.list());
+        self.multi_step(
+            MultiAdmission { cursor, savepoint: mark, parts, refused: None, malformed: false, errors: 0 },
+            frame,
+        )
     }
 
     /// Runs the next step of admitting a multi.
     pub fn resume(&mut self, open: OpenMulti) -> Admitted {
         // Each step has a new `Admission`, so restore the values that must carry over from the previous step.
-        (self.checked, self.room, self.wall_ms) = (open.checked, open.room, open.wall_ms);
+        (self.session_check, self.size_budget, self.wall_ms) =
+            (open.session_check, open.size_budget, open.wall_ms);
         self.multi_step(open.progress, &open.frame)
     }
 
-    fn multi_step(&mut self, mut multi: Progress, frame: &Bytes) -> Admitted {
-        let most = self.config.portion("multi-admitted-at-once");
+    fn multi_step(&mut self, mut multi: MultiAdmission, frame: &Bytes) -> Admitted {
+        let most = self.config.batch_size("multi-admitted-at-once");
         let is_read = self.admit_parts(&mut multi, frame, most);
         let fails = multi.malformed || multi.refused.is_some();
         if is_read && fails && mutant::on("multi-partial") {
             multi.parts.truncate(1);
-        } else if !is_read || fails && !self.take_back(&mut multi, most) {
+        } else if !is_read || fails && !self.roll_back(&mut multi, most) {
             // Parts are left to read or to undo, so the multi stays open until the next step.
-            let (checked, room, wall_ms) = (self.checked.clone(), self.room, self.wall_ms);
-            let open = OpenMulti { progress: multi, frame: frame.clone(), checked, room, wall_ms };
+            let (checked, room, wall_ms) = (self.session_check.clone(), self.size_budget, self.wall_ms);
+            let open = OpenMulti {
+                progress: multi,
+                frame: frame.clone(),
+                session_check: checked,
+                size_budget: room,
+                wall_ms,
+            };
             return Admitted::Open(Box::new(open));
         }
-        self.outstanding.keep(multi.mark);
+        self.outstanding.release_savepoint(multi.savepoint);
         match multi.refused {
-            _ if multi.malformed => Admitted::Txn(self.failed(Code::MarshallingError)),
+            _ if multi.malformed => Admitted::Txn(self.error_txn(Code::MarshallingError)),
             // As for a single write, no error transaction is logged when the disk is full.
-            Some((_, code)) if code == NO_ROOM.0 => Admitted::Refused(code),
-            _ => Admitted::Txn(self.record(kind::MULTI, Txn::Multi(multi.parts))),
+            Some((_, code)) if code == DISK_FULL.0 => Admitted::Refused(code),
+            _ => Admitted::Txn(self.make_record(kind::MULTI, Txn::Multi(multi.parts))),
         }
     }
 
     /// Decodes up to `most` parts, or fewer if their permission checks are expensive, and admits them until
     /// one is refused. Returns true when there is nothing more to decode.
-    fn admit_parts(&mut self, multi: &mut Progress, frame: &Bytes, most: usize) -> bool {
+    fn admit_parts(&mut self, multi: &mut MultiAdmission, frame: &Bytes, most: usize) -> bool {
         for admitted in 0..most {
             let is_spent = admitted as u64 + self.checks.cost() >= most as u64;
             if multi.malformed || is_spent && !mutant::on("acl-checks-unbounded") {
@@ -95,10 +106,12 @@ impl Admission<'_> {
                 // The parts after a refusal are still decoded: each needs an error result, and any of them
                 // could be malformed.
                 Ok(Some(_)) if multi.refused.is_some() => {}
-                Ok(Some(mut op)) => match self.one(&mut op.request, frame, Some(&mut multi.mark)) {
-                    Ok(part) => multi.parts.push(part),
-                    Err(Refusal(code)) => multi.refused = Some((multi.parts.len(), code)),
-                },
+                Ok(Some(mut op)) => {
+                    match self.admit_operation(&mut op.request, frame, Some(&mut multi.savepoint)) {
+                        Ok(part) => multi.parts.push(part),
+                        Err(AdmissionError(code)) => multi.refused = Some((multi.parts.len(), code)),
+                    }
+                }
                 Err(_) => multi.malformed = true,
             }
         }
@@ -107,8 +120,8 @@ impl Admission<'_> {
 
     /// Undoes the changes of up to `most` parts, and replaces up to `most` parts with errors. Returns true
     /// when the rollback is complete.
-    fn take_back(&mut self, multi: &mut Progress, most: usize) -> bool {
-        let undone = self.outstanding.undo(&mut multi.mark, most * CHANGES_A_PART);
+    fn roll_back(&mut self, multi: &mut MultiAdmission, most: usize) -> bool {
+        let undone = self.outstanding.undo(&mut multi.savepoint, most * CHANGES_PER_PART);
         let (failed, code) = multi.refused.unwrap_or((0, Code::MarshallingError));
         let end = multi.cursor.count().min(multi.errors + most);
         for i in std::mem::replace(&mut multi.errors, end)..end {

@@ -9,8 +9,8 @@
 //!   that configuration.
 
 use super::changes::NewData;
-use super::{Admission, Refusal};
-use crate::config::quorum::{Ensemble, Member, parse_member};
+use super::{Admission, AdmissionError};
+use crate::config::quorum::{ConfiguredMember, Ensemble, parse_member};
 use crate::error::Code;
 use crate::limits::CONFIG_MAX_MEMBERS;
 use crate::proto::OpCode;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// The leader's state that a reconfiguration is checked against.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Standing {
+pub struct ReconfigState {
     /// The leader's own id.
     pub me: ServerId,
     /// The version of the committed configuration.
@@ -53,17 +53,17 @@ pub(super) struct ReconfigRequest<'a> {
 
 impl Admission<'_> {
     /// Admits a reconfiguration. A standalone server refuses it, as in ZooKeeper.
-    pub(super) fn reconfig(&mut self, request: &ReconfigRequest<'_>) -> Result<SubTxn, Refusal> {
+    pub(super) fn reconfig(&mut self, request: &ReconfigRequest<'_>) -> Result<SubTxn, AdmissionError> {
         if !self.config.reconfig_enabled {
             return Err(Code::ReconfigDisabled.into());
         }
         self.check_session()?;
-        let standing = self.standing.as_deref().ok_or(Code::Unimplemented)?;
-        let next = Arc::new(Quorum::new(&next(standing, request, self.zxid)?));
-        let spot = self.outstanding.spot(CONFIG_PATH);
+        let standing = self.reconfig_state.as_deref().ok_or(Code::Unimplemented)?;
+        let next = Arc::new(Quorum::new(&next_config(standing, request, self.zxid)?));
+        let spot = self.outstanding.slot(CONFIG_PATH);
         let node = self.outstanding.get(&self.store.tree, CONFIG_PATH, spot)?;
-        self.require(&node.acl, OpCode::Reconfig)?;
-        self.may_grow()?;
+        self.check_permission(&node.acl, OpCode::Reconfig)?;
+        self.check_disk_space()?;
         let data = Bytes::copy_from_slice(next.text().as_bytes());
         let (mtime, len) = (self.wall_ms, data.len() as i64);
         // As in ZooKeeper, the transaction sets the data of the configuration znode, always with the version
@@ -74,7 +74,7 @@ impl Admission<'_> {
         let new = NewData { zxid: self.zxid, mtime, version: -1, digest, len };
         self.outstanding.put_data(CONFIG_PATH, spot, owned, new, None);
         // From here on, further reconfigurations are refused until this one is committed.
-        if let Some(standing) = self.standing.as_deref_mut() {
+        if let Some(standing) = self.reconfig_state.as_deref_mut() {
             standing.last_seen = next;
         }
         let txn = Txn::SetData { path: CONFIG_PATH.to_owned(), data: Some(data), version: -1 };
@@ -83,7 +83,11 @@ impl Admission<'_> {
 }
 
 /// Computes the next configuration. The checks run in the same order as in ZooKeeper.
-fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Result<Ensemble, Code> {
+fn next_config(
+    standing: &ReconfigState,
+    request: &ReconfigRequest<'_>,
+    zxid: Zxid,
+) -> Result<Ensemble, Code> {
     let last = standing.last_seen.version();
     if last != standing.active {
         return Err(Code::ReconfigInProgress);
@@ -92,8 +96,8 @@ fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Resul
         return Err(Code::BadVersion);
     }
     let mut next = match request.members {
-        Some(members) => whole(standing, members)?,
-        None => step_by_step(standing, request)?,
+        Some(members) => parse_full_config(standing, members)?,
+        None => apply_incremental(standing, request)?,
     };
     next.version = u64::try_from(zxid.0).map_err(|_| Code::SystemError)?;
     let least = if standing.standalone_enabled { 2 } else { 1 };
@@ -104,18 +108,19 @@ fn next(standing: &Standing, request: &ReconfigRequest<'_>, zxid: Zxid) -> Resul
     let quorum = Quorum::new(&next);
     let mut here = standing.synced.clone();
     here.insert(standing.me);
-    if quorum.holds(&here) { Ok(next) } else { Err(Code::NewConfigNoQuorum) }
+    if quorum.contains_quorum(&here) { Ok(next) } else { Err(Code::NewConfigNoQuorum) }
 }
 
 /// Parses the complete member list of a non-incremental request, in which commas separate the lines.
-fn whole(standing: &Standing, members: &str) -> Result<Ensemble, Code> {
+fn parse_full_config(standing: &ReconfigState, members: &str) -> Result<Ensemble, Code> {
     let text = members.replace(',', "\n");
     let nothing = text.trim().is_empty() && standing.standalone_enabled;
     // ZooKeeper answers a malformed number with `MarshallingError`, and other faults with `BadArguments`.
-    let next = Ensemble::parse(&text, standing.multi_address).map_err(|fault| match fault.number {
-        true if !nothing => Code::MarshallingError,
-        _ => Code::BadArguments,
-    })?;
+    let next =
+        Ensemble::parse(&text, standing.multi_address).map_err(|fault| match fault.is_malformed_number {
+            true if !nothing => Code::MarshallingError,
+            _ => Code::BadArguments,
+        })?;
     // For a single voter with observers, ZooKeeper throws an exception while parsing, before it counts the
     // voters. The client therefore gets `MarshallingError` rather than `BadArguments`.
     match standing.standalone_enabled && next.voters() == 1 && next.members.len() > 1 {
@@ -126,33 +131,33 @@ fn whole(standing: &Standing, members: &str) -> Result<Ensemble, Code> {
 
 /// Applies an incremental request to the last configuration: first removes the leaving members, and then adds
 /// the joining ones.
-fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
+fn apply_incremental(standing: &ReconfigState, request: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
     let mut next = standing.last_seen.ensemble().clone();
     // A configuration with groups can only be replaced as a whole.
     if next.is_hierarchical() {
         return Err(Code::BadArguments);
     }
-    for leaving in words(request.leaving, ',') {
-        next.members.remove(&server_number(leaving)?);
+    for leaving in split_trimmed(request.leaving, ',') {
+        next.members.remove(&parse_server_id(leaving)?);
     }
-    let mut taken = Taken::default();
+    let mut taken = UsedAddresses::default();
     next.members.iter().for_each(|(id, member)| taken.add(*id, member));
-    for joiner in words(request.joining, ',') {
-        let parts: Vec<&str> = words(Some(joiner), '=').collect();
+    for joiner in split_trimmed(request.joining, ',') {
+        let parts: Vec<&str> = split_trimmed(Some(joiner), '=').collect();
         let [name, value] = parts[..] else { return Err(Code::BadArguments) };
-        let id = server_number(name.rsplit_once('.').map_or(name, |(_, number)| number))?;
+        let id = parse_server_id(name.rsplit_once('.').map_or(name, |(_, number)| number))?;
         let member = parse_member(value).map_err(|_| Code::BadArguments)?;
         let several = member.addresses.len() > 1 && !standing.multi_address;
         if several || member.client.is_none() {
             return Err(Code::BadArguments);
         }
-        if taken.by_another(id, &member) {
+        if taken.is_used_by_other(id, &member) {
             return Err(Code::BadArguments);
         }
         // An existing member may be listed with new addresses, which frees its old ones for later members in
         // the list.
         if let Some(before) = next.members.get(&id) {
-            taken.leave(id, before);
+            taken.remove(id, before);
         }
         taken.add(id, &member);
         next.members.insert(id, member);
@@ -164,12 +169,12 @@ fn step_by_step(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<En
 }
 
 /// Splits `text` at `separator`, trims the pieces and skips the empty ones.
-fn words(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
+fn split_trimmed(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
     text.unwrap_or_default().split(separator).map(str::trim).filter(|word| !word.is_empty())
 }
 
 /// Parses a server id, which must fit in a Java `long`.
-fn server_number(text: &str) -> Result<u64, Code> {
+fn parse_server_id(text: &str) -> Result<u64, Code> {
     let number = text.parse().ok().filter(|&id: &u64| i64::try_from(id).is_ok());
     number.ok_or(Code::MarshallingError)
 }
@@ -179,28 +184,28 @@ fn server_number(text: &str) -> Result<u64, Code> {
 /// Two members must not use the same port on the same host. Host names are compared as text, without
 /// resolving them. Wildcard and loopback addresses may be shared.
 #[derive(Default)]
-struct Taken(BTreeSet<((String, u16), u64)>);
+struct UsedAddresses(BTreeSet<((String, u16), u64)>);
 
-impl Taken {
-    fn add(&mut self, id: u64, member: &Member) {
-        self.0.extend(places(member).into_iter().map(|place| (place, id)));
+impl UsedAddresses {
+    fn add(&mut self, id: u64, member: &ConfiguredMember) {
+        self.0.extend(exclusive_addresses(member).into_iter().map(|place| (place, id)));
     }
 
-    fn leave(&mut self, id: u64, member: &Member) {
-        for place in places(member) {
+    fn remove(&mut self, id: u64, member: &ConfiguredMember) {
+        for place in exclusive_addresses(member) {
             self.0.remove(&(place, id));
         }
     }
 
     /// Returns whether a member other than `id` already uses one of this member's addresses.
-    fn by_another(&self, id: u64, member: &Member) -> bool {
+    fn is_used_by_other(&self, id: u64, member: &ConfiguredMember) -> bool {
         let at = |place: (String, u16)| self.0.range((place.clone(), 0)..=(place, u64::MAX));
-        places(member).into_iter().any(|place| at(place).any(|(_, other)| *other != id))
+        exclusive_addresses(member).into_iter().any(|place| at(place).any(|(_, other)| *other != id))
     }
 }
 
 /// Returns the member's quorum, election and client addresses, except for those that members may share.
-fn places(member: &Member) -> BTreeSet<(String, u16)> {
+fn exclusive_addresses(member: &ConfiguredMember) -> BTreeSet<(String, u16)> {
     let quorum = member.addresses.iter().flat_map(|a| [(&a.host, a.quorum_port), (&a.host, a.election_port)]);
     let client = member.client.iter().map(|c| (&c.host, c.port));
     quorum.chain(client).filter(|(host, _)| !is_shared(host)).map(|(h, p)| (h.to_lowercase(), p)).collect()

@@ -6,7 +6,7 @@
 //! Oxkeeper must never write one, so that it stays compatible with ZooKeeper members and its data can be
 //! handed back to ZooKeeper.
 
-use super::Refusal;
+use super::AdmissionError;
 use crate::error::Code;
 use crate::limits::SNAPSHOT_ACL_ENTRIES;
 use crate::replica::config::ReplicaConfig;
@@ -21,17 +21,17 @@ const OPERATION_BYTES: usize = 4 + 4 + 4 + 4;
 
 /// The number of bytes by which a transaction may still grow.
 #[derive(Clone, Copy, Debug)]
-pub struct Room(usize);
+pub struct TxnSizeBudget(usize);
 
-impl Room {
-    pub fn new(config: &ReplicaConfig) -> Room {
-        Room(config.max_transaction.saturating_sub(FIXED_BYTES))
+impl TxnSizeBudget {
+    pub fn new(config: &ReplicaConfig) -> TxnSizeBudget {
+        TxnSizeBudget(config.max_transaction.saturating_sub(FIXED_BYTES))
     }
 
     /// Reserves space for an operation on `path`. `bytes` is the size of its fields other than the path and
     /// the version.
     #[inline]
-    pub(super) fn reserve_operation(&mut self, path: &str, bytes: usize) -> Result<(), Refusal> {
+    pub(super) fn reserve_operation(&mut self, path: &str, bytes: usize) -> Result<(), AdmissionError> {
         self.0 = self.0.checked_sub(OPERATION_BYTES + path.len() + bytes).ok_or(Code::BadArguments)?;
         Ok(())
     }
@@ -39,7 +39,7 @@ impl Room {
     /// Reserves space for an ACL. Also refuses an ACL that is too large for a `getACL` reply or for a
     /// snapshot.
     #[inline]
-    pub(super) fn reserve_acl(&mut self, config: &ReplicaConfig, acl: &[Acl]) -> Result<(), Refusal> {
+    pub(super) fn reserve_acl(&mut self, config: &ReplicaConfig, acl: &[Acl]) -> Result<(), AdmissionError> {
         // Each entry has 12 fixed bytes: the permissions, and the lengths of its two strings.
         let entries: usize = acl.iter().map(|entry| 12 + entry.id.scheme.len() + entry.id.id.len()).sum();
         let is_readable = entries <= config.max_request && acl.len() <= SNAPSHOT_ACL_ENTRIES;

@@ -27,21 +27,21 @@ impl TxnPool {
     }
 
     /// Returns the allocations of a finished transaction to the pool.
-    pub fn take_back(&mut self, txn: Txn) {
+    pub fn recycle(&mut self, txn: Txn) {
         match txn {
             Txn::Multi(mut parts) => {
                 for part in parts.drain(..) {
-                    self.take_path(part.txn);
+                    self.recycle_path(part.txn);
                 }
                 if parts.capacity() <= PARTS_KEPT && self.lists.len() < PARTS_KEPT {
                     self.lists.push(parts);
                 }
             }
-            other => self.take_path(other),
+            other => self.recycle_path(other),
         }
     }
 
-    fn take_path(&mut self, txn: Txn) {
+    fn recycle_path(&mut self, txn: Txn) {
         if let Txn::SetData { path, .. }
         | Txn::Create(CreateTxn { path, .. })
         | Txn::Delete { path }
@@ -65,14 +65,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_serves_again_and_shows_nothing_of_the_old() {
+    fn recycled_allocations_are_reused_without_their_old_contents() {
         let mut txn_pool = TxnPool::default();
         let long = set("/a/long/path");
         let Txn::SetData { path, .. } = &long.txn else { unreachable!("a set") };
         let place = path.as_ptr();
         let mut list = Vec::with_capacity(8);
         list.push(long);
-        txn_pool.take_back(Txn::Multi(list));
+        txn_pool.recycle(Txn::Multi(list));
         assert!(txn_pool.list().is_empty());
         let path = txn_pool.path("/b");
         assert_eq!((path.as_str(), path.as_ptr()), ("/b", place));
@@ -80,15 +80,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_bounded() {
+    fn the_pool_is_bounded() {
         let mut txn_pool = TxnPool::default();
-        txn_pool.take_back(Txn::Multi((0..PATHS_KEPT + 9).map(|i| set(&format!("/{i}"))).collect()));
+        txn_pool.recycle(Txn::Multi((0..PATHS_KEPT + 9).map(|i| set(&format!("/{i}"))).collect()));
         assert_eq!((txn_pool.paths.len(), txn_pool.lists.len()), (PATHS_KEPT, 0));
         txn_pool.paths.clear();
-        txn_pool.take_back(Txn::Delete { path: "x".repeat(PATH_KEPT + 1) });
+        txn_pool.recycle(Txn::Delete { path: "x".repeat(PATH_KEPT + 1) });
         assert!(txn_pool.paths.is_empty());
         for _ in 0..PARTS_KEPT + 9 {
-            txn_pool.take_back(Txn::Multi(Vec::with_capacity(2)));
+            txn_pool.recycle(Txn::Multi(Vec::with_capacity(2)));
         }
         assert_eq!(txn_pool.lists.len(), PARTS_KEPT);
     }

@@ -2,8 +2,8 @@
 //!
 //! Each function runs all its checks before it records a change, so a refused operation has no effect.
 
-use super::changes::{ChangeSlot, Mark, NewData, NodeState};
-use super::{Admission, Refusal, next_version, parent_of, share, valid};
+use super::changes::{ChangeSlot, NewData, NodeState, Savepoint};
+use super::{Admission, AdmissionError, next_version, parent_of, share_data, validate_path};
 use crate::error::Code;
 use crate::proto::OpCode;
 use crate::tree::digest;
@@ -13,15 +13,20 @@ use bytes::Bytes;
 use std::borrow::Cow;
 
 impl Admission<'_> {
-    pub fn delete(&mut self, path: &str, version: i32, mark: Option<&mut Mark>) -> Result<SubTxn, Refusal> {
+    pub fn delete(
+        &mut self,
+        path: &str,
+        version: i32,
+        mark: Option<&mut Savepoint>,
+    ) -> Result<SubTxn, AdmissionError> {
         self.check_session()?;
         let parent_path = deletable_parent(path)?;
-        let (from, at) = (self.outstanding.spot(parent_path), self.outstanding.spot(path));
+        let (from, at) = (self.outstanding.slot(parent_path), self.outstanding.slot(path));
         let parent = self.outstanding.get(&self.store.tree, parent_path, from)?;
         // The permission on the parent is checked before the znode is looked up, so that a client without
         // that permission does not learn whether the znode exists.
         if mark.is_none() || !mutant::on("part-unchecked") {
-            self.require(&parent.acl, OpCode::Delete)?;
+            self.check_permission(&parent.acl, OpCode::Delete)?;
         }
         let node = self.outstanding.get(&self.store.tree, path, at)?;
         next_version(node.stat.version, version)?;
@@ -30,7 +35,7 @@ impl Admission<'_> {
         }
         // There is no check for disk space, because clients must be able to delete znodes while the disk is
         // full.
-        self.room.reserve_operation(path, 0)?;
+        self.size_budget.reserve_operation(path, 0)?;
         let freed = node.data_len;
         let (parent, digest) = (parent.into_owned(), node.digest);
         self.record_growth(path, -freed, -1);
@@ -44,7 +49,7 @@ impl Admission<'_> {
     /// after it was selected.
     pub fn delete_container(&mut self, path: &str) -> Option<SubTxn> {
         let parent_path = deletable_parent(path).ok()?;
-        let (from, at) = (self.outstanding.spot(parent_path), self.outstanding.spot(path));
+        let (from, at) = (self.outstanding.slot(parent_path), self.outstanding.slot(path));
         let node = self.outstanding.get(&self.store.tree, path, at).ok()?;
         let owner = self.config.tree.owner(node.stat.ephemeral_owner);
         if node.children > 0 || !matches!(owner, Owner::Container | Owner::Ttl(_)) {
@@ -61,7 +66,7 @@ impl Admission<'_> {
         &mut self,
         node: (&str, ChangeSlot, u32),
         parent: (&str, ChangeSlot, NodeState),
-        mut mark: Option<&mut Mark>,
+        mut mark: Option<&mut Savepoint>,
     ) {
         let (parent_path, from, parent) = parent;
         let (stat, before) = (parent.stat, parent.digest);
@@ -78,29 +83,29 @@ impl Admission<'_> {
         data: Option<&[u8]>,
         version: i32,
         frame: &Bytes,
-        mark: Option<&mut Mark>,
-    ) -> Result<SubTxn, Refusal> {
+        mark: Option<&mut Savepoint>,
+    ) -> Result<SubTxn, AdmissionError> {
         self.check_session()?;
-        valid(path)?;
-        let spot = self.outstanding.spot(path);
+        validate_path(path)?;
+        let spot = self.outstanding.slot(path);
         let node = self.outstanding.get(&self.store.tree, path, spot)?;
         if !mutant::on("acl-ignored") {
-            self.require(&node.acl, OpCode::SetData)?;
+            self.check_permission(&node.acl, OpCode::SetData)?;
         }
         let len = data.map_or(0, <[u8]>::len) as i64;
         let added = len - node.data_len;
         // As in ZooKeeper, the quota is checked before the version.
-        self.quota(path, added, 0)?;
+        self.check_quota(path, added, 0)?;
         let version = next_version(node.stat.version, version)?;
-        self.may_grow()?;
-        self.room.reserve_operation(path, 4 + len as usize)?;
+        self.check_disk_space()?;
+        self.size_budget.reserve_operation(path, 4 + len as usize)?;
         let stat = StatPersisted { version, mtime: self.wall_ms, mzxid: self.zxid.0, ..node.stat };
         let digest = digest::of(path, data, &stat);
         let owned = if let Cow::Owned(node) = node { Some(node) } else { None };
         let new = NewData { zxid: self.zxid, mtime: self.wall_ms, version, digest, len };
         self.outstanding.put_data(path, spot, owned, new, mark);
         self.record_growth(path, added, 0);
-        let txn = Txn::SetData { path: self.txn_pool.path(path), data: share(frame, data), version };
+        let txn = Txn::SetData { path: self.txn_pool.path(path), data: share_data(frame, data), version };
         Ok(SubTxn { kind: kind::SET_DATA, txn })
     }
 
@@ -109,17 +114,17 @@ impl Admission<'_> {
         path: &str,
         acl: Vec<Acl>,
         version: i32,
-        mark: Option<&mut Mark>,
-    ) -> Result<SubTxn, Refusal> {
+        mark: Option<&mut Savepoint>,
+    ) -> Result<SubTxn, AdmissionError> {
         self.check_session()?;
-        valid(path)?;
+        validate_path(path)?;
         let acl = self.fix_up(acl)?;
-        let spot = self.outstanding.spot(path);
+        let spot = self.outstanding.slot(path);
         let node = self.outstanding.get(&self.store.tree, path, spot)?;
-        self.require(&node.acl, OpCode::SetAcl)?;
+        self.check_permission(&node.acl, OpCode::SetAcl)?;
         let version = next_version(node.stat.aversion, version)?;
-        self.may_grow()?;
-        self.room.reserve_operation(path, 0)?;
+        self.check_disk_space()?;
+        self.size_budget.reserve_operation(path, 0)?;
         let (stat, before) = (StatPersisted { aversion: version, ..node.stat }, node.digest);
         let mut after = node.into_owned().with_stat(stat);
         after.acl = acl.as_slice().into();
@@ -128,20 +133,20 @@ impl Admission<'_> {
     }
 
     /// Admits a `check`, which is valid only as a part of a multi. It records no change.
-    pub(super) fn check(&mut self, path: &str, version: i32) -> Result<SubTxn, Refusal> {
+    pub(super) fn check(&mut self, path: &str, version: i32) -> Result<SubTxn, AdmissionError> {
         self.check_session()?;
-        valid(path)?;
-        let node = self.outstanding.get(&self.store.tree, path, self.outstanding.spot(path))?;
-        self.require(&node.acl, OpCode::Check)?;
+        validate_path(path)?;
+        let node = self.outstanding.get(&self.store.tree, path, self.outstanding.slot(path))?;
+        self.check_permission(&node.acl, OpCode::Check)?;
         let version = next_version(node.stat.version, version)?;
-        self.room.reserve_operation(path, 0)?;
+        self.size_budget.reserve_operation(path, 0)?;
         Ok(SubTxn { kind: kind::CHECK, txn: Txn::Check { path: self.txn_pool.path(path), version } })
     }
 }
 
 /// Returns the parent of a znode that is to be deleted. Fails for the root and for the server's own znodes,
 /// which cannot be deleted.
-fn deletable_parent(path: &str) -> Result<&str, Refusal> {
+fn deletable_parent(path: &str) -> Result<&str, AdmissionError> {
     let parent = parent_of(path)?;
     match path {
         "/" | "/zookeeper" | "/zookeeper/quota" | "/zookeeper/config" => Err(Code::BadArguments.into()),

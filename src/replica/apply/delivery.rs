@@ -20,7 +20,7 @@ use crate::replica::context::Wakeups;
 use crate::replica::observe::Event;
 use crate::replica::read::ask::world_allows;
 use crate::replica::shared::Shared;
-use crate::tree::Change;
+use crate::tree::NodeChange;
 use crate::types::{ConnId, mutant};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,28 +30,28 @@ use std::sync::atomic::Ordering;
 ///
 /// Waking the connection is not charged here. The core loop has a separate budget for wake-ups, and if they
 /// ended the step, the same connections would be woken again for every transaction.
-const EVENTS_A_UNIT: usize = 16;
+const EVENTS_PER_UNIT: usize = 16;
 
 /// The number of ancestors and watches that a watch lookup can visit for the cost of one notification.
-const VISITS_AN_EVENT: usize = 16;
+const VISITS_PER_EVENT: usize = 16;
 
 /// When delivery takes several steps, connections are woken only after they have this many notifications on
 /// average, so that the notifications share one write to the socket.
-const EVENTS_A_WRITE: usize = 64;
+const EVENTS_PER_WRITE: usize = 64;
 
 /// The progress of notifying the watchers of the last applied transaction.
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
     /// The changes that a long transaction has made so far. They are delivered when it is complete.
-    collected: Vec<Change<'static>>,
+    collected: Vec<NodeChange<'static>>,
     /// The changes that are left for later steps. The first one may be partly delivered.
-    rest: std::vec::IntoIter<Change<'static>>,
+    remaining: std::vec::IntoIter<NodeChange<'static>>,
     /// The connections that watch the change which is being delivered.
-    hits: Vec<ConnId>,
+    watchers: Vec<ConnId>,
     /// The number of `watchers` that have been handled.
-    served: usize,
+    handled: usize,
     /// The number of handled watchers that were notified.
-    told: usize,
+    notified: usize,
     /// The number of handled watchers that were skipped because they may not read the znode.
     withheld: usize,
     /// The encoded notification, which is the same for all watchers of a change.
@@ -66,7 +66,7 @@ impl Delivery {
     /// Queues the first batch of notifications for a transaction, and returns the units of work done. The
     /// caller must hold the store's write lock.
     #[inline]
-    pub fn begin(&mut self, shared: &Shared, changes: &[Change<'_>], wakeups: &mut Wakeups) -> u64 {
+    pub fn begin(&mut self, shared: &Shared, changes: &[NodeChange<'_>], wakeups: &mut Wakeups) -> u64 {
         if changes.is_empty() || mutant::on("event-lost") {
             return 0;
         }
@@ -85,15 +85,15 @@ impl Delivery {
 
     /// Saves changes for later delivery. A long transaction uses this because no client may learn of its
     /// changes until it is complete.
-    pub fn collect(&mut self, changes: &[Change<'_>]) {
-        self.collected.extend(changes.iter().map(Change::to_static));
+    pub fn collect(&mut self, changes: &[NodeChange<'_>]) {
+        self.collected.extend(changes.iter().map(NodeChange::to_static));
     }
 
     /// Schedules the collected changes for delivery in the next steps, and stops connection threads from
     /// answering reads until then. The caller must hold the store's write lock.
     pub fn begin_collected(&mut self, shared: &Shared) {
         if !self.collected.is_empty() && !mutant::on("event-lost") {
-            self.rest = std::mem::take(&mut self.collected).into_iter();
+            self.remaining = std::mem::take(&mut self.collected).into_iter();
             shared.delivering.store(true, Ordering::Release);
         }
     }
@@ -101,15 +101,15 @@ impl Delivery {
     /// Queues the next batch of notifications, and returns the units of work done. The caller must hold the
     /// store's write lock.
     pub fn resume(&mut self, shared: &Shared, wakeups: &mut Wakeups) -> u64 {
-        let mut rest = std::mem::take(&mut self.rest);
+        let mut rest = std::mem::take(&mut self.remaining);
         let (finished, work) = self.step(shared, rest.as_slice());
         if finished == rest.len() {
             self.end(shared, wakeups);
         } else {
             rest.by_ref().take(finished).for_each(drop);
-            self.rest = rest;
+            self.remaining = rest;
             self.unsent += shared.config.events_at_once;
-            if self.unsent >= self.to_wake.len() * EVENTS_A_WRITE {
+            if self.unsent >= self.to_wake.len() * EVENTS_PER_WRITE {
                 self.unsent = 0;
                 wakeups.append_marked(&mut self.to_wake);
             }
@@ -128,12 +128,12 @@ impl Delivery {
     /// Whether notifications are left for later steps.
     #[inline]
     pub fn is_unfinished(&self) -> bool {
-        self.rest.len() > 0
+        self.remaining.len() > 0
     }
 
     /// Queues one batch of notifications. Returns the number of changes that are completely delivered, and
     /// the units of work done.
-    fn step(&mut self, shared: &Shared, changes: &[Change<'_>]) -> (usize, u64) {
+    fn step(&mut self, shared: &Shared, changes: &[NodeChange<'_>]) -> (usize, u64) {
         let limit = if mutant::on("events-at-once") { usize::MAX } else { shared.config.events_at_once };
         let woken = self.to_wake.len();
         let mut finished = 0;
@@ -143,34 +143,34 @@ impl Delivery {
         for change in changes.iter().take(CHANGES_AT_ONCE) {
             // If watchers are left from the previous step, they belong to this change. Its watches must not
             // be triggered a second time.
-            if self.served == self.hits.len() {
+            if self.handled == self.watchers.len() {
                 if lookups >= limit {
                     break;
                 }
-                self.hits.clear();
-                (self.served, self.told, self.withheld) = (0, 0, 0);
+                self.watchers.clear();
+                (self.handled, self.notified, self.withheld) = (0, 0, 0);
                 // The watchers are only collected here. The watches come after the connections and their
                 // queues in the lock order, so this lock must be released before anything is queued.
                 let visits = shared
                     .watches
                     .lock()
-                    .trigger(change.kind, &change.path, &mut |conn| self.hits.push(conn));
-                lookups += visits / VISITS_AN_EVENT;
+                    .trigger(change.kind, &change.path, &mut |conn| self.watchers.push(conn));
+                lookups += visits / VISITS_PER_EVENT;
             }
-            if self.served < self.hits.len() && queued < limit {
-                queued += self.tell(shared, change, limit - queued);
+            if self.handled < self.watchers.len() && queued < limit {
+                queued += self.notify_watchers(shared, change, limit - queued);
             }
-            if self.served < self.hits.len() {
+            if self.handled < self.watchers.len() {
                 break;
             }
             finished += 1;
         }
-        (finished, ((self.to_wake.len() - woken + queued + lookups) / EVENTS_A_UNIT) as u64)
+        (finished, ((self.to_wake.len() - woken + queued + lookups) / EVENTS_PER_UNIT) as u64)
     }
 
     /// Notifies further watchers of a change until the cost reaches `room`, and returns the cost. Each
     /// notification costs 1, plus the cost of its permission check.
-    fn tell(&mut self, shared: &Shared, change: &Change<'_>, room: usize) -> usize {
+    fn notify_watchers(&mut self, shared: &Shared, change: &NodeChange<'_>, room: usize) -> usize {
         self.frame.clear();
         event_frame(&mut self.frame, change.zxid, change.kind, &change.path);
         let conns = shared.conns.lock();
@@ -178,9 +178,9 @@ impl Delivery {
         let open = world_allows(&change.acl, event_bits(change.kind));
         let mut cost = 0;
         while cost < room
-            && let Some(id) = self.hits.get(self.served)
+            && let Some(id) = self.watchers.get(self.handled)
         {
-            self.served += 1;
+            self.handled += 1;
             cost += 1;
             // The watches of closed connections are removed lazily, so the connection may no longer exist.
             let Some(conn) = conns.get(id) else { continue };
@@ -188,16 +188,21 @@ impl Delivery {
                 self.withheld += 1;
                 continue;
             }
-            self.told += 1;
+            self.notified += 1;
             conn.push(|out| out.extend_from_slice(&self.frame));
             conn.stats.events.fetch_add(1, Ordering::Relaxed);
-            if conn.mark_touched() {
+            if conn.mark_for_wakeup() {
                 self.to_wake.push(conn.clone());
             }
         }
-        if self.served == self.hits.len() {
-            let (told, withheld) = (self.told, self.withheld);
-            shared.note(&Event::Fired { kind: change.kind, told, withheld, bytes: told * self.frame.len() });
+        if self.handled == self.watchers.len() {
+            let (told, withheld) = (self.notified, self.withheld);
+            shared.note(&Event::Fired {
+                kind: change.kind,
+                notified: told,
+                withheld,
+                bytes: told * self.frame.len(),
+            });
         }
         cost
     }

@@ -10,12 +10,12 @@
 //! the pipeline until the new leader has committed or truncated them.
 
 use super::Applier;
-use super::in_progress::{Committed, InProgress, LongTxn, is_long};
-use super::pipeline::{Entry, Pipeline};
-use super::written::units;
+use super::in_progress::{CommittedTxn, InProgress, LongTxn, is_long};
+use super::pipeline::{Pipeline, PipelineEntry};
+use super::written::apply_cost;
 use crate::disk::Durable;
 use crate::replica::context::Context;
-use crate::replica::request::Source;
+use crate::replica::request::TxnSource;
 use crate::replica::role::{LearnerState, RoleState};
 use crate::replica::session;
 use crate::replica::shared::Shared;
@@ -31,14 +31,14 @@ impl Applier {
     pub fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
         // A request in flight is in the pipeline, in a session's queue on a learner, or in the operation in
         // progress. It is in only one of these places, so it is subtracted from the counts exactly once.
-        let mut waiting = self.pipeline.disown();
+        let mut waiting = self.pipeline.detach_requests();
         if let Some(learner) = cx.role.learner_mut() {
             waiting.extend(learner.stop());
         }
         for conn in &waiting {
-            cx.finish_flight(conn);
+            cx.finish_request(conn);
         }
-        self.disown_in_progress(cx);
+        self.abandon_in_progress(cx);
         session::disconnect_all(cx, why);
         // With all watchers disconnected, the remaining notifications can be dropped.
         self.delivery.end(cx.shared, cx.wakeups);
@@ -54,7 +54,7 @@ impl Applier {
     /// to waiting for a proposal.
     pub fn discard_after(&mut self, shared: &Shared, last: Zxid, learner: &mut LearnerState) {
         while let Some(pending) = self.pipeline.pop_after(last) {
-            if matches!(pending.source, Source::Queued) && !mutant::on("truncated-write-stays-matched") {
+            if matches!(pending.source, TxnSource::Queued) && !mutant::on("truncated-write-stays-matched") {
                 learner.unmatch_proposal(SessionId(pending.record.header.client_id));
             }
         }
@@ -72,15 +72,15 @@ impl Applier {
         let budget = meter.budget(Task::Commits);
         let mut store = shared.store_mut();
         while !meter.is_spent(budget)
-            && let Some(Entry::Txn(pending)) = self.pipeline.pop_ready(*last.get())
+            && let Some(PipelineEntry::Txn(pending)) = self.pipeline.pop_ready(*last.get())
         {
             if is_long(&shared.config, &store, &pending) {
-                self.keep(InProgress::Txn(LongTxn::new(Committed::new(pending))));
+                self.set_in_progress(InProgress::Txn(LongTxn::new(CommittedTxn::new(pending))));
                 return false;
             }
             let before = store.tree.node_count();
             self.apply_silently(shared, &mut store, &pending.record);
-            meter.charge(units(&pending.record.txn, before.saturating_sub(store.tree.node_count())));
+            meter.charge(apply_cost(&pending.record.txn, before.saturating_sub(store.tree.node_count())));
         }
         if self.pipeline.is_ready(*last.get()) {
             return false;
@@ -105,16 +105,16 @@ impl Applier {
         if !long.txn.pending.read_parts(most) {
             let record = &long.txn.pending.record;
             let mut store = shared.store_mut();
-            let mut changes = Changes::unheard();
+            let mut changes = Changes::discarding();
             match &record.txn {
                 Txn::Multi(parts) if !long.is_complete => {
-                    let (done, _) = store.tree.apply_portion(&record.header, parts, most, &mut changes);
+                    let (done, _) = store.tree.apply_multi_batch(&record.header, parts, most, &mut changes);
                     long.is_complete = done.end == parts.len();
                     meter.charge(done.len() as u64);
                 }
                 Txn::CloseSession { paths } if !long.is_complete => {
                     let listed = paths.as_deref().unwrap_or_default();
-                    let portion = store.tree.apply_close_portion(&record.header, listed, most, &mut changes);
+                    let portion = store.tree.apply_close_batch(&record.header, listed, most, &mut changes);
                     long.is_complete = portion.is_last;
                     meter.charge(portion.cost as u64);
                 }
@@ -125,12 +125,12 @@ impl Applier {
                 }
             }
         }
-        self.keep(InProgress::Txn(long));
+        self.set_in_progress(InProgress::Txn(long));
         true
     }
 
     fn apply_silently(&mut self, shared: &Shared, store: &mut Store, record: &Record) {
-        store.tree.apply(&record.header, &record.txn, &mut Changes::unheard());
+        store.tree.apply(&record.header, &record.txn, &mut Changes::discarding());
         store.note_session(record);
         // A mismatch is recorded in `digests`, where the member finds it later. The result can be ignored
         // because no clients are being served.

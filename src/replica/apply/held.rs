@@ -12,28 +12,28 @@
 
 use super::Applier;
 use crate::replica::context::Context;
-use crate::replica::observe::SessionQueue;
-use crate::replica::request::{Pending, Source};
-use crate::replica::role::{RoleState, Waiting};
+use crate::replica::observe::SessionQueueStats;
+use crate::replica::request::{PendingTxn, TxnSource};
+use crate::replica::role::{QueuedRequest, RoleState};
 use crate::replica::store::Store;
 use crate::replica::work::{Budget, Task};
 use crate::types::{SessionId, mutant};
 
 /// The result of looking for the request that a committed transaction belongs to.
-pub(super) enum Claim {
+pub(super) enum ClaimResult {
     /// The transaction can be applied. Contains the statistics of the session's queue if the request was
     /// found there.
-    Done(Option<SessionQueue>),
+    Done(Option<SessionQueueStats>),
     /// An earlier read of the same session needs more steps, so the transaction has to wait.
     Blocked,
 }
 
 impl Applier {
     /// Answers a request that is not forwarded to the leader, or queues it if it cannot be answered yet.
-    pub fn answer_in_session(&mut self, cx: &mut Context<'_>, session: SessionId, entry: Waiting) {
+    pub fn answer_in_session(&mut self, cx: &mut Context<'_>, session: SessionId, entry: QueuedRequest) {
         let Some(learner) = cx.role.learner_mut() else { return };
-        let sets_watches = matches!(&entry, Waiting::Read(request) if request.watches.is_some());
-        if learner.is_waiting(session) {
+        let sets_watches = matches!(&entry, QueuedRequest::Read(request) if request.watches.is_some());
+        if learner.has_queued_requests(session) {
             // An earlier request of this session is in flight. This one is answered after it.
             learner.push(session, entry);
         } else if self.is_occupied() || sets_watches {
@@ -64,28 +64,33 @@ impl Applier {
 
     /// Takes a transaction's request out of its session's queue and makes it the transaction's source. Any
     /// requests before it in the queue are answered first, because they must not see this transaction.
-    pub(super) fn claim(&mut self, cx: &mut Context<'_>, store: &Store, pending: &mut Pending) -> Claim {
+    pub(super) fn claim(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        pending: &mut PendingTxn,
+    ) -> ClaimResult {
         let session = SessionId(pending.record.header.client_id);
         while let Some(learner) = cx.role.learner_mut()
-            && let figures = learner.figures(session)
+            && let figures = learner.queue_metrics(session)
             && let Some(entry) = learner.pop(session)
         {
-            if let Waiting::Write { origin, received, .. } = entry {
+            if let QueuedRequest::Write { origin, received, .. } = entry {
                 pending.stages.received = received;
-                pending.source = origin.map_or(Source::Elsewhere, Source::Client);
+                pending.source = origin.map_or(TxnSource::Remote, TxnSource::Client);
                 pending.restore_create2_parts();
-                return Claim::Done(Some(figures));
+                return ClaimResult::Done(Some(figures));
             }
             // This entry can be a sync that the leader has not answered yet. The leader received the sync
             // before the write, so the commit of the write completes the sync too.
             self.answer_waiting(cx, store, entry);
             if self.is_occupied() {
-                return Claim::Blocked;
+                return ClaimResult::Blocked;
             }
         }
         // The request is no longer queued, so the transaction is applied without a reply.
-        pending.source = Source::Elsewhere;
-        Claim::Done(None)
+        pending.source = TxnSource::Remote;
+        ClaimResult::Done(None)
     }
 
     /// Answers the requests at the front of a session's queue that are ready. If the budget runs out, the
@@ -135,11 +140,13 @@ impl Applier {
         self.pipeline.next_queued().filter(|session| learner.is_ready(*session))
     }
 
-    fn answer_waiting(&mut self, cx: &mut Context<'_>, store: &Store, entry: Waiting) {
+    fn answer_waiting(&mut self, cx: &mut Context<'_>, store: &Store, entry: QueuedRequest) {
         match entry {
-            Waiting::Read(request) | Waiting::Sync { request, .. } => self.read(cx, store, request),
-            Waiting::Refused(request, code) => self.refuse(cx, store, &request, code),
-            Waiting::Write { .. } => unreachable!("a write is answered by its transaction"),
+            QueuedRequest::Read(request) | QueuedRequest::Sync { request, .. } => {
+                self.read(cx, store, request)
+            }
+            QueuedRequest::Refused(request, code) => self.refuse(cx, store, &request, code),
+            QueuedRequest::Write { .. } => unreachable!("a write is answered by its transaction"),
         }
     }
 }

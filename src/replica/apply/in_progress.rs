@@ -3,34 +3,34 @@
 use crate::auth::AclChecks;
 use crate::proto::{MultiCursor, OpCode};
 use crate::replica::config::ReplicaConfig;
-use crate::replica::observe::SessionQueue;
+use crate::replica::observe::SessionQueueStats;
 use crate::replica::read::long_answer::LongAnswer;
-use crate::replica::request::{Pending, Request};
+use crate::replica::request::{PendingTxn, Request};
 use crate::replica::store::Store;
 use crate::tree;
 use crate::txn::{self, Txn};
 use crate::types::SessionId;
 
 /// A committed transaction that has been taken out of the pipeline.
-pub(super) struct Committed {
-    pub pending: Pending,
+pub(super) struct CommittedTxn {
+    pub pending: PendingTxn,
     /// On a learner: the session whose queue may contain reads that are waiting for this transaction.
     pub queued: Option<SessionId>,
     /// The statistics of that queue, for the metrics.
-    pub queue: Option<SessionQueue>,
+    pub queue: Option<SessionQueueStats>,
 }
 
-impl Committed {
+impl CommittedTxn {
     /// Wraps a transaction that is not associated with a session's queue.
-    pub fn new(pending: Pending) -> Committed {
-        Committed { pending, queued: None, queue: None }
+    pub fn new(pending: PendingTxn) -> CommittedTxn {
+        CommittedTxn { pending, queued: None, queue: None }
     }
 }
 
 /// A transaction that has been applied to the tree but not answered yet.
 pub(super) struct Unanswered {
-    pub txn: Committed,
-    pub applied: tree::Applied,
+    pub txn: CommittedTxn,
+    pub applied: tree::TxnResult,
     /// The number of outstanding changes that became obsolete when the transaction was applied.
     pub changes: usize,
 }
@@ -47,7 +47,7 @@ pub(super) enum InProgress {
 
 /// A multi, or the close of a session, that is applied in several steps.
 pub(super) struct LongTxn {
-    pub txn: Committed,
+    pub txn: CommittedTxn,
     /// Whether all changes are in the tree, so that only the final step is left.
     pub is_complete: bool,
     /// The position in the request of the next part of a multi to audit.
@@ -55,7 +55,7 @@ pub(super) struct LongTxn {
 }
 
 impl LongTxn {
-    pub fn new(txn: Committed) -> LongTxn {
+    pub fn new(txn: CommittedTxn) -> LongTxn {
         LongTxn { txn, is_complete: false, audited: MultiCursor::default() }
     }
 }
@@ -76,14 +76,14 @@ impl LongRead {
 
 /// Whether the transaction is too large to be applied in one step.
 #[inline]
-pub(super) fn is_long(config: &ReplicaConfig, store: &Store, pending: &Pending) -> bool {
+pub(super) fn is_long(config: &ReplicaConfig, store: &Store, pending: &PendingTxn) -> bool {
     match &pending.record.txn {
-        Txn::Multi(_) => pending.parts() > config.portion("multi-applied-at-once"),
+        Txn::Multi(_) => pending.parts() > config.batch_size("multi-applied-at-once"),
         Txn::CloseSession { paths } => {
             let ephemerals = store.tree.ephemerals_of(pending.record.header.client_id);
             // A truncated list means that the session has very many paths, or very long ones.
-            ephemerals > config.portion("large-session-ends-at-once")
-                || paths.as_deref().is_some_and(|paths| !txn::names_all(paths))
+            ephemerals > config.batch_size("large-session-ends-at-once")
+                || paths.as_deref().is_some_and(|paths| !txn::close_paths_are_complete(paths))
         }
         _ => false,
     }

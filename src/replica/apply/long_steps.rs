@@ -11,11 +11,11 @@
 //!   ends.
 
 use super::Applier;
-use super::in_progress::{Committed, InProgress, LongRead, LongTxn, Unanswered};
+use super::in_progress::{CommittedTxn, InProgress, LongRead, LongTxn, Unanswered};
 use super::written::{parts_written, paths_deleted};
 use crate::error::Code;
 use crate::limits::OUTGOING_HARD;
-use crate::replica::conn::Phase;
+use crate::replica::conn::ConnPhase;
 use crate::replica::context::Context;
 use crate::replica::work::Budget;
 use crate::replica::{audit, read};
@@ -30,13 +30,13 @@ impl Applier {
             return self.end_txn(cx, long.txn);
         }
         if !long.txn.pending.read_parts(cx.shared.config.parts_at_once) {
-            self.apply_portion(cx, &mut long);
+            self.apply_next_batch(cx, &mut long);
         }
-        self.keep(InProgress::Txn(long));
+        self.set_in_progress(InProgress::Txn(long));
     }
 
     /// Applies the next batch of a long transaction's changes.
-    fn apply_portion(&mut self, cx: &mut Context<'_>, long: &mut LongTxn) {
+    fn apply_next_batch(&mut self, cx: &mut Context<'_>, long: &mut LongTxn) {
         let shared = cx.shared;
         let pending = &long.txn.pending;
         let header = &pending.record.header;
@@ -47,7 +47,7 @@ impl Applier {
         let mut changes = self.changes(shared);
         match &pending.record.txn {
             Txn::Multi(parts) => {
-                let (done, results) = store.tree.apply_portion(header, parts, most, &mut changes);
+                let (done, results) = store.tree.apply_multi_batch(header, parts, most, &mut changes);
                 long.is_complete = done.end == parts.len();
                 let portion = &parts[done];
                 if shared.audited() {
@@ -60,7 +60,7 @@ impl Applier {
             }
             Txn::CloseSession { paths } => {
                 let listed = paths.as_deref().unwrap_or_default();
-                let portion = store.tree.apply_close_portion(header, listed, most, &mut changes);
+                let portion = store.tree.apply_close_batch(header, listed, most, &mut changes);
                 long.is_complete = portion.is_last;
                 if shared.audited() {
                     audit::ephemerals(
@@ -82,14 +82,14 @@ impl Applier {
     }
 
     /// Runs the final step of a long transaction: checks the digest and starts notifying the watchers.
-    fn end_txn(&mut self, cx: &mut Context<'_>, txn: Committed) {
+    fn end_txn(&mut self, cx: &mut Context<'_>, txn: CommittedTxn) {
         let shared = cx.shared;
         let record = &txn.pending.record;
         let mut store = shared.store_mut();
         // The changes are already in the tree. This call completes the transaction and advances the tree's
         // last zxid.
-        let applied = store.tree.apply(&record.header, &record.txn, &mut Changes::unheard());
-        let changes = cx.proposer.applied(record.header.zxid);
+        let applied = store.tree.apply(&record.header, &record.txn, &mut Changes::discarding());
+        let changes = cx.proposer.mark_applied(record.header.zxid);
         if !self.digests.verify(shared, cx.role, &store, record) {
             return cx.abandon(txn.pending.source);
         }
@@ -112,29 +112,29 @@ impl Applier {
         if long.request.conn.unsent_pieces() > OUTGOING_HARD {
             cx.drop_conn(&long.request.conn, "the client requests large replies but does not read them");
         }
-        if long.request.conn.phase() == Phase::Established {
+        if long.request.conn.phase() == ConnPhase::Established {
             let store = shared.store();
             let ask = long.request.ask(long.op, &long.checks);
             cx.meter.charge(shared.config.parts_at_once as u64);
             let outcome = long.answer.make_piece(shared, &store, &ask);
             if outcome == Ok(false) {
-                return self.keep(InProgress::Read(long));
+                return self.set_in_progress(InProgress::Read(long));
             }
             read::answer_in_pieces(shared, &store, &ask, outcome.map(|_| long.answer), cx.now.mono);
         }
-        cx.finish_flight(&long.request.conn);
+        cx.finish_request(&long.request.conn);
     }
 
     /// Abandons the request that is waiting for the operation in progress. A partly applied transaction is
     /// kept, so that [`Applier::fast_forward`] can finish it.
-    pub(super) fn disown_in_progress(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn abandon_in_progress(&mut self, cx: &mut Context<'_>) {
         match self.take_in_progress() {
             Some(InProgress::Txn(mut long)) => {
                 cx.abandon(long.txn.pending.take_source());
-                self.keep(InProgress::Txn(long));
+                self.set_in_progress(InProgress::Txn(long));
             }
             Some(InProgress::Notify(unanswered)) => cx.abandon(unanswered.txn.pending.source),
-            Some(InProgress::Read(long)) => cx.finish_flight(&long.request.conn),
+            Some(InProgress::Read(long)) => cx.finish_request(&long.request.conn),
             None => {}
         }
     }

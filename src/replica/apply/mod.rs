@@ -33,18 +33,18 @@ mod step;
 mod txn;
 mod written;
 
-pub use pipeline::{Entry, Pipeline};
+pub use pipeline::{Pipeline, PipelineEntry};
 
 use super::digest_state::{DigestState, Divergence};
 use super::observe::Event;
-use super::request::Pending;
+use super::request::PendingTxn;
 use super::role::RoleState;
 use super::shared::Shared;
 use super::work::{Rotation, Task};
 use crate::types::{Now, Zxid};
 use delivery::Delivery;
 use in_progress::InProgress;
-use report::Report;
+use report::StepMetrics;
 
 /// Owns each transaction from the time it is proposed until it has been applied and answered.
 pub struct Applier {
@@ -65,7 +65,7 @@ pub struct Applier {
     /// Caches whether any watch exists or auditing is enabled, in which case a transaction's changes must be
     /// collected. Reset to `None` whenever a watch may have been added.
     has_watchers: Option<bool>,
-    report: Report,
+    metrics: StepMetrics,
 }
 
 impl Applier {
@@ -81,7 +81,7 @@ impl Applier {
             digests: DigestState::default(),
             rotation: Rotation::new([Task::HeldReads, Task::Commits]),
             has_watchers: None,
-            report: Report::default(),
+            metrics: StepMetrics::default(),
         }
     }
 
@@ -133,7 +133,7 @@ impl Applier {
     pub fn has_commits(&self, role: &RoleState) -> bool {
         (self.is_occupied() || self.pipeline.is_ready(self.committed))
             && !role.is_looking()
-            && !self.digests.is_lost()
+            && !self.digests.has_diverged()
     }
 
     /// Returns whether committed transactions, or requests that could be answered, are waiting for a step.
@@ -144,8 +144,8 @@ impl Applier {
 
     /// Queues a transaction until it is committed.
     #[inline]
-    pub fn push(&mut self, pending: Pending) {
-        self.pipeline.push(Entry::Txn(pending));
+    pub fn push(&mut self, pending: PendingTxn) {
+        self.pipeline.push(PipelineEntry::Txn(pending));
     }
 
     /// Reports how long each transaction up to `upto` took to become durable on this member.
@@ -156,7 +156,7 @@ impl Applier {
     }
 
     /// Saves an unfinished operation, which the next step resumes.
-    fn keep(&mut self, operation: InProgress) {
+    fn set_in_progress(&mut self, operation: InProgress) {
         assert!(self.in_progress.is_none(), "another operation is already in progress");
         self.in_progress = Some(Box::new(operation));
     }

@@ -12,8 +12,8 @@
 use crate::error::Code;
 use crate::limits::CHANGES_KEPT;
 use crate::replica::conn::Conn;
-use crate::replica::request::{Pending, Request, Source};
-use crate::replica::role::{LearnerState, Waiting};
+use crate::replica::request::{PendingTxn, Request, TxnSource};
+use crate::replica::role::{LearnerState, QueuedRequest};
 use crate::txn::TxnHeader;
 use crate::types::{Instant, SessionId, Zxid};
 use std::collections::VecDeque;
@@ -24,9 +24,9 @@ use std::sync::Arc;
     clippy::large_enum_variant,
     reason = "most entries are transactions, and a box would cost each an allocation"
 )]
-pub enum Entry {
+pub enum PipelineEntry {
     /// A transaction, which is applied once its zxid is committed.
-    Txn(Pending),
+    Txn(PendingTxn),
     /// A request that is answered from the tree once all earlier entries are done. This includes the close of
     /// a local session, which needs no transaction.
     Read(Request),
@@ -40,7 +40,7 @@ pub enum Entry {
 
 #[derive(Debug, Default)]
 pub struct Pipeline {
-    entries: VecDeque<Entry>,
+    entries: VecDeque<PipelineEntry>,
     /// The number of entries that are transactions.
     transactions: usize,
     /// The number of entries at the front that [`Pipeline::logged`] has already visited.
@@ -50,17 +50,17 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    pub fn push(&mut self, entry: Entry) {
-        if matches!(entry, Entry::Txn(_)) {
+    pub fn push(&mut self, entry: PipelineEntry) {
+        if matches!(entry, PipelineEntry::Txn(_)) {
             self.transactions += 1;
         }
         self.entries.push_back(entry);
     }
 
     /// Puts the transaction that was just popped back at the front.
-    pub fn put_back(&mut self, pending: Pending) {
+    pub fn put_back(&mut self, pending: PendingTxn) {
         self.transactions += 1;
-        self.entries.push_front(Entry::Txn(pending));
+        self.entries.push_front(PipelineEntry::Txn(pending));
     }
 
     /// Marks the oldest unconfirmed [`PipelineEntry::Sync`] as confirmed, so that it can be answered.
@@ -73,8 +73,8 @@ impl Pipeline {
     pub fn is_ready(&self, committed: Zxid) -> bool {
         match self.entries.front() {
             None => false,
-            Some(Entry::Txn(pending)) => pending.record.header.zxid <= committed,
-            Some(Entry::Sync(_)) => self.confirmed_syncs > 0,
+            Some(PipelineEntry::Txn(pending)) => pending.record.header.zxid <= committed,
+            Some(PipelineEntry::Sync(_)) => self.confirmed_syncs > 0,
             Some(_) => true,
         }
     }
@@ -83,7 +83,7 @@ impl Pipeline {
     #[inline]
     pub fn first_read(&mut self) -> Option<&mut Request> {
         match self.entries.front_mut()? {
-            Entry::Read(request) => Some(request),
+            PipelineEntry::Read(request) => Some(request),
             _ => None,
         }
     }
@@ -91,7 +91,7 @@ impl Pipeline {
     /// Returns the session of the first entry, if that entry is a transaction for a client of this learner.
     pub fn next_queued(&self) -> Option<SessionId> {
         match self.entries.front()? {
-            Entry::Txn(Pending { record, source: Source::Queued, .. }) => {
+            PipelineEntry::Txn(PendingTxn { record, source: TxnSource::Queued, .. }) => {
                 Some(SessionId(record.header.client_id))
             }
             _ => None,
@@ -99,7 +99,7 @@ impl Pipeline {
     }
 
     /// Removes and returns the first entry if it [is ready](Pipeline::is_ready).
-    pub fn pop_ready(&mut self, committed: Zxid) -> Option<Entry> {
+    pub fn pop_ready(&mut self, committed: Zxid) -> Option<PipelineEntry> {
         if !self.is_ready(committed) {
             return None;
         }
@@ -110,9 +110,9 @@ impl Pipeline {
         }
         self.logged = self.logged.saturating_sub(1);
         match entry {
-            Entry::Txn(_) => self.transactions -= 1,
-            Entry::Sync(_) => self.confirmed_syncs -= 1,
-            Entry::Read(_) | Entry::Refused(..) => {}
+            PipelineEntry::Txn(_) => self.transactions -= 1,
+            PipelineEntry::Sync(_) => self.confirmed_syncs -= 1,
+            PipelineEntry::Read(_) | PipelineEntry::Refused(..) => {}
         }
         Some(entry)
     }
@@ -121,7 +121,7 @@ impl Pipeline {
     /// calls `note` once for each of them.
     pub fn logged(&mut self, upto: Zxid, now: Instant, mut note: impl FnMut(&TxnHeader)) {
         while let Some(entry) = self.entries.get_mut(self.logged) {
-            if let Entry::Txn(pending) = entry {
+            if let PipelineEntry::Txn(pending) = entry {
                 if pending.record.header.zxid > upto {
                     return;
                 }
@@ -140,25 +140,25 @@ impl Pipeline {
     /// metrics.
     pub fn header(&self, zxid: Zxid) -> Option<&TxnHeader> {
         self.entries.iter().find_map(|entry| match entry {
-            Entry::Txn(pending) if pending.record.header.zxid == zxid => Some(&pending.record.header),
+            PipelineEntry::Txn(pending) if pending.record.header.zxid == zxid => Some(&pending.record.header),
             _ => None,
         })
     }
 
     /// Removes all client requests, and returns the connection of each. The transactions stay, because they
     /// may still be committed.
-    pub fn disown(&mut self) -> Vec<Arc<Conn>> {
+    pub fn detach_requests(&mut self) -> Vec<Arc<Conn>> {
         let mut conns = Vec::new();
         self.logged = 0;
         self.confirmed_syncs = 0;
         for entry in std::mem::take(&mut self.entries) {
             match entry {
-                Entry::Read(request) | Entry::Sync(request) | Entry::Refused(request, _) => {
-                    conns.push(request.conn)
-                }
-                Entry::Txn(mut pending) => {
+                PipelineEntry::Read(request)
+                | PipelineEntry::Sync(request)
+                | PipelineEntry::Refused(request, _) => conns.push(request.conn),
+                PipelineEntry::Txn(mut pending) => {
                     conns.extend(pending.take_source().into_conn());
-                    self.entries.push_back(Entry::Txn(pending));
+                    self.entries.push_back(PipelineEntry::Txn(pending));
                 }
             }
         }
@@ -172,21 +172,21 @@ impl Pipeline {
         self.confirmed_syncs = 0;
         for entry in std::mem::take(&mut self.entries) {
             match entry {
-                Entry::Read(request) | Entry::Sync(request) => learner.adopt_read(request),
-                Entry::Refused(request, code) => {
-                    learner.push(request.conn.session_id(), Waiting::Refused(request, code))
+                PipelineEntry::Read(request) | PipelineEntry::Sync(request) => learner.adopt_read(request),
+                PipelineEntry::Refused(request, code) => {
+                    learner.push(request.conn.session_id(), QueuedRequest::Refused(request, code))
                 }
-                Entry::Txn(mut pending) => {
+                PipelineEntry::Txn(mut pending) => {
                     match pending.take_source() {
-                        Source::Client(origin) => {
+                        TxnSource::Client(origin) => {
                             learner.adopt_write(origin, pending.stages.received);
-                            pending.source = Source::Queued;
+                            pending.source = TxnSource::Queued;
                         }
-                        Source::Queued => pending.source = Source::Queued,
+                        TxnSource::Queued => pending.source = TxnSource::Queued,
 
-                        Source::Own | Source::Elsewhere | Source::Resumes(..) => {}
+                        TxnSource::Own | TxnSource::Remote | TxnSource::SessionResume(..) => {}
                     }
-                    self.entries.push_back(Entry::Txn(pending));
+                    self.entries.push_back(PipelineEntry::Txn(pending));
                 }
             }
         }
@@ -195,15 +195,15 @@ impl Pipeline {
     /// Returns the zxid of the last entry, if that entry is a transaction.
     pub fn last_zxid(&self) -> Option<Zxid> {
         match self.entries.back()? {
-            Entry::Txn(pending) => Some(pending.record.header.zxid),
+            PipelineEntry::Txn(pending) => Some(pending.record.header.zxid),
             _ => None,
         }
     }
 
     /// Removes and returns the last entry if it is a transaction after `last`.
-    pub fn pop_after(&mut self, last: Zxid) -> Option<Pending> {
+    pub fn pop_after(&mut self, last: Zxid) -> Option<PendingTxn> {
         self.last_zxid().filter(|zxid| *zxid > last)?;
-        let Entry::Txn(pending) = self.entries.pop_back()? else { return None };
+        let PipelineEntry::Txn(pending) = self.entries.pop_back()? else { return None };
         self.transactions -= 1;
         self.logged = self.logged.min(self.entries.len());
         Some(pending)

@@ -14,17 +14,17 @@ use crate::proto::{
     write_multi_header,
 };
 use crate::replica::observe::{Event, SessionEvent};
-use crate::replica::request::{Origin, Pending};
+use crate::replica::request::{Origin, PendingTxn};
 use crate::replica::session::connect;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
-use crate::tree::Applied;
+use crate::tree::TxnResult;
 use crate::txn::{Txn, kind};
 use crate::types::{Now, SessionId, Stat, Zxid, mutant};
 
 /// Queues the reply if a client of this server is waiting for the transaction. The caller must hold the
 /// store's lock, and must not have applied a later transaction.
-pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: &Applied, now: Now) {
+pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applied: &TxnResult, now: Now) {
     let Some(origin) = pending.origin() else { return };
     let zxid = Zxid(store.tree.last_zxid().0 - i64::from(mutant::on("answer-of-another")));
     let code = outcome(pending, applied);
@@ -35,7 +35,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
     }
     if origin.op == OpCode::CloseSession {
         let (id, what) = (origin.conn.session_id(), SessionEvent::Closed);
-        shared.note(&Event::Session { id, what, conn: Some(&origin.conn) });
+        shared.note(&Event::Session { id, event: what, conn: Some(&origin.conn) });
     }
     let codes = shared.config.error_codes;
     let bytes = match origin.op {
@@ -51,14 +51,16 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
             origin.conn.close_after_flush();
             None
         }
-        _ => origin.conn.push(|out| frame(origin, &pending.record.txn, applied, code, codes, zxid, out)),
+        _ => {
+            origin.conn.push(|out| encode_reply(origin, &pending.record.txn, applied, code, codes, zxid, out))
+        }
     };
     if origin.op == OpCode::CloseSession {
         origin.conn.close_after_flush();
     }
     // Nothing is counted if the session was refused or the connection was already closing.
     let Some(bytes) = bytes else { return };
-    origin.conn.book_reply(origin.op, origin.xid, zxid, pending.stages.received, now.mono);
+    origin.conn.record_reply(origin.op, origin.xid, zxid, pending.stages.received, now.mono);
     let mut stages = pending.stages;
     stages.replied = now.mono;
     let path = path_of(&pending.record.txn);
@@ -70,7 +72,7 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &Pending, applied: 
 
 /// Returns the code for the reply header: the code of an error transaction, or else the result of applying
 /// the transaction.
-fn outcome(pending: &Pending, applied: &Applied) -> Code {
+fn outcome(pending: &PendingTxn, applied: &TxnResult) -> Code {
     match &pending.record.txn {
         Txn::Error { err } => Code::from_number(*err).unwrap_or(Code::SystemError),
         Txn::Multi(_) => Code::Ok,
@@ -101,10 +103,10 @@ pub(super) fn path_of(txn: &Txn) -> &str {
 }
 
 /// Appends the reply frame to `out` and returns its length.
-fn frame(
+fn encode_reply(
     origin: &Origin,
     txn: &Txn,
-    applied: &Applied,
+    applied: &TxnResult,
     code: Code,
     codes: ErrorCodes,
     zxid: Zxid,
@@ -130,18 +132,18 @@ fn frame(
             write_stat(&mut w, &stat(applied));
         }
         (_, Txn::SetData { .. } | Txn::SetAcl { .. }) => write_stat(&mut Writer::new(out), &stat(applied)),
-        (_, Txn::Multi(_)) => multi(txn, applied, codes, out),
+        (_, Txn::Multi(_)) => encode_multi_results(txn, applied, codes, out),
         _ => {}
     }
     frame.finish(out)
 }
 
-fn stat(applied: &Applied) -> Stat {
+fn stat(applied: &TxnResult) -> Stat {
     applied.stat.unwrap_or_default()
 }
 
 /// Appends the results of a multi's parts to `out`.
-fn multi(txn: &Txn, applied: &Applied, codes: ErrorCodes, out: &mut Vec<u8>) {
+fn encode_multi_results(txn: &Txn, applied: &TxnResult, codes: ErrorCodes, out: &mut Vec<u8>) {
     let Txn::Multi(parts) = txn else { return };
     for (part, (kind_now, result)) in parts.iter().zip(&applied.parts) {
         match (*kind_now, &part.txn) {

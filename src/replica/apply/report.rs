@@ -3,32 +3,37 @@
 
 use super::pipeline::Pipeline;
 use crate::replica::context::Context;
-use crate::replica::observe::{Applied, Event, Round, Work};
+use crate::replica::observe::{AppliedStats, Event, RoundStats, TimedWork};
 use crate::replica::shared::Shared;
 
 #[derive(Default)]
-pub(super) struct Report {
+pub(super) struct StepMetrics {
     /// The statistics of the current round. A round is a step that has commits to apply, and corresponds to
     /// one iteration of ZooKeeper's `CommitProcessor`.
-    round: Round,
+    round: RoundStats,
     /// The number of writes that were answered in this step but are still counted as outstanding.
     answered: usize,
     /// The statistics of the last transaction, and the number of consecutive transactions with identical
     /// statistics that have not been reported yet.
-    repeated: Option<(Applied, usize)>,
+    repeated: Option<(AppliedStats, usize)>,
 }
 
-impl Report {
+impl StepMetrics {
     pub fn begin_round(&mut self, cx: &Context<'_>, pipeline: &Pipeline) {
         let waiting_writes = pipeline.transactions();
         // Waiting reads are in the session queues on a learner, and in the pipeline on any other server.
         let waiting_reads = cx.role.waiting_requests().max(pipeline.len() - waiting_writes);
-        self.round = Round { role: cx.role.for_metrics(), waiting_writes, waiting_reads, ..Round::default() };
-        cx.shared.note(&Event::Begins(Work::Round));
+        self.round = RoundStats {
+            role: cx.role.for_metrics(),
+            waiting_writes,
+            waiting_reads,
+            ..RoundStats::default()
+        };
+        cx.shared.note(&Event::Begins(TimedWork::Round));
     }
 
     pub fn end_round(&mut self, shared: &Shared) {
-        shared.note(&Event::Ends(Work::Round));
+        shared.note(&Event::Ends(TimedWork::Round));
         shared.note(&Event::Round(std::mem::take(&mut self.round)));
     }
 
@@ -51,7 +56,7 @@ impl Report {
     }
 
     #[inline]
-    pub fn count_transaction(&mut self, shared: &Shared, applied: Applied) {
+    pub fn count_transaction(&mut self, shared: &Shared, applied: AppliedStats) {
         self.round.writes += 1;
         if applied.queue.is_some() {
             self.round.drained += 1;

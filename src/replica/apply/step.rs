@@ -3,13 +3,13 @@
 
 use super::Applier;
 use super::in_progress::{InProgress, LongRead};
-use super::pipeline::Entry;
+use super::pipeline::PipelineEntry;
 use crate::auth::AclChecks;
 use crate::error::Code;
-use crate::limits::{APPLY_BATCH, BYTES_A_UNIT};
+use crate::limits::{APPLY_BATCH, BYTES_PER_UNIT};
 use crate::proto::OpCode;
 use crate::replica::audit;
-use crate::replica::conn::Phase;
+use crate::replica::conn::ConnPhase;
 use crate::replica::context::Context;
 use crate::replica::read::{self, long_answer};
 use crate::replica::request::Request;
@@ -21,7 +21,7 @@ use crate::types::Zxid;
 impl Applier {
     /// Queues a request that needs no transaction. It is answered once all earlier entries in the pipeline
     /// are done.
-    pub fn answer_in_order(&mut self, cx: &mut Context<'_>, entry: Entry) {
+    pub fn answer_in_order(&mut self, cx: &mut Context<'_>, entry: PipelineEntry) {
         self.change_and_step(cx, |applier| applier.pipeline.push(entry));
     }
 
@@ -53,35 +53,35 @@ impl Applier {
     pub fn step(&mut self, cx: &mut Context<'_>) {
         let has_commits = self.committed > self.last;
         if has_commits {
-            self.report.begin_round(cx, &self.pipeline);
+            self.metrics.begin_round(cx, &self.pipeline);
         }
         match self.take_in_progress() {
-            None => self.share_tree(cx),
+            None => self.run_tree_tasks(cx),
             // No other task runs in this step, even if the transaction finishes. Its reply may be large, and
             // the snapshot thread needs a moment at which no transaction is partly applied.
             Some(InProgress::Txn(txn)) => self.resume_txn(cx, txn),
             Some(InProgress::Notify(unanswered)) => {
                 self.resume_delivery(cx, unanswered);
-                self.share_tree(cx);
+                self.run_tree_tasks(cx);
             }
             Some(InProgress::Read(read)) => {
                 self.resume_read(cx, read);
-                self.share_tree(cx);
+                self.run_tree_tasks(cx);
             }
         }
         // The transactions that were just applied may have completed syncs on a learner.
         self.answer_syncs(cx);
-        self.report.end_step(cx.shared);
+        self.metrics.end_step(cx.shared);
         if has_commits {
             // The first zxid of an epoch can be committed although no transaction has it. Once nothing is
             // left to apply, `last` is advanced to cover such a zxid.
             if !self.has_commits(cx.role) {
                 self.last = self.last.max(self.committed);
             }
-            self.report.end_round(cx.shared);
+            self.metrics.end_round(cx.shared);
         }
         // Clients must not be served from a tree that has diverged.
-        if self.digests.is_lost() {
+        if self.digests.has_diverged() {
             self.stop_serving(cx, "this server's tree has diverged from the ensemble's");
         }
     }
@@ -89,7 +89,7 @@ impl Applier {
     /// Runs one step of each task that needs the tree, stopping if one of them starts an operation that needs
     /// more steps.
     #[inline]
-    fn share_tree(&mut self, cx: &mut Context<'_>) {
+    fn run_tree_tasks(&mut self, cx: &mut Context<'_>) {
         self.rotation = self.rotation.run(self.is_occupied(), |task| {
             let budget = cx.meter.budget(task);
             if task == Task::HeldReads {
@@ -117,7 +117,7 @@ impl Applier {
         // Connection threads may have added watches while the store was unlocked.
         self.has_watchers = None;
         for _ in 0..APPLY_BATCH {
-            if self.digests.is_lost() || self.is_step_over(cx, budget) {
+            if self.digests.has_diverged() || self.is_step_over(cx, budget) {
                 return false;
             }
             // On a learner, reads that a client sent before its next write must be answered before that write
@@ -136,9 +136,11 @@ impl Applier {
             let limit = self.stop.map_or(self.committed, |stop| stop.min(self.committed));
             match self.pipeline.pop_ready(limit) {
                 None => return false,
-                Some(Entry::Txn(pending)) => self.apply(cx, &mut store, pending, budget),
-                Some(Entry::Read(request) | Entry::Sync(request)) => self.read(cx, &store, request),
-                Some(Entry::Refused(request, code)) => self.refuse(cx, &store, &request, code),
+                Some(PipelineEntry::Txn(pending)) => self.apply(cx, &mut store, pending, budget),
+                Some(PipelineEntry::Read(request) | PipelineEntry::Sync(request)) => {
+                    self.read(cx, &store, request)
+                }
+                Some(PipelineEntry::Refused(request, code)) => self.refuse(cx, &store, &request, code),
             }
         }
         true
@@ -149,7 +151,7 @@ impl Applier {
     pub(super) fn read(&mut self, cx: &mut Context<'_>, store: &Store, mut request: Request) {
         assert!(!self.is_occupied(), "a read must not overtake an event or see a partly applied transaction");
         let shared = cx.shared;
-        self.report.count_read();
+        self.metrics.count_read();
         // The read may add a watch, which invalidates the cached value.
         self.has_watchers = None;
         // Any paths of a `setWatches` that are still left must be registered before the reply.
@@ -157,7 +159,7 @@ impl Applier {
             cx.meter.charge(work);
         }
         let queued = request.conn.outgoing_len();
-        match request.op.filter(|_| request.conn.phase() == Phase::Established) {
+        match request.op.filter(|_| request.conn.phase() == ConnPhase::Established) {
             // The connection has closed, so there is no one to answer.
             None => {}
             // Only the close of a local session gets here. Closing a global session needs a transaction.
@@ -167,17 +169,17 @@ impl Applier {
                 let ask = request.ask(op, &checks);
                 if long_answer::is_long(shared, store, &ask) {
                     // The request stays in flight until `resume_read` has built the whole reply.
-                    return self.keep(InProgress::Read(LongRead::new(request, op, checks)));
+                    return self.set_in_progress(InProgress::Read(LongRead::new(request, op, checks)));
                 }
                 read::answer(shared, store, &ask, cx.now.mono);
                 cx.meter.charge(checks.take_cost());
             }
         }
         let bytes = request.conn.outgoing_len().saturating_sub(queued);
-        cx.meter.charge(1 + (bytes / BYTES_A_UNIT) as u64);
+        cx.meter.charge(1 + (bytes / BYTES_PER_UNIT) as u64);
         // This must come after the reply is queued. Once nothing is in flight, the connection's thread
         // answers later reads itself.
-        cx.finish_flight(&request.conn);
+        cx.finish_request(&request.conn);
     }
 
     /// Answers a request with an error, without a transaction.
@@ -193,6 +195,6 @@ impl Applier {
             request.reply_without_body(cx.shared, Zxid(-1), code, cx.now.mono);
             request.conn.close_after_flush();
         }
-        cx.finish_flight(&request.conn);
+        cx.finish_request(&request.conn);
     }
 }

@@ -1,15 +1,15 @@
 //! Processes one committed transaction: applies it to the tree, notifies the watchers, and replies to the
 //! client.
 
-use super::held::Claim;
-use super::in_progress::{Committed, InProgress, LongTxn, Unanswered, is_long};
-use super::written::{units, written};
+use super::held::ClaimResult;
+use super::in_progress::{CommittedTxn, InProgress, LongTxn, Unanswered, is_long};
+use super::written::{apply_cost, report_written};
 use super::{Applier, reply};
 use crate::error::Code;
 use crate::proto::MultiCursor;
 use crate::replica::context::Context;
-use crate::replica::observe::Applied;
-use crate::replica::request::{Pending, Source};
+use crate::replica::observe::AppliedStats;
+use crate::replica::request::{PendingTxn, TxnSource};
 use crate::replica::session::connect;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
@@ -26,21 +26,21 @@ impl Applier {
         &mut self,
         cx: &mut Context<'_>,
         store: &mut Store,
-        pending: Pending,
+        pending: PendingTxn,
         budget: Budget,
     ) {
-        let mut txn = Committed::new(pending);
+        let mut txn = CommittedTxn::new(pending);
         // On a learner, the request is in its session's queue, possibly after reads that have to be answered
         // first.
-        if matches!(txn.pending.source, Source::Queued) {
+        if matches!(txn.pending.source, TxnSource::Queued) {
             txn.queued = Some(SessionId(txn.pending.record.header.client_id));
             match self.claim(cx, store, &mut txn.pending) {
-                Claim::Done(queue) => txn.queue = queue,
-                Claim::Blocked => return self.pipeline.put_back(txn.pending),
+                ClaimResult::Done(queue) => txn.queue = queue,
+                ClaimResult::Blocked => return self.pipeline.put_back(txn.pending),
             }
         }
         if is_long(&cx.shared.config, store, &txn.pending) {
-            self.keep(InProgress::Txn(LongTxn::new(txn)));
+            self.set_in_progress(InProgress::Txn(LongTxn::new(txn)));
         } else {
             self.apply_whole(cx, store, txn, budget);
         }
@@ -53,21 +53,22 @@ impl Applier {
         // can add one while this thread holds the write lock.
         let has_watchers =
             *self.has_watchers.get_or_insert_with(|| shared.audited() || !shared.watches.lock().is_empty());
-        if has_watchers { Changes::default() } else { Changes::unheard() }
+        if has_watchers { Changes::default() } else { Changes::discarding() }
     }
 
     /// Applies a transaction that fits into one step.
     #[inline]
-    fn apply_whole(&mut self, cx: &mut Context<'_>, store: &mut Store, txn: Committed, budget: Budget) {
+    fn apply_whole(&mut self, cx: &mut Context<'_>, store: &mut Store, txn: CommittedTxn, budget: Budget) {
         let shared = cx.shared;
         let pending = &txn.pending;
         let record = &pending.record;
         let mut changes = self.changes(shared);
-        let acl_before = if shared.audited() { audit::acl_of(&store.tree, &record.txn) } else { None };
+        let acl_before =
+            if shared.audited() { audit::acl_before_txn(&store.tree, &record.txn) } else { None };
         let before = store.tree.node_count();
         let applied = store.tree.apply(&record.header, &record.txn, &mut changes);
-        cx.meter.charge(units(&record.txn, before.saturating_sub(store.tree.node_count())));
-        let outstanding = cx.proposer.applied(record.header.zxid);
+        cx.meter.charge(apply_cost(&record.txn, before.saturating_sub(store.tree.node_count())));
+        let outstanding = cx.proposer.mark_applied(record.header.zxid);
         // The digest is checked before anything is sent, so that no client sees an event or a result from a
         // tree that has diverged.
         if !self.digests.verify(shared, cx.role, store, record) {
@@ -88,7 +89,7 @@ impl Applier {
         }
         drop(changes);
         if applied.code == Code::Ok {
-            written(shared, &record.txn);
+            report_written(shared, &record.txn);
         }
         self.answer_after_events(cx, store, Unanswered { txn, applied, changes: outstanding }, budget);
     }
@@ -115,7 +116,7 @@ impl Applier {
             // A snapshot may begin before the reply is queued, and its session table must be consistent with
             // its tree. The table is therefore updated now.
             store.note_session(&unanswered.txn.pending.record);
-            self.keep(InProgress::Notify(unanswered));
+            self.set_in_progress(InProgress::Notify(unanswered));
         } else {
             self.answer(cx, store, unanswered, budget);
         }
@@ -125,37 +126,38 @@ impl Applier {
     /// and answers the reads that were waiting for it.
     #[inline]
     fn answer(&mut self, cx: &mut Context<'_>, store: &mut Store, unanswered: Unanswered, budget: Budget) {
-        let Unanswered { txn: Committed { mut pending, queued, mut queue }, applied, changes } = unanswered;
+        let Unanswered { txn: CommittedTxn { mut pending, queued, mut queue }, applied, changes } =
+            unanswered;
         let shared = cx.shared;
         let header = pending.record.header;
         let role = cx.role.for_metrics();
         let own = pending.origin().is_some();
         let is_long = pending.parts() > shared.config.parts_at_once;
-        let stages = stamp(&mut pending.stages, role, cx);
+        let stages = record_stage_times(&mut pending.stages, role, cx);
         self.last = self.last.max(header.zxid);
 
         session::apply_effects(cx, store, &pending);
         reply::reply(shared, store, &pending, &applied, cx.now);
         match pending.source {
-            Source::Client(origin) => {
+            TxnSource::Client(origin) => {
                 // The in-flight count is lowered only after the reply is queued. Once the count is zero, the
                 // connection's thread answers later reads itself, and their replies must follow this one.
-                shared.end_flight(&origin.conn);
-                self.report.count_reply();
+                shared.end_request(&origin.conn);
+                self.metrics.count_reply();
                 cx.wakeups.add(&origin.conn);
             }
             // The move of the session is now committed, so the connect request can be answered.
-            Source::Resumes(conn, session) => connect::take_over(cx, conn, session, header.zxid),
-            Source::Own | Source::Elsewhere | Source::Queued => {}
+            TxnSource::SessionResume(conn, session) => connect::take_over(cx, conn, session, header.zxid),
+            TxnSource::Own | TxnSource::Remote | TxnSource::Queued => {}
         }
 
-        let reads_before = self.report.reads();
+        let reads_before = self.metrics.reads();
         // On a learner, the reads that followed this write in its session can now be answered.
         if let Some(session) = queued {
             self.answer_ready(cx, store, session, budget);
         }
         if let Some(queue) = &mut queue {
-            queue.reads_after = self.report.reads() - reads_before;
+            queue.reads_after = self.metrics.reads() - reads_before;
         }
 
         if is_long {
@@ -163,20 +165,20 @@ impl Applier {
             // it.
             shared.discard(8 * applied.parts.len(), (applied, pending.record.txn));
         } else {
-            store.tree.take_back(applied);
+            store.tree.recycle_result(applied);
             cx.proposer.recycle(pending.record.txn);
         }
         let reconfigures = header.kind == kind::RECONFIG;
         let age_ms = cx.now.wall_ms.saturating_sub(header.time);
-        let figures = Applied { role, own, reconfigures, age_ms, stages, changes, queue };
-        self.report.count_transaction(shared, figures);
+        let figures = AppliedStats { role, own, reconfigures, age_ms, stages, changes, queue };
+        self.metrics.count_transaction(shared, figures);
     }
 }
 
 /// Records that a transaction is being committed and applied now. Returns a copy of its stage times in which
 /// the reply time is also set.
 #[inline]
-fn stamp(stages: &mut StageTimes, role: ServerRole, cx: &Context<'_>) -> StageTimes {
+fn record_stage_times(stages: &mut StageTimes, role: ServerRole, cx: &Context<'_>) -> StageTimes {
     let now = cx.now.mono;
     if role == ServerRole::Standalone {
         // On a standalone server, a transaction is committed at the moment it becomes durable.

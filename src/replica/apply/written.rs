@@ -1,6 +1,6 @@
 //! Computes the cost of applying a transaction, and reports the znodes that it wrote to the metrics.
 
-use crate::limits::BYTES_A_UNIT;
+use crate::limits::BYTES_PER_UNIT;
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
 use crate::txn::{SubTxn, Txn};
@@ -8,8 +8,8 @@ use crate::types::path;
 
 /// Returns the units of work for applying a transaction. `deleted` is the number of znodes by which it has
 /// shrunk the tree.
-pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
-    let data = |txn: &Txn| one_written(txn).map_or(0, |(_, bytes)| bytes / BYTES_A_UNIT);
+pub(super) fn apply_cost(txn: &Txn, deleted: usize) -> u64 {
+    let data = |txn: &Txn| written_znode(txn).map_or(0, |(_, bytes)| bytes / BYTES_PER_UNIT);
     let (parts, data) = match txn {
         Txn::Multi(parts) => (parts.len(), parts.iter().map(|part| data(&part.txn)).sum()),
         one => (0, data(one)),
@@ -18,7 +18,7 @@ pub(super) fn units(txn: &Txn, deleted: usize) -> u64 {
 }
 
 /// Reports the znodes that a transaction has written.
-pub(super) fn written(shared: &Shared, txn: &Txn) {
+pub(super) fn report_written(shared: &Shared, txn: &Txn) {
     let tell = |path: &str, bytes: usize, times: usize| {
         shared.note(&Event::Written { path, bytes, times });
     };
@@ -28,7 +28,7 @@ pub(super) fn written(shared: &Shared, txn: &Txn) {
             parts_written(shared, parts);
         }
         one => {
-            if let Some((path, bytes)) = one_written(one) {
+            if let Some((path, bytes)) = written_znode(one) {
                 tell(path, bytes, 1);
             }
         }
@@ -46,7 +46,7 @@ pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
     let tell =
         |(path, bytes, times): (&str, usize, usize)| shared.note(&Event::Written { path, bytes, times });
     let mut alike: Option<(&str, usize, usize)> = None;
-    for (path, bytes) in parts.iter().filter_map(|part| one_written(&part.txn)) {
+    for (path, bytes) in parts.iter().filter_map(|part| written_znode(&part.txn)) {
         match &mut alike {
             Some((first, len, times))
                 if *len == bytes && first.len() == path.len() && path::top(first) == path::top(path) =>
@@ -60,7 +60,7 @@ pub(super) fn parts_written(shared: &Shared, parts: &[SubTxn]) {
 }
 
 /// Returns the path and data length of the znode that a single operation has created, changed or deleted.
-fn one_written(txn: &Txn) -> Option<(&str, usize)> {
+fn written_znode(txn: &Txn) -> Option<(&str, usize)> {
     let (path, data) = match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => (&c.path, c.data.as_ref()),
         Txn::SetData { path, data, .. } => (path, data.as_ref()),

@@ -13,10 +13,10 @@
 //! * No frame is accepted from a connection while one of its SASL tokens is being processed.
 
 use super::login;
-use super::{Conn, Phase};
+use super::{Conn, ConnPhase};
 use crate::auth::reason::Reason;
-use crate::auth::rules::{Rule, rule};
-use crate::auth::sasl::Refusal;
+use crate::auth::rules::{AccessRule, rule};
+use crate::auth::sasl::AuthRefusal;
 use crate::auth::{AclChecks, AuthOutcome};
 use crate::error::Code;
 use crate::jute::Reader;
@@ -26,7 +26,7 @@ use crate::replica::arena::Arena;
 use crate::replica::input::{Accepted, Input};
 use crate::replica::observe::Event;
 use crate::replica::read;
-use crate::replica::read::ask::{Ask, Holder};
+use crate::replica::read::ask::{IdentitySource, ReadRequest};
 use crate::replica::read::long_answer;
 use crate::replica::read::set_watches;
 use crate::replica::request::Request;
@@ -51,10 +51,12 @@ pub fn accept(
 ) -> Accepted {
     conn.stats.received.fetch_add(1, Ordering::Relaxed);
     match conn.phase() {
-        Phase::Fresh => connect(conn, body),
-        Phase::Connecting => Accepted::Close("the client sent a request before its session was established"),
-        Phase::Closed => Accepted::Finish,
-        Phase::Established => request(shared, conn, body, received, now, over_limit),
+        ConnPhase::Fresh => connect(conn, body),
+        ConnPhase::Connecting => {
+            Accepted::Close("the client sent a request before its session was established")
+        }
+        ConnPhase::Closed => Accepted::FlushAndClose,
+        ConnPhase::Established => request(shared, conn, body, received, now, over_limit),
     }
 }
 
@@ -68,7 +70,7 @@ fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
 /// Accepts a connect request that the I/O layer has already decoded. No further frames may be read from the
 /// connection until the node has changed its phase.
 pub fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
-    conn.set_phase(Phase::Connecting);
+    conn.set_phase(ConnPhase::Connecting);
     Input::Connect { conn: conn.clone(), request }
 }
 
@@ -95,7 +97,7 @@ fn request(
         Some(OpCode::Sasl) => return login::begin(conn, header.xid, r),
         _ => {}
     }
-    if let Some(finish) = unproven(shared, conn, header.xid, op) {
+    if let Some(finish) = refuse_if_unauthenticated(shared, conn, header.xid, op) {
         return finish;
     }
     conn.track_reconnect(op);
@@ -103,7 +105,7 @@ fn request(
         // A ping means that the client is idle, so free its cached ACL results to keep the connection small.
         conn.forget_verdicts();
     }
-    let served = op.filter(|op| serves(*op));
+    let served = op.filter(|op| is_client_op(*op));
     // A ping or a `closeSession` is never refused because of a limit.
     let over_limit = over_limit && !matches!(served, Some(OpCode::Ping | OpCode::CloseSession));
     // Replies must be sent in request order. The core lowers the in-flight count only after it has queued a
@@ -125,7 +127,15 @@ fn request(
         && let Some(store) = shared.store_for(op)
     {
         let checks = &AclChecks::default();
-        let ask = Ask { conn, xid: header.xid, op, record: r.rest(), holder: Holder::Live, checks, received };
+        let ask = ReadRequest {
+            conn,
+            xid: header.xid,
+            op,
+            record: r.rest(),
+            identity_source: IdentitySource::Current,
+            checks,
+            received,
+        };
         long = long_answer::is_long(shared, &store, &ask);
         if !long {
             read::answer(shared, &store, &ask, now.mono);
@@ -140,12 +150,12 @@ fn request(
     // size towards the limit on outstanding bytes.
     let weight =
         if served == Some(OpCode::Multi) && body.len() >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
-    shared.begin_flight(conn, body.len() * weight);
+    shared.begin_request(conn, body.len() * weight);
     Accepted::ToCore(Input::Request(Request {
         conn: conn.clone(),
         xid: header.xid,
         op: served,
-        record: keep(if watches.is_some() { set_watches::WITHOUT_PATHS } else { r.rest() }),
+        record: copy_to_arena(if watches.is_some() { set_watches::WITHOUT_PATHS } else { r.rest() }),
         identities: conn.identities(),
         received,
         refusal: over_limit.then(|| shared.config.error_codes.too_many_watches()),
@@ -159,14 +169,14 @@ thread_local! {
 }
 
 /// Copies a request out of the connection's read buffer.
-fn keep(bytes: &[u8]) -> Bytes {
-    ARENA.with_borrow_mut(|arena| arena.make(bytes.len(), |out| out.extend_from_slice(bytes)))
+fn copy_to_arena(bytes: &[u8]) -> Bytes {
+    ARENA.with_borrow_mut(|arena| arena.alloc_with(bytes.len(), |out| out.extend_from_slice(bytes)))
 }
 
 /// Returns whether a client may send this op code. The server's internal operations, and a `check` outside a
 /// multi, are treated like unknown op codes.
-fn serves(op: OpCode) -> bool {
-    !matches!(op, OpCode::Check | OpCode::CreateSession) && rule(op) != Rule::ServerOnly
+fn is_client_op(op: OpCode) -> bool {
+    !matches!(op, OpCode::Check | OpCode::CreateSession) && rule(op) != AccessRule::ServerOnly
 }
 
 /// Handles an auth packet (`addauth`).
@@ -178,11 +188,11 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
     // ZooKeeper's providers throw an exception on null data, which the client sees as `AuthFailed`.
     let outcome = match auth {
         Some(auth) => shared.config.providers.authenticate(&scheme, auth.0, conn.peer.ip(), &held),
-        None => AuthOutcome::Failed(Refusal::new(Reason::AuthRefused, "nothing but null was presented")),
+        None => AuthOutcome::Failed(AuthRefusal::new(Reason::AuthRefused, "the credentials are null")),
     };
     match outcome {
         AuthOutcome::Added(ids) if !conn.has_room_for(&ids, shared.config.max_digest_identities) => {
-            let why = Refusal::new(Reason::AuthRefused, "the connection has too many identities");
+            let why = AuthRefusal::new(Reason::AuthRefused, "the connection has too many identities");
             refuse_auth(shared, conn, xid, &scheme, &why)
         }
         AuthOutcome::Added(ids) => {
@@ -198,32 +208,33 @@ fn auth(shared: &Shared, conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
         AuthOutcome::Closed(why) => {
             login::note_refusal(shared, conn, &scheme, &why);
             conn.close_after_flush();
-            Accepted::Finish
+            Accepted::FlushAndClose
         }
     }
 }
 
-fn refuse_auth(shared: &Shared, conn: &Conn, xid: i32, scheme: &str, why: &Refusal) -> Accepted {
+fn refuse_auth(shared: &Shared, conn: &Conn, xid: i32, scheme: &str, why: &AuthRefusal) -> Accepted {
     login::note_refusal(shared, conn, scheme, why);
     conn.push(|out| error_reply(out, xid, Zxid::ZERO, Code::AuthFailed));
     conn.close_after_flush();
-    Accepted::Finish
+    Accepted::FlushAndClose
 }
 
 /// If authentication is required and the client has not authenticated, refuses the request and closes the
 /// connection. Returns `None` if the request may proceed.
-fn unproven(shared: &Shared, conn: &Conn, xid: i32, op: Option<OpCode>) -> Option<Accepted> {
-    if login::is_proven(shared, conn) {
+fn refuse_if_unauthenticated(shared: &Shared, conn: &Conn, xid: i32, op: Option<OpCode>) -> Option<Accepted> {
+    if login::meets_auth_requirement(shared, conn) {
         return None;
     }
     let code = Code::SessionClosedRequireSaslAuth;
     let asked = op.map_or("an unknown operation", OpCode::name);
     let schemes =
         shared.config.enforcement.schemes.iter().flatten().cloned().collect::<Vec<_>>().join(" or ");
-    let refusal = Refusal::new(Reason::AuthRequired, format!("{asked} without a login by {schemes}"));
+    let refusal =
+        AuthRefusal::new(Reason::AuthRequired, format!("{asked} requires authentication with {schemes}"));
     login::note_refusal(shared, conn, "", &refusal);
     shared.note(&Event::Denied { conn, op: op.unwrap_or(OpCode::Ping), path: "", code });
     conn.push(|out| error_reply(out, xid, Zxid::ZERO, shared.config.error_codes.translate(code)));
     conn.close_after_flush();
-    Some(Accepted::Finish)
+    Some(Accepted::FlushAndClose)
 }

@@ -9,7 +9,7 @@
 //! * Replies match those of `ZooKeeperServer.processSasl`. They have the zxid 0, and they contain a token
 //!   field even after an error, because the client always reads one.
 //! * A connection completes at most one SASL exchange successfully, and its SASL identities come only from a
-//!   [`Login`].
+//!   [`SaslLogin`].
 //! * If authentication is required and fails, a session that the connection has just opened is ended. A
 //!   session that the connection has resumed may belong to an authenticated client, so it stays alive until
 //!   its timeout.
@@ -19,9 +19,9 @@
 //!   disconnected only after a delay. Such a client may believe that it has authenticated, and would
 //!   otherwise reconnect in a tight loop.
 
-use super::{Conn, Phase};
+use super::{Conn, ConnPhase};
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Login, Refusal, SaslStep};
+use crate::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use crate::error::Code;
 use crate::jute::{Reader, Writer};
 use crate::limits::{REFUSED_LOGINS_KEPT, SASL_TOKEN};
@@ -35,20 +35,20 @@ use std::sync::atomic::Ordering;
 
 /// The state of a SASL exchange after one token has been processed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SaslEnd {
+pub enum SaslProgress {
     /// The server is waiting for the client's next token.
-    GoesOn,
+    AwaitingToken,
     LoggedIn,
     /// Authentication failed, but the connection stays open without a SASL identity.
-    Kept(Reason),
+    RefusedKeptOpen(Reason),
     /// Authentication failed, and the connection closes once the reply is sent.
-    Closes(Reason),
+    RefusedClosing(Reason),
     /// Authentication failed, and the reply is queued. After a delay, the caller must call
     /// [`Conn::close_after_flush`] and wake the connection.
-    ClosesLater(Reason),
+    RefusedCloseLater(Reason),
     /// Authentication failed because of a fault on the server or a temporary problem. The connection closes
     /// without a reply.
-    Broken(Reason),
+    ServerError(Reason),
 }
 
 /// Accepts a SASL request. No further frames are read from the connection until its token has been processed.
@@ -56,56 +56,59 @@ pub(super) fn begin(conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
     let Ok(Decoded::Sasl { token }) = Decoded::decode(OpCode::Sasl, &mut r) else {
         return Accepted::Close("the SASL request cannot be decoded");
     };
-    conn.login.under_way.store(true, Ordering::Release);
+    conn.login.in_progress.store(true, Ordering::Release);
     Accepted::Sasl { xid, token: token.map(|token| token.0.to_vec()) }
 }
 
 /// Returns a refusal if the token must not be processed at all, because it is too long or the client has
 /// already authenticated.
-pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<Refusal> {
+pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<AuthRefusal> {
     let length = token.map_or(0, <[u8]>::len);
     if length > SASL_TOKEN {
-        let detail = format!("{length} bytes, at most {SASL_TOKEN}");
-        return Some(Refusal::new(Reason::SaslTooLong, detail));
+        let detail = format!("the token has {length} bytes, and the limit is {SASL_TOKEN}");
+        return Some(AuthRefusal::new(Reason::SaslTooLong, detail));
     }
     let login = conn.login()?;
-    Some(Refusal::new(Reason::SaslSequence, "this connection is logged in").of(login.principal.as_str()))
+    Some(
+        AuthRefusal::new(Reason::SaslSequence, "this connection is already authenticated")
+            .with_peer_name(login.principal.as_str()),
+    )
 }
 
 /// Answers a SASL request on a server that has no SASL configuration. As in ZooKeeper, the reply has a null
 /// token and no error, and the session continues without a SASL identity.
 pub fn without_sasl(conn: &Conn, xid: i32) {
     reply(conn, xid, Code::Ok, None);
-    end(conn);
+    finish_token(conn);
 }
 
 /// Acts on the result of processing a token: queues the reply, and adds the client's identities or closes the
 /// connection. This may be called on any thread.
-pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslEnd {
+pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslProgress {
     let ended = match step {
         SaslStep::Challenge(token) => {
             conn.login.challenged.store(true, Ordering::Relaxed);
             reply(conn, xid, Code::Ok, Some(&token));
-            SaslEnd::GoesOn
+            SaslProgress::AwaitingToken
         }
         SaslStep::Done { last, login } => {
             log_in(shared, conn, login);
             reply(conn, xid, Code::Ok, last.as_deref());
-            SaslEnd::LoggedIn
+            SaslProgress::LoggedIn
         }
         SaslStep::Refused(refusal) => refuse(shared, conn, xid, &refusal),
-        SaslStep::Broken(refusal) => {
+        SaslStep::ServerError(refusal) => {
             note_refusal(shared, conn, "sasl", &refusal);
             conn.close_after_flush();
-            SaslEnd::Broken(refusal.reason)
+            SaslProgress::ServerError(refusal.reason)
         }
     };
     // Reading resumes only now, so that the client's next request has the new identities.
-    end(conn);
+    finish_token(conn);
     ended
 }
 
-fn log_in(shared: &Shared, conn: &Conn, login: Login) {
+fn log_in(shared: &Shared, conn: &Conn, login: SaslLogin) {
     conn.authenticate(shared, shared.config.providers.login_identities(&login));
     let login = Arc::new(login);
     *conn.login.login.write() = Some(Arc::clone(&login));
@@ -113,29 +116,30 @@ fn log_in(shared: &Shared, conn: &Conn, login: Login) {
     shared.note(&Event::Authenticated { conn, scheme: "sasl", principal, refused: None });
 }
 
-fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &Refusal) -> SaslEnd {
+fn refuse(shared: &Shared, conn: &Conn, xid: i32, refusal: &AuthRefusal) -> SaslProgress {
     note_refusal(shared, conn, "sasl", refusal);
     let enforcement = &shared.config.enforcement;
     let secure = enforcement.is_secure();
-    let again = || conn.login.kept.fetch_add(1, Ordering::Relaxed) >= REFUSED_LOGINS_KEPT;
+    let again = || conn.login.tolerated_failures.fetch_add(1, Ordering::Relaxed) >= REFUSED_LOGINS_KEPT;
     // `allowSaslFailedClients` has no effect when SASL authentication is required.
     if enforcement.keep_failed && !secure && !again() {
         reply(conn, xid, Code::Ok, None);
-        return SaslEnd::Kept(refusal.reason);
+        return SaslProgress::RefusedKeptOpen(refusal.reason);
     }
     let code = if secure { Code::SessionClosedRequireSaslAuth } else { Code::AuthFailed };
     reply(conn, xid, shared.config.error_codes.translate(code), None);
     // Only a new session is ended, and only if the client has not authenticated with another accepted scheme.
     // Such a client keeps its session and may resume it.
-    let stranger = secure && !is_proven(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
-    conn.login.turned_away.store(stranger, Ordering::Release);
+    let stranger =
+        secure && !meets_auth_requirement(shared, conn) && conn.login.new_session.load(Ordering::Relaxed);
+    conn.login.rejected.store(stranger, Ordering::Release);
     if conn.login.challenged.load(Ordering::Relaxed) {
         // Setting only the phase stops reading, but lets the queued reply be sent without closing the socket.
-        conn.set_phase(Phase::Closed);
-        return SaslEnd::ClosesLater(refusal.reason);
+        conn.set_phase(ConnPhase::Closed);
+        return SaslProgress::RefusedCloseLater(refusal.reason);
     }
     conn.close_after_flush();
-    SaslEnd::Closes(refusal.reason)
+    SaslProgress::RefusedClosing(refusal.reason)
 }
 
 fn reply(conn: &Conn, xid: i32, code: Code, token: Option<&[u8]>) {
@@ -149,32 +153,32 @@ fn reply(conn: &Conn, xid: i32, code: Code, token: Option<&[u8]>) {
 
 /// Marks the token as processed, and wakes the connection's task so that it sends the reply and resumes
 /// reading.
-fn end(conn: &Conn) {
-    conn.login.under_way.store(false, Ordering::Release);
+fn finish_token(conn: &Conn) {
+    conn.login.in_progress.store(false, Ordering::Release);
     conn.wake();
 }
 
 /// Reports a refusal to the observer, without sending a reply.
-pub fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &Refusal) {
+pub fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &AuthRefusal) {
     let principal = refusal.who.as_deref();
     shared.note(&Event::Authenticated { conn, scheme, principal, refused: Some(refusal) });
 }
 
 /// Marks the connection as rejected if it opened its session, so that the session ends when the connection
 /// closes. A resumed session is not affected.
-pub fn turn_away(conn: &Conn) {
-    conn.login.turned_away.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
+pub fn mark_rejected(conn: &Conn) {
+    conn.login.rejected.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
 }
 
 /// Returns whether the connection has authenticated with one of the required schemes, or no authentication is
 /// required.
-pub fn is_proven(shared: &Shared, conn: &Conn) -> bool {
+pub fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
     let Some(schemes) = &shared.config.enforcement.schemes else { return true };
     // This runs for every request, so a positive result is cached.
-    if conn.login.proven.load(Ordering::Relaxed) {
+    if conn.login.requirement_met.load(Ordering::Relaxed) {
         return true;
     }
     let proven = conn.identities().iter().any(|id| schemes.contains(&id.scheme));
-    conn.login.proven.store(proven, Ordering::Relaxed);
+    conn.login.requirement_met.store(proven, Ordering::Relaxed);
     proven
 }

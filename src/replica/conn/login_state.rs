@@ -1,6 +1,6 @@
 //! The state of a connection's authentication, which [`super::login`] reads and updates.
 
-use crate::auth::sasl::Login;
+use crate::auth::sasl::SaslLogin;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -8,26 +8,26 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 #[derive(Default)]
 pub struct LoginState {
     /// Whether a SASL token is being processed.
-    pub(super) under_way: AtomicBool,
+    pub(super) in_progress: AtomicBool,
     /// Whether the server has sent a SASL challenge.
     pub(super) challenged: AtomicBool,
     /// Whether the connection is known to have authenticated with a required scheme.
-    pub(super) proven: AtomicBool,
+    pub(super) requirement_met: AtomicBool,
     /// Whether the connection opened its session, as opposed to resuming it.
     pub(super) new_session: AtomicBool,
     /// Whether the session has to end when the connection closes.
-    pub(super) turned_away: AtomicBool,
+    pub(super) rejected: AtomicBool,
     /// The number of SASL failures that `allowSaslFailedClients` was applied to.
-    pub(super) kept: AtomicU32,
-    pub(super) login: RwLock<Option<Arc<Login>>>,
+    pub(super) tolerated_failures: AtomicU32,
+    pub(super) login: RwLock<Option<Arc<SaslLogin>>>,
 }
 
 impl LoginState {
-    pub(super) fn is_under_way(&self) -> bool {
-        self.under_way.load(Ordering::Acquire)
+    pub(super) fn is_in_progress(&self) -> bool {
+        self.in_progress.load(Ordering::Acquire)
     }
 
-    pub(super) fn login(&self) -> Option<Arc<Login>> {
+    pub(super) fn login(&self) -> Option<Arc<SaslLogin>> {
         self.login.read().clone()
     }
 
@@ -41,7 +41,7 @@ impl LoginState {
         self.new_session.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_turned_away(&self) -> bool {
-        self.turned_away.load(Ordering::Acquire)
+    pub(super) fn is_rejected(&self) -> bool {
+        self.rejected.load(Ordering::Acquire)
     }
 }

@@ -30,9 +30,9 @@ mod reconnect;
 mod verdicts;
 mod withheld;
 
-use crate::auth::sasl::Login;
+use crate::auth::sasl::SaslLogin;
 use crate::auth::{Identities, address_identity};
-use crate::limits::{IDENTITIES, IDENTITY_BYTES, OUTGOING_HARD, OUTGOING_HIGH_WATER, OUTGOING_PORTION};
+use crate::limits::{IDENTITIES, IDENTITY_BYTES, OUTGOING_CHUNK_BYTES, OUTGOING_HARD, OUTGOING_HIGH_WATER};
 use crate::proto::OpCode;
 use crate::session::Session;
 use crate::tree::ChildNames;
@@ -66,7 +66,7 @@ const SUPER: &str = "super";
 /// The stage that a connection has reached in its lifetime.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum Phase {
+pub enum ConnPhase {
     /// The client has not sent a connect request yet.
     Fresh = 0,
     /// The node is processing the connect request. No further frames may be read yet.
@@ -79,7 +79,7 @@ pub enum Phase {
 
 /// What the connection's task must do after it has sent the bytes that it took from the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Outgoing {
+pub struct AfterSend {
     /// Close the connection.
     pub close_after: bool,
     /// Take more bytes from the queue, because part of a long reply is left.
@@ -88,7 +88,7 @@ pub struct Outgoing {
 
 /// The bytes that are waiting to be sent: first `long`, then `bytes`.
 #[derive(Default)]
-struct Queue {
+struct OutgoingQueue {
     /// Long replies. They are boxed because most connections never have one.
     long: Option<Box<LongAnswers>>,
     /// The frames that follow the long replies, or all frames if there are no long replies.
@@ -129,7 +129,7 @@ impl LongAnswers {
     }
 }
 
-impl Queue {
+impl OutgoingQueue {
     /// Returns the size that is used for backpressure.
     ///
     /// Long replies count as at most `OUTGOING_HIGH_WATER`, because their pieces may be shared with other
@@ -143,16 +143,16 @@ impl Queue {
     /// The final bytes of a closing connection are never held back, because the close that follows them
     /// alerts the client immediately.
     #[inline]
-    fn may_leave(&self, may_send: impl FnOnce() -> bool) -> bool {
+    fn is_sendable(&self, may_send: impl FnOnce() -> bool) -> bool {
         self.len() == 0 || self.close || may_send()
     }
 
     /// Moves queued bytes to the end of `into`. `limit` applies only to long replies.
-    fn take(&mut self, into: &mut Vec<u8>, limit: usize) -> Outgoing {
+    fn take(&mut self, into: &mut Vec<u8>, limit: usize) -> AfterSend {
         if let Some(long) = &mut self.long {
             long.take(into, limit);
             if !long.pieces.is_empty() {
-                return Outgoing { close_after: false, more: true };
+                return AfterSend { close_after: false, more: true };
             }
             self.long = None;
         }
@@ -163,7 +163,7 @@ impl Queue {
             into.extend_from_slice(&self.bytes);
             self.bytes.clear();
         }
-        Outgoing { close_after: self.close, more: false }
+        AfterSend { close_after: self.close, more: false }
     }
 }
 
@@ -182,7 +182,7 @@ struct LargeRequests {
 /// Connection state that is allocated only while it is in use, so that 100,000 idle connections need little
 /// memory.
 #[derive(Default)]
-struct Busy {
+struct LazyState {
     large: LargeRequests,
     /// The child names for a `getChildren` reply that is still being prepared.
     names: Option<Arc<ChildNames>>,
@@ -190,7 +190,7 @@ struct Busy {
     verdicts: VerdictCache,
 }
 
-impl Busy {
+impl LazyState {
     fn is_unused(&self) -> bool {
         self.large.waiting.is_empty()
             && self.names.is_none()
@@ -247,14 +247,14 @@ pub struct Conn {
     /// When the connection was accepted, in milliseconds since the Unix epoch.
     pub established_ms: i64,
     pub stats: ConnStats,
-    queue: Mutex<Queue>,
+    queue: Mutex<OutgoingQueue>,
     /// A copy of the queue's length that can be read without taking its lock.
     queued: AtomicUsize,
     wake: Arc<dyn Wake>,
     encrypted: AtomicBool,
     phase: AtomicU8,
     /// Whether the connection is already in a list of connections to wake.
-    touched: AtomicBool,
+    needs_wakeup: AtomicBool,
     /// The number of requests that were passed to the core and are not finished.
     in_flight: AtomicU32,
     /// Whether a large request is in flight. This lets `end_request` skip the lock in the common case.
@@ -266,14 +266,14 @@ pub struct Conn {
     /// The units of work spent on ACL checks on the connection's own thread since it last yielded: see
     /// [`permissions`].
     acl_work: AtomicU32,
-    busy: Mutex<Option<Box<Busy>>>,
+    lazy: Mutex<Option<Box<LazyState>>>,
     /// Whether the client's protocol version includes the read-only flag in the connect response.
     read_only_byte: AtomicBool,
     session: OnceLock<Arc<Session>>,
     identities: RwLock<Identities>,
     pub(super) login: LoginState,
     /// The position of the last audit record that must be on disk before the queued bytes may be sent.
-    record: AtomicU64,
+    audit_position: AtomicU64,
 }
 
 impl std::fmt::Debug for Conn {
@@ -299,19 +299,19 @@ impl Conn {
             queued: AtomicUsize::new(0),
             wake,
             encrypted: AtomicBool::new(false),
-            phase: AtomicU8::new(Phase::Fresh as u8),
-            touched: AtomicBool::new(false),
+            phase: AtomicU8::new(ConnPhase::Fresh as u8),
+            needs_wakeup: AtomicBool::new(false),
             in_flight: AtomicU32::new(0),
             has_large: AtomicBool::new(false),
             long_read: AtomicBool::new(false),
             is_reconnecting: AtomicBool::new(false),
             acl_work: AtomicU32::new(0),
-            busy: Mutex::default(),
+            lazy: Mutex::default(),
             read_only_byte: AtomicBool::new(true),
             session: OnceLock::new(),
             identities: RwLock::new(Arc::from([address_identity(peer.ip())])),
             login: LoginState::default(),
-            record: AtomicU64::new(0),
+            audit_position: AtomicU64::new(0),
         })
     }
 
@@ -325,16 +325,16 @@ impl Conn {
         self.encrypted.store(true, Ordering::Release);
     }
 
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> ConnPhase {
         match self.phase.load(Ordering::Acquire) {
-            0 => Phase::Fresh,
-            1 => Phase::Connecting,
-            2 => Phase::Established,
-            _ => Phase::Closed,
+            0 => ConnPhase::Fresh,
+            1 => ConnPhase::Connecting,
+            2 => ConnPhase::Established,
+            _ => ConnPhase::Closed,
         }
     }
 
-    pub(super) fn set_phase(&self, phase: Phase) {
+    pub(super) fn set_phase(&self, phase: ConnPhase) {
         self.phase.store(phase as u8, Ordering::Release);
     }
 
@@ -355,11 +355,11 @@ impl Conn {
     /// Returns whether the client opened a new session and was then rejected, because it failed the required
     /// authentication or exceeded its connection limit. The node ends such a session on
     /// [`Input::Disconnected`](super::Input::Disconnected).
-    pub fn is_turned_away(&self) -> bool {
-        self.login.is_turned_away()
+    pub fn is_rejected(&self) -> bool {
+        self.login.is_rejected()
     }
 
-    pub(super) fn wants_read_only_byte(&self, yes: bool) {
+    pub(super) fn set_read_only_byte(&self, yes: bool) {
         self.read_only_byte.store(yes, Ordering::Relaxed);
     }
 
@@ -406,14 +406,14 @@ impl Conn {
     }
 
     /// Returns the result of the SASL exchange, if it has succeeded.
-    pub fn login(&self) -> Option<Arc<Login>> {
+    pub fn login(&self) -> Option<Arc<SaslLogin>> {
         self.login.login()
     }
 
     /// Returns whether a SASL token is being processed. No frames may be read from the connection during that
     /// time.
     pub fn is_logging_in(&self) -> bool {
-        self.login.is_under_way()
+        self.login.is_in_progress()
     }
 
     /// Temporarily grants the super identity. Returns false if the connection already has it.
@@ -447,13 +447,13 @@ impl Conn {
         self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
     }
 
-    pub(super) fn begin_flight(&self) {
+    pub(super) fn begin_request(&self) {
         self.in_flight.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Records that the request that was just counted as in flight is a large one.
     pub(super) fn begin_large(&self, bytes: usize) {
-        let mut busy = self.busy.lock();
+        let mut busy = self.lazy.lock();
         let large = &mut busy.get_or_insert_default().large;
         // The request is the last one in flight, so it is finished after that many further replies.
         large.waiting.push_back((large.answered + u64::from(self.in_flight()), bytes));
@@ -462,13 +462,13 @@ impl Conn {
 
     /// Records that the oldest request in flight has finished. Returns its size if it was a large request,
     /// and 0 otherwise.
-    pub(super) fn end_flight(&self) -> usize {
+    pub(super) fn end_request(&self) -> usize {
         let left = self.in_flight.fetch_sub(1, Ordering::AcqRel) - 1;
         if self.has_large.load(Ordering::Acquire) { self.end_large(left) } else { 0 }
     }
 
     fn end_large(&self, left: u32) -> usize {
-        let mut held = self.busy.lock();
+        let mut held = self.lazy.lock();
         let Some(large) = held.as_deref_mut().map(|busy| &mut busy.large) else { return 0 };
         large.answered += 1;
         let mut freed = 0;
@@ -482,31 +482,31 @@ impl Conn {
         }
         if large.waiting.is_empty() {
             self.has_large.store(false, Ordering::Release);
-            release(&mut held);
+            free_if_unused(&mut held);
         }
         freed
     }
 
     /// Calls `make` with the slot that holds the child names for the connection's current listing.
     pub(super) fn with_names<R>(&self, make: impl FnOnce(&mut Option<Arc<ChildNames>>) -> R) -> R {
-        self.with_busy(|busy| make(&mut busy.names))
+        self.with_lazy(|busy| make(&mut busy.names))
     }
 
     /// Calls `change` with the lazy state, which is allocated if necessary and freed again if it is unused
     /// afterwards.
-    fn with_busy<R>(&self, change: impl FnOnce(&mut Busy) -> R) -> R {
-        let mut held = self.busy.lock();
+    fn with_lazy<R>(&self, change: impl FnOnce(&mut LazyState) -> R) -> R {
+        let mut held = self.lazy.lock();
         let made = change(held.get_or_insert_default());
-        release(&mut held);
+        free_if_unused(&mut held);
         made
     }
 
     /// Drops the names of a listing that is no longer needed.
     pub(super) fn forget_names(&self) {
-        let mut held = self.busy.lock();
+        let mut held = self.lazy.lock();
         if let Some(busy) = held.as_deref_mut() {
             busy.names = None;
-            release(&mut held);
+            free_if_unused(&mut held);
         }
     }
 
@@ -520,13 +520,13 @@ impl Conn {
     }
 
     /// Locks the queue, or returns `None` if the connection is closing.
-    fn open_queue(&self) -> Option<MutexGuard<'_, Queue>> {
+    fn open_queue(&self) -> Option<MutexGuard<'_, OutgoingQueue>> {
         let mut q = self.queue.lock();
         // The hard limit is enforced here rather than by the connection's task, because the core may answer
         // all the reads that were waiting for a write before that task gets to run.
         if q.bytes.len() > OUTGOING_HARD {
             q.close = true;
-            self.set_phase(Phase::Closed);
+            self.set_phase(ConnPhase::Closed);
         }
         (!q.close).then_some(q)
     }
@@ -559,31 +559,31 @@ impl Conn {
     /// Marks the connection to be closed once the queued bytes have been sent. This does not wake its task.
     pub fn close_after_flush(&self) {
         self.queue.lock().close = true;
-        self.set_phase(Phase::Closed);
+        self.set_phase(ConnPhase::Closed);
     }
 
     /// Marks the connection as needing a wake-up. Returns false if it was already marked.
-    pub(super) fn mark_touched(&self) -> bool {
+    pub(super) fn mark_for_wakeup(&self) -> bool {
         // Loading first avoids an atomic write when the connection is already marked.
-        !self.touched.load(Ordering::Acquire) && !self.touched.swap(true, Ordering::AcqRel)
+        !self.needs_wakeup.load(Ordering::Acquire) && !self.needs_wakeup.swap(true, Ordering::AcqRel)
     }
 
     /// Wakes the connection's task.
     pub fn wake(&self) {
         // The mark is cleared first, so that anything queued from now on schedules another wake-up.
-        self.touched.store(false, Ordering::Release);
+        self.needs_wakeup.store(false, Ordering::Release);
         self.wake.wake();
     }
 
     /// Sends the queued bytes on the calling thread if that is possible without waiting, and otherwise wakes
     /// the connection's task.
     pub fn send(&self) {
-        self.touched.store(false, Ordering::Release);
+        self.needs_wakeup.store(false, Ordering::Release);
         self.wake.send();
     }
 
     /// Moves all queued bytes to the end of `into`. If `into` is empty, the queue reuses its allocation.
-    pub fn take_outgoing(&self, into: &mut Vec<u8>) -> Outgoing {
+    pub fn take_outgoing(&self, into: &mut Vec<u8>) -> AfterSend {
         self.take(&mut self.queue.lock(), into, usize::MAX)
     }
 
@@ -591,14 +591,14 @@ impl Conn {
     /// nothing if `may_send` returns false.
     ///
     /// `may_send` is called with the queue locked, so its result applies to all the bytes that are taken.
-    pub fn take_portion(&self, into: &mut Vec<u8>, may_send: impl FnOnce() -> bool) -> Option<Outgoing> {
+    pub fn take_chunk(&self, into: &mut Vec<u8>, may_send: impl FnOnce() -> bool) -> Option<AfterSend> {
         let mut q = self.queue.lock();
-        q.may_leave(may_send).then(|| self.take(&mut q, into, OUTGOING_PORTION))
+        q.is_sendable(may_send).then(|| self.take(&mut q, into, OUTGOING_CHUNK_BYTES))
     }
 
     /// Holds back the queued bytes until the audit records up to the position `place` are on disk.
     pub fn wait_for_record(&self, place: u64) {
-        self.record.fetch_max(place, Ordering::AcqRel);
+        self.audit_position.fetch_max(place, Ordering::AcqRel);
     }
 
     /// Like [`Conn::take_chunk`], but takes nothing while the queue is waiting for an audit record after
@@ -608,17 +608,17 @@ impl Conn {
         safe: u64,
         into: &mut Vec<u8>,
         may_send: impl FnOnce() -> bool,
-    ) -> Option<Outgoing> {
+    ) -> Option<AfterSend> {
         let mut q = self.queue.lock();
         // A record's position is stored before its reply is queued. Reading the position with the queue
         // locked therefore covers every reply in the queue.
-        let is_recorded = self.record.load(Ordering::Acquire) <= safe;
-        (is_recorded && q.may_leave(may_send)).then(|| self.take(&mut q, into, OUTGOING_PORTION))
+        let is_recorded = self.audit_position.load(Ordering::Acquire) <= safe;
+        (is_recorded && q.is_sendable(may_send)).then(|| self.take(&mut q, into, OUTGOING_CHUNK_BYTES))
     }
 
     /// Gives the empty `buffer` to the queue if the queue has no allocation of its own, so that the next
     /// replies do not have to allocate.
-    pub fn lend(&self, buffer: &mut Vec<u8>) {
+    pub fn lend_buffer(&self, buffer: &mut Vec<u8>) {
         let mut q = self.queue.lock();
         if q.bytes.capacity() == 0 {
             std::mem::swap(&mut q.bytes, buffer);
@@ -632,7 +632,7 @@ impl Conn {
     }
 
     /// Adds a reply to the statistics that `cons` reports.
-    pub(super) fn book_reply(&self, op: OpCode, xid: i32, zxid: Zxid, received: Instant, now: Instant) {
+    pub(super) fn record_reply(&self, op: OpCode, xid: i32, zxid: Zxid, received: Instant, now: Instant) {
         let s = &self.stats;
         let latency = u32::try_from(now.since(received).as_millis()).unwrap_or(u32::MAX);
         s.last_op.store(op.number(), Ordering::Relaxed);
@@ -655,7 +655,7 @@ impl Conn {
         }
     }
 
-    fn take(&self, q: &mut Queue, into: &mut Vec<u8>, limit: usize) -> Outgoing {
+    fn take(&self, q: &mut OutgoingQueue, into: &mut Vec<u8>, limit: usize) -> AfterSend {
         let taken = q.take(into, limit);
         self.queued.store(q.len(), Ordering::Relaxed);
         taken
@@ -663,8 +663,8 @@ impl Conn {
 }
 
 /// Frees the lazy state if no part of it is in use.
-fn release(held: &mut Option<Box<Busy>>) {
-    if held.as_deref().is_some_and(Busy::is_unused) {
+fn free_if_unused(held: &mut Option<Box<LazyState>>) {
+    if held.as_deref().is_some_and(LazyState::is_unused) {
         *held = None;
     }
 }

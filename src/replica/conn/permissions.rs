@@ -11,8 +11,8 @@
 //! Checks that run on the core are charged to the budget of the current step instead.
 
 use super::verdicts::VerdictCache;
-use super::{Conn, release};
-use crate::auth::{Caller, CheckOutcome, Identities, Providers};
+use super::{Conn, free_if_unused};
+use crate::auth::{AclCaller, CheckOutcome, Identities, Providers};
 use crate::limits::{ACL_CACHED_FROM_ENTRIES, ACL_WORK_BEFORE_YIELD};
 use crate::tree::AclList;
 use std::sync::atomic::Ordering;
@@ -30,27 +30,27 @@ impl Conn {
         list: &AclList,
         perms: i32,
     ) -> CheckOutcome {
-        let check = || CheckOutcome::of(list, perms, Caller { providers, identities });
+        let check = || CheckOutcome::of(list, perms, AclCaller { providers, identities });
         // These checks are cheap, so they are not worth a lock and a cache entry.
         if list.len() < ACL_CACHED_FROM_ENTRIES || providers.skip_acl {
             return check();
         }
-        let cached = self.busy.lock().as_ref().and_then(|busy| busy.verdicts.get(list, perms, identities));
+        let cached = self.lazy.lock().as_ref().and_then(|busy| busy.verdicts.get(list, perms, identities));
         if let Some(is_allowed) = cached {
             return CheckOutcome { is_allowed, cost: 0 };
         }
         // The scan runs without the lock, because another thread may need the lazy state in the meantime.
         let outcome = check();
-        self.with_busy(|busy| busy.verdicts.insert(list, perms, identities, outcome.is_allowed));
+        self.with_lazy(|busy| busy.verdicts.insert(list, perms, identities, outcome.is_allowed));
         outcome
     }
 
     /// Frees the cached results of ACL checks.
     pub(super) fn forget_verdicts(&self) {
-        let mut held = self.busy.lock();
+        let mut held = self.lazy.lock();
         if let Some(busy) = held.as_deref_mut() {
             busy.verdicts = VerdictCache::default();
-            release(&mut held);
+            free_if_unused(&mut held);
         }
     }
 

@@ -13,11 +13,11 @@
 use super::Conn;
 use super::withheld::WithheldEvents;
 use crate::auth::rules::event_bits;
-use crate::auth::{AclChecks, Caller};
+use crate::auth::{AclCaller, AclChecks};
 use crate::proto::{OpCode, event_frame};
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
-use crate::tree::Change;
+use crate::tree::NodeChange;
 use crate::types::Id;
 use std::sync::atomic::Ordering;
 
@@ -33,7 +33,7 @@ impl Conn {
             _ if self.is_reconnecting.load(Ordering::Relaxed) && self.has_authenticated(op) => {
                 // The flag is cleared under the same lock that `withhold` takes, so no event can be saved
                 // after the list has been emptied.
-                self.with_busy(|busy| {
+                self.with_lazy(|busy| {
                     self.is_reconnecting.store(false, Ordering::Release);
                     busy.withheld = WithheldEvents::default();
                 });
@@ -54,7 +54,7 @@ impl Conn {
     pub(in crate::replica) fn may_be_notified(
         &self,
         shared: &Shared,
-        event: &Change<'_>,
+        event: &NodeChange<'_>,
         work: &mut usize,
     ) -> bool {
         // The loop repeats only if another thread changes the connection's identities during the check.
@@ -79,7 +79,7 @@ impl Conn {
     /// already have gone through the saved events, so saving this one could lose it. The caller must repeat
     /// the check instead.
     #[must_use]
-    fn withhold(&self, event: &Change<'_>, checked: &[Id]) -> bool {
+    fn withhold(&self, event: &NodeChange<'_>, checked: &[Id]) -> bool {
         // Every change allocates a new list of identities, so comparing addresses is enough.
         let is_current = || std::ptr::eq(&*self.identities(), checked);
         if !self.is_reconnecting.load(Ordering::Acquire) {
@@ -87,7 +87,7 @@ impl Conn {
         }
         // `authenticate` adds identities first, and then takes the saved events under this lock. Either it
         // finds this event, or the comparison below sees the new identities.
-        self.with_busy(|busy| {
+        self.with_lazy(|busy| {
             let is_current = is_current();
             if is_current && self.is_reconnecting.load(Ordering::Acquire) {
                 busy.withheld.keep(event);
@@ -108,10 +108,11 @@ impl Conn {
         if !self.is_reconnecting.load(Ordering::Acquire) {
             return;
         }
-        let caller = Caller { providers: &shared.config.providers, identities: &identities };
+        let caller = AclCaller { providers: &shared.config.providers, identities: &identities };
         let checks = AclChecks::default();
-        let is_allowed = |event: &mut Change<'_>| checks.any_of(&event.acl, event_bits(event.kind), caller);
-        let allowed = self.with_busy(|busy| busy.withheld.take_if(is_allowed));
+        let is_allowed =
+            |event: &mut NodeChange<'_>| checks.any_of(&event.acl, event_bits(event.kind), caller);
+        let allowed = self.with_lazy(|busy| busy.withheld.take_if(is_allowed));
         self.charge_acl_work(checks.cost());
         for event in allowed {
             let before = queue.bytes.len();
@@ -119,7 +120,7 @@ impl Conn {
             self.stats.events.fetch_add(1, Ordering::Relaxed);
             shared.note(&Event::Fired {
                 kind: event.kind,
-                told: 1,
+                notified: 1,
                 withheld: 0,
                 bytes: queue.bytes.len() - before,
             });

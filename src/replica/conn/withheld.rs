@@ -2,11 +2,11 @@
 //! [`super::reconnect`].
 
 use crate::limits::WITHHELD_EVENTS_BYTES;
-use crate::tree::Change;
+use crate::tree::NodeChange;
 
 #[derive(Default)]
 pub(super) struct WithheldEvents {
-    events: Vec<Change<'static>>,
+    events: Vec<NodeChange<'static>>,
     /// The total size of the events saved so far. It includes each event's ACL even though ACLs are shared,
     /// so the limit also bounds the cost of checking all events again.
     bytes: usize,
@@ -18,17 +18,20 @@ impl WithheldEvents {
     }
 
     /// Saves an event, or drops it if the list is full.
-    pub fn keep(&mut self, event: &Change<'_>) {
+    pub fn keep(&mut self, event: &NodeChange<'_>) {
         // The limit is checked first, because computing the size of a long ACL is itself expensive.
         if self.bytes < WITHHELD_EVENTS_BYTES {
             let acl: usize = event.acl.iter().map(|entry| size_of_val(entry) + entry.id.id.len()).sum();
-            self.bytes += size_of::<Change<'_>>() + event.path.len() + acl;
+            self.bytes += size_of::<NodeChange<'_>>() + event.path.len() + acl;
             self.events.push(event.to_static());
         }
     }
 
     /// Removes and returns the matching events, oldest first.
-    pub fn take_if(&mut self, matches: impl FnMut(&mut Change<'static>) -> bool) -> Vec<Change<'static>> {
+    pub fn take_if(
+        &mut self,
+        matches: impl FnMut(&mut NodeChange<'static>) -> bool,
+    ) -> Vec<NodeChange<'static>> {
         self.events.extract_if(.., matches).collect()
     }
 }

@@ -1,11 +1,11 @@
 //! The settings of a member, and the recovered state that it starts from.
 
 use crate::config::quorum::Ensemble;
-use crate::limits::{DISK_PATIENCE_MS, PING_INTERVAL_MS, STALLED_BACKLOG_BYTES};
-use crate::replica::{Recovered, ReplicaConfig};
+use crate::limits::{DISK_STALL_TIMEOUT_MS, PING_INTERVAL_MS, STALLED_BACKLOG_BYTES};
+use crate::replica::{RecoveredDatabase, ReplicaConfig};
 use crate::types::{ServerId, Zxid};
-use crate::zab::leader::Pace;
-use crate::zab::{ElectionConfig, Membership, Promises, Proposal};
+use crate::zab::leader::LagLimits;
+use crate::zab::{DurableState, ElectionConfig, Membership, Proposal};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -32,11 +32,11 @@ pub struct MemberConfig {
     pub ping_interval: Duration,
     /// `peerSilenceMs`: how long a peer may stay silent before it is considered lost. If this is `None`, only
     /// `syncLimit` applies, and a leader does not step down merely because its disk is stalled.
-    pub silence: Option<Duration>,
+    pub peer_silence: Option<Duration>,
     /// How long the disk may go without completing a pending operation before it is considered stalled.
-    pub disk_patience: Duration,
+    pub disk_stall_timeout: Duration,
     /// The member ends its role if the transactions queued for a stalled disk use more than this many bytes.
-    pub stalled_backlog: usize,
+    pub stalled_backlog_bytes: usize,
     /// `connectToLearnerMasterLimit`: how many ticks a learner may take to connect. If it is 0, `initLimit`
     /// is used.
     pub connect_limit: u32,
@@ -59,12 +59,12 @@ pub struct MemberConfig {
     /// `leader.maxConcurrentDiffSyncs`.
     pub max_diff_syncs: usize,
     /// Limits on how far a learner may lag.
-    pub pace: Pace,
+    pub pace: LagLimits,
     /// `leaderServes`: whether the leader accepts client connections.
     pub leader_serves: bool,
     /// `leader.maxTimeToWaitForEpoch`: once a new leader has waited this long for a quorum to connect, it
     /// steps down if a member that voted for it starts another election.
-    pub disloyal_after: Option<Duration>,
+    pub max_epoch_wait: Option<Duration>,
     /// Whether `observerMasterPort` is set. If so, observers connect to followers, which relay the leader's
     /// transactions to them.
     pub relays: bool,
@@ -87,7 +87,7 @@ pub struct MemberConfig {
     /// Whether the highest committed zxid is recorded on disk, so that it is still known after a restart.
     pub record_commits: bool,
     /// `electionHoldMs`: the maximum time for which client connections stay open while there is no leader.
-    pub hold: Duration,
+    pub election_hold: Duration,
     /// The seed for random delays and shuffles, supplied by the I/O layer.
     pub seed: u64,
 }
@@ -105,9 +105,9 @@ impl MemberConfig {
             init_limit: 10,
             sync_limit: 5,
             ping_interval: Duration::from_millis(PING_INTERVAL_MS),
-            silence: None,
-            disk_patience: Duration::from_millis(DISK_PATIENCE_MS),
-            stalled_backlog: STALLED_BACKLOG_BYTES,
+            peer_silence: None,
+            disk_stall_timeout: Duration::from_millis(DISK_STALL_TIMEOUT_MS),
+            stalled_backlog_bytes: STALLED_BACKLOG_BYTES,
             connect_limit: 10,
             finalize_wait: Duration::from_millis(200),
             min_notification: Duration::from_millis(200),
@@ -118,9 +118,9 @@ impl MemberConfig {
             force_snapshot: false,
             max_snap_syncs: 10,
             max_diff_syncs: 100,
-            pace: Pace::default(),
+            pace: LagLimits::default(),
             leader_serves: true,
-            disloyal_after: None,
+            max_epoch_wait: None,
             relays: false,
             reconnect_delay: Duration::ZERO,
             observer_delay: Duration::from_millis(200),
@@ -130,7 +130,7 @@ impl MemberConfig {
             self_repair: false,
             empty_wait: Duration::ZERO,
             record_commits: false,
-            hold: Duration::from_secs(5),
+            election_hold: Duration::from_secs(5),
             seed,
         }
     }
@@ -143,7 +143,7 @@ impl MemberConfig {
     pub(super) fn election(&self) -> ElectionConfig {
         ElectionConfig {
             me: self.me,
-            votes: !self.observer,
+            is_participant: !self.observer,
             reconfig: self.replica.reconfig_enabled,
             multi_address: self.multi_address,
             finalize_wait: self.finalize_wait,
@@ -171,13 +171,13 @@ pub enum Integrity {
 #[derive(Debug)]
 pub struct MemberStart {
     /// The tree and the sessions, with exactly the transactions that are durable in the log.
-    pub recovered: Recovered,
+    pub recovered: RecoveredDatabase,
     /// The condition of the files, which determines whether the member may vote.
     pub integrity: Integrity,
     /// The log is known to be committed at least up to this zxid.
     pub committed: Zxid,
     /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub promises: Promises,
+    pub promises: DurableState,
     /// The last transactions of the log, oldest first. There are at most `commitLogCount` of them.
     pub window: Vec<Proposal>,
 }

@@ -5,16 +5,16 @@
 
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
-use super::last_copy::{Committed, History};
-use super::links::Outbox;
+use super::last_copy::{CommittedBound, HistoryState};
+use super::links::MemberOutbox;
 use super::random::Random;
-use super::role_end::Appointment;
+use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
 use crate::replica::Node;
 use crate::types::{ServerId, ServerRole, Zxid, mutant};
-use crate::zab::{Election, Membership, Promises};
+use crate::zab::{DurableState, Election, Membership};
 use std::fmt::Display;
 
 /// The state that all phases share. The member passes it to the current phase with every call.
@@ -22,41 +22,41 @@ use std::fmt::Display;
 /// The fields are public so that a phase can borrow several of them at once. State that only one phase uses
 /// does not belong here.
 #[derive(Debug)]
-pub(super) struct Context {
+pub(super) struct MemberContext {
     pub config: MemberConfig,
     pub node: Node,
     /// `acceptedEpoch`, `currentEpoch` and the last logged zxid, as last confirmed durable by the disk.
-    pub promises: Promises,
+    pub promises: DurableState,
     pub membership: Membership,
     pub second_site: SecondSite,
     /// The election is needed in every phase, because a member that has a role still answers the
     /// notifications of LOOKING members.
     pub election: Election,
     /// Determines whether the data on disk may count in an election.
-    pub history: History,
+    pub history: HistoryState,
     /// Tracks the committed part of the log, which no leader may remove.
-    pub committed: Committed,
+    pub committed: CommittedBound,
     pub transfer: TransferRequest,
     pub random: Random,
-    pub outbox: Outbox,
+    pub outbox: MemberOutbox,
 }
 
 /// The effect that a committed configuration has on this member.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Activation {
+pub(super) struct ConfigActivation {
     /// Whether the configuration differs from the one that was active before.
     pub is_new: bool,
     /// Whether the current role must end, because the leader changes or this member switches between voter
     /// and observer.
     pub ends_role: bool,
     /// The role that this member takes next, without an election.
-    pub designated: Option<Appointment>,
+    pub designated: Option<RoleAssignment>,
 }
 
-impl Context {
+impl MemberContext {
     /// Reports to the I/O layer that the member has no leader and serves no clients.
     pub fn report_no_leader(&mut self, role: ServerRole, why: impl Display) {
-        let epoch = *self.promises.current.get();
+        let epoch = *self.promises.current_epoch.get();
         self.report(RoleChange { role, leader: None, epoch, serving: false, why: why.to_string() });
     }
 
@@ -66,7 +66,7 @@ impl Context {
 
     /// Records a configuration that a leader has proposed. Returns whether it is new to this member.
     pub fn propose_config(&mut self, ensemble: &Ensemble) -> bool {
-        let is_new = self.membership.seen(ensemble);
+        let is_new = self.membership.record_proposed(ensemble);
         if is_new {
             // The proposal may be committed without this member learning of it, so from now on an election
             // needs a quorum of both the old and the new configuration.
@@ -85,7 +85,7 @@ impl Context {
         ensemble: &Ensemble,
         leader: Option<ServerId>,
         designated: Option<ServerId>,
-    ) -> Activation {
+    ) -> ConfigActivation {
         let activated = self.membership.activate(ensemble, leader, designated, self.node.committed());
         if activated.changed {
             // A joining member may list itself as an observer in its own file while the ensemble's
@@ -93,14 +93,14 @@ impl Context {
             // not acknowledge proposals, and the reconfiguration that adds this member may need its
             // acknowledgement.
             if !mutant::on("joiner-keeps-observing") {
-                self.election.set_observer(self.membership.observes());
+                self.election.set_observer(self.membership.is_observer());
             }
             self.publish_active_config(ensemble.clone());
         }
-        Activation {
+        ConfigActivation {
             is_new: activated.changed,
             ends_role: activated.leave,
-            designated: activated.next.map(|(state, vote)| Appointment { state, vote }),
+            designated: activated.next.map(|(state, vote)| RoleAssignment { state, vote }),
         }
     }
 

@@ -15,7 +15,7 @@ const APPEND_OVERHEAD: usize = 256;
 
 /// A disk operation that has been submitted and has not completed yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Pending {
+enum PendingDiskOp {
     Append {
         zxid: Zxid,
         bytes: usize,
@@ -29,10 +29,10 @@ enum Pending {
 
 /// Tracks the pending disk operations, and how long the disk has made no progress on them.
 #[derive(Debug)]
-pub(super) struct DiskWatch {
-    patience: Duration,
+pub(super) struct DiskWatchdog {
+    stall_timeout: Duration,
     /// The pending operations, oldest first.
-    pending: VecDeque<Pending>,
+    pending: VecDeque<PendingDiskOp>,
     /// The memory used by the pending appends, in bytes.
     backlog: usize,
     /// Measures the time since the last completion, or since the disk was given work after being idle.
@@ -45,10 +45,10 @@ pub(super) struct DiskWatch {
     has_failed: bool,
 }
 
-impl DiskWatch {
-    pub fn new(patience: Duration, now: Instant) -> DiskWatch {
-        DiskWatch {
-            patience,
+impl DiskWatchdog {
+    pub fn new(patience: Duration, now: Instant) -> DiskWatchdog {
+        DiskWatchdog {
+            stall_timeout: patience,
             pending: VecDeque::new(),
             backlog: 0,
             timer: SilenceTimer::new(now),
@@ -63,23 +63,23 @@ impl DiskWatch {
         self.now = now;
     }
 
-    pub fn submitted(&mut self, op: &DiskOp) {
+    pub fn record_submitted(&mut self, op: &DiskOp) {
         let pending = match op {
             _ if self.has_failed => return,
             DiskOp::Append(proposal) => {
                 let bytes = proposal.bytes.len() + APPEND_OVERHEAD;
                 self.backlog += bytes;
-                Pending::Append { zxid: proposal.zxid, bytes }
+                PendingDiskOp::Append { zxid: proposal.zxid, bytes }
             }
-            DiskOp::Accepted(_) | DiskOp::Current(_) => Pending::Epoch,
-            DiskOp::Settle => Pending::Settle,
+            DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_) => PendingDiskOp::Epoch,
+            DiskOp::Settle => PendingDiskOp::Settle,
             DiskOp::Truncate(_)
             | DiskOp::Install { .. }
             | DiskOp::Preserve(_)
             | DiskOp::Copy(_)
             | DiskOp::CopyIfPossible(_)
-            | DiskOp::KeepTail(_)
-            | DiskOp::Keep(_) => Pending::Long,
+            | DiskOp::SaveTail(_)
+            | DiskOp::SaveDivergence(_) => PendingDiskOp::Long,
             // `Committed` has no completion, and `Find` runs on another thread, so neither shows whether the
             // disk queue is making progress.
             DiskOp::Committed(_) | DiskOp::Find { .. } => return,
@@ -91,12 +91,14 @@ impl DiskWatch {
         self.pending.push_back(pending);
     }
 
-    pub fn answered(&mut self, done: &DiskDone, now: Instant) {
+    pub fn record_completed(&mut self, done: &DiskDone, now: Instant) {
         // This must be evaluated before the timer is reset below. Only writes that were synced say something
         // about the speed of the disk.
         if matches!(
             done,
-            DiskDone::Accepted(_) | DiskDone::Current(_) | DiskDone::Logged { durable: Some(_), .. }
+            DiskDone::AcceptedEpochSet(_)
+                | DiskDone::CurrentEpochSet(_)
+                | DiskDone::Logged { durable: Some(_), .. }
         ) {
             self.was_last_write_slow = self.is_stalled();
         }
@@ -106,20 +108,21 @@ impl DiskWatch {
             DiskDone::Logged { durable, .. } => {
                 // One group commit completes every append up to the durable zxid.
                 let upto = durable.map(|durable| *durable.get());
-                let is_logged =
-                    |op: &&Pending| matches!(op, Pending::Append { zxid, .. } if Some(*zxid) <= upto);
+                let is_logged = |op: &&PendingDiskOp| matches!(op, PendingDiskOp::Append { zxid, .. } if Some(*zxid) <= upto);
                 self.remove(self.pending.iter().take_while(is_logged).count());
             }
-            DiskDone::Accepted(_) | DiskDone::Current(_) => self.remove_through(Pending::Epoch),
+            DiskDone::AcceptedEpochSet(_) | DiskDone::CurrentEpochSet(_) => {
+                self.remove_through(PendingDiskOp::Epoch)
+            }
             // `Settle` makes the disk drop earlier operations that were waiting for disk space, so they are
             // removed too.
-            DiskDone::Settled { .. } => self.remove_through(Pending::Settle),
+            DiskDone::Settled { .. } => self.remove_through(PendingDiskOp::Settle),
             DiskDone::Reloaded { .. }
             | DiskDone::NotTruncated(_)
             | DiskDone::Preserved(_)
-            | DiskDone::TailKept(_)
-            | DiskDone::Kept(_) => {
-                if let Some(at) = self.pending.iter().position(|op| *op == Pending::Long) {
+            | DiskDone::TailSaved(_)
+            | DiskDone::DivergenceSaved(_) => {
+                if let Some(at) = self.pending.iter().position(|op| *op == PendingDiskOp::Long) {
                     self.pending.remove(at);
                 }
             }
@@ -132,13 +135,13 @@ impl DiskWatch {
     }
 
     /// Removes the oldest pending operation of the given kind, and all operations before it.
-    fn remove_through(&mut self, answered: Pending) {
+    fn remove_through(&mut self, answered: PendingDiskOp) {
         self.remove(self.pending.iter().position(|op| *op == answered).map_or(0, |at| at + 1));
     }
 
     fn remove(&mut self, count: usize) {
         for op in self.pending.drain(..count) {
-            if let Pending::Append { bytes, .. } = op {
+            if let PendingDiskOp::Append { bytes, .. } = op {
                 self.backlog -= bytes;
             }
         }
@@ -147,12 +150,15 @@ impl DiskWatch {
     /// Returns when `timeout` must be called next, or `None` if the disk is idle or busy with a long
     /// operation.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.pending.front().filter(|op| **op != Pending::Long).map(|_| self.timer.due(self.patience))
+        self.pending
+            .front()
+            .filter(|op| **op != PendingDiskOp::Long)
+            .map(|_| self.timer.due(self.stall_timeout))
     }
 
     pub fn timeout(&mut self, now: Instant) {
         if self.poll_timeout().is_some() {
-            self.timer.check(self.patience, now);
+            self.timer.check(self.stall_timeout, now);
         }
     }
 
@@ -184,8 +190,8 @@ mod tests {
     use crate::replica::StorageState;
     use crate::zab::Proposal;
 
-    fn watch() -> DiskWatch {
-        DiskWatch::new(Duration::from_secs(1), Instant::default())
+    fn watch() -> DiskWatchdog {
+        DiskWatchdog::new(Duration::from_secs(1), Instant::default())
     }
 
     fn durable<T>(value: T) -> Durable<T> {
@@ -208,7 +214,7 @@ mod tests {
     }
 
     /// Fires all timeouts that are due up to `ms`, and returns that time.
-    fn run_until(watch: &mut DiskWatch, ms: u64) -> Instant {
+    fn run_until(watch: &mut DiskWatchdog, ms: u64) -> Instant {
         let end = Instant::from_millis(ms);
         while let Some(due) = watch.poll_timeout().filter(|due| *due <= end) {
             watch.timeout(due);
@@ -218,18 +224,18 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_begins_after_the_patience_and_ends_with_any_answer() {
+    fn a_stall_begins_after_the_timeout_and_ends_with_any_completion() {
         let mut watch = watch();
         run_until(&mut watch, 5000);
-        (1..=3).for_each(|counter| watch.submitted(&append(counter)));
+        (1..=3).for_each(|counter| watch.record_submitted(&append(counter)));
         run_until(&mut watch, 5999);
         assert!(!watch.is_stalled(), "the idle time does not count");
         let now = run_until(&mut watch, 6000);
         assert!(watch.is_stalled());
-        watch.answered(&logged(2), now);
+        watch.record_completed(&logged(2), now);
         assert!(!watch.is_stalled() && watch.was_last_write_slow());
         assert_eq!(watch.backlog(), 300);
-        watch.answered(&logged(3), now);
+        watch.record_completed(&logged(3), now);
         assert!(!watch.was_last_write_slow());
         assert_eq!(watch.poll_timeout(), None);
     }
@@ -237,11 +243,11 @@ mod tests {
     #[test]
     fn a_long_operation_is_no_stall() {
         let mut watch = watch();
-        watch.submitted(&DiskOp::Truncate(Zxid::ZERO));
-        watch.submitted(&DiskOp::Current(2));
+        watch.record_submitted(&DiskOp::Truncate(Zxid::ZERO));
+        watch.record_submitted(&DiskOp::SetCurrentEpoch(2));
         let now = run_until(&mut watch, 600_000);
         assert!(!watch.is_stalled());
-        watch.answered(&DiskDone::NotTruncated(String::new()), now);
+        watch.record_completed(&DiskDone::NotTruncated(String::new()), now);
         run_until(&mut watch, 601_000);
         assert!(watch.is_stalled());
     }
@@ -249,13 +255,13 @@ mod tests {
     #[test]
     fn operations_that_are_never_answered_are_not_awaited() {
         let mut watch = watch();
-        for op in [append(1), DiskOp::Current(2), DiskOp::Settle, DiskOp::Committed(Zxid::ZERO)] {
-            watch.submitted(&op);
+        for op in [append(1), DiskOp::SetCurrentEpoch(2), DiskOp::Settle, DiskOp::Committed(Zxid::ZERO)] {
+            watch.record_submitted(&op);
         }
-        watch.answered(&DiskDone::Settled { last: durable(Zxid::ZERO) }, Instant::default());
+        watch.record_completed(&DiskDone::Settled { last: durable(Zxid::ZERO) }, Instant::default());
         assert_eq!((watch.poll_timeout(), watch.backlog()), (None, 0));
-        watch.answered(&DiskDone::Failed(String::new()), Instant::default());
-        watch.submitted(&DiskOp::Settle);
+        watch.record_completed(&DiskDone::Failed(String::new()), Instant::default());
+        watch.record_submitted(&DiskOp::Settle);
         assert_eq!(watch.poll_timeout(), None);
     }
 }

@@ -3,7 +3,7 @@
 //! A *link* is a connection between a leader and a learner, or between a relaying follower and an observer.
 //! Election connections are separate from links, and are addressed by server id.
 
-use super::last_copy::Warning;
+use super::last_copy::LastCopyWarning;
 use super::links::OpenSnapshot;
 use crate::config::quorum::Ensemble;
 use crate::peer::{Heartbeat, Notification, Packet};
@@ -89,7 +89,7 @@ pub enum MemberOutput {
     /// The role has changed.
     Role(RoleChange),
     /// Log a warning that needs the operator's attention.
-    Warning(Warning),
+    Warning(LastCopyWarning),
     /// Store a configuration. This must be finished before any later output is executed.
     NewConfig {
         ensemble: Ensemble,

@@ -1,10 +1,10 @@
 //! The reasons why a role ends, and the state that is carried over to the next role.
 
-use super::last_copy::Refusal;
+use super::last_copy::LeaderRefusal;
 use crate::peer::PeerState;
 use crate::replica::{BadProposal, CannotPropose, Divergence};
 use crate::types::{Generation, ServerId};
-use crate::zab::{Proposal, Vote, Window};
+use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::VecDeque;
 
 /// The reason why a member has no role. Code branches only on the variant. A string inside a variant is for
@@ -19,8 +19,10 @@ pub(super) enum RoleEnd {
     /// The member rejoins the ensemble when disk space is available again.
     #[error("there is no disk space left for the transaction log")]
     DiskFull,
-    #[error("stepping down because the local disk is not responding and the other voters can form a quorum \
-         without this member")]
+    #[error(
+        "stepping down because the local disk is not responding and the other voters can form a quorum \
+         without this member"
+    )]
     DiskStalled,
     #[error("the local disk is not responding, and too many transactions are queued for it")]
     DiskBacklog,
@@ -60,7 +62,7 @@ pub(super) enum RoleEnd {
     BadProposal(BadProposal),
     /// The leader lacks transactions that this member knows to be committed.
     #[error(transparent)]
-    Refused(Refusal),
+    Refused(LeaderRefusal),
     /// The leader could not gather a quorum, or lost it later.
     #[error("{0}")]
     NoQuorum(String),
@@ -112,7 +114,7 @@ fn site_name(generation: Generation) -> &'static str {
 
 /// The role assigned to this member by an election, or by a reconfiguration that names the next leader.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Appointment {
+pub(super) struct RoleAssignment {
     /// The role that this member is to take.
     pub state: PeerState,
     pub vote: Vote,
@@ -120,18 +122,18 @@ pub(super) struct Appointment {
 
 /// The state that a role passes on when it ends.
 #[derive(Debug)]
-pub(super) struct Inheritance {
+pub(super) struct CarryOver {
     /// The most recent committed transactions. A leader uses them to synchronize learners that lag only
     /// slightly.
-    pub window: Window,
+    pub window: CommitWindow,
     /// The proposals after the end of `window`. Some of them may not have reached the log.
     pub uncommitted: VecDeque<Proposal>,
     /// The role to take without an election, if a reconfiguration ended the previous role.
-    pub designated: Option<Appointment>,
+    pub designated: Option<RoleAssignment>,
 }
 
-impl Inheritance {
-    pub fn of_window(window: Window) -> Inheritance {
-        Inheritance { window, uncommitted: VecDeque::new(), designated: None }
+impl CarryOver {
+    pub fn from_window(window: CommitWindow) -> CarryOver {
+        CarryOver { window, uncommitted: VecDeque::new(), designated: None }
     }
 }

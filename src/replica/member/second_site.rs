@@ -11,10 +11,10 @@
 //! The protocol between the sites is implemented in [`Sites`].
 
 use super::config::MemberConfig;
-use super::last_copy::History;
-use crate::peer::Position;
+use super::last_copy::HistoryState;
+use crate::peer::HistoryPosition;
 use crate::types::{Generation, Instant};
-use crate::zab::Promises;
+use crate::zab::DurableState;
 use crate::zab::sites::Sites;
 
 #[derive(Debug)]
@@ -25,7 +25,9 @@ pub(super) struct SecondSite {
 /// The reason why the winner of an election must not become the leader.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(super) enum MustNotLead {
-    #[error("this member cannot lead because all epochs of this generation are used up; promote the other site")]
+    #[error(
+        "this member cannot lead because all epochs of this generation are used up; promote the other site"
+    )]
     EpochsUsedUp,
     #[error(
         "this member won the election but cannot lead, because another member has newer transactions; \
@@ -35,9 +37,9 @@ pub(super) enum MustNotLead {
 }
 
 impl SecondSite {
-    pub fn new(config: &MemberConfig, promises: &Promises, now: Instant) -> SecondSite {
+    pub fn new(config: &MemberConfig, promises: &DurableState, now: Instant) -> SecondSite {
         // The generation is not stored separately. It is the one that contains `acceptedEpoch`.
-        let generation = Generation::of(*promises.accepted.get());
+        let generation = Generation::of(*promises.accepted_epoch.get());
         let sites = (!config.second_site.is_empty())
             .then(|| Box::new(Sites::new(config.me, &config.ensemble, &config.second_site, generation, now)));
         SecondSite { sites }
@@ -53,8 +55,8 @@ impl SecondSite {
     }
 
     /// Returns whether this member belongs to the standby site.
-    pub fn stands_by(&self) -> bool {
-        self.get().is_some_and(Sites::stands_by)
+    pub fn is_standby(&self) -> bool {
+        self.get().is_some_and(Sites::is_standby)
     }
 
     /// Returns whether the other site may have been promoted without this member's knowledge.
@@ -63,26 +65,30 @@ impl SecondSite {
     }
 
     /// Returns the current generation if its first epoch has not been written to disk yet.
-    pub fn unwritten_generation(&self, promises: &Promises, history: &History) -> Option<Generation> {
+    pub fn unwritten_generation(
+        &self,
+        promises: &DurableState,
+        history: &HistoryState,
+    ) -> Option<Generation> {
         // Writing an epoch makes the disk move damaged files aside. That must not happen until there is a
         // leader that can replace them.
-        if matches!(history, History::Missing | History::Damaged) {
+        if matches!(history, HistoryState::Missing | HistoryState::Damaged) {
             return None;
         }
         let generation = self.get()?.generation();
-        (*promises.accepted.get() < generation.first_epoch()).then_some(generation)
+        (*promises.accepted_epoch.get() < generation.first_epoch()).then_some(generation)
     }
 
     /// Returns the current generation if this member has not yet synchronized with one of its leaders.
-    pub fn unadopted_generation(&self, promises: &Promises) -> Option<Generation> {
+    pub fn unadopted_generation(&self, promises: &DurableState) -> Option<Generation> {
         let generation = self.get()?.generation();
-        (*promises.current.get() < generation.first_epoch()).then_some(generation)
+        (*promises.current_epoch.get() < generation.first_epoch()).then_some(generation)
     }
 
     /// Checks whether this member may lead after it has won an election.
-    pub fn check_may_lead(&self, promises: &Promises) -> Result<(), MustNotLead> {
+    pub fn check_may_lead(&self, promises: &DurableState) -> Result<(), MustNotLead> {
         let Some(sites) = self.get() else { return Ok(()) };
-        if *promises.accepted.get() >= sites.generation().last_epoch() {
+        if *promises.accepted_epoch.get() >= sites.generation().last_epoch() {
             // The next epoch would belong to the next generation, so other members would mistake it for a
             // promotion of the other site.
             return Err(MustNotLead::EpochsUsedUp);
@@ -94,6 +100,6 @@ impl SecondSite {
 }
 
 /// Returns the durable `currentEpoch` and last zxid, which together show how recent this member's history is.
-pub(super) fn position(promises: &Promises) -> Position {
-    Position { epoch: *promises.current.get(), last: *promises.last.get() }
+pub(super) fn position(promises: &DurableState) -> HistoryPosition {
+    HistoryPosition { epoch: *promises.current_epoch.get(), last: *promises.last_zxid.get() }
 }

@@ -2,7 +2,7 @@
 //! [`crate::zab::leader`].
 
 use super::io::MemberOutput;
-use super::links::Outbox;
+use super::links::MemberOutbox;
 
 /// Ensures that a transfer or shutdown request is answered at most once. This state outlives the role,
 /// because a successful transfer ends the role.
@@ -30,7 +30,7 @@ impl TransferRequest {
 
     /// Reports the outcome if a request is waiting for it. There is no request if the leader started the
     /// transfer itself because its disk is nearly full.
-    pub fn answer(&mut self, outcome: Result<(), String>, outbox: &mut Outbox) {
+    pub fn answer(&mut self, outcome: Result<(), String>, outbox: &mut MemberOutbox) {
         if std::mem::take(&mut self.is_unanswered) {
             outbox.push(MemberOutput::Transferred(outcome));
         }

@@ -6,15 +6,15 @@
 
 use super::{Node, Parts};
 use crate::disk::Durable;
-use crate::peer::{Forwarded, Revalidation, Touch};
-use crate::replica::admit::Standing;
+use crate::peer::{ForwardedRequest, Revalidation, Touch};
+use crate::replica::admit::ReconfigState;
 use crate::replica::lease::Contact;
 use crate::replica::observe::Event;
 use crate::replica::propose::Deferred;
-use crate::replica::request::{Pending, Source};
+use crate::replica::request::{PendingTxn, TxnSource};
 use crate::replica::role::{LearnerLink, RoleState, ToLeader};
 use crate::replica::session::connect;
-use crate::session::Report;
+use crate::session::LearnerReport;
 use crate::txn::{self, TxnError};
 use crate::types::stages::StageTimes;
 use crate::types::{Id, LinkId, Now, ServerId, Zxid};
@@ -74,15 +74,21 @@ impl Node {
 /// Methods for the leader.
 impl Node {
     /// Sets the current membership, which reconfiguration requests are validated against.
-    pub fn stand(&mut self, standing: Standing) {
+    pub fn set_membership(&mut self, standing: ReconfigState) {
         if let Some(leader) = self.role.leader_mut() {
-            leader.set_standing(standing);
+            leader.set_membership(standing);
         }
     }
 
     /// Handles a request that a learner has forwarded for one of its clients. `auth` holds the client's
     /// identities.
-    pub fn forwarded(&mut self, from: LearnerLink, request: Forwarded, auth: Vec<Id>, now: Now) {
+    pub fn handle_forwarded(
+        &mut self,
+        from: LearnerLink,
+        request: ForwardedRequest,
+        auth: Vec<Id>,
+        now: Now,
+    ) {
         self.parts(now).submit(Deferred::Forwarded { from, request, auth });
     }
 
@@ -110,7 +116,7 @@ impl Node {
 
     /// Releases the oldest waiting sync of the leader's own clients. Call this when a quorum has confirmed,
     /// after the sync arrived, that this node is still the leader.
-    pub fn sync_confirmed(&mut self, now: Now) {
+    pub fn handle_sync_confirmed(&mut self, now: Now) {
         if self.role.leader().is_some() {
             let Parts { mut cx, applier, .. } = self.parts(now);
             applier.confirm_sync(&mut cx);
@@ -119,14 +125,14 @@ impl Node {
 
     /// Records a learner's response to a ping. The session tracker uses these reports to delay the expiry of
     /// sessions whose clients may be connected to a learner that has stopped responding.
-    pub fn record_report(&mut self, learner: ServerId, report: Report) {
+    pub fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
         if self.role.leader().is_some() {
             self.shared.sessions.lock().record_report(learner, report);
         }
     }
 
     /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub fn touched(&mut self, server: ServerId, touches: &[Touch], now: Now) {
+    pub fn handle_touches(&mut self, server: ServerId, touches: &[Touch], now: Now) {
         if let Some(leader) = self.role.leader_mut() {
             leader.touch(&mut self.shared.sessions.lock(), server, touches, now.mono);
         }
@@ -160,13 +166,13 @@ impl Node {
 impl Node {
     /// Queues a proposal from the leader until it is committed. If this returns an error, the learner must
     /// disconnect from that leader.
-    pub fn proposed(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
+    pub fn handle_proposal(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
         let Some(learner) = self.role.learner_mut() else { return Ok(()) };
         let zxid = proposal.zxid;
         // A long multi is not fully decoded here. The applier decodes its parts in steps, so that one large
         // proposal does not stall the core.
         let (record, unread) =
-            txn::decode_lazily(&proposal.bytes, self.shared.config.portion("multi-applied-at-once"))
+            txn::decode_lazily(&proposal.bytes, self.shared.config.batch_size("multi-applied-at-once"))
                 .map_err(|cause| BadProposal::Malformed { zxid, cause })?;
         if record.header.zxid != zxid {
             return Err(BadProposal::Mislabelled { zxid, contained: record.header.zxid });
@@ -176,22 +182,23 @@ impl Node {
         }
         // Match the proposal to a local client's request now rather than at commit time. By then a client may
         // have resumed the session here and sent a different request with the same xid.
-        let source = if learner.match_proposal(&record.header) { Source::Queued } else { Source::Elsewhere };
-        self.proposer.follow(zxid);
+        let source =
+            if learner.match_proposal(&record.header) { TxnSource::Queued } else { TxnSource::Remote };
+        self.proposer.set_last_proposed(zxid);
         // Nothing is applied while a hold waits for a leader, so proposals accumulate in memory.
         // `postpone_commit` abandons the hold if they grow too large.
         if let Some(hold) = &mut self.hold {
-            hold.count_received(proposal.bytes.len() + size_of::<Pending>());
+            hold.count_received(proposal.bytes.len() + size_of::<PendingTxn>());
         }
         self.note(&Event::Proposed { age_ms: now.wall_ms.saturating_sub(record.header.time) });
         let stages = StageTimes { received: now.mono, admitted: now.mono, ..Default::default() };
-        self.applier.push(Pending { record, unread, source, stages });
+        self.applier.push(PendingTxn { record, unread, source, stages });
         Ok(())
     }
 
     /// Handles the leader's response to the oldest forwarded sync. The client gets its reply once every
     /// transaction that was committed before this response has been applied.
-    pub fn synced(&mut self, now: Now) {
+    pub fn handle_sync_response(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         if let Some(learner) = cx.role.learner_mut() {
             // The leader sends the response after the commits that the sync must reflect, and the link
@@ -202,16 +209,16 @@ impl Node {
     }
 
     /// Handles the leader's decision on whether a client may resume its session on this server.
-    pub fn revalidated(&mut self, answer: Revalidation, now: Now) {
+    pub fn handle_revalidation_response(&mut self, answer: Revalidation, now: Now) {
         let committed = self.applier.committed();
         connect::revalidated(&mut self.parts(now).cx, answer, committed);
     }
 
     /// Returns the global sessions that have been active since the last call. The learner sends them in its
     /// response to the leader's ping.
-    pub fn touches(&mut self, now: Now) -> Vec<Touch> {
+    pub fn take_touches(&mut self, now: Now) -> Vec<Touch> {
         let Some(learner) = self.role.learner_mut() else { return Vec::new() };
-        learner.touches(self.sessions.conns(), now.mono)
+        learner.take_touches(self.sessions.conns(), now.mono)
     }
 
     /// Appends the pending messages for the leader to `into`, in the order in which they must be sent.

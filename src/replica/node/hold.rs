@@ -25,17 +25,17 @@
 //!   during the hold.
 //! * A connection is closed if the node cannot determine the outcome of one of its requests.
 
-use super::hold_state::{Hold, Stage};
+use super::hold_state::{HoldStage, HoldState};
 use super::{Node, Parts};
 use crate::disk::Durable;
 use crate::limits::{HELD_HISTORY_BYTES, HOLD_SHARE_OF_TIMEOUT};
 use crate::proto::OpCode;
-use crate::replica::conn::{Conn, Phase};
+use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
 use crate::replica::observe::{Event, HoldEvent};
 use crate::replica::propose::Deferred;
 use crate::replica::request::Request;
-use crate::replica::role::{LearnerState, RoleState, Waiting};
+use crate::replica::role::{LearnerState, QueuedRequest, RoleState};
 use crate::replica::session;
 use crate::replica::work::Budget;
 use crate::types::{Instant, Now, Zxid, mutant};
@@ -61,15 +61,21 @@ impl Node {
         assert!(!self.is_holding(), "a role has served clients during a hold");
         let deadlines = self.deadlines(longest, now.mono);
         if deadlines.is_empty() {
-            return self.look(now);
+            return self.start_looking(now);
         }
         self.note(&Event::Hold(HoldEvent::Begins { connections: deadlines.len() }));
         // From here on, the connection threads pass reads and pings to the core instead of answering them.
         self.shared.set_holding(true);
         let history_end = self.applier.committed();
         let arrivals = Vec::new();
-        self.hold =
-            Some(Hold { stage: Stage::Waiting, epoch, history_end, received_bytes: 0, deadlines, arrivals });
+        self.hold = Some(HoldState {
+            stage: HoldStage::Waiting,
+            epoch,
+            history_end,
+            received_bytes: 0,
+            deadlines,
+            arrivals,
+        });
 
         // A former learner keeps its session queues. A former leader has its clients' requests in the
         // pipeline, and moves them to new session queues so that both cases are handled alike from here on.
@@ -82,7 +88,10 @@ impl Node {
         self.role = RoleState::Learning(learner);
 
         let mut parts = self.parts(now);
-        session::disconnect_unestablished(&mut parts.cx, "this server has lost contact with its leader or with a quorum of followers");
+        session::disconnect_unestablished(
+            &mut parts.cx,
+            "this server has lost contact with its leader or with a quorum of followers",
+        );
         // A partly admitted request was never proposed. It arrived before the deferred inputs, so it must
         // enter the hold before them.
         if let Some(request) = parts.admitter.suspend_open(&mut parts.cx) {
@@ -96,7 +105,7 @@ impl Node {
     /// established leader.
     pub fn keep_holding(&mut self) {
         if let Some(hold) = &mut self.hold {
-            hold.stage = Stage::Waiting;
+            hold.stage = HoldStage::Waiting;
             // The failed role may have paused the applier for a snapshot that will never be sent.
             self.applier.stop_at(None);
         }
@@ -114,7 +123,7 @@ impl Node {
             let timeout = Duration::from_millis(conn.session()?.timeout_ms().into());
             Some((now + longest.min(timeout / HOLD_SHARE_OF_TIMEOUT), conn.clone()))
         };
-        let established = self.sessions.conns().filter(|conn| conn.phase() == Phase::Established);
+        let established = self.sessions.conns().filter(|conn| conn.phase() == ConnPhase::Established);
         let mut deadlines: Vec<_> = established.filter_map(deadline).collect();
         // In descending order, overdue connections can be split off the end. The connection id breaks ties so
         // that the order is deterministic.
@@ -176,12 +185,17 @@ impl Node {
     /// fails before a quorum has acknowledged NEWLEADER, the next leader may not have the end of that
     /// history.
     pub(super) fn postpone_commit(&mut self, upto: Zxid, now: Now) -> bool {
-        let Some(hold) = self.hold.as_mut().filter(|hold| hold.stage == Stage::Waiting) else { return false };
+        let Some(hold) = self.hold.as_mut().filter(|hold| hold.stage == HoldStage::Waiting) else {
+            return false;
+        };
         hold.history_end = hold.history_end.max(upto);
         // Postponed transactions stay in memory. If this member has missed too much, give up the connections
         // so that the transactions can be applied and freed.
         if hold.received_bytes > HELD_HISTORY_BYTES {
-            self.abandon_hold("this server is too far behind its new leader to keep connections open while it catches up", now);
+            self.abandon_hold(
+                "this server is too far behind its new leader to keep connections open while it catches up",
+                now,
+            );
         }
         !mutant::on("hold-applies-unconfirmed")
     }
@@ -190,7 +204,7 @@ impl Node {
     /// the node has applied that history.
     pub fn release_hold(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
-        hold.stage = Stage::CatchingUp;
+        hold.stage = HoldStage::CatchingUp;
         let upto = hold.history_end;
         self.commit(upto, now);
     }
@@ -241,7 +255,7 @@ impl Node {
         let Some(hold) = &mut self.hold else { return };
         let deadlines = std::mem::take(&mut hold.deadlines);
         for request in std::mem::take(&mut hold.arrivals) {
-            self.wakeups.finish_flight(&self.shared, &request.conn);
+            self.wakeups.finish_request(&self.shared, &request.conn);
         }
         self.drop_held(deadlines.iter().map(|(_, conn)| conn), why);
         self.stop_serving(why, now);
@@ -251,7 +265,7 @@ impl Node {
     /// Closes those of `conns` that are still open, and reports how many there were in one event.
     fn drop_held<'c>(&mut self, conns: impl IntoIterator<Item = &'c Arc<Conn>>, why: &'static str) {
         let mut connections = 0;
-        for conn in conns.into_iter().filter(|conn| conn.phase() != Phase::Closed) {
+        for conn in conns.into_iter().filter(|conn| conn.phase() != ConnPhase::Closed) {
             self.wakeups.drop_conn(&self.shared, conn, why);
             connections += 1;
         }
@@ -274,7 +288,7 @@ impl Node {
     /// result to [`Node::resume`] once that role has started.
     pub(super) fn take_held(&mut self, epoch: u32) -> Option<HeldClients> {
         let hold = self.hold.take()?;
-        assert_eq!(hold.stage, Stage::CatchingUp, "a role would serve without the history of its leader");
+        assert_eq!(hold.stage, HoldStage::CatchingUp, "a role would serve without the history of its leader");
         let learner = self.role.learner_mut().expect("a holding node has the state of a learner");
         // A write with a matching proposal is answered when that proposal is applied. The remaining requests
         // have no transaction in the history that this node has received.
@@ -284,11 +298,11 @@ impl Node {
         // leader's queue. Resubmitting it could apply it twice, so its connection is closed instead. In a
         // later epoch this cannot happen, because the history of the old epoch is final.
         if epoch <= hold.epoch && !mutant::on("resubmitted-in-same-epoch") {
-            let writers = unanswered.iter().filter_map(Waiting::writer);
+            let writers = unanswered.iter().filter_map(QueuedRequest::writer);
             self.drop_held(writers, "it is not known whether the leader has received its write");
         }
         let conns: Vec<_> = hold.deadlines.into_iter().rev().map(|(_, conn)| conn).collect();
-        self.check_sessions(&conns, &unanswered);
+        self.close_doubtful_sessions(&conns, &unanswered);
 
         // The requests of connections that were just closed stay in this list. Routing drops them later.
         let mut requests = Vec::with_capacity(unanswered.len() + hold.arrivals.len());
@@ -296,7 +310,7 @@ impl Node {
             match entry.into_request() {
                 Ok(request) => requests.push(request),
                 // A request to create a session is never resubmitted, so it is no longer in flight.
-                Err(Some(conn)) => self.wakeups.finish_flight(&self.shared, &conn),
+                Err(Some(conn)) => self.wakeups.finish_request(&self.shared, &conn),
                 Err(None) => {}
             }
         }
@@ -312,11 +326,11 @@ impl Node {
     /// Closes the connections whose session was being changed by a transaction that did not survive the
     /// election. This affects a local session that was being upgraded to a global one, and a session that
     /// this member had decided to expire while it was the leader.
-    fn check_sessions(&mut self, conns: &[Arc<Conn>], unanswered: &[Waiting]) {
+    fn close_doubtful_sessions(&mut self, conns: &[Arc<Conn>], unanswered: &[QueuedRequest]) {
         let closes = unanswered
             .iter()
-            .filter(|entry| matches!(entry, Waiting::Write { op: OpCode::CloseSession, .. }));
-        let closing: HashSet<_> = closes.filter_map(Waiting::writer).map(|conn| conn.id).collect();
+            .filter(|entry| matches!(entry, QueuedRequest::Write { op: OpCode::CloseSession, .. }));
+        let closing: HashSet<_> = closes.filter_map(QueuedRequest::writer).map(|conn| conn.id).collect();
         let mut doubtful = Vec::new();
         let store = self.shared.store();
         for conn in conns {
@@ -339,7 +353,7 @@ impl Node {
     /// Hands the held connections and their requests to the role that has just started.
     pub(super) fn resume(&mut self, clients: HeldClients, now: Now) {
         let HeldClients { mut conns, requests } = clients;
-        conns.retain(|conn| conn.phase() == Phase::Established);
+        conns.retain(|conn| conn.phase() == ConnPhase::Established);
         let is_leader = self.role.leader().is_some();
         let mut tracker = self.shared.sessions.lock();
         for session in conns.iter().filter_map(|conn| conn.session()) {

@@ -6,7 +6,7 @@ use crate::types::{Instant, Zxid};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Stage {
+pub(super) enum HoldStage {
     /// No leader has been established yet, so new commits are recorded but not applied.
     Waiting,
     /// A leader is established, and the node is applying its history. Clients get the usual watch events and
@@ -16,8 +16,8 @@ pub(super) enum Stage {
 
 /// The state of a hold in progress.
 #[derive(Debug)]
-pub(super) struct Hold {
-    pub stage: Stage,
+pub(super) struct HoldState {
+    pub stage: HoldStage,
     /// The epoch of the role that has ended, in which the requests in flight were submitted.
     pub epoch: u32,
     /// The zxid up to which the history counts as committed as soon as the next leader is established.
@@ -31,13 +31,13 @@ pub(super) struct Hold {
     pub arrivals: Vec<Request>,
 }
 
-impl Hold {
+impl HoldState {
     /// Queues a request until the hold ends.
-    pub fn keep(&mut self, request: Request) {
+    pub fn queue_request(&mut self, request: Request) {
         self.arrivals.push(request);
     }
 
-    pub fn requests(&self) -> usize {
+    pub fn request_count(&self) -> usize {
         self.arrivals.len()
     }
 

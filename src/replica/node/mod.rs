@@ -29,29 +29,29 @@ mod scheduler;
 pub use ensemble::BadProposal;
 pub use roles::CannotPropose;
 
-use super::apply::{Applier, Entry};
+use super::apply::{Applier, PipelineEntry};
 use super::config::ReplicaConfig;
-use super::conn::{Conn, Phase};
+use super::conn::{Conn, ConnPhase};
 use super::context::{Context, Wakeups};
 use super::digest_state::Divergence;
-use super::input::{Input, Recovered, StorageState};
+use super::input::{Input, RecoveredDatabase, StorageState};
 use super::observe::{Event, Observe};
 use super::propose::proposer::Proposer;
 use super::propose::{Admitter, Deferred};
-use super::request::{Request, Source};
+use super::request::{Request, TxnSource};
 use super::role::RoleState;
-use super::session::table::Sessions;
-use super::session::{self, Expiry, connect, local};
+use super::session::table::SessionRegistry;
+use super::session::{self, Expirer, connect, local};
 use super::shared::Shared;
 use super::store::Store;
 use super::work::{Rotation, Task, WorkMeter};
 use crate::disk::Durable;
 use crate::error::Code;
 use crate::proto::OpCode;
-use crate::session::{IdSource, Silence, Tracker};
+use crate::session::{SessionIdGenerator, SessionSilence, SessionTracker};
 use crate::types::{Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
-use hold_state::Hold;
+use hold_state::HoldState;
 use std::sync::Arc;
 
 /// A standalone server or a member of an ensemble, as a state machine without I/O.
@@ -60,8 +60,8 @@ pub struct Node {
     role: RoleState,
     admitter: Admitter,
     applier: Applier,
-    expiry: Expiry,
-    sessions: Sessions,
+    expiry: Expirer,
+    sessions: SessionRegistry,
     proposer: Proposer,
     meter: WorkMeter,
     wakeups: Wakeups,
@@ -69,9 +69,9 @@ pub struct Node {
     /// The order in which the tasks that propose transactions get to use the next zxid.
     proposers: Rotation<3>,
     /// How long each session had been silent when this node last stopped leading.
-    silence: Option<Silence>,
+    silence: Option<SessionSilence>,
     /// Set while clients stay connected between two roles.
-    hold: Option<Hold>,
+    hold: Option<HoldState>,
 }
 
 /// Separate mutable borrows of a node's components, so that they can call each other while an input is
@@ -80,8 +80,8 @@ struct Parts<'a> {
     cx: Context<'a>,
     admitter: &'a mut Admitter,
     applier: &'a mut Applier,
-    expiry: &'a mut Expiry,
-    hold: Option<&'a mut Hold>,
+    expiry: &'a mut Expirer,
+    hold: Option<&'a mut HoldState>,
 }
 
 impl std::fmt::Debug for Node {
@@ -98,7 +98,12 @@ impl std::fmt::Debug for Node {
 impl Node {
     /// Creates a standalone node from the recovered state. As in ZooKeeper, every session starts with a full
     /// timeout, and ephemerals whose session no longer exists are deleted.
-    pub fn new(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
+    pub fn new(
+        config: ReplicaConfig,
+        recovered: RecoveredDatabase,
+        now: Now,
+        observer: Arc<dyn Observe>,
+    ) -> Node {
         let (store, tracker) = prepare_standalone(&config, recovered, now);
         Node::with_role(Shared::new(config, store, tracker, observer, false), RoleState::Standalone, now)
     }
@@ -107,9 +112,14 @@ impl Node {
     ///
     /// Unlike [`Node::new`], this leaves the recovered state unchanged, because only transactions may change
     /// the state that all members share.
-    pub fn member(config: ReplicaConfig, recovered: Recovered, now: Now, observer: Arc<dyn Observe>) -> Node {
+    pub fn member(
+        config: ReplicaConfig,
+        recovered: RecoveredDatabase,
+        now: Now,
+        observer: Arc<dyn Observe>,
+    ) -> Node {
         let store = Store { tree: recovered.tree, sessions: recovered.sessions };
-        let tracker = Tracker::new(config.tick, now.mono);
+        let tracker = SessionTracker::new(config.tick, now.mono);
         Node::with_role(Shared::new(config, store, tracker, observer, true), RoleState::Looking, now)
     }
 
@@ -119,8 +129,8 @@ impl Node {
             role,
             admitter: Admitter::default(),
             applier: Applier::new(proposer.last()),
-            expiry: Expiry::new(&shared, now.mono),
-            sessions: Sessions::new(IdSource::new(shared.config.server_id, now.wall_ms)),
+            expiry: Expirer::new(&shared, now.mono),
+            sessions: SessionRegistry::new(SessionIdGenerator::new(shared.config.server_id, now.wall_ms)),
             proposer,
             meter: WorkMeter::default(),
             wakeups: Wakeups::default(),
@@ -191,7 +201,7 @@ impl Node {
     /// pipelines requests must not receive later replies when this one is missing.
     pub fn abandon(&mut self, request: Request) {
         self.wakeups.drop_conn(&self.shared, &request.conn, "its request waited too long and was dropped");
-        self.wakeups.finish_flight(&self.shared, &request.conn);
+        self.wakeups.finish_request(&self.shared, &request.conn);
     }
 
     /// Moves the log entries that were created since the last call to the end of `into`.
@@ -223,7 +233,7 @@ impl Node {
     /// Returns the evidence if the tree has diverged from the ensemble's.
     ///
     /// The node then serves no clients. The caller is expected to save the evidence, fetch a snapshot from
-    /// the leader, and pass it to [`Node::replace`].
+    /// the leader, and pass it to [`Node::replace_database`].
     pub fn divergence(&self) -> Option<&Divergence> {
         self.applier.divergence()
     }
@@ -239,16 +249,16 @@ impl Node {
     }
 
     /// Returns the number of transactions that are proposed but not yet applied.
-    pub fn under_way(&self) -> usize {
+    pub fn txns_in_flight(&self) -> usize {
         self.applier.pipeline().transactions()
     }
 
     /// Returns the number of requests and transactions that the node has received but not finished.
     pub fn in_process(&self) -> usize {
-        self.admitter.inputs()
+        self.admitter.input_count()
             + self.applier.pipeline().len()
             + self.role.waiting_requests()
-            + self.hold.as_ref().map_or(0, Hold::requests)
+            + self.hold.as_ref().map_or(0, HoldState::request_count)
             + usize::from(self.applier.is_occupied())
     }
 }
@@ -273,7 +283,7 @@ impl Parts<'_> {
             Deferred::Client(Input::Connect { conn, request }) => {
                 connect::connect(cx, admitter, applier, conn, &request);
             }
-            Deferred::Client(Input::Gone { conn }) => {
+            Deferred::Client(Input::Disconnected { conn }) => {
                 // A session ends with its connection only if the client had just opened it and was then
                 // rejected.
                 if let Some(id) = session::connection_closed(cx, &conn) {
@@ -296,16 +306,16 @@ impl Parts<'_> {
         // During an election the request is saved. It is submitted later, after the requests that were in
         // flight when the role ended.
         if let Some(hold) = hold
-            && request.conn.phase() != Phase::Closed
+            && request.conn.phase() != ConnPhase::Closed
         {
-            return hold.keep(request);
+            return hold.queue_request(request);
         }
         match cx.role {
             RoleState::Standalone => admitter.request(cx, applier, request),
             // The connection was closed when an earlier role ended, or because its session moved. The client
             // may have sent newer requests to another server since then, and this request must not be applied
             // after those.
-            _ if request.conn.phase() == Phase::Closed => cx.finish_flight(&request.conn),
+            _ if request.conn.phase() == ConnPhase::Closed => cx.finish_request(&request.conn),
             RoleState::Leading(_) => admitter.request(cx, applier, request),
             RoleState::Learning(learner) => {
                 let session = request.conn.session_id();
@@ -317,7 +327,7 @@ impl Parts<'_> {
             }
             RoleState::ReadOnly => applier.answer_in_order(cx, read_only_entry(request)),
             // The connection was closed when the last role ended, so the request is dropped.
-            RoleState::Looking => cx.finish_flight(&request.conn),
+            RoleState::Looking => cx.finish_request(&request.conn),
         }
     }
 
@@ -330,7 +340,7 @@ impl Parts<'_> {
             return;
         }
         if self.cx.role.proposes() {
-            self.admitter.close_session(&mut self.cx, self.applier, id, 0, Source::Own, None);
+            self.admitter.close_session(&mut self.cx, self.applier, id, 0, TxnSource::Own, None);
         } else if let Some(learner) = self.cx.role.learner_mut() {
             learner.forward_close(id);
         }
@@ -339,12 +349,16 @@ impl Parts<'_> {
 
 /// Prepares the recovered state for a standalone server: deletes the ephemerals whose session no longer
 /// exists, and gives every session a full timeout.
-fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) -> (Store, Tracker) {
+fn prepare_standalone(
+    config: &ReplicaConfig,
+    recovered: RecoveredDatabase,
+    now: Now,
+) -> (Store, SessionTracker) {
     let mut store = Store { tree: recovered.tree, sessions: recovered.sessions };
     for orphan in store.orphans() {
         store.tree.kill_session_directly(orphan);
     }
-    let mut tracker = Tracker::new(config.tick, now.mono);
+    let mut tracker = SessionTracker::new(config.tick, now.mono);
     for (id, timeout) in &store.sessions {
         tracker.track(SessionId(*id), (*timeout).max(0).unsigned_abs(), now.mono);
     }
@@ -353,14 +367,14 @@ fn prepare_standalone(config: &ReplicaConfig, recovered: Recovered, now: Now) ->
 
 /// Returns the pipeline entry for a request in read-only mode. Like ZooKeeper's `ReadOnlyRequestProcessor`,
 /// it refuses every request that would need the ensemble.
-fn read_only_entry(request: Request) -> Entry {
+fn read_only_entry(request: Request) -> PipelineEntry {
     match (request.op, request.refusal) {
-        (None, _) => Entry::Refused(request, Code::Unimplemented),
-        (Some(_), Some(code)) => Entry::Refused(request, code),
+        (None, _) => PipelineEntry::Refused(request, Code::Unimplemented),
+        (Some(_), Some(code)) => PipelineEntry::Refused(request, code),
         // Closing a local session involves only this server.
-        (Some(OpCode::CloseSession), None) if request.has_local_session() => Entry::Read(request),
-        (Some(op), None) if op.is_ordered() => Entry::Refused(request, Code::NotReadOnly),
-        (Some(_), None) => Entry::Read(request),
+        (Some(OpCode::CloseSession), None) if request.has_local_session() => PipelineEntry::Read(request),
+        (Some(op), None) if op.is_ordered() => PipelineEntry::Refused(request, Code::NotReadOnly),
+        (Some(_), None) => PipelineEntry::Read(request),
     }
 }
 
@@ -371,6 +385,6 @@ impl Node {
     }
 
     pub(super) fn skip_to(&mut self, zxid: Zxid) {
-        self.proposer.follow(zxid);
+        self.proposer.set_last_proposed(zxid);
     }
 }

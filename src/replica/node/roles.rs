@@ -10,12 +10,12 @@
 use super::{Node, Parts, prepare_standalone};
 use crate::disk::Durable;
 use crate::replica::digest_state::DigestState;
-use crate::replica::input::Recovered;
+use crate::replica::input::RecoveredDatabase;
 use crate::replica::role::{LeaderState, LearnerState, RoleState};
-use crate::replica::session::Expiry;
+use crate::replica::session::Expirer;
 use crate::replica::store::Store;
 use crate::replica::work::Budget;
-use crate::session::Tracker;
+use crate::session::SessionTracker;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Now, SessionId, Zxid};
 
@@ -44,7 +44,7 @@ impl Node {
         let first = Zxid::new(epoch, 0);
         // What this node knew about inactive sessions is valid only for the directly following epoch.
         // Otherwise another leader may have heard from their clients in between.
-        let silence = self.silence.take_if(|silence| silence.is_before(epoch));
+        let silence = self.silence.take_if(|silence| silence.directly_precedes(epoch));
         self.forget_silence();
         let store = self.shared.store();
         assert!(store.tree.last_zxid() < first, "a new leader's history has transactions of its own epoch");
@@ -53,7 +53,7 @@ impl Node {
         self.applier.restart(first);
         // A leader's tree is complete even if it came from a fuzzy snapshot, so digests are checked from here
         // on.
-        self.applier.digests_mut().exact(first);
+        self.applier.digests_mut().mark_exact(first);
         // Ephemerals whose session no longer exists are deleted by proposing a close of that session.
         // Deleting them directly would change only this member's tree.
         self.expiry.close_sessions(store.orphans().into_iter().map(SessionId));
@@ -66,7 +66,7 @@ impl Node {
 
     /// Starts to accept proposals and commits from a leader. The node serves clients only after
     /// [`Node::serve`].
-    pub fn learn(&mut self, now: Now) {
+    pub fn start_learning(&mut self, now: Now) {
         // A node that is holding connections already has the state of a learner. Resetting that state would
         // lose the requests in flight.
         if self.hold_deadline().is_some() {
@@ -91,7 +91,7 @@ impl Node {
         // A snapshot from the leader may be fuzzy up to this zxid. Digests are checked for the transactions
         // after it.
         let committed = self.applier.committed();
-        self.applier.digests_mut().exact(committed);
+        self.applier.digests_mut().mark_exact(committed);
         if let Some(held) = held {
             self.resume(held, now);
         }
@@ -99,11 +99,11 @@ impl Node {
 
     /// Starts to serve reads without a leader, to clients that accept read-only mode
     /// (`ReadOnlyZooKeeperServer`).
-    pub fn read_only(&mut self, now: Now) {
+    pub fn start_read_only(&mut self, now: Now) {
         if self.is_holding() {
             self.abandon_hold("this server is switching to read-only mode until it has a leader again", now);
             // Apply the whole history first, because `begin_role` discards every unapplied transaction.
-            self.finish(now);
+            self.drain_commits(now);
         }
         self.begin_role(now);
         self.role = RoleState::ReadOnly;
@@ -111,7 +111,7 @@ impl Node {
 
     /// Ends the current role or hold and closes every connection, as ZooKeeper does when it enters the
     /// LOOKING state. Unapplied transactions stay in the pipeline for [`Node::fast_forward`].
-    pub fn look(&mut self, now: Now) {
+    pub fn start_looking(&mut self, now: Now) {
         let why = "this server has lost contact with its leader or with a quorum of followers";
         self.close_held(why, now);
         self.hold = None;
@@ -125,9 +125,9 @@ impl Node {
 
     /// Like [`Node::start_looking`], but does nothing during a hold. The member uses this to leave read-only
     /// mode during an election.
-    pub fn look_unless_holding(&mut self, now: Now) {
+    pub fn start_looking_unless_holding(&mut self, now: Now) {
         if !self.is_holding() {
-            self.look(now);
+            self.start_looking(now);
         }
     }
 
@@ -137,8 +137,8 @@ impl Node {
         // ended.
         self.proposer.forget_appends();
         self.applier.stop_at(None);
-        self.expiry = Expiry::new(&self.shared, now.mono);
-        let empty = Tracker::new(self.shared.config.tick, now.mono);
+        self.expiry = Expirer::new(&self.shared, now.mono);
+        let empty = SessionTracker::new(self.shared.config.tick, now.mono);
         let sessions = std::mem::replace(&mut *self.shared.sessions.lock(), empty);
         // A leader keeps its tracker in case it is elected again. Any other tracker is passed to `discard`,
         // because freeing a large one here would delay the election.
@@ -168,7 +168,7 @@ impl Node {
     ///
     /// During a hold, the node keeps its own tree and its connections if the truncation removed nothing that
     /// it had already applied. The caller must abandon a hold before it installs a snapshot.
-    pub fn replace(&mut self, recovered: Recovered, now: Now) {
+    pub fn replace_database(&mut self, recovered: RecoveredDatabase, now: Now) {
         if self.truncate_held(recovered.tree.last_zxid()) {
             // The current tree and pipeline already end at the truncation point, so the reloaded copy is not
             // needed.
@@ -177,17 +177,20 @@ impl Node {
         let was_learner = self.role.learner().is_some();
         self.begin_role(now);
         if was_learner {
-            self.learn(now);
+            self.start_learning(now);
         }
         self.install(Store { tree: recovered.tree, sessions: recovered.sessions });
         // The new tree may be fuzzy. Digest checks are suspended until the next role serves.
-        self.applier.digests_mut().replaced();
+        self.applier.digests_mut().mark_replaced();
     }
 
     /// Replaces the database of a standalone server with a restored one that is already on disk. Every
     /// connection is closed, and the restored sessions get a full timeout, as they do at startup.
-    pub fn restored(&mut self, recovered: Recovered, now: Now) {
-        assert!(self.role.is_standalone(), "only a standalone server can be restored, because members get their state from the leader");
+    pub fn restore_database(&mut self, recovered: RecoveredDatabase, now: Now) {
+        assert!(
+            self.role.is_standalone(),
+            "only a standalone server can be restored, because members get their state from the leader"
+        );
         assert!(
             !self.is_behind() && !self.is_admitting(),
             "the database cannot be replaced while requests are in flight"
@@ -195,7 +198,7 @@ impl Node {
         self.stop_serving("the database was restored from a snapshot", now);
         let (store, tracker) = prepare_standalone(&self.shared.config, recovered, now);
         *self.shared.sessions.lock() = tracker;
-        self.expiry = Expiry::new(&self.shared, now.mono);
+        self.expiry = Expirer::new(&self.shared, now.mono);
         *self.applier.digests_mut() = DigestState::default();
         self.install(store);
     }
@@ -226,7 +229,7 @@ impl Node {
 
     /// Returns the reason why this leader must step down, or `None` if it can continue or the node is not
     /// leading.
-    pub fn step_down(&self) -> Option<CannotPropose> {
+    pub fn step_down_reason(&self) -> Option<CannotPropose> {
         let leader = self.role.leader()?;
         if self.divergence().is_some() {
             Some(CannotPropose::Diverged)
@@ -241,7 +244,7 @@ impl Node {
     /// previous one.
     fn begin_role(&mut self, now: Now) {
         assert!(!self.role.is_standalone(), "a standalone server cannot change its role");
-        self.look(now);
+        self.start_looking(now);
         self.applier.discard_unapplied(&self.shared, &mut self.meter);
     }
 
@@ -263,7 +266,7 @@ impl Node {
     /// Drops what this node knew about inactive sessions when it last stopped leading.
     fn forget_silence(&mut self) {
         if let Some(silence) = self.silence.take() {
-            self.shared.discard(silence.sessions(), silence);
+            self.shared.discard(silence.session_count(), silence);
         }
     }
 }

@@ -14,7 +14,7 @@
 //! | the next zxid | the admission of a long multi or of a large close | session expiry, node expiry, admission |
 
 use super::{Node, Parts};
-use crate::replica::session::Expiry;
+use crate::replica::session::Expirer;
 use crate::replica::work::{AT_ONCE, Budget, Task};
 use crate::types::{Instant, Now, mutant};
 
@@ -24,7 +24,7 @@ impl Node {
         match task {
             Task::Commits => self.applier.has_commits(&self.role).then_some(AT_ONCE),
             Task::HeldReads => self.role.has_held_reads().then_some(AT_ONCE),
-            Task::Cleanup => self.proposer.outstanding().has_needless().then_some(AT_ONCE),
+            Task::Cleanup => self.proposer.outstanding().has_obsolete().then_some(AT_ONCE),
             Task::WatchSweep => self.sessions.has_unswept_watches().then_some(AT_ONCE),
             Task::Admission => self.admitter.has_work().then_some(AT_ONCE),
             Task::SessionExpiry => Some(self.expiry.sessions_due(&self.shared, &self.sessions)),
@@ -71,7 +71,7 @@ impl Node {
         if parts.admitter.is_open() {
             // No session can be closed in this turn. The tracker must still be polled, or it would mistake
             // the gap for a pause of the server and restart every timeout.
-            Expiry::keep_session_clock(&parts.cx);
+            Expirer::poll_tracker(&parts.cx);
         } else if mutant::on("expiry-waits-for-idle")
             && (parts.applier.is_behind(parts.cx.role) || parts.admitter.has_work())
         {
@@ -108,7 +108,7 @@ impl Node {
     /// Applies every committed transaction and answers every request that is ready, so that a role can end
     /// without leaving those clients unanswered. This ignores the step budget, but the server's limits on
     /// outstanding requests bound the work.
-    pub fn finish(&mut self, now: Now) {
+    pub fn drain_commits(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         // If the applier were still paused for a snapshot, the loop below would never end.
         applier.stop_at(None);

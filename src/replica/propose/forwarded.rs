@@ -4,19 +4,19 @@
 //! forwarded write therefore produces exactly one proposal, and every forwarded sync exactly one response. A
 //! write that is refused or cannot be decoded becomes an error transaction.
 
-use super::inputs::{Requester, Sender};
+use super::inputs::{Requester, WriteSender};
 use super::{Admitter, propose};
-use crate::auth::rules::{Rule, rule};
+use crate::auth::rules::{AccessRule, rule};
 use crate::error::Code;
 use crate::jute::Reader;
-use crate::peer::Forwarded;
+use crate::peer::ForwardedRequest;
 use crate::proto::OpCode;
 use crate::replica::admit::Admitted;
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::observe::Event;
-use crate::replica::request::Source;
-use crate::replica::role::{LearnerLink, Owner};
+use crate::replica::request::TxnSource;
+use crate::replica::role::{LearnerLink, SessionOwner};
 use crate::txn::{Txn, kind};
 use crate::types::Id;
 use crate::zab::leader::SyncOrigin;
@@ -29,7 +29,7 @@ impl Admitter {
         cx: &mut Context<'_>,
         applier: &mut Applier,
         from: LearnerLink,
-        request: Forwarded,
+        request: ForwardedRequest,
         identities: Vec<Id>,
     ) {
         let Some(leader) = cx.role.leader_mut() else { return };
@@ -45,9 +45,9 @@ impl Admitter {
             // A close with xid 0 comes from the learner itself and is always accepted. A client's close is
             // accepted only if that client has not resumed its session on another server in the meantime.
             Some(OpCode::CloseSession)
-                if xid == 0 || !leader.is_owned_elsewhere(session, Owner::Learner(from.server)) =>
+                if xid == 0 || !leader.is_owned_elsewhere(session, SessionOwner::Learner(from.server)) =>
             {
-                return self.close_session(cx, applier, session, xid, Source::Elsewhere, None);
+                return self.close_session(cx, applier, session, xid, TxnSource::Remote, None);
             }
             // The session has moved, so this close is refused below like any other stale write.
             Some(op @ OpCode::CloseSession) => Some(op),
@@ -58,14 +58,14 @@ impl Admitter {
         // owner. It may also be a global session that has ended, if the learner forwarded the request before
         // it saw the close. The list of recently ended sessions distinguishes the two cases.
         let is_known = cx.shared.sessions.lock().get(session).is_some();
-        let moved = is_known && !leader.claim(session, Owner::Learner(from.server));
+        let moved = is_known && !leader.claim(session, SessionOwner::Learner(from.server));
         let has_ended = !is_known && leader.has_ended(session);
         // The leader never sees this client's connection. Report its identities when it may be creating an
         // ephemeral, so that the session can be attributed to a user.
         if is_known && matches!(op, Some(OpCode::Create | OpCode::Create2 | OpCode::Multi)) {
             cx.shared.note(&Event::Identified { id: session, identities: &identities });
         }
-        let sender = Sender::Learner { session, xid, identities };
+        let sender = WriteSender::Learner { session, xid, identities };
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = match op {
                 None => Admitted::Refused(Code::Unimplemented),
@@ -75,7 +75,7 @@ impl Admitter {
             };
             // The learner waits for a proposal even if the write is refused, so a refusal becomes an error
             // transaction.
-            admission.logged_anyway(admitted)
+            admission.refusal_to_error_txn(admitted)
         });
         self.finish_forwarded(cx, applier, admitted, sender, moved);
     }
@@ -86,11 +86,11 @@ impl Admitter {
         cx: &mut Context<'_>,
         applier: &mut Applier,
         admitted: Option<Admitted>,
-        sender: Sender,
+        sender: WriteSender,
         moved: bool,
     ) {
         match admitted {
-            Some(Admitted::Txn(record)) => propose(cx, applier, record, Source::Elsewhere, None),
+            Some(Admitted::Txn(record)) => propose(cx, applier, record, TxnSource::Remote, None),
             Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, sender),
             Some(Admitted::Refused(_)) => unreachable!("a forwarded write always becomes a transaction"),
             // The epoch has no zxid left. The leader is about to step down and close the link, so the learner
@@ -106,29 +106,29 @@ impl Admitter {
         cx: &mut Context<'_>,
         applier: &mut Applier,
         from: LearnerLink,
-        request: &Forwarded,
+        request: &ForwardedRequest,
     ) {
         let timeout = Reader::new(&request.record).i32().ok().filter(|timeout| *timeout > 0);
         let requester = Requester::without_identity(request.session, request.cxid);
         let record = self.admit(cx, requester, |admission| match timeout {
             Some(timeout) => admission.admit_own(kind::CREATE_SESSION, Txn::CreateSession { timeout }),
-            None => admission.failed(Code::MarshallingError),
+            None => admission.error_txn(Code::MarshallingError),
         });
         // Track the session before its transaction commits. When a local session is upgraded, the write that
         // creates the ephemeral follows immediately, and its admission must find the session.
         if let Some(timeout) = timeout {
             cx.shared.sessions.lock().track(request.session, timeout.unsigned_abs(), cx.now.mono);
             if let Some(leader) = cx.role.leader_mut() {
-                leader.set_owner(request.session, Owner::Learner(from.server));
+                leader.set_owner(request.session, SessionOwner::Learner(from.server));
             }
         }
         if let Some(record) = record {
-            propose(cx, applier, record, Source::Elsewhere, None);
+            propose(cx, applier, record, TxnSource::Remote, None);
         }
     }
 }
 
 /// Returns whether clients may send `op` as a write on its own. `check` is valid only inside a multi.
 fn is_client_write(op: OpCode) -> bool {
-    op.is_ordered() && op != OpCode::Check && rule(op) != Rule::ServerOnly
+    op.is_ordered() && op != OpCode::Check && rule(op) != AccessRule::ServerOnly
 }

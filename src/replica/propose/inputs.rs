@@ -1,9 +1,9 @@
 //! The types that represent a request while it waits for admission, or between two steps of its admission.
 
-use crate::peer::{Forwarded, Touch};
+use crate::peer::{ForwardedRequest, Touch};
 use crate::replica::admit::{OpenClose, OpenMulti};
 use crate::replica::input::Input;
-use crate::replica::request::{Request, Source};
+use crate::replica::request::{Request, TxnSource};
 use crate::replica::role::LearnerLink;
 use crate::types::{Id, Instant, SessionId};
 
@@ -13,30 +13,30 @@ pub enum Deferred {
     /// An input from a connection to this server.
     Client(Input),
     /// A write or a sync that a learner has forwarded.
-    Forwarded { from: LearnerLink, request: Forwarded, auth: Vec<Id> },
+    Forwarded { from: LearnerLink, request: ForwardedRequest, auth: Vec<Id> },
     /// A learner's request to resume a session for one of its clients.
     Revalidation { from: LearnerLink, touch: Touch },
 }
 
 /// A request whose admission has started and needs more steps.
 pub(super) enum OpenRequest {
-    Multi { multi: Box<OpenMulti>, moved: bool, sender: Sender },
+    Multi { multi: Box<OpenMulti>, moved: bool, sender: WriteSender },
     Close(PendingClose),
 }
 
 /// The sender of a write: a client of this server, or a client of a learner.
-pub(super) enum Sender {
+pub(super) enum WriteSender {
     Client(Request),
     Learner { session: SessionId, xid: i32, identities: Vec<Id> },
 }
 
-impl Sender {
+impl WriteSender {
     pub fn requester(&self, moved: bool) -> Requester<'_> {
         match self {
-            Sender::Client(Request { conn, xid, identities, .. }) => {
+            WriteSender::Client(Request { conn, xid, identities, .. }) => {
                 Requester { session: conn.session_id(), xid: *xid, moved, identities }
             }
-            Sender::Learner { session, xid, identities } => {
+            WriteSender::Learner { session, xid, identities } => {
                 Requester { session: *session, xid: *xid, moved, identities }
             }
         }
@@ -48,7 +48,7 @@ pub(super) struct PendingClose {
     pub close: OpenClose,
     pub session: SessionId,
     pub xid: i32,
-    pub source: Source,
+    pub source: TxnSource,
     pub received: Option<Instant>,
 }
 

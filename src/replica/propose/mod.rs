@@ -20,15 +20,15 @@ pub mod proposer;
 
 pub use inputs::Deferred;
 
-use super::admit::{Admission, Admitted, Room};
-use super::apply::{Applier, Entry};
+use super::admit::{Admission, Admitted, TxnSizeBudget};
+use super::apply::{Applier, PipelineEntry};
 
 use super::context::Context;
 use super::input::{Input, StorageState};
 use super::observe::Event;
 use super::read::ask::is_closing;
-use super::request::{Origin, Pending, Request, Source};
-use super::role::Owner;
+use super::request::{Origin, PendingTxn, Request, TxnSource};
+use super::role::SessionOwner;
 use super::session::{local, moves};
 use crate::auth::AclChecks;
 use crate::error::Code;
@@ -37,7 +37,7 @@ use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
-use inputs::{OpenRequest, Requester, Sender};
+use inputs::{OpenRequest, Requester, WriteSender};
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 
@@ -58,14 +58,14 @@ impl Admitter {
     pub fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {
         let entry = match (request.op, request.refusal) {
             // The op code is unknown, or clients may not send it.
-            (None, _) => Entry::Refused(request, Code::Unimplemented),
+            (None, _) => PipelineEntry::Refused(request, Code::Unimplemented),
             // A throttle or a limit has already refused the request.
-            (Some(_), Some(code)) => Entry::Refused(request, code),
+            (Some(_), Some(code)) => PipelineEntry::Refused(request, code),
             // Reads and syncs need no transaction. A read reaches the core if its connection's thread could
             // not answer it, usually because an earlier write of that client is still in flight.
             (Some(op), None) if !op.is_ordered() || op == OpCode::Sync => {
                 if is_closing(&request.conn) {
-                    Entry::Refused(request, Code::SessionExpired)
+                    PipelineEntry::Refused(request, Code::SessionExpired)
                 } else if op == OpCode::Sync
                     && cx.shared.config.linearizable_sync
                     && let Some(leader) = cx.role.leader_mut()
@@ -74,22 +74,22 @@ impl Admitter {
                     // until a quorum has confirmed this leader, as well as for all transactions proposed so
                     // far.
                     leader.queue_sync(SyncOrigin::Leader, cx.proposer.last());
-                    Entry::Sync(request)
+                    PipelineEntry::Sync(request)
                 } else {
-                    Entry::Read(request)
+                    PipelineEntry::Read(request)
                 }
             }
             // Every remaining request is a write, and a failed disk cannot log it.
             (Some(_), None) if cx.storage == StorageState::Failed => {
-                Entry::Refused(request, Code::SystemError)
+                PipelineEntry::Refused(request, Code::SystemError)
             }
             // A local session is not in the log, so closing it needs no transaction.
-            (Some(OpCode::CloseSession), None) if request.has_local_session() => Entry::Read(request),
+            (Some(OpCode::CloseSession), None) if request.has_local_session() => PipelineEntry::Read(request),
             (Some(op @ OpCode::CloseSession), None) => {
                 let id = request.conn.session_id();
                 let xid = request.xid;
                 let received = request.received;
-                let source = Source::Client(Origin::of_write(cx.shared, op, request));
+                let source = TxnSource::Client(Origin::of_write(cx.shared, op, request));
                 return self.close_session(cx, applier, id, xid, source, Some(received));
             }
             (Some(op), None) => return self.write(cx, applier, op, request),
@@ -104,8 +104,8 @@ impl Admitter {
         if request.has_local_session() {
             match local::upgrade_for(cx.shared, op, &request) {
                 Ok(None) => {}
-                Ok(Some((id, timeout))) => self.open_session(cx, applier, id, timeout, Source::Own),
-                Err(code) => return applier.answer_in_order(cx, Entry::Refused(request, code)),
+                Ok(Some((id, timeout))) => self.open_session(cx, applier, id, timeout, TxnSource::Own),
+                Err(code) => return applier.answer_in_order(cx, PipelineEntry::Refused(request, code)),
             }
         }
         let session = request.conn.session_id();
@@ -113,7 +113,7 @@ impl Admitter {
         // could be applied after newer ones, so admission refuses it. Ownership does not matter for a closing
         // session, whose writes are refused as expired.
         let moved = !is_closing(&request.conn)
-            && cx.role.leader_mut().is_some_and(|leader| !leader.claim(session, Owner::Here));
+            && cx.role.leader_mut().is_some_and(|leader| !leader.claim(session, SessionOwner::Leader));
         let requester = Requester { session, xid: request.xid, moved, identities: &request.identities };
         let admitted = self.admit(cx, requester, |admission| admission.admit(op, &request.record));
         self.finish_write(cx, applier, admitted, op, request, moved);
@@ -134,13 +134,17 @@ impl Admitter {
             // The epoch has no zxid left. Put the request back at the front, so that it keeps its place if
             // the connection is held for the next leader.
             None => self.deferred.push_front(Deferred::Client(Input::Request(request))),
-            Some(Admitted::Open(multi)) => self.keep_multi_open(cx, multi, moved, Sender::Client(request)),
+            Some(Admitted::Open(multi)) => {
+                self.keep_multi_open(cx, multi, moved, WriteSender::Client(request))
+            }
             // The write was refused without a transaction, but its reply must still follow the earlier ones.
-            Some(Admitted::Refused(code)) => applier.answer_in_order(cx, Entry::Refused(request, code)),
+            Some(Admitted::Refused(code)) => {
+                applier.answer_in_order(cx, PipelineEntry::Refused(request, code))
+            }
             Some(Admitted::Txn(txn)) => {
                 let received = request.received;
                 let origin = Origin::of_write(cx.shared, op, request);
-                propose(cx, applier, txn, Source::Client(origin), Some(received));
+                propose(cx, applier, txn, TxnSource::Client(origin), Some(received));
             }
         }
     }
@@ -152,12 +156,12 @@ impl Admitter {
         applier: &mut Applier,
         id: SessionId,
         timeout: i32,
-        source: Source,
+        source: TxnSource,
     ) {
         // Unlike an ordinary request, a connect request was not counted as in flight by its connection's
         // thread. Count it here, because sending the reply decrements the count.
-        if let Source::Client(origin) = &source {
-            cx.shared.begin_flight(&origin.conn, 0);
+        if let TxnSource::Client(origin) = &source {
+            cx.shared.begin_request(&origin.conn, 0);
         }
         let admitted = self.admit(cx, Requester::without_identity(id, 0), |admission| {
             admission.admit_own(kind::CREATE_SESSION, Txn::CreateSession { timeout })
@@ -183,7 +187,7 @@ impl Admitter {
             Some(admission.admit_own(part.kind, part.txn))
         })??;
         let zxid = record.header.zxid;
-        propose(cx, applier, record, Source::Own, None);
+        propose(cx, applier, record, TxnSource::Own, None);
         Some(zxid)
     }
 
@@ -193,7 +197,7 @@ impl Admitter {
         let Some(zxid) = self.next_zxid(cx) else { return };
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
-        propose(cx, applier, record, Source::Own, None);
+        propose(cx, applier, record, TxnSource::Own, None);
     }
 
     /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].
@@ -202,7 +206,7 @@ impl Admitter {
         cx: &mut Context<'_>,
         applier: &mut Applier,
         session: SessionId,
-        source: Source,
+        source: TxnSource,
     ) {
         if let Some(zxid) = self.next_zxid(cx) {
             propose(cx, applier, moves::record(session, zxid, cx.now.wall_ms), source, None);
@@ -231,16 +235,16 @@ impl Admitter {
             outstanding: &mut cx.proposer.outstanding,
             txn_pool: &mut cx.proposer.txn_pool,
             session: requester.session,
-            checked: OnceCell::new(),
+            session_check: OnceCell::new(),
             identities: requester.identities,
-            room: Room::new(&shared.config),
+            size_budget: TxnSizeBudget::new(&shared.config),
             moved: requester.moved,
-            leads: leader.is_some(),
+            is_leader: leader.is_some(),
             xid: requester.xid,
             zxid,
             wall_ms: cx.now.wall_ms,
-            growth: cx.storage == StorageState::Good,
-            standing: leader.and_then(|leader| leader.standing()),
+            may_add_data: cx.storage == StorageState::Good,
+            reconfig_state: leader.and_then(|leader| leader.membership_mut()),
             checks: &self.checks,
         });
         cx.meter.charge(self.checks.take_cost());
@@ -251,7 +255,10 @@ impl Admitter {
     /// epoch and must step down. A standalone server lets the counter overflow into the epoch, as ZooKeeper
     /// does.
     fn next_zxid(&self, cx: &mut Context<'_>) -> Option<Zxid> {
-        assert!(!self.is_open(), "a transaction would take the zxid that is reserved for a partly admitted request");
+        assert!(
+            !self.is_open(),
+            "a transaction would take the zxid that is reserved for a partly admitted request"
+        );
         let next = Zxid(cx.proposer.last().0 + 1);
         // In an ensemble, an overflow would produce zxids of the next epoch, which another leader may use for
         // different transactions.
@@ -271,24 +278,24 @@ fn propose(
     cx: &mut Context<'_>,
     applier: &mut Applier,
     mut record: Record,
-    source: Source,
+    source: TxnSource,
     received: Option<Instant>,
 ) {
     let zxid = record.header.zxid;
     // Limit the work that is charged below, so that no change is counted twice. Earlier steps have already
     // been charged for most changes of a long multi, and for all changes of a close.
     let most = match record.txn {
-        Txn::Multi(_) => 2 * cx.shared.config.portion("multi-admitted-at-once"),
+        Txn::Multi(_) => 2 * cx.shared.config.batch_size("multi-admitted-at-once"),
         Txn::CloseSession { .. } => 0,
         _ => usize::MAX,
     };
     cx.proposer.append(&mut record);
     let admitted = cx.now.mono;
     let stages = StageTimes { received: received.unwrap_or(admitted), admitted, ..Default::default() };
-    applier.push(Pending { record, unread: None, source, stages });
+    applier.push(PendingTxn { record, unread: None, source, stages });
     let changes = cx.proposer.outstanding.take_recorded();
     cx.meter.charge(1 + changes.min(most) as u64);
-    cx.shared.note(&Event::Admitted { zxid, under_way: applier.pipeline().transactions(), changes });
+    cx.shared.note(&Event::Admitted { zxid, in_flight: applier.pipeline().transactions(), changes });
     if mutant::on("reply-before-sync") {
         applier.commit(cx, zxid);
     }

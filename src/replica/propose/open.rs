@@ -14,7 +14,7 @@
 //! * A request that is still open when the role ends was never proposed and has no effect. If connections are
 //!   held, it is resubmitted to the next leader.
 
-use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, Sender};
+use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, WriteSender};
 use super::{Admitter, propose};
 use crate::limits::APPLIED_CHANGES_FACTOR;
 use crate::proto::OpCode;
@@ -22,10 +22,10 @@ use crate::replica::admit::{OpenClose, OpenMulti};
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::Input;
-use crate::replica::observe::{Event, Work};
-use crate::replica::request::{Request, Source};
+use crate::replica::observe::{Event, TimedWork};
+use crate::replica::request::{Request, TxnSource};
 use crate::replica::role::LeaderState;
-use crate::replica::session::connect::proven_session;
+use crate::replica::session::connect::verified_session_id;
 use crate::types::{Instant, SessionId, mutant};
 
 impl Admitter {
@@ -42,7 +42,7 @@ impl Admitter {
     }
 
     /// Returns the number of inputs that are open or deferred.
-    pub fn inputs(&self) -> usize {
+    pub fn input_count(&self) -> usize {
         usize::from(self.is_open()) + self.deferred.len()
     }
 
@@ -58,7 +58,7 @@ impl Admitter {
         // session's timeout now, so that it does not expire only because the server is busy. A connect
         // request counts only if it has the right password.
         let heard = match &input {
-            Deferred::Client(Input::Connect { request, .. }) => proven_session(request),
+            Deferred::Client(Input::Connect { request, .. }) => verified_session_id(request),
             Deferred::Revalidation { touch, .. } => Some(touch.session),
             _ => None,
         };
@@ -66,7 +66,7 @@ impl Admitter {
             let mut sessions = cx.shared.sessions.lock();
             // Keep the current timeout value. A new one is negotiated when the input is processed.
             if let Some(timeout) = sessions.get(id).map(|session| session.timeout_ms) {
-                sessions.retime(id, timeout, cx.now.mono);
+                sessions.renew(id, timeout, cx.now.mono);
             }
         }
         self.deferred.push_back(input);
@@ -101,8 +101,8 @@ impl Admitter {
     /// Abandons the open request after the role has ended.
     pub fn abandon_open(&mut self, cx: &mut Context<'_>) {
         match self.open.take() {
-            Some(OpenRequest::Multi { sender: Sender::Client(request), .. }) => {
-                cx.finish_flight(&request.conn)
+            Some(OpenRequest::Multi { sender: WriteSender::Client(request), .. }) => {
+                cx.finish_request(&request.conn)
             }
             Some(OpenRequest::Close(close)) => cx.abandon(close.source),
             // A forwarded multi has no connection on this server, so there is nothing to release.
@@ -117,8 +117,8 @@ impl Admitter {
     /// already marked as closing, and the end of the hold looks for such a write to clear that mark.
     pub fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
         match self.open.take()? {
-            OpenRequest::Multi { sender: Sender::Client(request), .. } => return Some(request),
-            OpenRequest::Close(PendingClose { source: Source::Client(origin), received, .. }) => {
+            OpenRequest::Multi { sender: WriteSender::Client(request), .. } => return Some(request),
+            OpenRequest::Close(PendingClose { source: TxnSource::Client(origin), received, .. }) => {
                 cx.role.learner_mut()?.push_write(origin, received.unwrap_or(cx.now.mono));
             }
             // No client of this server waits for the request. A forwarded request is the learner's
@@ -137,12 +137,12 @@ impl Admitter {
         applier: &mut Applier,
         session: SessionId,
         xid: i32,
-        source: Source,
+        source: TxnSource,
         received: Option<Instant>,
     ) {
         // Count the closes that the server starts by itself, because expiry limits how many of them are in
         // flight.
-        if matches!(source, Source::Own) {
+        if matches!(source, TxnSource::Own) {
             cx.sessions.own_close_proposed();
         }
         if mutant::on("close-in-two-transactions") {
@@ -160,16 +160,16 @@ impl Admitter {
             Some(admission.admit_own(part.kind, part.txn))
         });
         if let Some(record) = record.flatten() {
-            propose(cx, applier, record, Source::Own, None);
+            propose(cx, applier, record, TxnSource::Own, None);
         }
     }
 
     /// Runs one admission step of a close, and proposes the transaction if that was the last step.
     fn admit_close(&mut self, cx: &mut Context<'_>, applier: &mut Applier, mut pending: PendingClose) {
         let requester = Requester::without_identity(pending.session, pending.xid);
-        cx.shared.note(&Event::Begins(Work::CloseSession));
+        cx.shared.note(&Event::Begins(TimedWork::CloseSession));
         let step = self.admit(cx, requester, |admission| admission.close_session(&mut pending.close));
-        cx.shared.note(&Event::Ends(Work::CloseSession));
+        cx.shared.note(&Event::Ends(TimedWork::CloseSession));
         // The epoch has no zxid left. Keep the close open until the leader has stepped down.
         let Some(step) = step else { return self.keep_open(OpenRequest::Close(pending)) };
         cx.meter.charge(step.cost);
@@ -186,20 +186,20 @@ impl Admitter {
         applier: &mut Applier,
         multi: OpenMulti,
         moved: bool,
-        sender: Sender,
+        sender: WriteSender,
     ) {
-        let is_forwarded = matches!(sender, Sender::Learner { .. });
+        let is_forwarded = matches!(sender, WriteSender::Learner { .. });
         let admitted = self.admit(cx, sender.requester(moved), |admission| {
             let admitted = admission.resume(multi);
             // A learner waits for a proposal, so a refused multi that was forwarded must become an error
             // transaction.
-            if is_forwarded { admission.logged_anyway(admitted) } else { admitted }
+            if is_forwarded { admission.refusal_to_error_txn(admitted) } else { admitted }
         });
         match sender {
-            Sender::Client(request) => {
+            WriteSender::Client(request) => {
                 self.finish_write(cx, applier, admitted, OpCode::Multi, request, moved)
             }
-            Sender::Learner { .. } => self.finish_forwarded(cx, applier, admitted, sender, moved),
+            WriteSender::Learner { .. } => self.finish_forwarded(cx, applier, admitted, sender, moved),
         }
     }
 
@@ -209,7 +209,7 @@ impl Admitter {
         cx: &mut Context<'_>,
         multi: Box<OpenMulti>,
         moved: bool,
-        sender: Sender,
+        sender: WriteSender,
     ) {
         cx.meter.charge(cx.shared.config.parts_at_once as u64);
         self.keep_open(OpenRequest::Multi { multi, moved, sender });
@@ -232,7 +232,7 @@ fn must_wait(cx: &Context<'_>) -> bool {
 /// until they are removed. See [`APPLIED_CHANGES_FACTOR`].
 #[inline]
 fn must_clean_up(cx: &Context<'_>) -> bool {
-    cx.proposer.outstanding().needless() > APPLIED_CHANGES_FACTOR * cx.shared.config.parts_at_once
+    cx.proposer.outstanding().obsolete() > APPLIED_CHANGES_FACTOR * cx.shared.config.parts_at_once
         && cx.role.proposes()
         && !mutant::on("applied-changes-pile-up")
 }

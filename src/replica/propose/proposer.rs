@@ -46,7 +46,7 @@ impl Proposer {
     }
 
     /// Records, on a learner, that the leader has proposed the transaction `zxid`.
-    pub fn follow(&mut self, zxid: Zxid) {
+    pub fn set_last_proposed(&mut self, zxid: Zxid) {
         self.last = zxid;
     }
 
@@ -57,20 +57,20 @@ impl Proposer {
     /// Records that the transaction `zxid` has been applied to the tree. Returns the number of outstanding
     /// changes that belonged to it.
     #[inline]
-    pub fn applied(&mut self, zxid: Zxid) -> usize {
+    pub fn mark_applied(&mut self, zxid: Zxid) -> usize {
         self.outstanding.applied(zxid)
     }
 
     /// Runs one step of [`Task::Cleanup`](crate::replica::work::Task::Cleanup).
     #[inline]
     pub fn clean_up(&mut self) {
-        self.outstanding.remove_needless();
+        self.outstanding.remove_obsolete();
     }
 
     /// Keeps the allocations of a finished transaction so that later transactions can reuse them.
     #[inline]
     pub fn recycle(&mut self, txn: Txn) {
-        self.txn_pool.take_back(txn);
+        self.txn_pool.recycle(txn);
     }
 
     /// Encodes a transaction and queues it for the log and the learners.
@@ -84,7 +84,7 @@ impl Proposer {
         if !mutant::on("create2-logged-in-multi") {
             record.txn.retype_creates(&create2_parts, kind::CREATE);
         }
-        let bytes = self.arena.make(record.expected_len(), |out| encode(record, out));
+        let bytes = self.arena.alloc_with(record.expected_len(), |out| encode(record, out));
         // Restore the original types, because the reply to a `create2` part includes the stat.
         record.txn.retype_creates(&create2_parts, kind::CREATE2);
         self.appends.push(Proposal { zxid: self.last, bytes });

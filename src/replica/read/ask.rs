@@ -15,23 +15,23 @@ use crate::watch::WatchKind;
 
 /// Selects the identities that a read's permissions are checked against.
 #[derive(Clone, Copy, Debug)]
-pub enum Holder<'a> {
+pub enum IdentitySource<'a> {
     /// The connection's current identities. Used for a read that is answered as soon as it arrives.
-    Live,
+    Current,
     /// The identities that the connection had when the read arrived. Used for a queued read, so that a later
     /// authentication does not change its result.
-    Held(&'a Identities),
+    Captured(&'a Identities),
 }
 
 /// A read request, together with the context that is needed to answer it.
 #[derive(Clone, Copy, Debug)]
-pub struct Ask<'a> {
+pub struct ReadRequest<'a> {
     pub conn: &'a Conn,
     pub xid: i32,
     pub op: OpCode,
     /// The encoded request, without its header.
     pub record: &'a [u8],
-    pub holder: Holder<'a>,
+    pub identity_source: IdentitySource<'a>,
     /// Caches the results of this request's ACL checks and counts their cost.
     pub checks: &'a AclChecks,
     pub received: Instant,
@@ -45,32 +45,32 @@ pub fn is_closing(conn: &Conn) -> bool {
 
 /// Registers a watch for the connection. The caller must have the store locked, so that no transaction is
 /// applied between its read and the watch.
-pub fn watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
+pub fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
     shared.watches.lock().add(conn.id, path, kind);
 }
 
 /// Returns whether the ACL `list` grants the caller at least one of the permissions in `bits`.
-pub fn may(shared: &Shared, ask: &Ask<'_>, list: &AclList, bits: i32) -> bool {
+pub fn has_permission(shared: &Shared, ask: &ReadRequest<'_>, list: &AclList, bits: i32) -> bool {
     let providers = &shared.config.providers;
     let check = |identities: &Identities| {
         ask.checks.check_once(list, bits, || ask.conn.check_acl(providers, identities, list, bits))
     };
-    match ask.holder {
-        Holder::Held(identities) => check(identities),
-        Holder::Live if world_allows(list, bits) => true,
-        Holder::Live => check(&ask.conn.identities()),
+    match ask.identity_source {
+        IdentitySource::Captured(identities) => check(identities),
+        IdentitySource::Current if world_allows(list, bits) => true,
+        IdentitySource::Current => check(&ask.conn.identities()),
     }
 }
 
 /// Looks up a znode and checks that the caller has the permission that the operation requires.
-pub fn readable<'s>(
+pub fn readable_node<'s>(
     shared: &Shared,
     store: &'s Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     path: &str,
 ) -> Result<NodeView<'s>, Code> {
     let node = store.tree.get(path).ok_or(Code::NoNode)?;
-    if may(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
+    if has_permission(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
 }
 
 /// Appends the body of a `getData` reply: the znode's data followed by its stat.

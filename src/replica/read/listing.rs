@@ -11,14 +11,14 @@
 //!   point.
 //! * No piece is encoded for a client that is not allowed to read the parent.
 
-use super::ask::{Ask, Holder, is_closing, may, watch};
+use super::ask::{IdentitySource, ReadRequest, add_watch, has_permission, is_closing};
 use crate::auth::AclChecks;
 use crate::jute::records::write_stat;
 use crate::jute::{Reader, Writer};
 use crate::limits::{CHILDREN_COPIED, PIECES_AT_ONCE};
 use crate::proto::{FrameBuilder, OpCode, ReplyHeader, Request, RequestHeader};
-use crate::replica::conn::login::is_proven;
-use crate::replica::conn::{Conn, Phase};
+use crate::replica::conn::login::meets_auth_requirement;
+use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
 use crate::tree::NodeView;
@@ -38,7 +38,7 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
     let Some(op @ (OpCode::GetChildren | OpCode::GetChildren2)) = OpCode::from_number(header.op) else {
         return true;
     };
-    if conn.phase() != Phase::Established || !is_proven(shared, conn) {
+    if conn.phase() != ConnPhase::Established || !meets_auth_requirement(shared, conn) {
         return true;
     }
     let record = r.rest();
@@ -46,10 +46,17 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
         return true;
     };
     let checks = &AclChecks::default();
-    let ask =
-        Ask { conn, xid: header.xid, op, record, holder: Holder::Live, checks, received: Instant::default() };
+    let ask = ReadRequest {
+        conn,
+        xid: header.xid,
+        op,
+        record,
+        identity_source: IdentitySource::Current,
+        checks,
+        received: Instant::default(),
+    };
     let store = shared.store();
-    let node = readable(shared, &store, &ask, &path);
+    let node = large_readable_parent(shared, &store, &ask, &path);
     conn.charge_acl_work(checks.cost());
     let Some(node) = node else {
         // The parent may have shrunk or become unreadable since the last call. Release any pieces from that
@@ -64,9 +71,14 @@ pub fn prepare(shared: &Shared, conn: &Arc<Conn>, body: &[u8]) -> bool {
 }
 
 /// Returns the znode at `path` if it has more than [`CHILDREN_COPIED`] children and the caller may list them.
-fn readable<'s>(shared: &Shared, store: &'s Store, ask: &Ask<'_>, path: &str) -> Option<NodeView<'s>> {
+fn large_readable_parent<'s>(
+    shared: &Shared,
+    store: &'s Store,
+    ask: &ReadRequest<'_>,
+    path: &str,
+) -> Option<NodeView<'s>> {
     let node = store.tree.get(path).filter(|node| node.child_count() > CHILDREN_COPIED)?;
-    may(shared, ask, node.acl(), crate::auth::rules::rule(ask.op).bits()).then_some(node)
+    has_permission(shared, ask, node.acl(), crate::auth::rules::rule(ask.op).bits()).then_some(node)
 }
 
 /// Queues the reply to a large listing.
@@ -77,20 +89,20 @@ fn readable<'s>(shared: &Shared, store: &'s Store, ask: &Ask<'_>, path: &str) ->
 pub fn answer(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     request: &Request<'_>,
     zxid: Zxid,
 ) -> Option<Option<usize>> {
     let Request::GetChildren { path, watch: watched, with_stat } = request else { return None };
-    if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) {
+    if matches!(ask.identity_source, IdentitySource::Current) && is_closing(ask.conn) {
         return None;
     }
-    let node = readable(shared, store, ask, path)?;
+    let node = large_readable_parent(shared, store, ask, path)?;
     // This encodes only the pieces that are missing, normally those that have changed since `prepare`. The
     // store stays locked until the reply is queued, so all pieces and the watch refer to the same state.
     let pieces = ask.conn.with_names(|names| node.shared_names(names, usize::MAX))?;
     if *watched {
-        watch(shared, ask.conn, path, WatchKind::Child);
+        add_watch(shared, ask.conn, path, WatchKind::Child);
     }
     let (mut head, mut tail) = (Vec::new(), Vec::new());
     let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: 0 });

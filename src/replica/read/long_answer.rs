@@ -7,10 +7,10 @@
 //! still run. Watch flags on the parts are ignored. A multi-read whose reply grows beyond [`OUTGOING_HARD`]
 //! fails with `MarshallingError`.
 
-use super::ask::{Ask, readable, write_data};
+use super::ask::{ReadRequest, readable_node, write_data};
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::limits::{ACL_ENTRIES_A_UNIT, BYTES_A_UNIT, OUTGOING_HARD, READS_A_PART};
+use crate::limits::{ACL_ENTRIES_PER_UNIT, BYTES_PER_UNIT, OUTGOING_HARD, READS_PER_PART};
 use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
 use crate::replica::audit::DeniedParts;
 use crate::replica::shared::Shared;
@@ -22,12 +22,12 @@ use bytes::Bytes;
 /// Returns the size limit of one piece, in units. A part of a multi-read, a name, and 512 bytes of data each
 /// count as one unit.
 fn piece_size(shared: &Shared) -> usize {
-    READS_A_PART * shared.config.portion("long-read-at-once")
+    READS_PER_PART * shared.config.batch_size("long-read-at-once")
 }
 
 /// Returns whether the request is a `getEphemerals` or a multi-read whose reply needs more than one piece.
 #[inline]
-pub fn is_long(shared: &Shared, store: &Store, ask: &Ask<'_>) -> bool {
+pub fn is_long(shared: &Shared, store: &Store, ask: &ReadRequest<'_>) -> bool {
     match ask.op {
         OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
         OpCode::MultiRead => has_long_parts(store, ask, piece_size(shared)),
@@ -41,14 +41,14 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
     // Compare the count first because it is cheap. A few very long paths can also exceed the limit.
     store.tree.ephemerals_of(session) > most
         || store.tree.ephemerals(session).any(|path| {
-            size += 1 + path.len() / BYTES_A_UNIT;
+            size += 1 + path.len() / BYTES_PER_UNIT;
             size > most
         })
 }
 
 /// Returns whether answering a multi-read would cost more than `most` units. The estimate stops at that
 /// limit, so its own cost is bounded too.
-fn has_long_parts(store: &Store, ask: &Ask<'_>, most: usize) -> bool {
+fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
     let identities = ask.conn.identities().len();
     let (mut cursor, mut size) = (MultiCursor::default(), 0);
     while size <= most
@@ -56,11 +56,12 @@ fn has_long_parts(store: &Store, ask: &Ask<'_>, most: usize) -> bool {
     {
         let node = part.request.path().and_then(|path| store.tree.get(path));
         size += 1 + node.map_or(0, |node| match part.op {
-            OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_A_UNIT,
-            _ => node.data_len() / BYTES_A_UNIT,
+            OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_PER_UNIT,
+            _ => node.data_len() / BYTES_PER_UNIT,
         });
         // A permission check takes longer with a long ACL or many identities, even if the reply is small.
-        size += node.map_or(0, |node| READS_A_PART * ((node.acl().len() + identities) / ACL_ENTRIES_A_UNIT));
+        size +=
+            node.map_or(0, |node| READS_PER_PART * ((node.acl().len() + identities) / ACL_ENTRIES_PER_UNIT));
     }
     size > most
 }
@@ -87,7 +88,12 @@ pub struct LongAnswer {
 
 impl LongAnswer {
     /// Appends the complete body of a short reply to `out`.
-    pub fn write_short(shared: &Shared, store: &Store, ask: &Ask<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+    pub fn write_short(
+        shared: &Shared,
+        store: &Store,
+        ask: &ReadRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Code> {
         let (mut answer, start) = (LongAnswer::default(), out.len());
         answer.write_head(ask.op, out);
         answer.write(shared, store, ask, usize::MAX, out)?;
@@ -100,9 +106,18 @@ impl LongAnswer {
     }
 
     /// Builds the next piece. Returns true if the reply is now complete.
-    pub fn make_piece(&mut self, shared: &Shared, store: &Store, ask: &Ask<'_>) -> Result<bool, Code> {
+    pub fn make_piece(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        ask: &ReadRequest<'_>,
+    ) -> Result<bool, Code> {
         let zxid = store.tree.last_zxid();
-        assert_eq!(*self.zxid.get_or_insert(zxid), zxid, "the tree changed while a long reply was being built");
+        assert_eq!(
+            *self.zxid.get_or_insert(zxid),
+            zxid,
+            "the tree changed while a long reply was being built"
+        );
         let mut piece = Vec::new();
         let complete = self.write(shared, store, ask, piece_size(shared), &mut piece)?;
         self.len += piece.len();
@@ -128,7 +143,7 @@ impl LongAnswer {
         &mut self,
         shared: &Shared,
         store: &Store,
-        ask: &Ask<'_>,
+        ask: &ReadRequest<'_>,
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
@@ -148,7 +163,7 @@ impl LongAnswer {
     fn write_ephemerals(
         &mut self,
         store: &Store,
-        ask: &Ask<'_>,
+        ask: &ReadRequest<'_>,
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
@@ -167,7 +182,7 @@ impl LongAnswer {
             }
             let path = node.path();
             // Building a path costs work even if it does not match the prefix.
-            size += 1 + path.len() / BYTES_A_UNIT;
+            size += 1 + path.len() / BYTES_PER_UNIT;
             if all || path.starts_with(&*prefix) {
                 Writer::new(out).string(Some(&path));
                 self.paths += 1;
@@ -180,7 +195,7 @@ impl LongAnswer {
         &mut self,
         shared: &Shared,
         store: &Store,
-        ask: &Ask<'_>,
+        ask: &ReadRequest<'_>,
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
@@ -202,9 +217,10 @@ impl LongAnswer {
                 return Err(Code::MarshallingError);
             }
             let checked = ask.checks.cost();
-            size += self.write_part(shared, store, &Ask { op: part.op, ..*ask }, path, most - size, out);
+            size +=
+                self.write_part(shared, store, &ReadRequest { op: part.op, ..*ask }, path, most - size, out);
             // Count the part's ACL check towards the size of the piece.
-            size += READS_A_PART * (ask.checks.cost() - checked) as usize;
+            size += READS_PER_PART * (ask.checks.cost() - checked) as usize;
             if self.child.is_none() {
                 self.part = next;
             }
@@ -218,12 +234,12 @@ impl LongAnswer {
         &mut self,
         shared: &Shared,
         store: &Store,
-        ask: &Ask<'_>,
+        ask: &ReadRequest<'_>,
         path: &str,
         most: usize,
         out: &mut Vec<u8>,
     ) -> usize {
-        let node = match readable(shared, store, ask, path) {
+        let node = match readable_node(shared, store, ask, path) {
             Ok(node) => node,
             Err(code) => {
                 // A failed part is encoded as in a multi: a header with the type -1, followed by the error
@@ -235,13 +251,13 @@ impl LongAnswer {
                 }
                 // Auditing the refusal makes this part more expensive than a plain error result.
                 self.denied.refused(shared, ask, path, code);
-                return READS_A_PART;
+                return READS_PER_PART;
             }
         };
         if ask.op == OpCode::GetData {
             write_multi_header(out, ask.op.number(), 0);
             write_data(&node, out);
-            return 1 + node.data_len() / BYTES_A_UNIT;
+            return 1 + node.data_len() / BYTES_PER_UNIT;
         }
         // The header and the child count are written only at the start of a listing, not when a piece
         // continues one.
@@ -258,7 +274,7 @@ impl LongAnswer {
             }
             Writer::new(out).string(Some(child.name()));
             names += 1;
-            size += 1 + child.name().len() / BYTES_A_UNIT;
+            size += 1 + child.name().len() / BYTES_PER_UNIT;
         }
         store.tree.note_visited(names);
         self.child = Some(first + names).filter(|next| *next < node.child_count());

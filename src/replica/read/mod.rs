@@ -16,7 +16,7 @@ pub mod long_answer;
 pub mod set_watches;
 
 use crate::auth::masked;
-use crate::auth::rules::SEES_HASHES;
+use crate::auth::rules::VIEW_HASHES_PERMISSION;
 use crate::error::Code;
 use crate::jute::records::{write_acls, write_stat};
 use crate::jute::{Reader, Writer};
@@ -29,11 +29,11 @@ use crate::tree::NodeView;
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
-use ask::{Ask, Holder, is_closing, may, readable, watch, write_data};
+use ask::{IdentitySource, ReadRequest, add_watch, has_permission, is_closing, readable_node, write_data};
 use long_answer::LongAnswer;
 
 /// Answers a read and appends the reply to its connection's output queue.
-pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
+pub fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instant) {
     // The reply header carries the last applied zxid. The client presents it when it reconnects, so that a
     // server with an older state can refuse the connection.
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
@@ -47,7 +47,7 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
     if let Some(bytes) = listing {
         // The connection is closing, so no reply was queued.
         let Some(bytes) = bytes else { return };
-        return book(shared, ask, asked_path(&decoded), zxid, Code::Ok, bytes, now);
+        return record_reply(shared, ask, request_path(&decoded), zxid, Code::Ok, bytes, now);
     }
     // Encode the reply directly into the output queue, which avoids an intermediate buffer.
     let pushed = ask.conn.push(|out| {
@@ -55,13 +55,15 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
         let result = match &decoded {
             // Only a read that is answered on arrival is refused here. A queued read was checked when it
             // reached the core, and a close that the client sent after it must not make it fail.
-            _ if matches!(ask.holder, Holder::Live) && is_closing(ask.conn) => Err(Code::SessionExpired),
+            _ if matches!(ask.identity_source, IdentitySource::Current) && is_closing(ask.conn) => {
+                Err(Code::SessionExpired)
+            }
             Err(code) => Err(*code),
             Ok(_) => Ok(()),
         };
         let frame = FrameBuilder::reply(out, ReplyHeader { xid: reply_xid, zxid, err: 0 });
         let result = result.and_then(|()| match &decoded {
-            Ok(request) => body(shared, store, ask, request, out),
+            Ok(request) => write_body(shared, store, ask, request, out),
             Err(code) => Err(*code),
         });
         match result {
@@ -84,14 +86,14 @@ pub fn answer(shared: &Shared, store: &Store, ask: &Ask<'_>, now: Instant) {
         }
     });
     let Some((code, bytes)) = pushed else { return };
-    book(shared, ask, asked_path(&decoded), zxid, code, bytes, now);
+    record_reply(shared, ask, request_path(&decoded), zxid, code, bytes, now);
 }
 
 /// Queues the reply for a finished [`LongAnswer`], or the error that made it fail.
 pub fn answer_in_pieces(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     made: Result<LongAnswer, Code>,
     now: Instant,
 ) {
@@ -108,33 +110,42 @@ pub fn answer_in_pieces(
         audit::refused_read(shared, ask, "", code);
     }
     if let Some(bytes) = ask.conn.push_shared(&head, pieces, &[]) {
-        book(shared, ask, "", zxid, code, bytes, now);
+        record_reply(shared, ask, "", zxid, code, bytes, now);
     }
 }
 
 /// Returns the path of a request for logs and metrics, or an empty string if it has none or could not be
 /// decoded.
-fn asked_path<'r, E>(request: &'r Result<Request<'_>, E>) -> &'r str {
+fn request_path<'r, E>(request: &'r Result<Request<'_>, E>) -> &'r str {
     request.as_ref().ok().and_then(Request::path).unwrap_or_default()
 }
 
 /// Updates the connection's statistics and notifies the observer after a reply has been queued.
-fn book(shared: &Shared, ask: &Ask<'_>, path: &str, zxid: Zxid, code: Code, bytes: usize, now: Instant) {
-    ask.conn.book_reply(ask.op, ask.xid, zxid, ask.received, now);
+fn record_reply(
+    shared: &Shared,
+    ask: &ReadRequest<'_>,
+    path: &str,
+    zxid: Zxid,
+    code: Code,
+    bytes: usize,
+    now: Instant,
+) {
+    ask.conn.record_reply(ask.op, ask.xid, zxid, ask.received, now);
     if code == Code::NoAuth {
         shared.note(&Event::Denied { conn: ask.conn, op: ask.op, path, code });
     }
     // Only a queued read has passed through the core, so only it has an admission time.
-    let admitted = if matches!(ask.holder, Holder::Held(_)) { now } else { Instant::default() };
+    let admitted =
+        if matches!(ask.identity_source, IdentitySource::Captured(_)) { now } else { Instant::default() };
     let stages = StageTimes { received: ask.received, admitted, replied: now, ..Default::default() };
     shared.note(&Event::Answered { conn: ask.conn, op: ask.op, path, code, stages, bytes });
 }
 
 /// Executes a read and appends the body of its reply to `out`.
-fn body(
+fn write_body(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     request: &Request<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
@@ -146,7 +157,7 @@ fn body(
         }
         Request::GetAcl { path } => get_acl(shared, store, ask, path, out),
         Request::GetAllChildrenNumber { path } => {
-            readable(shared, store, ask, path)?;
+            readable_node(shared, store, ask, path)?;
             let n = store.tree.descendants(path).ok_or(Code::NoNode)?;
             Writer::new(out).length(n);
             Ok(())
@@ -169,14 +180,16 @@ fn body(
                 AddWatchMode::Persistent => WatchKind::Persistent,
                 AddWatchMode::PersistentRecursive => WatchKind::Recursive,
             };
-            watch(shared, ask.conn, path, kind);
+            add_watch(shared, ask.conn, path, kind);
             // The reply to `addWatch` is an `ErrorResponse` record with the code 0.
             Writer::new(out).i32(0);
             Ok(())
         }
-        Request::CheckWatches { path, kind } => found(shared.watches.lock().check(ask.conn.id, path, *kind)),
+        Request::CheckWatches { path, kind } => {
+            watcher_result(shared.watches.lock().check(ask.conn.id, path, *kind))
+        }
         Request::RemoveWatches { path, kind } => {
-            found(shared.watches.lock().remove(ask.conn.id, path, *kind))
+            watcher_result(shared.watches.lock().remove(ask.conn.id, path, *kind))
         }
         // The watches of a `setWatches` request have already been registered by the `set_watches` module, and
         // its reply has no body.
@@ -186,21 +199,21 @@ fn body(
 }
 
 /// Converts whether a matching watch exists into the result of `checkWatches` or `removeWatches`.
-fn found(yes: bool) -> Result<(), Code> {
+fn watcher_result(yes: bool) -> Result<(), Code> {
     if yes { Ok(()) } else { Err(Code::NoWatcher) }
 }
 
 fn get_data(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     path: &str,
     watched: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
-    let node = readable(shared, store, ask, path)?;
+    let node = readable_node(shared, store, ask, path)?;
     if watched {
-        watch(shared, ask.conn, path, WatchKind::Data);
+        add_watch(shared, ask.conn, path, WatchKind::Data);
     }
     write_data(&node, out);
     Ok(())
@@ -209,7 +222,7 @@ fn get_data(
 fn exists(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     path: &str,
     watched: bool,
     out: &mut Vec<u8>,
@@ -219,12 +232,12 @@ fn exists(
     }
     // A missing znode is not an error yet, because the watch must still be set. That is how a client waits
     // for a znode to be created.
-    let node = match readable(shared, store, ask, path) {
+    let node = match readable_node(shared, store, ask, path) {
         Err(Code::NoNode) => None,
         other => Some(other?),
     };
     if watched {
-        watch(shared, ask.conn, path, WatchKind::Data);
+        add_watch(shared, ask.conn, path, WatchKind::Data);
     }
     write_stat(&mut Writer::new(out), &node.ok_or(Code::NoNode)?.stat());
     Ok(())
@@ -233,15 +246,15 @@ fn exists(
 fn get_children(
     shared: &Shared,
     store: &Store,
-    ask: &Ask<'_>,
+    ask: &ReadRequest<'_>,
     path: &str,
     watched: bool,
     with_stat: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
-    let node = readable(shared, store, ask, path)?;
+    let node = readable_node(shared, store, ask, path)?;
     if watched {
-        watch(shared, ask.conn, path, WatchKind::Child);
+        add_watch(shared, ask.conn, path, WatchKind::Child);
     }
     write_children(&node, out);
     if with_stat {
@@ -258,12 +271,18 @@ fn write_children(node: &NodeView<'_>, out: &mut Vec<u8>) {
     }
 }
 
-fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut Vec<u8>) -> Result<(), Code> {
-    let node = readable(shared, store, ask, path)?;
+fn get_acl(
+    shared: &Shared,
+    store: &Store,
+    ask: &ReadRequest<'_>,
+    path: &str,
+    out: &mut Vec<u8>,
+) -> Result<(), Code> {
+    let node = readable_node(shared, store, ask, path)?;
     let list = node.acl();
     let mut w = Writer::new(out);
     // As in ZooKeeper, only a client with the ADMIN permission sees the password hashes in digest entries.
-    if may(shared, ask, list, SEES_HASHES) || mutant::on("hash-unmasked") {
+    if has_permission(shared, ask, list, VIEW_HASHES_PERMISSION) || mutant::on("hash-unmasked") {
         write_acls(&mut w, list);
     } else {
         write_acls(&mut w, &masked(list));
@@ -272,14 +291,14 @@ fn get_acl(shared: &Shared, store: &Store, ask: &Ask<'_>, path: &str, out: &mut 
     Ok(())
 }
 
-fn who_am_i(shared: &Shared, ask: &Ask<'_>, out: &mut Vec<u8>) {
+fn who_am_i(shared: &Shared, ask: &ReadRequest<'_>, out: &mut Vec<u8>) {
     let providers = &shared.config.providers;
-    let ids = match ask.holder {
-        Holder::Held(ids) => ids.clone(),
-        Holder::Live => ask.conn.identities(),
+    let ids = match ask.identity_source {
+        IdentitySource::Captured(ids) => ids.clone(),
+        IdentitySource::Current => ask.conn.identities(),
     };
     Writer::new(out).vector(&ids, |w, id| {
         w.string(Some(&id.scheme));
-        w.string(Some(if providers.knows(&id.scheme) { providers.user_name(id) } else { "" }));
+        w.string(Some(if providers.is_registered(&id.scheme) { providers.user_name(id) } else { "" }));
     });
 }

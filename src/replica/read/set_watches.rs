@@ -20,7 +20,7 @@ use crate::replica::conn::Conn;
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
-use crate::tree::{Change, NodeView};
+use crate::tree::{NodeChange, NodeView};
 use crate::types::{Zxid, mutant};
 use crate::watch::WatchKind;
 use std::borrow::Cow;
@@ -36,7 +36,7 @@ const NO_ZXID: Zxid = Zxid(-1);
 
 /// The path lists of a `setWatches` request, in the order in which ZooKeeper processes them.
 #[derive(Clone, Copy, Debug)]
-enum Watched {
+enum WatchList {
     Data,
     Exist,
     Child,
@@ -44,53 +44,55 @@ enum Watched {
     Recursive,
 }
 
-impl Watched {
+impl WatchList {
     fn kind(self) -> WatchKind {
         match self {
-            Watched::Data | Watched::Exist => WatchKind::Data,
-            Watched::Child => WatchKind::Child,
-            Watched::Persistent => WatchKind::Persistent,
-            Watched::Recursive => WatchKind::Recursive,
+            WatchList::Data | WatchList::Exist => WatchKind::Data,
+            WatchList::Child => WatchKind::Child,
+            WatchList::Persistent => WatchKind::Persistent,
+            WatchList::Recursive => WatchKind::Recursive,
         }
     }
 
     /// Returns the event that would have triggered this watch after `seen`, the last zxid that the client
     /// saw. Persistent watches get no missed events.
-    fn missed(self, node: Option<&NodeView<'_>>, seen: i64) -> Option<EventKind> {
+    fn missed_event(self, node: Option<&NodeView<'_>>, seen: i64) -> Option<EventKind> {
         match (self, node) {
             // The client set a data or child watch on an existing znode, so a missing znode has been deleted
             // since.
-            (Watched::Data | Watched::Child, None) => Some(EventKind::Deleted),
-            (Watched::Data, Some(node)) => (node.stat().mzxid > seen).then_some(EventKind::DataChanged),
-            (Watched::Child, Some(node)) => (node.stat().pzxid > seen).then_some(EventKind::ChildrenChanged),
+            (WatchList::Data | WatchList::Child, None) => Some(EventKind::Deleted),
+            (WatchList::Data, Some(node)) => (node.stat().mzxid > seen).then_some(EventKind::DataChanged),
+            (WatchList::Child, Some(node)) => {
+                (node.stat().pzxid > seen).then_some(EventKind::ChildrenChanged)
+            }
             // A client lists a path here only if the znode did not exist, so an existing znode has been
             // created since.
-            (Watched::Exist, node) => node.map(|_| EventKind::Created),
-            (Watched::Persistent | Watched::Recursive, _) => None,
+            (WatchList::Exist, node) => node.map(|_| EventKind::Created),
+            (WatchList::Persistent | WatchList::Recursive, _) => None,
         }
     }
 }
 
-fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (Watched, &'l str)> {
+fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (WatchList, &'l str)> {
     let of = |paths: &'l [Cow<'_, str>], list| paths.iter().map(move |path| (list, &**path));
-    of(&lists.data, Watched::Data)
-        .chain(of(&lists.exist, Watched::Exist))
-        .chain(of(&lists.child, Watched::Child))
-        .chain(of(&lists.persistent, Watched::Persistent))
-        .chain(of(&lists.recursive, Watched::Recursive))
+    of(&lists.data, WatchList::Data)
+        .chain(of(&lists.exist, WatchList::Exist))
+        .chain(of(&lists.child, WatchList::Child))
+        .chain(of(&lists.persistent, WatchList::Persistent))
+        .chain(of(&lists.recursive, WatchList::Recursive))
 }
 
 /// The paths of a `setWatches` request that the core still has to process.
 #[derive(Debug)]
-pub struct UnsetWatches {
+pub struct RemainingWatches {
     /// The last zxid that the client saw before it reconnected.
     seen: i64,
-    paths: std::vec::IntoIter<(Watched, Box<str>)>,
+    paths: std::vec::IntoIter<(WatchList, Box<str>)>,
 }
 
-impl UnsetWatches {
+impl RemainingWatches {
     /// Processes the next batch of paths, and returns the units of work done.
-    pub fn set_portion(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
+    pub fn set_next_batch(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
         let work = conn.push(|out| set_batch(shared, store, conn, self.seen, &mut self.paths, out));
         // If the connection is closed it needs no watches, so the batch is just dropped.
         work.unwrap_or_else(|| self.paths.by_ref().take(WATCHES_SET_AT_ONCE).count())
@@ -111,7 +113,7 @@ pub fn begin(
     op: OpCode,
     record: &[u8],
     waits: bool,
-) -> Option<Box<UnsetWatches>> {
+) -> Option<Box<RemainingWatches>> {
     let Some(Request::SetWatches(lists)) = Request::of_record(op, record) else { return None };
     let seen = lists.relative_zxid;
     let mut all = each_watch(&lists).peekable();
@@ -138,7 +140,7 @@ pub fn begin(
     }
     all.peek()?;
     let paths: Vec<_> = all.map(|(list, path)| (list, path.into())).collect();
-    Some(Box::new(UnsetWatches { seen, paths: paths.into_iter() }))
+    Some(Box::new(RemainingWatches { seen, paths: paths.into_iter() }))
 }
 
 /// Processes one batch of paths. For each path, either queues the event that the client missed or registers
@@ -148,7 +150,7 @@ fn set_batch(
     store: &Store,
     conn: &Conn,
     seen: i64,
-    paths: &mut impl Iterator<Item = (Watched, impl AsRef<str>)>,
+    paths: &mut impl Iterator<Item = (WatchList, impl AsRef<str>)>,
     out: &mut Vec<u8>,
 ) -> usize {
     let mut watches = shared.watches.lock();
@@ -159,7 +161,7 @@ fn set_batch(
         work += 1;
         let path = path.as_ref();
         let node = store.tree.get(path);
-        let Some(kind) = list.missed(node.as_ref(), seen) else {
+        let Some(kind) = list.missed_event(node.as_ref(), seen) else {
             watches.add(conn.id, path, list.kind());
             continue;
         };
@@ -168,16 +170,16 @@ fn set_batch(
         // event for later. A deleted znode has no ACL to check, and any client could learn from `exists` that
         // it is missing.
         let is_allowed = node.is_none_or(|node| {
-            let event = Change { kind, path: path.into(), acl: node.acl().clone(), zxid: NO_ZXID };
+            let event = NodeChange { kind, path: path.into(), acl: node.acl().clone(), zxid: NO_ZXID };
             conn.may_be_notified(shared, &event, &mut work)
         });
         if !is_allowed {
-            shared.note(&Event::Fired { kind, told: 0, withheld: 1, bytes: 0 });
+            shared.note(&Event::Fired { kind, notified: 0, withheld: 1, bytes: 0 });
         } else if !mutant::on("set-watches-silent") {
             let before = out.len();
             event_frame(out, NO_ZXID, kind, path);
             conn.stats.events.fetch_add(1, Ordering::Relaxed);
-            shared.note(&Event::Fired { kind, told: 1, withheld: 0, bytes: out.len() - before });
+            shared.note(&Event::Fired { kind, notified: 1, withheld: 0, bytes: out.len() - before });
         }
     }
     work

@@ -3,11 +3,11 @@
 //! Each write is forwarded once, in the order in which its session sent it. A write that cannot be decoded is
 //! refused locally, because the learner would wait forever if the leader dropped it without a response.
 
-use super::learner::{LearnerState, Waiting};
+use super::learner::{LearnerState, QueuedRequest};
 use crate::auth::Identities;
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::peer::Forwarded;
+use crate::peer::ForwardedRequest;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 
 use crate::replica::input::StorageState;
@@ -28,7 +28,7 @@ impl LearnerState {
         storage: StorageState,
         request: Request,
         now: Instant,
-    ) -> Option<Waiting> {
+    ) -> Option<QueuedRequest> {
         let is_local = request.has_local_session();
         let mut create2_parts = Vec::new();
         let refused = match request.op {
@@ -36,7 +36,7 @@ impl LearnerState {
             Some(_) if request.refusal.is_some() => request.refusal,
             Some(_) if is_closing(&request.conn) => Some(Code::SessionExpired),
             Some(op) if op.is_ordered() && storage == StorageState::Failed => Some(Code::SystemError),
-            Some(op) if changes_tree(op) && !decodes(op, &request.record, &mut create2_parts) => {
+            Some(op) if changes_tree(op) && !validate_request(op, &request.record, &mut create2_parts) => {
                 Some(Code::MarshallingError)
             }
             // If a local session creates an ephemeral, its upgrade is forwarded now, before the write itself.
@@ -44,14 +44,14 @@ impl LearnerState {
             Some(_) => None,
         };
         match (refused, request.op) {
-            (Some(code), _) => Some(Waiting::Refused(request, code)),
+            (Some(code), _) => Some(QueuedRequest::Refused(request, code)),
             // The leader does not know a local session, so its close is handled here, like a read.
-            (None, Some(OpCode::CloseSession)) if is_local => Some(Waiting::Read(request)),
+            (None, Some(OpCode::CloseSession)) if is_local => Some(QueuedRequest::Read(request)),
             (None, Some(op)) if op.is_ordered() => {
                 self.forward(shared, op, request, create2_parts);
                 None
             }
-            (None, _) => Some(Waiting::Read(request)),
+            (None, _) => Some(QueuedRequest::Read(request)),
         }
     }
 
@@ -65,7 +65,8 @@ impl LearnerState {
             session.set_closing();
         }
         let xid = request.xid;
-        let forwarded = Forwarded { session, cxid: xid, op: op.number(), record: request.record.clone() };
+        let forwarded =
+            ForwardedRequest { session, cxid: xid, op: op.number(), record: request.record.clone() };
         self.send(forwarded, request.identities.clone());
         if op == OpCode::Sync {
             return self.push_sync(session, request);
@@ -85,9 +86,9 @@ impl LearnerState {
         if request.op == Some(OpCode::Sync) {
             // This sync was never forwarded, so no response will arrive for it. Number 0 matches no forwarded
             // sync.
-            self.push(session, Waiting::Sync { number: 0, request, done: false });
+            self.push(session, QueuedRequest::Sync { number: 0, request, done: false });
         } else {
-            self.push(session, Waiting::Read(request));
+            self.push(session, QueuedRequest::Read(request));
         }
     }
 
@@ -98,7 +99,7 @@ impl LearnerState {
         // right format.
         if let Some((record, _)) = origin.request.as_ref().filter(|_| origin.op == OpCode::Multi) {
             let mut create2_parts = Vec::new();
-            decodes(origin.op, record, &mut create2_parts);
+            validate_request(origin.op, record, &mut create2_parts);
             origin.create2_parts = create2_parts.into();
         }
         let session = origin.conn.session_id();
@@ -129,16 +130,19 @@ impl LearnerState {
     pub fn forward_open(&mut self, id: SessionId, timeout: i32, origin: Option<Origin>, now: Instant) {
         let identities = origin.as_ref().map(|origin| origin.conn.identities()).unwrap_or_default();
         let op = OpCode::CreateSession;
-        self.push(id, Waiting::Write { op, xid: 0, origin, received: now });
+        self.push(id, QueuedRequest::Write { op, xid: 0, origin, received: now });
         let mut record = Vec::with_capacity(4);
         Writer::new(&mut record).i32(timeout);
-        self.send(Forwarded { session: id, cxid: 0, op: op.number(), record: record.into() }, identities);
+        self.send(
+            ForwardedRequest { session: id, cxid: 0, op: op.number(), record: record.into() },
+            identities,
+        );
     }
 
     /// Asks the leader to close a session. No client waits for the result.
     pub fn forward_close(&mut self, id: SessionId) {
         let op = OpCode::CloseSession.number();
-        self.send(Forwarded { session: id, cxid: 0, op, record: Bytes::new() }, Identities::default());
+        self.send(ForwardedRequest { session: id, cxid: 0, op, record: Bytes::new() }, Identities::default());
     }
 }
 
@@ -149,7 +153,7 @@ fn changes_tree(op: OpCode) -> bool {
 
 /// Returns whether the request can be decoded. For a multi, also appends the positions of its `create2` parts
 /// to `create2_parts`.
-fn decodes(op: OpCode, record: &[u8], create2_parts: &mut Vec<usize>) -> bool {
+fn validate_request(op: OpCode, record: &[u8], create2_parts: &mut Vec<usize>) -> bool {
     if op != OpCode::Multi {
         return Decoded::of_record(op, record).is_some();
     }

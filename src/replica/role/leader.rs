@@ -7,17 +7,17 @@
 
 use crate::limits::LEADER_ENDED_SESSIONS;
 use crate::peer::{Revalidation, Touch};
-use crate::replica::admit::Standing;
-use crate::session::{Silence, Tracker};
+use crate::replica::admit::ReconfigState;
+use crate::session::{SessionSilence, SessionTracker};
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
 use crate::zab::leader::SyncOrigin;
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// The server to which a session's client is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Owner {
+pub enum SessionOwner {
     /// The client is connected to the leader itself.
-    Here,
+    Leader,
     /// The client is connected to this learner, or to an observer for which this learner relays. The learner
     /// remains the owner if it reconnects to the leader.
     Learner(ServerId),
@@ -35,7 +35,7 @@ pub struct LearnerLink {
 pub struct LeaderState {
     epoch: u32,
     /// The owner of each session. The map starts empty in each epoch.
-    owners: HashMap<SessionId, Owner>,
+    owners: HashMap<SessionId, SessionOwner>,
     /// Global sessions that have ended recently. The leader needs them to distinguish an ended session from a
     /// learner's local session, since the tracker knows neither.
     ended: HashSet<SessionId>,
@@ -52,7 +52,7 @@ pub struct LeaderState {
     is_exhausted: bool,
     /// The membership that reconfigurations are validated against. `None` until the replication protocol has
     /// reported it.
-    standing: Option<Standing>,
+    membership: Option<ReconfigState>,
 }
 
 impl LeaderState {
@@ -66,31 +66,31 @@ impl LeaderState {
 
     /// Converts the tracker into a record of how long each session has been inactive. The node uses that
     /// record if it also leads the next epoch.
-    pub fn silence(&self, sessions: Tracker) -> Silence {
-        Silence::new(self.epoch, sessions, self.reported.values().copied())
+    pub fn silence(&self, sessions: SessionTracker) -> SessionSilence {
+        SessionSilence::new(self.epoch, sessions, self.reported.values().copied())
     }
 
-    pub fn standing(&mut self) -> Option<&mut Standing> {
-        self.standing.as_mut()
+    pub fn membership_mut(&mut self) -> Option<&mut ReconfigState> {
+        self.membership.as_mut()
     }
 
-    pub fn set_standing(&mut self, standing: Standing) {
-        self.standing = Some(standing);
+    pub fn set_membership(&mut self, standing: ReconfigState) {
+        self.membership = Some(standing);
     }
 
     /// Returns whether `server` owns the session. If the session has no owner yet, as after an election,
     /// `server` becomes the owner (`SessionTrackerImpl.checkSession`).
-    pub fn claim(&mut self, session: SessionId, server: Owner) -> bool {
+    pub fn claim(&mut self, session: SessionId, server: SessionOwner) -> bool {
         *self.owners.entry(session).or_insert(server) == server || mutant::on("moved-session-writes")
     }
 
     /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this
     /// never assigns an owner.
-    pub fn is_owned_elsewhere(&self, session: SessionId, server: Owner) -> bool {
+    pub fn is_owned_elsewhere(&self, session: SessionId, server: SessionOwner) -> bool {
         self.owners.get(&session).is_some_and(|owner| *owner != server)
     }
 
-    pub fn set_owner(&mut self, session: SessionId, server: Owner) {
+    pub fn set_owner(&mut self, session: SessionId, server: SessionOwner) {
         self.owners.insert(session, server);
     }
 
@@ -120,7 +120,13 @@ impl LeaderState {
     }
 
     /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub fn touch(&mut self, sessions: &mut Tracker, server: ServerId, touches: &[Touch], now: Instant) {
+    pub fn touch(
+        &mut self,
+        sessions: &mut SessionTracker,
+        server: ServerId,
+        touches: &[Touch],
+        now: Instant,
+    ) {
         if mutant::on("touches-unheard") {
             return;
         }
@@ -134,14 +140,14 @@ impl LeaderState {
     /// restarts its timeout, makes the learner its owner and returns true.
     pub fn revalidate(
         &mut self,
-        sessions: &mut Tracker,
+        sessions: &mut SessionTracker,
         server: ServerId,
         touch: &Touch,
         now: Instant,
     ) -> bool {
         let valid = renew(sessions, touch, now);
         if valid {
-            self.set_owner(touch.session, Owner::Learner(server));
+            self.set_owner(touch.session, SessionOwner::Learner(server));
         }
         valid
     }
@@ -184,8 +190,8 @@ impl LeaderState {
 
 /// Restarts the timeout of a global session, using the timeout value in `touch`. Returns false if there is no
 /// such session or if it is closing.
-fn renew(sessions: &mut Tracker, touch: &Touch, now: Instant) -> bool {
+fn renew(sessions: &mut SessionTracker, touch: &Touch, now: Instant) -> bool {
     // A local session of the leader cannot be used through another server.
     sessions.get(touch.session).is_some_and(|session| !session.is_local)
-        && sessions.retime(touch.session, touch.timeout.max(0).unsigned_abs(), now).is_some()
+        && sessions.renew(touch.session, touch.timeout.max(0).unsigned_abs(), now).is_some()
 }

@@ -13,10 +13,10 @@
 
 use crate::auth::Identities;
 use crate::error::Code;
-use crate::peer::{Forwarded, Touch};
+use crate::peer::{ForwardedRequest, Touch};
 use crate::proto::OpCode;
 use crate::replica::conn::Conn;
-use crate::replica::observe::SessionQueue;
+use crate::replica::observe::SessionQueueStats;
 use crate::replica::request::{Origin, Request};
 use crate::session::Session;
 use crate::txn::{TxnHeader, kind};
@@ -31,14 +31,14 @@ const SPARE_QUEUES: usize = 64;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ToLeader {
     /// A client's write or sync, with the identities of its connection. Sent as a REQUEST packet.
-    Request(Forwarded, Identities),
+    Request(ForwardedRequest, Identities),
     /// A request to resume a client's session on this server. Sent as a REVALIDATE packet.
     Revalidate(Touch),
 }
 
 /// A request in the queue of its session.
 #[derive(Debug)]
-pub enum Waiting {
+pub enum QueuedRequest {
     /// A forwarded write. `origin` is `None` for the upgrade of a local session, because no client requested
     /// it.
     Write { op: OpCode, xid: i32, origin: Option<Origin>, received: Instant },
@@ -51,11 +51,11 @@ pub enum Waiting {
     Refused(Request, Code),
 }
 
-impl Waiting {
+impl QueuedRequest {
     /// Returns the connection that sent this request, if the request is a client's write.
     pub fn writer(&self) -> Option<&Arc<Conn>> {
         match self {
-            Waiting::Write { origin, .. } => origin.as_ref().map(|origin| &origin.conn),
+            QueuedRequest::Write { origin, .. } => origin.as_ref().map(|origin| &origin.conn),
             _ => None,
         }
     }
@@ -66,28 +66,28 @@ impl Waiting {
     /// connection that was waiting for the session, if there is one.
     pub fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
         match self {
-            Waiting::Write { origin, received, .. } => {
+            QueuedRequest::Write { origin, received, .. } => {
                 origin.ok_or(None)?.into_request(received).map_err(Some)
             }
-            Waiting::Sync { request, .. } | Waiting::Read(request) => Ok(request),
-            Waiting::Refused(request, code) => Ok(Request { refusal: Some(code), ..request }),
+            QueuedRequest::Sync { request, .. } | QueuedRequest::Read(request) => Ok(request),
+            QueuedRequest::Refused(request, code) => Ok(Request { refusal: Some(code), ..request }),
         }
     }
 }
 
 /// The requests in flight of one session, oldest first.
 #[derive(Debug, Default)]
-struct Queue {
-    entries: VecDeque<Waiting>,
+struct RequestQueue {
+    entries: VecDeque<QueuedRequest>,
     /// The length of the prefix of `entries` in which every write has been matched to a proposal. The search
     /// for the next match starts after this prefix.
     matched: usize,
 }
 
-impl Queue {
+impl RequestQueue {
     /// Returns the position of the last write that has been matched to a proposal.
     fn last_proposed(&self) -> Option<usize> {
-        self.entries.range(..self.matched).rposition(|entry| matches!(entry, Waiting::Write { .. }))
+        self.entries.range(..self.matched).rposition(|entry| matches!(entry, QueuedRequest::Write { .. }))
     }
 }
 
@@ -95,7 +95,7 @@ impl Queue {
 pub struct LearnerState {
     /// The leader's epoch, once this learner is in sync with the leader and serves clients.
     serving_epoch: Option<u32>,
-    queues: HashMap<SessionId, Queue>,
+    queues: HashMap<SessionId, RequestQueue>,
     /// The total number of entries in all queues.
     waiting: usize,
     /// Sessions with requests that are ready to be answered but were left for a later step.
@@ -109,7 +109,7 @@ pub struct LearnerState {
     last_sync_number: u64,
     /// For each session, the connections that are waiting for the leader's permission to resume it, oldest
     /// first, each with its negotiated timeout in milliseconds.
-    renewals: BTreeMap<SessionId, VecDeque<(Arc<Conn>, u32)>>,
+    revalidations: BTreeMap<SessionId, VecDeque<(Arc<Conn>, u32)>>,
     /// Sessions that were active since the last report to the leader but whose connection has closed, with
     /// their timeouts.
     disconnected: BTreeMap<SessionId, i32>,
@@ -117,7 +117,7 @@ pub struct LearnerState {
     /// `None` after the leader was lost, because that report may not have arrived.
     reported_ms: Option<u64>,
     to_leader: Vec<ToLeader>,
-    spare: Vec<VecDeque<Waiting>>,
+    spare: Vec<VecDeque<QueuedRequest>>,
 }
 
 impl LearnerState {
@@ -144,9 +144,9 @@ impl LearnerState {
     }
 
     /// Returns the length of a session's queue and the number of queues, for metrics.
-    pub fn figures(&self, session: SessionId) -> SessionQueue {
+    pub fn queue_metrics(&self, session: SessionId) -> SessionQueueStats {
         let requests = self.queues.get(&session).map_or(0, |queue| queue.entries.len());
-        SessionQueue { requests, sessions: self.queues.len(), reads_after: 0 }
+        SessionQueueStats { requests, sessions: self.queues.len(), reads_after: 0 }
     }
 
     /// Appends the pending messages for the leader to `into`. They are kept back while the learner is not
@@ -157,22 +157,22 @@ impl LearnerState {
         }
     }
 
-    pub(super) fn send(&mut self, request: Forwarded, identities: Identities) {
+    pub(super) fn send(&mut self, request: ForwardedRequest, identities: Identities) {
         self.to_leader.push(ToLeader::Request(request, identities));
     }
 
     /// Returns whether the session has a request in flight, in which case its next request must be queued
     /// too.
-    pub fn is_waiting(&self, session: SessionId) -> bool {
+    pub fn has_queued_requests(&self, session: SessionId) -> bool {
         self.queues.contains_key(&session) && !mutant::on("learner-read-overtakes")
     }
 
-    pub fn push(&mut self, session: SessionId, entry: Waiting) {
+    pub fn push(&mut self, session: SessionId, entry: QueuedRequest) {
         let spare = &mut self.spare;
         let queue = self
             .queues
             .entry(session)
-            .or_insert_with(|| Queue { entries: spare.pop().unwrap_or_default(), matched: 0 });
+            .or_insert_with(|| RequestQueue { entries: spare.pop().unwrap_or_default(), matched: 0 });
         queue.entries.push_back(entry);
         self.waiting += 1;
     }
@@ -180,14 +180,17 @@ impl LearnerState {
     /// Queues a client's write until its transaction is applied.
     pub fn push_write(&mut self, origin: Origin, received: Instant) {
         let session = origin.conn.session_id();
-        self.push(session, Waiting::Write { op: origin.op, xid: origin.xid, origin: Some(origin), received });
+        self.push(
+            session,
+            QueuedRequest::Write { op: origin.op, xid: origin.xid, origin: Some(origin), received },
+        );
     }
 
     /// Queues a sync, and records its position among the forwarded syncs of all sessions.
     pub(super) fn push_sync(&mut self, session: SessionId, request: Request) {
         self.last_sync_number += 1;
         self.syncs.push_back((session, self.last_sync_number));
-        self.push(session, Waiting::Sync { number: self.last_sync_number, request, done: false });
+        self.push(session, QueuedRequest::Sync { number: self.last_sync_number, request, done: false });
     }
 
     /// Matches a proposal to the queued write that caused it. Returns false if the proposal does not belong
@@ -197,7 +200,7 @@ impl LearnerState {
         // Skip entries that get no proposal, and compare only the first unmatched write. Proposals arrive in
         // the order of the writes, so a later write cannot match before this one.
         while let Some(entry) = queue.entries.get(queue.matched) {
-            if let Waiting::Write { op, xid, .. } = entry {
+            if let QueuedRequest::Write { op, xid, .. } = entry {
                 // A write that the leader refused comes back as an error transaction with the same xid.
                 let matches =
                     *xid == header.cxid && (header.kind == op.number() || header.kind == kind::ERROR);
@@ -224,7 +227,7 @@ impl LearnerState {
     }
 
     /// Removes and returns the first entry of a session's queue, whether or not it is ready.
-    pub fn pop(&mut self, session: SessionId) -> Option<Waiting> {
+    pub fn pop(&mut self, session: SessionId) -> Option<QueuedRequest> {
         let queue = self.queues.get_mut(&session)?;
         let entry = queue.entries.pop_front()?;
         queue.matched = queue.matched.saturating_sub(1);
@@ -243,7 +246,7 @@ impl LearnerState {
     /// Returns the first entry of a session's queue, if it is a read.
     pub fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
         match self.queues.get_mut(&session)?.entries.front_mut()? {
-            Waiting::Read(request) => Some(request),
+            QueuedRequest::Read(request) => Some(request),
             _ => None,
         }
     }
@@ -252,7 +255,7 @@ impl LearnerState {
     /// because it is answered when its transaction is applied.
     pub fn is_ready(&self, session: SessionId) -> bool {
         let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
-        !matches!(first, None | Some(Waiting::Write { .. } | Waiting::Sync { done: false, .. }))
+        !matches!(first, None | Some(QueuedRequest::Write { .. } | QueuedRequest::Sync { done: false, .. }))
     }
 
     /// Schedules the ready entries of a session to be answered in a later step.
@@ -287,7 +290,7 @@ impl LearnerState {
         // The sync may already have left its queue. If a later write of the same session commits first, that
         // commit answers the sync too. Searching by number avoids marking a different sync in that case.
         for entry in &mut self.queues.get_mut(&session)?.entries {
-            if let Waiting::Sync { number, done, .. } = entry
+            if let QueuedRequest::Sync { number, done, .. } = entry
                 && *number == completed
             {
                 *done = true;
@@ -298,17 +301,17 @@ impl LearnerState {
 
     /// Asks the leader whether `conn` may resume `session`.
     pub fn revalidate(&mut self, session: SessionId, timeout_ms: u32, conn: Arc<Conn>) {
-        self.renewals.entry(session).or_default().push_back((conn, timeout_ms));
-        self.to_leader.push(ToLeader::Revalidate(Touch { session, timeout: on_the_wire(timeout_ms) }));
+        self.revalidations.entry(session).or_default().push_back((conn, timeout_ms));
+        self.to_leader.push(ToLeader::Revalidate(Touch { session, timeout: wire_timeout(timeout_ms) }));
     }
 
     /// Removes and returns the connection that has waited longest for the revalidation of `session`, together
     /// with its negotiated timeout.
-    pub fn pop_renewal(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
-        let queue = self.renewals.get_mut(&session)?;
+    pub fn pop_revalidation(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
+        let queue = self.revalidations.get_mut(&session)?;
         let first = queue.pop_front();
         if queue.is_empty() {
-            self.renewals.remove(&session);
+            self.revalidations.remove(&session);
         }
         first
     }
@@ -321,12 +324,16 @@ impl LearnerState {
             && !session.is_local()
             && self.reported_ms.is_none_or(|reported| session.heard_ms() >= reported)
         {
-            self.disconnected.insert(session.id, on_the_wire(session.timeout_ms()));
+            self.disconnected.insert(session.id, wire_timeout(session.timeout_ms()));
         }
     }
 
     /// Returns the global sessions that have been active since the last call, sorted by id.
-    pub fn touches<'a>(&mut self, conns: impl Iterator<Item = &'a Arc<Conn>>, now: Instant) -> Vec<Touch> {
+    pub fn take_touches<'a>(
+        &mut self,
+        conns: impl Iterator<Item = &'a Arc<Conn>>,
+        now: Instant,
+    ) -> Vec<Touch> {
         let reported = self.reported_ms.replace(now.millis());
         // After the leader was lost, it is unknown which reports arrived. Report every session that was
         // active within its own timeout.
@@ -336,7 +343,7 @@ impl LearnerState {
         let mut heard: Vec<Touch> = conns
             .filter_map(|conn| conn.session())
             .filter(|session| !session.is_local() && session.heard_ms() >= since(session))
-            .map(|session| Touch { session: session.id, timeout: on_the_wire(session.timeout_ms()) })
+            .map(|session| Touch { session: session.id, timeout: wire_timeout(session.timeout_ms()) })
             .collect();
         let disconnected = std::mem::take(&mut self.disconnected).into_iter();
         heard.extend(disconnected.map(|(session, timeout)| Touch { session, timeout }));
@@ -354,13 +361,13 @@ impl LearnerState {
         self.serving_epoch = None;
         self.syncs.clear();
         self.answered_syncs.clear();
-        self.renewals.clear();
+        self.revalidations.clear();
         self.to_leader.clear();
     }
 
     /// Removes and returns, for each session, the entries after its last write that has a proposal. The
     /// result is sorted by session so that the order is deterministic.
-    pub fn take_unproposed(&mut self) -> Vec<Waiting> {
+    pub fn take_unproposed(&mut self) -> Vec<QueuedRequest> {
         let mut queues: Vec<_> = self.queues.iter_mut().collect();
         queues.sort_unstable_by_key(|(session, _)| **session);
         let mut taken = Vec::new();
@@ -386,16 +393,16 @@ impl LearnerState {
         let entries = queues.into_iter().flat_map(|(_, queue)| queue.entries);
         entries
             .filter_map(|entry| match entry {
-                Waiting::Write { origin, .. } => origin.map(|origin| origin.conn),
-                Waiting::Sync { request, .. } | Waiting::Read(request) | Waiting::Refused(request, _) => {
-                    Some(request.conn)
-                }
+                QueuedRequest::Write { origin, .. } => origin.map(|origin| origin.conn),
+                QueuedRequest::Sync { request, .. }
+                | QueuedRequest::Read(request)
+                | QueuedRequest::Refused(request, _) => Some(request.conn),
             })
             .collect()
     }
 }
 
 /// Converts a timeout to the signed 32-bit value that the peer protocol uses.
-fn on_the_wire(timeout_ms: u32) -> i32 {
+fn wire_timeout(timeout_ms: u32) -> i32 {
     i32::try_from(timeout_ms).unwrap_or(i32::MAX)
 }

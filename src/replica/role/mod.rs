@@ -5,8 +5,8 @@ mod forward;
 mod leader;
 mod learner;
 
-pub use leader::{LeaderState, LearnerLink, Owner};
-pub use learner::{LearnerState, ToLeader, Waiting};
+pub use leader::{LeaderState, LearnerLink, SessionOwner};
+pub use learner::{LearnerState, QueuedRequest, ToLeader};
 
 use crate::types::ServerRole;
 

@@ -17,12 +17,12 @@ use crate::error::Code;
 use crate::peer::{Revalidation, Touch};
 use crate::proto::{ConnectRequest, ConnectResponse, OpCode, error_reply};
 use crate::replica::apply::Applier;
-use crate::replica::conn::{Conn, Phase};
+use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::context::Context;
 use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
-use crate::replica::request::{Origin, Source};
-use crate::replica::role::{LearnerLink, Owner, RoleState};
+use crate::replica::request::{Origin, TxnSource};
+use crate::replica::role::{LearnerLink, RoleState, SessionOwner};
 use crate::session::{Session, password};
 use crate::types::{SessionId, Zxid, mutant};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub fn connect(
     // `clamp` would panic if the configured minimum is greater than the maximum.
     let timeout = request.timeout.max(config.min_session_timeout).min(config.max_session_timeout);
     // Old clients do not send the read-only flag, and the response to them must not contain it either.
-    conn.wants_read_only_byte(request.read_only.is_some());
+    conn.set_read_only_byte(request.read_only.is_some());
     if request.session_id == 0 {
         open(cx, admitter, applier, conn, timeout);
     } else {
@@ -78,8 +78,10 @@ fn reason_to_refuse(cx: &Context<'_>, applier: &Applier, request: &ConnectReques
     } else if !cx.role.is_read_only() {
         None
     } else if request.read_only != Some(true) {
-        Some("this server is in read-only mode because it has no leader, and the client does not accept \
-             read-only mode")
+        Some(
+            "this server is in read-only mode because it has no leader, and the client does not accept \
+             read-only mode",
+        )
     } else if store.sessions.contains_key(&request.session_id) {
         // Only a leader can renew a global session. Disconnect the client without reporting the session as
         // expired, because it may still be alive in the rest of the ensemble.
@@ -99,7 +101,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
     // A local session needs no transaction, so the client gets its response immediately.
     if shared.config.local_sessions {
         let session = shared.sessions.lock().track_local(id, timeout_ms, now);
-        shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&conn) });
+        shared.note(&Event::Session { id, event: SessionEvent::Opened, conn: Some(&conn) });
         return attach(cx, conn, session, applier.committed());
     }
     if cx.role.is_read_only() {
@@ -115,15 +117,15 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
     cx.sessions.set_holder(id, conn.clone(), applier.committed());
     if let Some(learner) = cx.role.learner_mut() {
         // The leader tracks the timeout. The learner only records the client's activity and reports it.
-        conn.set_session(Session::held(id, timeout_ms, now));
-        shared.begin_flight(&conn, 0);
+        conn.set_session(Session::untracked(id, timeout_ms, now));
+        shared.begin_request(&conn, 0);
         return learner.forward_open(id, timeout, Some(origin), now);
     }
     if let Some(leader) = cx.role.leader_mut() {
-        leader.set_owner(id, Owner::Here);
+        leader.set_owner(id, SessionOwner::Leader);
     }
     conn.set_session(shared.sessions.lock().track(id, timeout_ms, now));
-    admitter.open_session(cx, applier, id, timeout, Source::Client(origin));
+    admitter.open_session(cx, applier, id, timeout, TxnSource::Client(origin));
 }
 
 /// Returns a session id that is not in use. Ids are derived from the server's start time, so they can collide
@@ -149,20 +151,27 @@ fn resume(
 ) {
     // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
     // current connection.
-    let Some(id) = proven_session(request) else {
+    let Some(id) = verified_session_id(request) else {
         return refuse(cx, &conn, SessionId(request.session_id));
     };
     // This succeeds only if this server tracks the session and the session is not closing.
-    let tracked = cx.shared.sessions.lock().retime(id, timeout_ms, cx.now.mono);
+    let tracked = cx.shared.sessions.lock().renew(id, timeout_ms, cx.now.mono);
     if let Some(session) = tracked {
         if let Some(leader) = cx.role.leader_mut() {
             // From now on, writes of this session that arrive through a learner are refused.
-            leader.set_owner(id, Owner::Here);
+            leader.set_owner(id, SessionOwner::Leader);
             if !session.is_local() {
                 // Close the old connection before the move is proposed, so that none of its requests can be
                 // ordered after the move. The new connection gets its response when the move is applied.
                 disconnect(cx, id, TAKEN_OVER);
-                return record_move(cx, admitter, applier, id, timeout_ms, Source::Resumes(conn, session));
+                return record_move(
+                    cx,
+                    admitter,
+                    applier,
+                    id,
+                    timeout_ms,
+                    TxnSource::SessionResume(conn, session),
+                );
             }
         }
         // A local session, or any session on a standalone server, cannot be connected to another member, so
@@ -192,7 +201,7 @@ pub fn revalidate(
         // If the client was connected to the leader, that connection is now stale. Learners close their stale
         // connections when they apply the move.
         disconnect(cx, session, "its session was resumed on another server");
-        record_move(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs(), Source::Elsewhere);
+        record_move(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs(), TxnSource::Remote);
     }
     // Send the response only after the last proposal, which includes the move, has been committed. Every
     // future leader then has the move in its history before the client can send a new request.
@@ -209,7 +218,7 @@ fn record_move(
     applier: &mut Applier,
     id: SessionId,
     timeout_ms: u32,
-    source: Source,
+    source: TxnSource,
 ) {
     // The client relies on the timeout that it has just been granted, but a future leader knows only the
     // timeout in the log. If the new timeout is longer it must be logged, or that leader could expire the
@@ -217,7 +226,7 @@ fn record_move(
     let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
     let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
     if is_longer {
-        admitter.open_session(cx, applier, id, timeout, Source::Elsewhere);
+        admitter.open_session(cx, applier, id, timeout, TxnSource::Remote);
     }
     admitter.propose_move(cx, applier, id, source);
 }
@@ -226,13 +235,14 @@ fn record_move(
 /// `committed` is the last zxid that was committed before the response arrived.
 pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
     let id = answer.session;
-    let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_renewal(id)) else {
+    let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_revalidation(id))
+    else {
         return;
     };
     if answer.valid {
         // The move is committed, but this learner may not have applied it yet. Passing `committed` prevents
         // that transaction from closing the new connection when it is applied.
-        take_over(cx, conn, Session::held(id, timeout_ms, cx.now.mono), committed);
+        take_over(cx, conn, Session::untracked(id, timeout_ms, cx.now.mono), committed);
     } else {
         refuse(cx, &conn, id);
     }
@@ -242,14 +252,14 @@ pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) 
 /// session on this server. Only a move with a zxid after `since` will disconnect `conn` again.
 pub fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     // The connection may have closed while the move was being committed.
-    if conn.phase() == Phase::Closed {
+    if conn.phase() == ConnPhase::Closed {
         return;
     }
     let id = session.id;
     if let Some(previous) = cx.sessions.holder(id).filter(|holder| holder.id != conn.id).cloned() {
         cx.drop_conn(&previous, TAKEN_OVER);
     }
-    cx.shared.note(&Event::Session { id, what: SessionEvent::Renewed, conn: Some(&conn) });
+    cx.shared.note(&Event::Session { id, event: SessionEvent::Renewed, conn: Some(&conn) });
     attach(cx, conn, session, since);
 }
 
@@ -265,7 +275,7 @@ fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Z
 /// Tells the client that its session has expired, and closes the connection. An unknown session and a wrong
 /// password get the same response.
 fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
-    cx.shared.note(&Event::Session { id, what: SessionEvent::Refused, conn: Some(conn) });
+    cx.shared.note(&Event::Session { id, event: SessionEvent::Refused, conn: Some(conn) });
     conn.push(|out| ConnectResponse::refused(conn.read_only_byte()).encode(out));
     conn.close_after_flush();
     cx.wakeups.add(conn);
@@ -286,15 +296,15 @@ pub fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
         out.len() - before
     });
     // A connection that was closed in the meantime must stay closed.
-    if conn.phase() == Phase::Connecting {
-        conn.set_phase(Phase::Established);
+    if conn.phase() == ConnPhase::Connecting {
+        conn.set_phase(ConnPhase::Established);
     }
     queued.unwrap_or(0)
 }
 
 /// Returns the id of the session that the client wants to resume, if the request has the right password for
 /// it.
-pub fn proven_session(request: &ConnectRequest) -> Option<SessionId> {
+pub fn verified_session_id(request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
     constant_time_eq(&request.password, &password(id)).then_some(id)
 }

@@ -11,16 +11,16 @@
 //!   wait for thousands of them.
 
 use super::local;
-use super::table::Sessions;
+use super::table::SessionRegistry;
 use crate::limits::{
-    EXPIRED_NODES_LISTED, EXPIRY_SCAN_NODES, REAPED_AT_ONCE, REAPED_UNDER_WAY, SESSIONS_AT_ONCE,
+    EXPIRED_NODES_LISTED, EXPIRY_SCAN_NODES, REAPED_AT_ONCE, REAPED_IN_FLIGHT, SESSIONS_AT_ONCE,
 };
 use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::StorageState;
 use crate::replica::observe::{Event, SessionEvent};
 use crate::replica::propose::Admitter;
-use crate::replica::request::Source;
+use crate::replica::request::TxnSource;
 use crate::replica::shared::Shared;
 use crate::replica::work::{AT_ONCE, Budget};
 use crate::tree::ExpiryScan;
@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 /// Finds expired sessions and znodes, and keeps them until their removal can be proposed. The node creates a
 /// new instance for each role.
 #[derive(Debug)]
-pub struct Expiry {
+pub struct Expirer {
     /// Expired sessions whose close has not been proposed yet.
     sessions: VecDeque<SessionId>,
     /// The position of the scan for empty containers and expired TTL nodes, while a scan is in progress.
@@ -40,13 +40,13 @@ pub struct Expiry {
     nodes: VecDeque<String>,
     /// The earliest time for the next delete, which enforces `znode.container.maxPerMinute`.
     next_delete: Instant,
-    /// The zxids of the last [`REAPED_UNDER_WAY`] deletes, oldest first.
+    /// The zxids of the last [`REAPED_IN_FLIGHT`] deletes, oldest first.
     deletes: VecDeque<Zxid>,
 }
 
-impl Expiry {
-    pub fn new(shared: &Shared, now: Instant) -> Expiry {
-        Expiry {
+impl Expirer {
+    pub fn new(shared: &Shared, now: Instant) -> Expirer {
+        Expirer {
             sessions: VecDeque::new(),
             scan: None,
             next_scan: now + shared.config.container_interval,
@@ -62,10 +62,10 @@ impl Expiry {
     }
 
     /// Returns when [`Expirer::expire_sessions`] must run next.
-    pub fn sessions_due(&self, shared: &Shared, sessions: &Sessions) -> Instant {
+    pub fn sessions_due(&self, shared: &Shared, sessions: &SessionRegistry) -> Instant {
         let tracker = shared.sessions.lock();
         if self.sessions.is_empty() {
-            tracker.next_look()
+            tracker.next_check()
         } else if sessions.may_close() {
             AT_ONCE
         } else {
@@ -91,7 +91,7 @@ impl Expiry {
     ///
     /// If a check comes more than a tick late, the tracker concludes that the server was paused and restarts
     /// every timeout. Without this call, a busy server might never expire a session.
-    pub fn keep_session_clock(cx: &Context<'_>) {
+    pub fn poll_tracker(cx: &Context<'_>) {
         take_expired(cx, 0);
     }
 
@@ -115,14 +115,14 @@ impl Expiry {
         // the record of their inactivity. That record can be large, so it is passed to `discard`.
         let unused = cx.shared.sessions.lock().take_unused_silence();
         if let Some(silence) = unused {
-            cx.shared.discard(silence.sessions(), silence);
+            cx.shared.discard(silence.session_count(), silence);
         }
         cx.meter.charge(expired.len() as u64);
         // The tracker has marked these sessions as closing. Their clients can no longer use or resume them,
         // even if the close is proposed only in a later step.
         for id in expired {
             let conn = cx.sessions.holder(id).map(|conn| &**conn);
-            cx.shared.note(&Event::Session { id, what: SessionEvent::Expired, conn });
+            cx.shared.note(&Event::Session { id, event: SessionEvent::Expired, conn });
             let silent_since = cx.shared.sessions.lock().get(id).map(|session| session.heard);
             cx.shared.note(&Event::Ending { id, cause: SessionEnd::Expired, silent_since });
             // A local session ends immediately. A global session needs a transaction, so it waits for the
@@ -140,7 +140,7 @@ impl Expiry {
             && cx.sessions.may_close()
             && let Some(id) = self.sessions.pop_front()
         {
-            admitter.close_session(cx, applier, id, 0, Source::Own, None);
+            admitter.close_session(cx, applier, id, 0, TxnSource::Own, None);
         }
     }
 
@@ -160,7 +160,7 @@ impl Expiry {
             self.next_delete = self.next_delete + cx.shared.config.container_spacing;
             // Admission checks the znode again, because a client may have added a child since the scan.
             if let Some(zxid) = admitter.delete_container(cx, applier, &path) {
-                if self.deletes.len() == REAPED_UNDER_WAY {
+                if self.deletes.len() == REAPED_IN_FLIGHT {
                     self.deletes.pop_front();
                 }
                 self.deletes.push_back(zxid);
@@ -168,11 +168,11 @@ impl Expiry {
         }
     }
 
-    /// Returns whether fewer than [`REAPED_UNDER_WAY`] deletes are in flight.
+    /// Returns whether fewer than [`REAPED_IN_FLIGHT`] deletes are in flight.
     fn may_delete(&self, applied: Zxid) -> bool {
         // Transactions are applied in zxid order, so there is room if the oldest remembered delete has been
         // applied.
-        self.deletes.len() < REAPED_UNDER_WAY || self.deletes.front().is_some_and(|oldest| *oldest <= applied)
+        self.deletes.len() < REAPED_IN_FLIGHT || self.deletes.front().is_some_and(|oldest| *oldest <= applied)
     }
 
     /// Runs one step of the scan. The scan pauses while [`EXPIRED_NODES_LISTED`] or more znodes are waiting
@@ -208,5 +208,5 @@ impl Expiry {
 /// check is due yet.
 fn take_expired(cx: &Context<'_>, limit: usize) -> Vec<SessionId> {
     let mut tracker = cx.shared.sessions.lock();
-    if tracker.next_look() <= cx.now.mono { tracker.expire(cx.now.mono, limit) } else { Vec::new() }
+    if tracker.next_check() <= cx.now.mono { tracker.expire(cx.now.mono, limit) } else { Vec::new() }
 }

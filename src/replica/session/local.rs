@@ -36,7 +36,7 @@ pub fn upgrade_for(shared: &Shared, op: OpCode, request: &Request) -> Result<Opt
 }
 
 /// Records that a session is no longer local, after its `createSession` transaction has been applied.
-pub(super) fn became_global(cx: &Context<'_>, id: SessionId) {
+pub(super) fn complete_upgrade(cx: &Context<'_>, id: SessionId) {
     if !cx.shared.config.local_sessions {
         return;
     }
@@ -53,7 +53,7 @@ pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
     let conn = &request.conn;
     let id = conn.session_id();
     remove(cx, id);
-    cx.shared.note(&Event::Session { id, what: SessionEvent::Closed, conn: Some(conn) });
+    cx.shared.note(&Event::Session { id, event: SessionEvent::Closed, conn: Some(conn) });
     note_end(cx, id, Some(conn), true, conn.session().map(|session| session.timeout_ms()));
     request.reply_without_body(cx.shared, store.tree.last_zxid(), Code::Ok, cx.now.mono);
     conn.close_after_flush();

@@ -10,14 +10,14 @@ pub mod local;
 pub mod moves;
 pub mod table;
 
-pub use expiry::Expiry;
+pub use expiry::Expirer;
 
-use super::conn::{Conn, Phase};
+use super::conn::{Conn, ConnPhase};
 use super::context::Context;
 use super::observe::{Event, SessionEnded, SessionEvent};
-use super::request::{Pending, Source};
+use super::request::{PendingTxn, TxnSource};
 use super::store::Store;
-use crate::session::EXPIRED;
+use crate::session::EXPIRED_TIMEOUT;
 use crate::txn::Txn;
 use crate::types::{SessionId, mutant};
 use crate::watch::Watches;
@@ -26,7 +26,7 @@ use crate::watch::Watches;
 /// too.
 #[must_use]
 pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
-    conn.set_phase(Phase::Closed);
+    conn.set_phase(ConnPhase::Closed);
     cx.shared.conns.lock().remove(&conn.id);
     cx.sessions.remove_watches(cx.shared, conn);
     let id = conn.session_id();
@@ -39,7 +39,7 @@ pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId>
     }
     // A session normally outlives its connection until it times out. The exception is a new session whose
     // client then failed a required authentication, and was therefore never served.
-    conn.is_turned_away().then_some(id)
+    conn.is_rejected().then_some(id)
 }
 
 /// Closes the connection that holds a session on this server, if there is one. The session itself does not
@@ -54,7 +54,7 @@ pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
 /// their clients try another server.
 pub fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
     let mut conns = cx.shared.connections();
-    conns.retain(|conn| conn.phase() == Phase::Connecting);
+    conns.retain(|conn| conn.phase() == ConnPhase::Connecting);
     // Sort the connections so that the order of the output is deterministic.
     conns.sort_unstable_by_key(|conn| conn.id);
     for conn in conns {
@@ -71,7 +71,7 @@ pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     // Sort the connections so that the order of the output is deterministic.
     conns.sort_unstable_by_key(|(id, _)| *id);
     for (_, conn) in conns {
-        if conn.phase() != Phase::Closed {
+        if conn.phase() != ConnPhase::Closed {
             cx.drop_conn(&conn, why);
         }
     }
@@ -86,20 +86,20 @@ pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     }
     // `count` excludes the watches of closed connections. If some of those have not been freed yet, the real
     // size is unknown, so treat the table as large.
-    let entries = if watches.is_unswept() { usize::MAX } else { watches.count() };
+    let entries = if watches.needs_sweep() { usize::MAX } else { watches.count() };
     shared.discard(entries, watches);
 }
 
 /// Updates the session table, the tracker and the connections after a transaction that creates, closes or
 /// moves a session has been applied.
 #[inline]
-pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending) {
+pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &PendingTxn) {
     let id = SessionId(pending.record.header.client_id);
     match pending.record.txn {
         // Leaders of earlier Oxkeeper releases log this marker before they delete a large session's
         // ephemerals in several transactions.
-        Txn::CreateSession { timeout: EXPIRED } if store.sessions.contains_key(&id.0) => {
-            store.sessions.insert(id.0, EXPIRED);
+        Txn::CreateSession { timeout: EXPIRED_TIMEOUT } if store.sessions.contains_key(&id.0) => {
+            store.sessions.insert(id.0, EXPIRED_TIMEOUT);
             // Disconnect the client first. It must not see its own ephemerals disappear while its session
             // seems alive.
             disconnect(cx, id, "its session has expired or was closed");
@@ -107,14 +107,14 @@ pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &Pending)
         // This creates a session, upgrades a local one, or raises the logged timeout of an existing one.
         Txn::CreateSession { timeout } => {
             store.sessions.insert(id.0, timeout);
-            local::became_global(cx, id);
+            local::complete_upgrade(cx, id);
             if let Some(origin) = pending.origin() {
-                cx.shared.note(&Event::Session { id, what: SessionEvent::Opened, conn: Some(&origin.conn) });
+                cx.shared.note(&Event::Session { id, event: SessionEvent::Opened, conn: Some(&origin.conn) });
             }
         }
         Txn::CloseSession { ref paths } => {
             let timeout = store.sessions.remove(&id.0);
-            if matches!(pending.source, Source::Own) {
+            if matches!(pending.source, TxnSource::Own) {
                 cx.sessions.own_close_applied();
             }
             let tracked = cx.shared.sessions.lock().remove(id);

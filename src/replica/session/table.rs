@@ -1,17 +1,17 @@
 //! Session state that only the core uses, as opposed to the state that it shares with the connection threads.
 
-use crate::limits::{CLOSES_UNDER_WAY, WATCHES_SWEPT_AT_ONCE};
+use crate::limits::{CLOSES_IN_FLIGHT, WATCHES_SWEPT_AT_ONCE};
 use crate::replica::conn::Conn;
 use crate::replica::shared::Shared;
-use crate::session::IdSource;
+use crate::session::SessionIdGenerator;
 use crate::types::{SessionId, Zxid, mutant};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Maps sessions to their connections on this server. Also allocates session ids, counts the closes in
 /// flight, and frees the watches of closed connections.
-pub struct Sessions {
-    ids: IdSource,
+pub struct SessionRegistry {
+    ids: SessionIdGenerator,
     /// The connection that holds each session on this server, and the last committed zxid at the time it took
     /// over the session. Only a session move after that zxid closes the connection.
     holders: HashMap<SessionId, (Arc<Conn>, Zxid)>,
@@ -21,9 +21,9 @@ pub struct Sessions {
     has_unswept_watches: bool,
 }
 
-impl Sessions {
-    pub fn new(ids: IdSource) -> Sessions {
-        Sessions { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
+impl SessionRegistry {
+    pub fn new(ids: SessionIdGenerator) -> SessionRegistry {
+        SessionRegistry { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
     }
 
     /// Forgets all connections and all closes in flight. Used when the server stops serving.
@@ -74,7 +74,7 @@ impl Sessions {
 
     /// Returns whether the limit on closes in flight allows the server to close another expired session.
     pub(super) fn may_close(&self) -> bool {
-        self.own_closes < CLOSES_UNDER_WAY || mutant::on("crowd-ends-at-once")
+        self.own_closes < CLOSES_IN_FLIGHT || mutant::on("crowd-ends-at-once")
     }
 
     /// Disables the watches of a closed connection. There may be very many, so
@@ -82,7 +82,7 @@ impl Sessions {
     pub(super) fn remove_watches(&mut self, shared: &Shared, conn: &Conn) {
         let mut watches = shared.watches.lock();
         watches.remove_connection(conn.id);
-        self.has_unswept_watches = watches.is_unswept();
+        self.has_unswept_watches = watches.needs_sweep();
         if mutant::on("watches-go-at-once") {
             watches.sweep(usize::MAX);
         }

@@ -1,6 +1,6 @@
 //! Tests that closing a session with many ephemerals takes several steps but remains a single transaction.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
 use crate::txn::{self, kind};
 
@@ -8,8 +8,8 @@ const EPHEMERALS: usize = 35;
 
 /// Returns a leader and a follower that process 10 ephemerals per step, and a connection to `member` whose
 /// session owns [`EPHEMERALS`] ephemerals.
-fn with_a_large_session(member: usize) -> (Ensemble, Arc<Conn>) {
-    let mut e = Ensemble::new(2, |config| config.parts_at_once = 10);
+fn with_a_large_session(member: usize) -> (TestEnsemble, Arc<Conn>) {
+    let mut e = TestEnsemble::new(2, |config| config.parts_at_once = 10);
     let conn = e.connect(member);
     for n in 0..EPHEMERALS {
         assert_eq!(e.ask(member, &conn, OpCode::Create, &create(&format!("/e{n:02}"), 1)), 0);
@@ -17,12 +17,12 @@ fn with_a_large_session(member: usize) -> (Ensemble, Arc<Conn>) {
     (e, conn)
 }
 
-fn step(e: &mut Ensemble) {
+fn step(e: &mut TestEnsemble) {
     e.members.iter_mut().for_each(|w| w.node.handle_timeout(w.now));
     e.settle();
 }
 
-fn kinds_since(e: &Ensemble, first: usize) -> Vec<i32> {
+fn kinds_since(e: &TestEnsemble, first: usize) -> Vec<i32> {
     e.history[first..].iter().map(|proposal| txn::decode(&proposal.bytes).unwrap().header.kind).collect()
 }
 
@@ -39,7 +39,7 @@ fn clients_see_all_ephemerals_of_a_closing_session_or_none() {
         let w = &mut e.members[1];
         let seen = w.shared.store_for_clients().map(|store| store.tree.ephemerals_count());
         assert!(matches!(seen, None | Some(0 | EPHEMERALS)), "{seen:?}");
-        if !w.shared.store().tree.is_whole() {
+        if !w.shared.store().tree.is_at_txn_boundary() {
             partial_steps += 1;
             w.send(&watcher, xid::PING, OpCode::Ping, &Request::Ping);
             assert_eq!(headers(&w.frames(&watcher)), [(xid::PING, 0)], "a ping is answered, an event waits");
@@ -61,7 +61,7 @@ fn later_requests_do_not_overtake_a_large_close() {
         e.send(member, &owner, 1, OpCode::CloseSession, &Request::CloseSession);
         e.send(member, &owner, 2, OpCode::GetData, &get("/e00", false));
         e.send(member, &other, 1, OpCode::Create, &create("/e00", 0));
-        e.work_off();
+        e.run_until_idle();
         assert_eq!(kinds_since(&e, first), [kind::CLOSE_SESSION, kind::CREATE]);
         assert_eq!(e.headers(member, &owner), [(1, 0)]);
         assert_eq!(e.headers(member, &other), [(1, 0)]);
@@ -84,7 +84,7 @@ fn a_close_takes_outstanding_changes_of_its_ephemerals_into_account() {
         w.node.handle(Input::CloseSession(owner.session_id()), w.now);
         w.node.handle(Input::CloseSession(owner.session_id()), w.now);
         (0..steps_before_commit).for_each(|_| w.node.handle_timeout(w.now));
-        e.work_off();
+        e.run_until_idle();
         e.assert_equal();
         let w = e.leader();
         w.node.handle_timeout(w.now);
@@ -95,7 +95,7 @@ fn a_close_takes_outstanding_changes_of_its_ephemerals_into_account() {
 }
 
 #[test]
-fn a_leader_that_stops_during_a_close_leaves_the_session_whole_or_gone() {
+fn a_close_is_atomic_even_if_the_leader_stops_midway() {
     let mut outcomes = Vec::new();
     for steps in 0..10 {
         let (mut e, owner) = with_a_large_session(0);
@@ -103,7 +103,7 @@ fn a_leader_that_stops_during_a_close_leaves_the_session_whole_or_gone() {
         (0..steps).for_each(|_| step(&mut e));
         let w = e.leader();
         let last = durable(w.node.last_proposed());
-        w.node.look(w.now);
+        w.node.start_looking(w.now);
         assert!((0..10).any(|_| w.node.fast_forward(&last)));
         assert!(w.shared.outstanding() == 0 && w.node.divergence().is_none());
         let store = w.shared.store_for_clients().expect("the tree is whole");

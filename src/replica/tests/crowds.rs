@@ -1,15 +1,15 @@
 //! Tests that bursts of commits, reads and expiries are processed over several steps without changing what
 //! clients observe.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
-use crate::limits::{CLOSES_UNDER_WAY, REAPED_AT_ONCE, REAPED_UNDER_WAY, STEP_WORK};
+use crate::limits::{CLOSES_IN_FLIGHT, REAPED_AT_ONCE, REAPED_IN_FLIGHT, STEP_WORK};
 use crate::peer::Touch;
-use crate::session::EXPIRED;
+use crate::session::EXPIRED_TIMEOUT;
 use crate::types::SessionId;
 
 /// Returns a multi that creates so many znodes under `/` that it uses up the budget of a step.
-fn much() -> Request<'static> {
+fn large_multi() -> Request<'static> {
     let part = |n| {
         let request = Request::Create {
             kind: CreateKind::Create,
@@ -31,9 +31,9 @@ fn multis_at_once(config: &mut ReplicaConfig) {
 
 #[test]
 fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
-    let mut w = World::new(multis_at_once);
+    let mut w = NodeHarness::new(multis_at_once);
     let (a, b) = (w.connect(), w.connect());
-    w.send(&a, 1, OpCode::Multi, &much());
+    w.send(&a, 1, OpCode::Multi, &large_multi());
     w.send(&a, 2, OpCode::Create, &create("/a", 0));
     w.sync();
     assert!(w.node.is_behind() && w.node.poll_timeout() <= w.now.mono);
@@ -48,9 +48,9 @@ fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
 
 #[test]
 fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begins() {
-    let mut e = Ensemble::new(2, multis_at_once);
+    let mut e = TestEnsemble::new(2, multis_at_once);
     let (a, c) = (e.connect(0), e.connect(1));
-    e.send(0, &a, 1, OpCode::Multi, &much());
+    e.send(0, &a, 1, OpCode::Multi, &large_multi());
     e.send(0, &a, 2, OpCode::Create, &create("/a", 0));
     e.send(0, &a, 3, OpCode::Create, &create("/b", 0));
     while e.down(1) {}
@@ -58,7 +58,7 @@ fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begi
     let w = &mut e.members[1];
     w.node.handle_committed(last, w.now);
     w.send(&c, 1, OpCode::Sync, &Request::Sync { path: "/".into() });
-    w.node.synced(w.now);
+    w.node.handle_sync_response(w.now);
     assert!(w.node.is_behind() && w.frames(&c).is_empty());
     let stop = Zxid(last.0 - 1);
     assert!(!w.node.has_applied(stop));
@@ -74,8 +74,8 @@ fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begi
 }
 
 #[test]
-fn reads_behind_a_write_leave_in_steps_after_commits_of_others_and_before_their_next_write() {
-    let mut e = Ensemble::plain(2);
+fn queued_reads_let_other_commits_pass_but_precede_their_own_next_write() {
+    let mut e = TestEnsemble::plain(2);
     let (other, c) = (e.connect(0), e.connect(1));
     let last = 6 * STEP_WORK as i32;
     e.send(1, &c, 0, OpCode::Create, &create("/a", 0));
@@ -100,33 +100,33 @@ fn reads_behind_a_write_leave_in_steps_after_commits_of_others_and_before_their_
 }
 
 #[test]
-fn few_long_multis_are_under_way_at_a_time() {
-    let mut w = World::plain();
+fn the_number_of_long_multis_in_flight_is_limited() {
+    let mut w = NodeHarness::plain();
     let c = w.connect();
-    (0..16).for_each(|xid| assert!(w.send(&c, xid, OpCode::Multi, &much())));
+    (0..16).for_each(|xid| assert!(w.send(&c, xid, OpCode::Multi, &large_multi())));
     assert!(w.shared.is_full(usize::MAX));
-    w.work_off();
+    w.run_until_idle();
     assert!(!w.shared.is_full(usize::MAX));
 }
 
 #[test]
-fn the_end_of_a_long_log_is_taken_in_steps() {
-    let mut w = World::member(1, multis_at_once);
+fn fast_forward_applies_a_long_log_tail_in_steps() {
+    let mut w = NodeHarness::member(1, multis_at_once);
     w.node.lead(1, w.now);
-    let conn = w.ask_session(0, vec![], false);
+    let conn = w.send_connect(0, vec![], false);
     w.node.handle_committed(w.node.last_proposed(), w.now);
-    w.send(&conn, 1, OpCode::Multi, &much());
+    w.send(&conn, 1, OpCode::Multi, &large_multi());
     w.send(&conn, 2, OpCode::Create, &create("/a", 0));
     let last = durable(w.node.last_proposed());
-    w.node.look(w.now);
+    w.node.start_looking(w.now);
     assert!(!w.node.fast_forward(&last) && w.shared.store().tree.find("/a").is_none());
     assert!(w.node.fast_forward(&last) && w.shared.store().tree.find("/a").is_some());
 }
 
 #[test]
-fn sessions_that_fall_silent_together_end_some_at_a_time() {
-    let mut w = World::plain();
-    let crowd = 3 * CLOSES_UNDER_WAY;
+fn sessions_that_expire_together_are_closed_in_batches() {
+    let mut w = NodeHarness::plain();
+    let crowd = 3 * CLOSES_IN_FLIGHT;
     for n in 0..crowd {
         let c = w.connect();
         w.create(&c, &format!("/e{n}"), 1);
@@ -135,11 +135,11 @@ fn sessions_that_fall_silent_together_end_some_at_a_time() {
     for _ in 0..40 {
         w.now.mono = w.node.poll_timeout().max(w.now.mono);
         (0..3).for_each(|_| w.node.handle_timeout(w.now));
-        most = most.max(w.node.under_way());
-        assert!(w.node.poll_timeout() > w.now.mono || w.node.under_way() < CLOSES_UNDER_WAY);
+        most = most.max(w.node.txns_in_flight());
+        assert!(w.node.poll_timeout() > w.now.mono || w.node.txns_in_flight() < CLOSES_IN_FLIGHT);
         w.sync();
     }
-    assert_eq!(most, CLOSES_UNDER_WAY);
+    assert_eq!(most, CLOSES_IN_FLIGHT);
     let store = w.shared.store();
     assert_eq!((store.sessions.len(), store.tree.ephemerals_count()), (0, 0));
 }
@@ -147,29 +147,29 @@ fn sessions_that_fall_silent_together_end_some_at_a_time() {
 /// Leaders of earlier Oxkeeper releases mark a large session as expired before they close it in several
 /// transactions.
 #[test]
-fn the_next_leader_renews_no_marked_session_and_ends_it() {
-    let mut w = World::member(1, |_| {});
-    let sessions = HashMap::from([(5, EXPIRED), (6, 4000)]);
-    w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
+fn a_new_leader_closes_a_session_marked_as_expired_instead_of_renewing_it() {
+    let mut w = NodeHarness::member(1, |_| {});
+    let sessions = HashMap::from([(5, EXPIRED_TIMEOUT), (6, 4000)]);
+    w.node.replace_database(RecoveredDatabase { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
     w.node.lead(3, w.now);
     let lives = [5, 6].map(|id| w.revalidate(learner(2), Touch { session: SessionId(id), timeout: 4000 }));
-    assert_eq!((lives, ticks_to_the_end(&mut w)), ([false, true], 1));
+    assert_eq!((lives, ticks_until_expiry(&mut w)), ([false, true], 1));
 }
 
 #[test]
 fn ttl_nodes_that_expire_together_wait_for_the_deletes_before_them() {
-    let mut w = with_expired_ttl_nodes(REAPED_UNDER_WAY + 10);
-    (0..REAPED_UNDER_WAY).for_each(|_| w.node.handle_timeout(w.now));
-    assert_eq!(w.node.under_way(), REAPED_UNDER_WAY);
+    let mut w = with_expired_ttl_nodes(REAPED_IN_FLIGHT + 10);
+    (0..REAPED_IN_FLIGHT).for_each(|_| w.node.handle_timeout(w.now));
+    assert_eq!(w.node.txns_in_flight(), REAPED_IN_FLIGHT);
     assert!(w.node.poll_timeout() > w.now.mono, "the core sleeps until the next commit");
     w.sync();
     assert!(w.node.poll_timeout() <= w.now.mono);
     w.node.handle_timeout(w.now);
-    assert_eq!(w.node.under_way(), 10);
+    assert_eq!(w.node.txns_in_flight(), 10);
 }
 
-fn with_expired_ttl_nodes(count: usize) -> World {
-    let mut w = World::new(|config| config.container_spacing = std::time::Duration::ZERO);
+fn with_expired_ttl_nodes(count: usize) -> NodeHarness {
+    let mut w = NodeHarness::new(|config| config.container_spacing = std::time::Duration::ZERO);
     let c = w.connect();
     for n in 0..count {
         let (kind, path) = (CreateKind::Ttl(50), format!("/t{n}").into());
@@ -182,11 +182,11 @@ fn with_expired_ttl_nodes(count: usize) -> World {
 }
 
 #[test]
-fn ttl_nodes_that_expire_together_are_deleted_some_at_a_time() {
+fn ttl_nodes_that_expire_together_are_deleted_in_batches() {
     let mut w = with_expired_ttl_nodes(3 * REAPED_AT_ONCE);
     for left in (0..3).rev() {
         w.node.handle_timeout(w.now);
-        assert_eq!(w.node.under_way(), REAPED_AT_ONCE);
+        assert_eq!(w.node.txns_in_flight(), REAPED_AT_ONCE);
         w.sync();
         assert_eq!(w.shared.store().tree.descendants(""), Some(4 + left * REAPED_AT_ONCE));
     }
@@ -194,7 +194,7 @@ fn ttl_nodes_that_expire_together_are_deleted_some_at_a_time() {
 
 /// Advances the leader's clock one tick at a time until it proposes to close session 5, and returns the
 /// number of ticks.
-fn ticks_to_the_end(w: &mut World) -> usize {
+fn ticks_until_expiry(w: &mut NodeHarness) -> usize {
     (1..20)
         .find(|_| {
             w.now.mono = Instant::from_millis(w.now.mono.millis() + 1000);
@@ -207,24 +207,25 @@ fn ticks_to_the_end(w: &mut World) -> usize {
 }
 
 #[test]
-fn a_leader_that_leads_again_remembers_who_was_silent() {
+fn a_reelected_leader_remembers_which_sessions_were_inactive() {
     // The node first leads epoch 3. In epoch 4 the session keeps only the rest of its timeout. In epoch 5
     // another leader may have come in between, so the session gets a full timeout.
     for (next, ticks) in [(4, 2), (5, 5)] {
-        let mut w = World::member(1, |_| {});
+        let mut w = NodeHarness::member(1, |_| {});
         let sessions = HashMap::from([(5, 4000)]);
-        w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
+        w.node
+            .replace_database(RecoveredDatabase { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
         w.now.mono = Instant::from_millis(60_000);
         w.node.lead(3, w.now);
         for tick in 61..=63 {
             w.now.mono = Instant::from_millis(tick * 1000);
             w.node.handle_timeout(w.now);
         }
-        w.node.look(w.now);
+        w.node.start_looking(w.now);
         assert!(w.node.fast_forward(&durable(Zxid::ZERO)));
         w.now.mono = Instant::from_millis(90_000);
         w.node.lead(next, w.now);
-        assert_eq!(ticks_to_the_end(&mut w), ticks, "epoch {next}");
+        assert_eq!(ticks_until_expiry(&mut w), ticks, "epoch {next}");
         assert!(w.shared.with_sessions(|s| s.get(SessionId(5)).is_some_and(|s| s.is_closing)));
     }
 }

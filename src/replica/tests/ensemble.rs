@@ -2,59 +2,59 @@
 //! the test decides when its messages are delivered.
 
 use super::*;
-use crate::peer::{Forwarded, Revalidation};
+use crate::peer::{ForwardedRequest, Revalidation};
 use crate::types::LinkId;
 use crate::zab::Proposal;
 use crate::zab::leader::SyncOrigin;
 use std::collections::VecDeque;
 
 /// A message from the leader to a learner.
-pub(super) enum Down {
+pub(super) enum LeaderMessage {
     Propose(Proposal),
     Commit(Zxid),
     Sync,
-    Word(Revalidation),
+    Revalidated(Revalidation),
 }
 
 /// A leader and its learners. Member 0 is the leader, and the link of member `i` is `LinkId(i)`.
-pub(super) struct Ensemble {
-    pub members: Vec<World>,
+pub(super) struct TestEnsemble {
+    pub members: Vec<NodeHarness>,
     /// For each member, the undelivered messages to the leader.
     up: Vec<VecDeque<ToLeader>>,
     /// For each member, the undelivered messages from the leader.
-    down: Vec<VecDeque<Down>>,
+    down: Vec<VecDeque<LeaderMessage>>,
     /// The zxids that are proposed but not yet committed.
-    open: VecDeque<Zxid>,
+    uncommitted: VecDeque<Zxid>,
     /// Responses to syncs and revalidations that are waiting for a commit.
-    syncs: Vec<(Zxid, LinkId, Down)>,
+    syncs: Vec<(Zxid, LinkId, LeaderMessage)>,
     /// Every proposal that the leader has made.
     pub history: Vec<Proposal>,
 }
 
-impl Ensemble {
-    pub fn new(members: usize, adjust: impl Fn(&mut ReplicaConfig)) -> Ensemble {
-        let mut ensemble = Ensemble {
-            members: (0..members).map(|i| World::member(i as i64 + 1, &adjust)).collect(),
+impl TestEnsemble {
+    pub fn new(members: usize, adjust: impl Fn(&mut ReplicaConfig)) -> TestEnsemble {
+        let mut ensemble = TestEnsemble {
+            members: (0..members).map(|i| NodeHarness::member(i as i64 + 1, &adjust)).collect(),
             up: (0..members).map(|_| VecDeque::new()).collect(),
             down: (0..members).map(|_| VecDeque::new()).collect(),
-            open: VecDeque::new(),
+            uncommitted: VecDeque::new(),
             syncs: Vec::new(),
             history: Vec::new(),
         };
         let now = ensemble.members[0].now;
         ensemble.members[0].node.lead(1, now);
         for member in &mut ensemble.members[1..] {
-            member.node.learn(now);
+            member.node.start_learning(now);
             member.node.serve(1, now);
         }
         ensemble
     }
 
-    pub fn plain(members: usize) -> Ensemble {
-        Ensemble::new(members, |_| {})
+    pub fn plain(members: usize) -> TestEnsemble {
+        TestEnsemble::new(members, |_| {})
     }
 
-    pub fn leader(&mut self) -> &mut World {
+    pub fn leader(&mut self) -> &mut NodeHarness {
         &mut self.members[0]
     }
 
@@ -63,9 +63,11 @@ impl Ensemble {
         let (mut appends, mut syncs) = (Vec::new(), Vec::new());
         self.members[0].node.take_appends(&mut appends);
         for proposal in appends {
-            self.open.push_back(proposal.zxid);
+            self.uncommitted.push_back(proposal.zxid);
             self.history.push(proposal.clone());
-            self.down[1..].iter_mut().for_each(|link| link.push_back(Down::Propose(proposal.clone())));
+            self.down[1..]
+                .iter_mut()
+                .for_each(|link| link.push_back(LeaderMessage::Propose(proposal.clone())));
         }
         self.members[0].node.take_syncs(&mut syncs);
 
@@ -73,12 +75,13 @@ impl Ensemble {
         self.members[0].node.take_revalidations(&mut words);
         // Syncs of the leader's own clients are skipped here. Tests confirm them explicitly.
         let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin {
-            SyncOrigin::Learner(link) => Some((after, link, Down::Sync)),
+            SyncOrigin::Learner(link) => Some((after, link, LeaderMessage::Sync)),
             _ => None,
         });
-        let words = words.into_iter().map(|(link, word, after)| (after, link, Down::Word(word)));
+        let words =
+            words.into_iter().map(|(link, word, after)| (after, link, LeaderMessage::Revalidated(word)));
         for (after, link, answer) in syncs.chain(words) {
-            if self.open.contains(&after) {
+            if self.uncommitted.contains(&after) {
                 self.syncs.push((after, link, answer));
             } else {
                 self.down[link.0 as usize].push_back(answer);
@@ -99,7 +102,7 @@ impl Ensemble {
         let leader = &mut self.members[0].node;
         match packet {
             ToLeader::Request(request, identities) => {
-                leader.forwarded(link, request, identities.to_vec(), now)
+                leader.handle_forwarded(link, request, identities.to_vec(), now)
             }
             ToLeader::Revalidate(touch) => leader.revalidate(link, touch, now),
         }
@@ -113,10 +116,12 @@ impl Ensemble {
         let now = self.members[i].now;
         let node = &mut self.members[i].node;
         match packet {
-            Down::Propose(proposal) => node.proposed(&proposal, now).expect("a good proposal"),
-            Down::Commit(zxid) => node.handle_committed(zxid, now),
-            Down::Sync => node.synced(now),
-            Down::Word(word) => node.revalidated(word, now),
+            LeaderMessage::Propose(proposal) => {
+                node.handle_proposal(&proposal, now).expect("a good proposal")
+            }
+            LeaderMessage::Commit(zxid) => node.handle_committed(zxid, now),
+            LeaderMessage::Sync => node.handle_sync_response(now),
+            LeaderMessage::Revalidated(word) => node.handle_revalidation_response(word, now),
         }
         self.collect();
         true
@@ -125,10 +130,10 @@ impl Ensemble {
     /// Commits the oldest uncommitted proposal, as if a quorum had acknowledged it. Returns false if there is
     /// none.
     pub fn commit(&mut self) -> bool {
-        let Some(zxid) = self.open.pop_front() else { return false };
+        let Some(zxid) = self.uncommitted.pop_front() else { return false };
         let now = self.members[0].now;
         self.members[0].node.handle_committed(zxid, now);
-        self.down[1..].iter_mut().for_each(|link| link.push_back(Down::Commit(zxid)));
+        self.down[1..].iter_mut().for_each(|link| link.push_back(LeaderMessage::Commit(zxid)));
         let (answered, waiting) =
             std::mem::take(&mut self.syncs).into_iter().partition(|(at, ..)| *at <= zxid);
         self.syncs = waiting;
@@ -154,7 +159,7 @@ impl Ensemble {
     }
 
     /// Delivers all messages and runs all members until none of them has any work left.
-    pub fn work_off(&mut self) {
+    pub fn run_until_idle(&mut self) {
         self.settle();
         while let Some(w) = self.members.iter_mut().find(|w| w.node.is_behind() || w.node.is_admitting()) {
             w.node.handle_timeout(w.now);
@@ -163,7 +168,7 @@ impl Ensemble {
     }
 
     /// Returns the requests that learner `i` has forwarded and the leader has not received yet.
-    pub fn on_the_way(&self, i: usize) -> Vec<&Forwarded> {
+    pub fn undelivered_requests(&self, i: usize) -> Vec<&ForwardedRequest> {
         let requests = self.up[i].iter();
         requests.filter_map(|p| if let ToLeader::Request(r, _) = p { Some(r) } else { None }).collect()
     }
@@ -180,7 +185,7 @@ impl Ensemble {
         session: i64,
         password: Vec<u8>,
     ) -> (Arc<Conn>, Option<ConnectResponse>) {
-        let conn = self.members[i].ask_session(session, password, false);
+        let conn = self.members[i].send_connect(session, password, false);
         self.settle();
         let response = self.members[i].response(&conn);
         (conn, response)
@@ -207,7 +212,7 @@ impl Ensemble {
     /// Asserts that all members have the same last zxid, digest, node count and sessions, and that no learner
     /// has detected a divergence.
     pub fn assert_equal(&self) {
-        let state = |w: &World| {
+        let state = |w: &NodeHarness| {
             let store = w.shared.store();
             let mut sessions: Vec<_> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();
             sessions.sort_unstable();

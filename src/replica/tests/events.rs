@@ -1,7 +1,7 @@
 //! Tests that watch events and `setWatches` requests that take several steps reach clients in the same order
 //! as they would in a single step.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
 use crate::limits::{STEP_WORK, WATCHES_SET_AT_ONCE};
 use crate::proto::SetWatches;
@@ -12,12 +12,12 @@ fn two_at_once(config: &mut ReplicaConfig) {
     config.events_at_once = 2;
 }
 
-fn xids(w: &mut World, conn: &Conn) -> Vec<i32> {
+fn xids(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
     headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
 }
 
 /// Runs the node until it has no work left, and returns the number of steps.
-fn steps(w: &mut World) -> usize {
+fn steps(w: &mut NodeHarness) -> usize {
     let step = |_: &usize| {
         let was_behind = w.node.is_behind();
         w.node.handle_timeout(w.now);
@@ -26,7 +26,7 @@ fn steps(w: &mut World) -> usize {
     (0..100).take_while(step).count()
 }
 
-fn watch_all(w: &mut World, conns: &[Arc<Conn>]) {
+fn watch_all(w: &mut NodeHarness, conns: &[Arc<Conn>]) {
     let watch = Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive };
     for conn in conns {
         w.send(conn, 1, OpCode::AddWatch, &watch);
@@ -34,7 +34,7 @@ fn watch_all(w: &mut World, conns: &[Arc<Conn>]) {
     }
 }
 
-fn watchers(w: &mut World, count: usize) -> Vec<Arc<Conn>> {
+fn watchers(w: &mut NodeHarness, count: usize) -> Vec<Arc<Conn>> {
     let conns: Vec<_> = (0..count).map(|_| w.connect()).collect();
     watch_all(w, &conns);
     conns
@@ -56,7 +56,7 @@ fn set_watches(count: usize) -> Request<'static> {
 
 #[test]
 fn nobody_is_answered_before_the_last_event_of_a_transaction_is_queued() {
-    let mut w = World::new(two_at_once);
+    let mut w = NodeHarness::new(two_at_once);
     let all = watchers(&mut w, 5);
     let (writer, reader, pinger) = (&all[4], &all[3], &all[2]);
     w.send(writer, 2, OpCode::Multi, &creates(&["/a", "/b"]));
@@ -79,7 +79,7 @@ fn nobody_is_answered_before_the_last_event_of_a_transaction_is_queued() {
 
 #[test]
 fn a_learner_holds_reads_and_syncs_back_until_the_last_event() {
-    let mut e = Ensemble::new(2, two_at_once);
+    let mut e = TestEnsemble::new(2, two_at_once);
     let writer = e.connect(0);
     let all: Vec<_> = (0..5).map(|_| e.connect(1)).collect();
     watch_all(&mut e.members[1], &all);
@@ -89,15 +89,15 @@ fn a_learner_holds_reads_and_syncs_back_until_the_last_event() {
     let w = &mut e.members[1];
     w.send(&all[4], 3, OpCode::GetData, &get("/a", false));
     w.send(&all[3], 4, OpCode::Sync, &Request::Sync { path: "/".into() });
-    w.node.synced(w.now);
+    w.node.handle_sync_response(w.now);
     assert!(xids(w, &all[4]).is_empty() && xids(w, &all[3]).is_empty());
     assert_eq!(steps(w), 2);
     assert_eq!((xids(w, &all[4]), xids(w, &all[3])), (vec![EVENT, 3], vec![EVENT, 4]));
 }
 
 #[test]
-fn a_watch_that_is_set_meanwhile_hears_only_of_the_next_change() {
-    let mut w = World::new(two_at_once);
+fn a_watch_set_during_event_delivery_fires_only_for_the_next_change() {
+    let mut w = NodeHarness::new(two_at_once);
     let (_watchers, writer, late) = (watchers(&mut w, 3), w.connect(), w.connect());
     w.send(&writer, 2, OpCode::Multi, &creates(&["/b", "/a"]));
     w.sync();
@@ -112,8 +112,8 @@ fn a_watch_that_is_set_meanwhile_hears_only_of_the_next_change() {
 }
 
 #[test]
-fn a_set_watches_that_meets_unfinished_events_goes_through_the_core() {
-    let mut w = World::new(two_at_once);
+fn a_set_watches_during_event_delivery_goes_through_the_core() {
+    let mut w = NodeHarness::new(two_at_once);
     let (_watchers, writer, back) = (watchers(&mut w, 3), w.connect(), w.connect());
     w.send(&writer, 2, OpCode::Multi, &creates(&["/b", "/a"]));
     w.sync();
@@ -128,7 +128,7 @@ fn a_set_watches_that_meets_unfinished_events_goes_through_the_core() {
 
 #[test]
 fn the_state_between_two_steps_has_no_session_without_its_ephemerals() {
-    let mut w = World::new(two_at_once);
+    let mut w = NodeHarness::new(two_at_once);
     let owner = w.connect();
     w.create(&owner, "/e", 1);
     let _watchers = watchers(&mut w, 5);
@@ -141,15 +141,15 @@ fn the_state_between_two_steps_has_no_session_without_its_ephemerals() {
 
 #[test]
 fn a_role_that_ends_between_two_steps_leaves_nothing_behind() {
-    let mut e = Ensemble::new(1, two_at_once);
+    let mut e = TestEnsemble::new(1, two_at_once);
     let all: Vec<_> = (0..5).map(|_| e.connect(0)).collect();
     watch_all(e.leader(), &all);
     e.send(0, &all[4], 2, OpCode::Create, &create("/a", 0));
     assert!(e.commit());
     let w = e.leader();
     let last = durable(w.node.last_proposed());
-    w.node.look(w.now);
-    assert!(xids(w, &all[4]).is_empty() && all.iter().all(|conn| conn.phase() == Phase::Closed));
+    w.node.start_looking(w.now);
+    assert!(xids(w, &all[4]).is_empty() && all.iter().all(|conn| conn.phase() == ConnPhase::Closed));
     assert_eq!(
         (w.shared.outstanding(), w.node.in_process(), w.shared.with_watches(|all| all.count())),
         (0, 0, 0)
@@ -158,8 +158,8 @@ fn a_role_that_ends_between_two_steps_leaves_nothing_behind() {
 }
 
 #[test]
-fn notifications_count_as_work_also_where_the_connection_is_awake_already() {
-    let mut w = World::plain();
+fn notifications_count_as_work_even_if_the_connection_is_already_awake() {
+    let mut w = NodeHarness::plain();
     let (all, writer) = (watchers(&mut w, 160), w.connect());
     w.create(&writer, "/a", 0);
     (0..1000).for_each(|xid| assert!(w.send(&writer, xid, OpCode::SetData, &set("/a", b""))));
@@ -168,8 +168,8 @@ fn notifications_count_as_work_also_where_the_connection_is_awake_already() {
 }
 
 #[test]
-fn a_crowd_is_woken_once_for_transactions_that_commit_together() {
-    let mut w = World::plain();
+fn watchers_are_woken_once_for_transactions_that_commit_together() {
+    let mut w = NodeHarness::plain();
     let writer = w.connect();
     w.create(&writer, "/a", 0);
     let (all, mut woken) = (watchers(&mut w, STEP_WORK as usize), Vec::new());
@@ -182,10 +182,10 @@ fn a_crowd_is_woken_once_for_transactions_that_commit_together() {
 }
 
 #[test]
-fn a_long_set_watches_behind_a_write_takes_several_steps() {
+fn a_long_set_watches_after_a_write_takes_several_steps() {
     let count = 6 * WATCHES_SET_AT_ONCE + 5;
     for member in 0..2 {
-        let mut e = Ensemble::plain(2);
+        let mut e = TestEnsemble::plain(2);
         let conn = e.connect(member);
         e.send(member, &conn, 1, OpCode::Create, &create("/a", 0));
         e.send(member, &conn, 2, OpCode::SetWatches, &set_watches(count));

@@ -1,6 +1,6 @@
 //! Tests which requests a learner forwards to the leader, and the order in which it answers its clients.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
 use crate::peer::{Revalidation, Touch};
 use crate::session::password;
@@ -12,11 +12,14 @@ use std::time::Duration;
 
 #[test]
 fn a_write_goes_to_the_leader_once_and_is_answered_after_its_commit() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     e.send(1, &c, 5, OpCode::Create, &create("/a", 0));
-    assert_eq!(e.on_the_way(1).len(), 1);
-    assert_eq!((e.on_the_way(1)[0].cxid, e.on_the_way(1)[0].session), (5, c.session_id()));
+    assert_eq!(e.undelivered_requests(1).len(), 1);
+    assert_eq!(
+        (e.undelivered_requests(1)[0].cxid, e.undelivered_requests(1)[0].session),
+        (5, c.session_id())
+    );
     assert!(e.up(1) && !e.up(1));
     assert!(e.down(1), "the proposal");
     assert_eq!(e.headers(1, &c), vec![], "there is no reply before the commit");
@@ -27,8 +30,8 @@ fn a_write_goes_to_the_leader_once_and_is_answered_after_its_commit() {
 }
 
 #[test]
-fn a_read_waits_for_the_writes_of_its_session_alone() {
-    let mut e = Ensemble::plain(2);
+fn a_read_waits_only_for_the_writes_of_its_own_session() {
+    let mut e = TestEnsemble::plain(2);
     let (a, b) = (e.connect(1), e.connect(1));
     assert_eq!(e.ask(1, &a, OpCode::Create, &create("/a", 0)), 0);
     e.send(1, &a, 1, OpCode::SetData, &set("/a", b"one"));
@@ -47,20 +50,20 @@ fn a_read_waits_for_the_writes_of_its_session_alone() {
 
 #[test]
 fn what_cannot_be_decoded_is_not_forwarded() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     let mut body = Vec::new();
     let mut w = Writer::new(&mut body);
     [5, OpCode::Create.number(), 99].into_iter().for_each(|n| w.i32(n));
     assert!(e.members[1].feed(&c, &body));
     e.collect();
-    assert!(e.on_the_way(1).is_empty());
+    assert!(e.undelivered_requests(1).is_empty());
     assert_eq!(e.headers(1, &c), vec![(5, Code::MarshallingError.number())]);
 }
 
 #[test]
-fn syncs_are_answered_in_the_order_of_asking_behind_what_was_committed() {
-    let mut e = Ensemble::plain(3);
+fn syncs_are_answered_in_order_and_after_earlier_commits() {
+    let mut e = TestEnsemble::plain(3);
     let (a, b, far) = (e.connect(1), e.connect(1), e.connect(2));
     e.send(2, &far, 1, OpCode::Create, &create("/far", 0));
     assert!(e.up(2));
@@ -80,8 +83,8 @@ fn syncs_are_answered_in_the_order_of_asking_behind_what_was_committed() {
 }
 
 #[test]
-fn a_session_moves_by_the_leaders_word_alone() {
-    let mut e = Ensemble::plain(3);
+fn a_session_moves_only_after_the_leader_has_revalidated_it() {
+    let mut e = TestEnsemble::plain(3);
     let a = e.connect(1);
     let id = a.session_id();
     let (_, refused) = e.connect_as(2, id.0, vec![9; 16]);
@@ -89,7 +92,7 @@ fn a_session_moves_by_the_leaders_word_alone() {
     let stranger = SessionId(77);
     let (_, refused) = e.connect_as(2, stranger.0, password(stranger).to_vec());
     assert_eq!(refused.unwrap().session_id, 0, "the leader does not know the session");
-    let b = e.members[2].ask_session(id.0, password(id).to_vec(), false);
+    let b = e.members[2].send_connect(id.0, password(id).to_vec(), false);
     e.collect();
     assert!(e.members[2].frames(&b).is_empty(), "the client gets no response before the leader has decided");
     e.settle();
@@ -98,7 +101,7 @@ fn a_session_moves_by_the_leaders_word_alone() {
     e.send(1, &a, 3, OpCode::Create, &create("/late", 0));
     e.settle();
     assert_eq!(e.headers(1, &a), vec![]);
-    assert_eq!(a.phase(), Phase::Closed);
+    assert_eq!(a.phase(), ConnPhase::Closed);
     assert!(e.leader().shared.store().tree.find("/late").is_none());
     assert_eq!(e.ask(2, &b, OpCode::Create, &create("/here", 0)), 0);
     e.assert_equal();
@@ -106,7 +109,7 @@ fn a_session_moves_by_the_leaders_word_alone() {
 
 #[test]
 fn a_session_that_moves_to_the_leader_and_back_has_one_writer() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let a = e.connect(1);
     let id = a.session_id();
     let (b, taken) = e.connect_as(0, id.0, password(id).to_vec());
@@ -114,10 +117,10 @@ fn a_session_that_moves_to_the_leader_and_back_has_one_writer() {
     assert_eq!(e.ask(0, &b, OpCode::Create, &create("/a", 0)), 0);
     e.send(1, &a, 3, OpCode::Delete, &Request::Delete { path: "/a".into(), version: -1 });
     e.settle();
-    assert_eq!((e.headers(1, &a), a.phase()), (vec![], Phase::Closed));
+    assert_eq!((e.headers(1, &a), a.phase()), (vec![], ConnPhase::Closed));
     let (c, taken) = e.connect_as(1, id.0, password(id).to_vec());
     assert_eq!(taken.unwrap().session_id, id.0);
-    assert_eq!(b.phase(), Phase::Closed, "the leader closes its own connection for the session");
+    assert_eq!(b.phase(), ConnPhase::Closed, "the leader closes its own connection for the session");
     assert_eq!(e.ask(1, &c, OpCode::Delete, &Request::Delete { path: "/a".into(), version: -1 }), 0);
 }
 
@@ -130,15 +133,15 @@ fn transaction(session: SessionId, cxid: i32, zxid: Zxid) -> Proposal {
 
 #[test]
 fn a_client_of_an_earlier_epoch_is_accepted_only_after_the_history_is_applied() {
-    let mut w = World::member(2, |_| {});
-    w.node.learn(w.now);
+    let mut w = NodeHarness::member(2, |_| {});
+    w.node.start_learning(w.now);
     let last = Zxid::new(1, 5000);
     for counter in 1..=last.counter() {
-        w.node.proposed(&transaction(SessionId(9), 1, Zxid::new(1, counter)), w.now).unwrap();
+        w.node.handle_proposal(&transaction(SessionId(9), 1, Zxid::new(1, counter)), w.now).unwrap();
     }
     w.node.handle_committed(last, w.now);
     w.node.serve(2, w.now);
-    let connect = |w: &mut World, seen: Zxid| {
+    let connect = |w: &mut NodeHarness, seen: Zxid| {
         let conn = w.dial();
         let request = ConnectRequest {
             protocol_version: 0,
@@ -152,87 +155,91 @@ fn a_client_of_an_earlier_epoch_is_accepted_only_after_the_history_is_applied() 
         conn.phase()
     };
     assert!(w.node.is_behind());
-    assert_eq!(connect(&mut w, last), Phase::Closed);
-    w.node.finish(w.now);
-    assert_eq!(connect(&mut w, Zxid::new(1, 9000)), Phase::Connecting);
-    assert_eq!(connect(&mut w, Zxid::new(2, 1)), Phase::Closed);
+    assert_eq!(connect(&mut w, last), ConnPhase::Closed);
+    w.node.drain_commits(w.now);
+    assert_eq!(connect(&mut w, Zxid::new(1, 9000)), ConnPhase::Connecting);
+    assert_eq!(connect(&mut w, Zxid::new(2, 1)), ConnPhase::Closed);
 }
 
 #[test]
-fn a_session_that_the_leader_will_not_have_is_refused() {
-    let mut w = World::member(2, |_| {});
-    w.node.learn(w.now);
+fn a_client_is_refused_if_the_leader_rejects_its_new_session() {
+    let mut w = NodeHarness::member(2, |_| {});
+    w.node.start_learning(w.now);
     w.node.serve(1, w.now);
-    let conn = w.ask_session(0, vec![], false);
+    let conn = w.send_connect(0, vec![], false);
     let zxid = Zxid::new(1, 1);
     let header = TxnHeader { client_id: conn.session_id().0, cxid: 0, zxid, time: 1, kind: kind::ERROR };
     let record = Record { header, txn: Txn::Error { err: Code::MarshallingError.number() }, digest: None };
-    w.node.proposed(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
+    w.node.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
     w.node.handle_committed(zxid, w.now);
     assert_eq!(w.response(&conn).unwrap().session_id, 0);
-    assert_eq!(conn.phase(), Phase::Closed);
+    assert_eq!(conn.phase(), ConnPhase::Closed);
 }
 
 #[test]
-fn what_was_proposed_before_a_request_is_not_its_answer() {
-    let mut e = Ensemble::plain(2);
+fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     let (now, last) = (e.members[1].now, e.members[1].node.last_proposed());
     let before = transaction(c.session_id(), 1, Zxid(last.0 + 1));
-    e.members[1].node.proposed(&before, now).unwrap();
+    e.members[1].node.handle_proposal(&before, now).unwrap();
     e.send(1, &c, 1, OpCode::Delete, &Request::Delete { path: "/x".into(), version: -1 });
     e.members[1].node.handle_committed(before.zxid, now);
-    assert_eq!(e.headers(1, &c), vec![], "the xid and type match, but the proposal arrived before the request");
+    assert_eq!(
+        e.headers(1, &c),
+        vec![],
+        "the xid and type match, but the proposal arrived before the request"
+    );
     // A proposal with a different xid does not match either.
     let other = transaction(c.session_id(), 2, Zxid(last.0 + 2));
-    e.members[1].node.proposed(&other, now).unwrap();
+    e.members[1].node.handle_proposal(&other, now).unwrap();
     e.members[1].node.handle_committed(other.zxid, now);
     assert_eq!(e.headers(1, &c), vec![]);
     let own = transaction(c.session_id(), 1, Zxid(last.0 + 3));
-    e.members[1].node.proposed(&own, now).unwrap();
+    e.members[1].node.handle_proposal(&own, now).unwrap();
     e.members[1].node.handle_committed(own.zxid, now);
     assert_eq!(e.headers(1, &c).len(), 1);
 }
 
 #[test]
 fn proposals_out_of_order_or_unreadable_end_the_role() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let (now, last) = (e.members[1].now, e.members[1].node.last_proposed());
     let node = &mut e.members[1].node;
     let good = transaction(SessionId(1), 1, Zxid::new(1, 5));
-    assert!(node.proposed(&good, now).is_ok());
-    assert!(matches!(node.proposed(&good, now), Err(BadProposal::OutOfOrder { .. })));
+    assert!(node.handle_proposal(&good, now).is_ok());
+    assert!(matches!(node.handle_proposal(&good, now), Err(BadProposal::OutOfOrder { .. })));
     let lying = Proposal { zxid: Zxid::new(1, 6), ..good.clone() };
-    assert!(node.proposed(&lying, now).is_err());
+    assert!(node.handle_proposal(&lying, now).is_err());
     let torn = Proposal { zxid: Zxid::new(1, 6), bytes: good.bytes.slice(..20) };
-    assert!(node.proposed(&torn, now).is_err());
+    assert!(node.handle_proposal(&torn, now).is_err());
     assert!(node.last_proposed() > last);
 }
 
 #[test]
-fn a_learner_tells_every_session_that_was_heard_once() {
-    let mut e = Ensemble::plain(2);
+fn a_learner_reports_each_active_session_once() {
+    let mut e = TestEnsemble::plain(2);
     let (a, b) = (e.connect(1), e.connect(1));
-    let at = |w: &mut World, ms| w.now.mono = w.now.mono + Duration::from_millis(ms);
+    let at = |w: &mut NodeHarness, ms| w.now.mono = w.now.mono + Duration::from_millis(ms);
     at(&mut e.members[1], 10);
     let now = e.members[1].now;
-    let all = e.members[1].node.touches(now);
+    let all = e.members[1].node.take_touches(now);
     assert_eq!(all.iter().map(|t| t.session).collect::<Vec<_>>(), vec![a.session_id(), b.session_id()]);
     at(&mut e.members[1], 10);
     e.send(1, &b, 1, OpCode::GetData, &get("/", false));
     // The connection closes before the next ping, but its last request must still be reported.
     let conn = b.clone();
     let now = e.members[1].now;
-    e.members[1].node.handle(Input::Gone { conn }, now);
-    assert_eq!(e.members[1].node.touches(now), vec![Touch { session: b.session_id(), timeout: 4000 }]);
+    e.members[1].node.handle(Input::Disconnected { conn }, now);
+    assert_eq!(e.members[1].node.take_touches(now), vec![Touch { session: b.session_id(), timeout: 4000 }]);
     at(&mut e.members[1], 10);
     let now = e.members[1].now;
-    assert_eq!(e.members[1].node.touches(now), vec![]);
+    assert_eq!(e.members[1].node.take_touches(now), vec![]);
 }
 
 #[test]
 fn touches_keep_a_session_alive_and_silence_ends_it() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let (a, b) = (e.connect(1), e.connect(1));
     assert_eq!(e.ask(1, &a, OpCode::Create, &create("/a", 1)), 0);
     assert_eq!(e.ask(1, &b, OpCode::Create, &create("/b", 1)), 0);
@@ -241,29 +248,29 @@ fn touches_keep_a_session_alive_and_silence_ends_it() {
             e.leader().now.mono = e.leader().now.mono + Duration::from_millis(700);
             e.leader().now
         };
-        e.leader().node.touched(ServerId(2), &[Touch { session: a.session_id(), timeout: 4000 }], now);
+        e.leader().node.handle_touches(ServerId(2), &[Touch { session: a.session_id(), timeout: 4000 }], now);
         e.leader().node.handle_timeout(now);
         e.members[1].node.handle_timeout(now);
         e.settle();
     }
-    assert_eq!((a.phase(), b.phase()), (Phase::Established, Phase::Closed));
-    let found = |w: &World, path: &str| w.shared.store().tree.find(path).is_some();
+    assert_eq!((a.phase(), b.phase()), (ConnPhase::Established, ConnPhase::Closed));
+    let found = |w: &NodeHarness, path: &str| w.shared.store().tree.find(path).is_some();
     assert!(found(&e.members[1], "/a") && !found(&e.members[1], "/b"));
     e.assert_equal();
 }
 
 #[test]
-fn a_word_about_nobodys_question_is_ignored() {
-    let mut e = Ensemble::plain(2);
+fn unsolicited_revalidation_and_sync_responses_are_ignored() {
+    let mut e = TestEnsemble::plain(2);
     let now = e.members[1].now;
-    e.members[1].node.revalidated(Revalidation { session: SessionId(9), valid: true }, now);
-    e.members[1].node.synced(now);
+    e.members[1].node.handle_revalidation_response(Revalidation { session: SessionId(9), valid: true }, now);
+    e.members[1].node.handle_sync_response(now);
 }
 
 /// One step of a random schedule: a request from a client, the delivery of one message on a link, or a
 /// commit.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+enum ScheduleStep {
     Set(usize),
     Get(usize),
     Sync(usize),
@@ -272,20 +279,20 @@ enum Step {
     Commit,
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<ScheduleStep>> {
     let step = prop_oneof![
-        3 => (0usize..5).prop_map(Step::Set),
-        3 => (0usize..5).prop_map(Step::Get),
-        1 => (0usize..5).prop_map(Step::Sync),
-        4 => (1usize..3).prop_map(Step::Up),
-        6 => (1usize..3).prop_map(Step::Down),
-        3 => Just(Step::Commit),
+        3 => (0usize..5).prop_map(ScheduleStep::Set),
+        3 => (0usize..5).prop_map(ScheduleStep::Get),
+        1 => (0usize..5).prop_map(ScheduleStep::Sync),
+        4 => (1usize..3).prop_map(ScheduleStep::Up),
+        6 => (1usize..3).prop_map(ScheduleStep::Down),
+        3 => Just(ScheduleStep::Commit),
     ];
     proptest::collection::vec(step, 1..120)
 }
 
 /// A request that a client sent, with the data that is needed to check its reply.
-struct Asked {
+struct SentRequest {
     xid: i32,
     op: OpCode,
     value: Vec<u8>,
@@ -294,7 +301,7 @@ struct Asked {
 }
 
 /// Returns the data of the test's znode after the transaction `zxid`, by replaying the history.
-fn value_at(e: &Ensemble, zxid: Zxid) -> Vec<u8> {
+fn value_at(e: &TestEnsemble, zxid: Zxid) -> Vec<u8> {
     let records = e.history.iter().map(|p| crate::txn::decode(&p.bytes).unwrap());
     let sets = records.filter(|r| r.header.zxid <= zxid).filter_map(|r| match r.txn {
         Txn::SetData { data, .. } => data.map(|d| d.to_vec()),
@@ -313,25 +320,25 @@ proptest! {
     /// * A sync reflects at least what the leader had applied when the sync was sent.
     #[test]
     fn every_answer_is_that_of_a_naive_replay(schedule in steps()) {
-        let mut e = Ensemble::plain(3);
+        let mut e = TestEnsemble::plain(3);
         let homes = [0usize, 1, 1, 2, 2];
         let conns: Vec<_> = homes.iter().map(|home| e.connect(*home)).collect();
         prop_assert_eq!(e.ask(0, &conns[0], OpCode::Create, &create("/r", 0)), 0);
-        let mut asked: Vec<Vec<Asked>> = (0..5).map(|_| Vec::new()).collect();
+        let mut asked: Vec<Vec<SentRequest>> = (0..5).map(|_| Vec::new()).collect();
         for (i, step) in schedule.iter().enumerate() {
             let (xid, value) = (i as i32 + 10, format!("v{i}").into_bytes());
-            let mut ask = |e: &mut Ensemble, who: usize, op, request: Request<'_>| {
+            let mut ask = |e: &mut TestEnsemble, who: usize, op, request: Request<'_>| {
                 let applied = e.members[0].shared.store().tree.last_zxid();
-                asked[who].push(Asked { xid, op, value: value.clone(), applied });
+                asked[who].push(SentRequest { xid, op, value: value.clone(), applied });
                 e.send(homes[who], &conns[who], xid, op, &request);
             };
             match step {
-                Step::Set(who) => ask(&mut e, *who, OpCode::SetData, set("/r", &value)),
-                Step::Get(who) => ask(&mut e, *who, OpCode::GetData, get("/r", false)),
-                Step::Sync(who) => ask(&mut e, *who, OpCode::Sync, Request::Sync { path: "/r".into() }),
-                Step::Up(i) => { e.up(*i); }
-                Step::Down(i) => { e.down(*i); }
-                Step::Commit => { e.commit(); }
+                ScheduleStep::Set(who) => ask(&mut e, *who, OpCode::SetData, set("/r", &value)),
+                ScheduleStep::Get(who) => ask(&mut e, *who, OpCode::GetData, get("/r", false)),
+                ScheduleStep::Sync(who) => ask(&mut e, *who, OpCode::Sync, Request::Sync { path: "/r".into() }),
+                ScheduleStep::Up(i) => { e.up(*i); }
+                ScheduleStep::Down(i) => { e.down(*i); }
+                ScheduleStep::Commit => { e.commit(); }
             }
         }
         e.settle();

@@ -1,7 +1,7 @@
 //! Tests listings of parents with many children, and `setWatches` requests with many paths.
 
 use super::*;
-use crate::limits::{CHILDREN_COPIED, OUTGOING_HIGH_WATER, OUTGOING_PORTION, WATCHES_SET_AT_ONCE};
+use crate::limits::{CHILDREN_COPIED, OUTGOING_CHUNK_BYTES, OUTGOING_HIGH_WATER, WATCHES_SET_AT_ONCE};
 use crate::proto::SetWatches;
 
 fn list(watch: bool) -> Request<'static> {
@@ -18,8 +18,8 @@ fn body(request: &Request<'_>) -> Vec<u8> {
 }
 
 /// Returns a server with a parent `/p` whose child names fill 12 pieces, which take three steps to encode.
-fn crowded() -> (World, Arc<Conn>) {
-    let mut w = World::plain();
+fn with_large_parent() -> (NodeHarness, Arc<Conn>) {
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/p", 0), 0);
     for n in 0..3 * CHILDREN_COPIED {
@@ -29,7 +29,7 @@ fn crowded() -> (World, Arc<Conn>) {
 }
 
 /// Returns the child names in `reply`, and the child names that `/p` currently has in the tree.
-fn names(w: &World, reply: &[u8]) -> (Vec<String>, Vec<String>) {
+fn names(w: &NodeHarness, reply: &[u8]) -> (Vec<String>, Vec<String>) {
     let mut r = Reader::new(reply);
     assert_eq!(ReplyHeader::decode(&mut r).unwrap().err, 0);
     let count = r.i32().unwrap();
@@ -39,13 +39,13 @@ fn names(w: &World, reply: &[u8]) -> (Vec<String>, Vec<String>) {
     (listed, store.tree.get("/p").unwrap().children().map(str::to_owned).collect())
 }
 
-fn delete(w: &mut World, c: &Arc<Conn>, path: &str) {
+fn delete(w: &mut NodeHarness, c: &Arc<Conn>, path: &str) {
     assert_eq!(w.ask(c, OpCode::Delete, &Request::Delete { path: path.into(), version: -1 }).0.err, 0);
 }
 
 #[test]
-fn a_long_listing_is_made_in_steps_and_is_of_one_moment() {
-    let (mut w, c) = crowded();
+fn a_long_listing_is_built_in_steps_and_shows_one_point_in_time() {
+    let (mut w, c) = with_large_parent();
     let other = w.connect();
     let frame = body(&list(false));
     assert!(!prepare(&w.shared, &c, &frame), "the first step encodes only some of the pieces");
@@ -63,8 +63,8 @@ fn a_long_listing_is_made_in_steps_and_is_of_one_moment() {
 }
 
 #[test]
-fn names_are_shared_by_all_who_list_and_kept_for_nobody() {
-    let (mut w, c) = crowded();
+fn encoded_names_are_shared_between_clients_and_freed_afterwards() {
+    let (mut w, c) = with_large_parent();
     let other = w.connect();
     let frame = body(&list(false));
     while !prepare(&w.shared, &c, &frame) {}
@@ -77,17 +77,20 @@ fn names_are_shared_by_all_who_list_and_kept_for_nobody() {
 }
 
 #[test]
-fn a_long_answer_leaves_in_portions_and_what_comes_later_follows_it() {
-    let (mut w, c) = crowded();
+fn a_long_reply_is_sent_in_chunks_and_later_events_follow_it() {
+    let (mut w, c) = with_large_parent();
     let other = w.connect();
     assert!(w.feed(&c, &body(&list(true))));
     delete(&mut w, &other, "/p/n7");
-    assert!(c.outgoing_len() <= OUTGOING_HIGH_WATER + 100, "shared names do not count as the connection's own memory");
+    assert!(
+        c.outgoing_len() <= OUTGOING_HIGH_WATER + 100,
+        "shared names do not count as the connection's own memory"
+    );
     let (mut bytes, mut portions) = (Vec::new(), 0);
     loop {
         let mut portion = Vec::new();
-        let more = c.take_portion(&mut portion, || true).unwrap().more;
-        assert!(portion.len() <= OUTGOING_PORTION + 100);
+        let more = c.take_chunk(&mut portion, || true).unwrap().more;
+        assert!(portion.len() <= OUTGOING_CHUNK_BYTES + 100);
         bytes.append(&mut portion);
         portions += 1;
         if !more {
@@ -103,8 +106,8 @@ fn a_long_answer_leaves_in_portions_and_what_comes_later_follows_it() {
 }
 
 #[test]
-fn who_may_not_list_has_nothing_made() {
-    let (mut w, c) = crowded();
+fn no_names_are_encoded_for_a_client_without_read_permission() {
+    let (mut w, c) = with_large_parent();
     let other = w.connect();
     let acl = vec![Acl { perms: perms::ALL, id: Id::new("ip", "10.9.9.9") }];
     let set = Request::SetAcl { path: "/p".into(), acl, version: -1 };
@@ -114,8 +117,8 @@ fn who_may_not_list_has_nothing_made() {
 }
 
 #[test]
-fn many_watches_are_set_again_in_portions() {
-    let mut w = World::plain();
+fn many_watches_are_restored_in_batches() {
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/there", 0), 0);
     let missing: Vec<String> = (0..3 * WATCHES_SET_AT_ONCE).map(|n| format!("/m{n}")).collect();

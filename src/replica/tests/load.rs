@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::auth::DigestAlgorithm;
-use crate::limits::{ACL_CACHED_VERDICTS, REAPED_UNDER_WAY, STEP_WORK};
+use crate::limits::{ACL_CACHED_VERDICTS, REAPED_IN_FLIGHT, STEP_WORK};
 use std::time::Duration;
 
 const PARTS: usize = 20;
@@ -14,7 +14,7 @@ fn sets_of_root() -> Request<'static> {
 
 /// Runs one turn every 10 ms for 10 s of simulated time. Four clients each send `request` again as soon as
 /// they have the reply.
-fn keep_busy(w: &mut World, op: OpCode, request: &Request<'_>, mut check: impl FnMut(&World)) {
+fn keep_busy(w: &mut NodeHarness, op: OpCode, request: &Request<'_>, mut check: impl FnMut(&NodeHarness)) {
     let clients: Vec<_> = (0..4).map(|_| w.connect()).collect();
     for _ in 0..1000 {
         for conn in clients.iter().filter(|conn| conn.in_flight() == 0) {
@@ -34,7 +34,7 @@ fn sessions_and_ttl_nodes_expire_under_load() {
     let reads =
         Request::MultiRead(vec![MultiOp { op: OpCode::GetData, request: get("/", false) }; 4 * PARTS]);
     for (op, request) in [(OpCode::Multi, sets_of_root()), (OpCode::MultiRead, reads)] {
-        let mut w = World::new(|config| {
+        let mut w = NodeHarness::new(|config| {
             config.parts_at_once = 4;
             config.container_interval = Duration::from_secs(1);
             config.container_spacing = Duration::ZERO;
@@ -44,7 +44,7 @@ fn sessions_and_ttl_nodes_expire_under_load() {
         for n in 0..PARTS {
             w.create(&silent, &format!("/e{n}"), 1);
         }
-        for n in 0..2 * REAPED_UNDER_WAY {
+        for n in 0..2 * REAPED_IN_FLIGHT {
             let kind = CreateKind::Ttl(50);
             let path = format!("/t{n}").into();
             w.ask(
@@ -60,7 +60,7 @@ fn sessions_and_ttl_nodes_expire_under_load() {
 
 #[test]
 fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
-    let mut w = World::new(|config| config.parts_at_once = 2);
+    let mut w = NodeHarness::new(|config| config.parts_at_once = 2);
     let conn = w.connect();
     // All multis are queued at once, so each one starts its admission in the same turn that proposes the
     // previous one.
@@ -69,7 +69,7 @@ fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
     while conn.in_flight() > 0 {
         w.node.handle_timeout(w.now);
         w.sync();
-        w.node.finish(w.now);
+        w.node.drain_commits(w.now);
         most = most.max(w.node.outstanding_changes());
     }
     assert!(most <= 3 * PARTS, "{most}");
@@ -77,8 +77,8 @@ fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
 
 /// Creates a znode with its own long ACL at each path. Returns the server and a connection that only the last
 /// entry of each ACL allows.
-pub(super) fn with_long_acls(paths: &[String]) -> (World, Arc<Conn>) {
-    let mut w = World::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
+pub(super) fn with_long_acls(paths: &[String]) -> (NodeHarness, Arc<Conn>) {
+    let mut w = NodeHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
     let conn = w.connect();
     for path in paths {
         let strangers = (0..8000).map(|n| Id::new("digest", format!("{path}{n}:x")));
@@ -103,8 +103,11 @@ fn checks_of_long_acls_end_a_step_and_are_not_repeated() {
         [(OpCode::Multi, Request::Multi(checks)), (OpCode::MultiRead, Request::MultiRead(reads))]
     {
         w.send(&conn, 1, op, &request);
-        let steps = w.work_off();
-        assert!((4..=7).contains(&steps), "{op:?}: expected two ACLs per step, each checked once, but it took {steps} steps");
+        let steps = w.run_until_idle();
+        assert!(
+            (4..=7).contains(&steps),
+            "{op:?}: expected two ACLs per step, each checked once, but it took {steps} steps"
+        );
         assert_eq!(headers(&w.frames(&conn)), [(1, 0)]);
     }
 }
@@ -139,7 +142,7 @@ fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
 
 #[test]
 fn an_answer_with_few_but_long_names_is_built_in_steps() {
-    let mut w = World::new(|config| config.parts_at_once = 10);
+    let mut w = NodeHarness::new(|config| config.parts_at_once = 10);
     let conn = w.connect();
     for n in 0..4 {
         assert_eq!(w.create(&conn, &format!("/{n}{}", "e".repeat(30_000)), 1), 0);
@@ -149,7 +152,7 @@ fn an_answer_with_few_but_long_names_is_built_in_steps() {
     let ephemerals = Request::GetEphemerals { prefix: "/".into() };
     for (op, request) in [(OpCode::MultiRead, lists), (OpCode::GetEphemerals, ephemerals)] {
         w.send(&conn, 1, op, &request);
-        assert!(w.work_off() >= 4, "{op:?}");
+        assert!(w.run_until_idle() >= 4, "{op:?}");
         assert!(w.frames(&conn).pop().expect("a reply").len() > 120_000);
     }
 }

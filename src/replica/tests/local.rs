@@ -1,12 +1,12 @@
 //! Tests local sessions, which are known only to the server that created them.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
 use crate::session::password;
 use std::time::Duration;
 
-fn ensemble(upgrade: bool) -> Ensemble {
-    Ensemble::new(2, |c| {
+fn ensemble(upgrade: bool) -> TestEnsemble {
+    TestEnsemble::new(2, |c| {
         c.local_sessions = true;
         c.local_sessions_upgrade = upgrade;
     })
@@ -27,15 +27,18 @@ fn a_local_session_writes_without_a_transaction_of_its_own() {
         e.send(home, &c, 9, OpCode::CloseSession, &Request::CloseSession);
         assert_eq!(e.headers(home, &c), vec![], "the close waits for the earlier write");
         e.settle();
-        assert_eq!((e.headers(home, &c), c.phase()), (vec![(8, 0), (9, 0)], Phase::Closed));
+        assert_eq!((e.headers(home, &c), c.phase()), (vec![(8, 0), (9, 0)], ConnPhase::Closed));
         assert_eq!(e.history.len(), 2);
-        assert!(format!("{:?}", e.leader().node.role()).contains("owners: {}"), "the leader keeps no owner for the closed session");
+        assert!(
+            format!("{:?}", e.leader().node.role()).contains("owners: {}"),
+            "the leader keeps no owner for the closed session"
+        );
         e.assert_equal();
     }
 }
 
 #[test]
-fn the_first_ephemeral_makes_it_the_ensembles() {
+fn the_first_ephemeral_upgrades_a_local_session() {
     for (home, op) in [(0, OpCode::Create), (1, OpCode::Create), (0, OpCode::Multi), (1, OpCode::Multi)] {
         let mut e = ensemble(true);
         let c = e.connect(home);
@@ -62,7 +65,7 @@ fn the_first_ephemeral_makes_it_the_ensembles() {
 }
 
 #[test]
-fn where_it_may_not_become_so_an_ephemeral_is_refused() {
+fn an_ephemeral_is_refused_if_upgrades_are_disabled() {
     for home in [0, 1] {
         let mut e = ensemble(false);
         let c = e.connect(home);
@@ -74,7 +77,7 @@ fn where_it_may_not_become_so_an_ephemeral_is_refused() {
 }
 
 #[test]
-fn its_server_alone_keeps_its_time() {
+fn a_local_session_expires_on_its_own_server_without_a_transaction() {
     for home in [0, 1] {
         let mut e = ensemble(true);
         let c = e.connect(home);
@@ -85,7 +88,7 @@ fn its_server_alone_keeps_its_time() {
             }
             e.settle();
         }
-        assert_eq!(c.phase(), Phase::Closed);
+        assert_eq!(c.phase(), ConnPhase::Closed);
         assert!(e.history.is_empty());
         let id = c.session_id();
         let (_, refused) = e.connect_as(home, id.0, password(id).to_vec());
@@ -96,9 +99,9 @@ fn its_server_alone_keeps_its_time() {
 #[test]
 fn a_session_counts_as_local_until_it_is_upgraded_or_closed() {
     let mut e = ensemble(true);
-    let counts = |e: &mut Ensemble| {
+    let counts = |e: &mut TestEnsemble| {
         let shared = &e.leader().shared;
-        (shared.with_sessions(|all| all.locals()), shared.store().sessions.len())
+        (shared.with_sessions(|all| all.local_count()), shared.store().sessions.len())
     };
     let (upgraded, closed) = (e.connect(0), e.connect(0));
     assert_eq!(counts(&mut e), (2, 0));

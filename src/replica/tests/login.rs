@@ -4,10 +4,10 @@
 use super::*;
 use crate::auth::enforce::Enforcement;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Login, Mechanism, Refusal, SaslStep};
+use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 
-fn world(schemes: Option<&[&str]>, keep_failed: bool) -> World {
-    World::new(|config| {
+fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness {
+    NodeHarness::new(|config| {
         config.providers.sasl = true;
         config.providers.super_users = vec!["zk@R".to_owned()];
         let schemes = schemes.map(|list| list.iter().map(|s| (*s).to_owned()).collect());
@@ -15,24 +15,24 @@ fn world(schemes: Option<&[&str]>, keep_failed: bool) -> World {
     })
 }
 
-fn token(w: &mut World, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]>) {
-    assert!(w.send(conn, xid, OpCode::Sasl, &Request::Sasl { token: token.map(Proof) }));
+fn token(w: &mut NodeHarness, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]>) {
+    assert!(w.send(conn, xid, OpCode::Sasl, &Request::Sasl { token: token.map(AuthSecret) }));
     assert_eq!(w.token.take(), Some((xid, token.map(<[u8]>::to_vec))));
     assert!(conn.is_logging_in());
 }
 
 fn done(principal: &str) -> SaslStep {
     let (principal, id) = (principal.to_owned(), principal.to_owned());
-    let login = Login { mechanism: Mechanism::Gssapi, principal, id, service: None, ends: None };
+    let login = SaslLogin { mechanism: Mechanism::Gssapi, principal, id, service: None, expires_at: None };
     SaslStep::Done { last: None, login }
 }
 
 fn refused() -> SaslStep {
-    SaslStep::Refused(Refusal::new(Reason::KrbSkew, "412 s"))
+    SaslStep::Refused(AuthRefusal::new(Reason::KrbSkew, "412 s"))
 }
 
 /// Returns the xid, zxid, error code and token of the connection's only queued reply.
-fn answer(w: &mut World, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
+fn answer(w: &mut NodeHarness, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
     let frames = w.frames(conn);
     assert_eq!(frames.len(), 1);
     let mut r = Reader::new(&frames[0]);
@@ -40,23 +40,23 @@ fn answer(w: &mut World, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
     (header.xid, header.zxid.0, header.err, r.buffer().unwrap().map(<[u8]>::to_vec))
 }
 
-fn log_in(w: &mut World, conn: &Arc<Conn>, principal: &str) {
+fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
     token(w, conn, 1, Some(b"ap-req"));
-    assert_eq!(finish_sasl(&w.shared, conn, 1, done(principal)), SaslEnd::LoggedIn);
+    assert_eq!(finish_sasl(&w.shared, conn, 1, done(principal)), SaslProgress::LoggedIn);
     assert_eq!(answer(w, conn), (1, 0, 0, None));
 }
 
 #[test]
-fn a_login_takes_its_steps_and_leaves_its_identity() {
+fn a_login_in_several_steps_adds_a_sasl_identity() {
     let mut w = world(None, false);
     let c = w.connect();
     token(&mut w, &c, 5, Some(b"ap-req"));
     let step = SaslStep::Challenge(b"layers".to_vec());
-    assert_eq!(finish_sasl(&w.shared, &c, 5, step), SaslEnd::GoesOn);
+    assert_eq!(finish_sasl(&w.shared, &c, 5, step), SaslProgress::AwaitingToken);
     assert_eq!(answer(&mut w, &c), (5, 0, 0, Some(b"layers".to_vec())));
     assert!(!c.is_logging_in() && c.login().is_none());
     token(&mut w, &c, 6, Some(b""));
-    assert_eq!(finish_sasl(&w.shared, &c, 6, done("hdfs/h@R")), SaslEnd::LoggedIn);
+    assert_eq!(finish_sasl(&w.shared, &c, 6, done("hdfs/h@R")), SaslProgress::LoggedIn);
     assert_eq!(answer(&mut w, &c), (6, 0, 0, None));
     assert!(c.identities().contains(&Id::new("sasl", "hdfs/h@R")));
     assert!(!c.identities().iter().any(|id| id.scheme == "super"));
@@ -64,7 +64,7 @@ fn a_login_takes_its_steps_and_leaves_its_identity() {
 }
 
 #[test]
-fn a_super_user_is_one_by_its_principal() {
+fn a_super_user_is_recognized_by_its_principal() {
     let mut w = world(None, false);
     let c = w.connect();
     log_in(&mut w, &c, "zk@R");
@@ -77,7 +77,7 @@ fn a_refusal_is_answered_with_a_null_token_and_closed() {
         let mut w = world(schemes, false);
         let c = w.connect();
         token(&mut w, &c, 1, Some(b"x"));
-        assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslEnd::Closes(Reason::KrbSkew));
+        assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslProgress::RefusedClosing(Reason::KrbSkew));
         assert_eq!(answer(&mut w, &c), (1, 0, code, None));
         assert!(c.take_outgoing(&mut Vec::new()).close_after);
         assert_eq!(w.notes.0.lock().as_slice(), ["KRB_SKEW"]);
@@ -92,24 +92,24 @@ fn a_refusal_at_the_end_is_answered_at_once_and_closed_later() {
     finish_sasl(&w.shared, &c, 1, SaslStep::Challenge(vec![1]));
     w.frames(&c);
     token(&mut w, &c, 2, Some(b"y"));
-    assert_eq!(finish_sasl(&w.shared, &c, 2, refused()), SaslEnd::ClosesLater(Reason::KrbSkew));
+    assert_eq!(finish_sasl(&w.shared, &c, 2, refused()), SaslProgress::RefusedCloseLater(Reason::KrbSkew));
     assert_eq!(answer(&mut w, &c), (2, 0, -115, None));
     assert!(!c.take_outgoing(&mut Vec::new()).close_after);
-    assert_eq!(c.phase(), Phase::Closed, "no more requests are read from the connection");
+    assert_eq!(c.phase(), ConnPhase::Closed, "no more requests are read from the connection");
 }
 
 #[test]
-fn failed_clients_are_kept_where_that_is_asked_for_and_no_login_is_required() {
+fn failed_clients_stay_connected_only_if_allowed_and_sasl_is_optional() {
     let mut w = world(None, true);
     let c = w.connect();
     token(&mut w, &c, 1, Some(b"x"));
-    assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslEnd::Kept(Reason::KrbSkew));
+    assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslProgress::RefusedKeptOpen(Reason::KrbSkew));
     assert_eq!(answer(&mut w, &c), (1, 0, 0, None));
     assert_eq!(w.create(&c, "/a", 0), 0);
     let mut w = world(Some(&["sasl"]), true);
     let c = w.connect();
     token(&mut w, &c, 1, Some(b"x"));
-    assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslEnd::Closes(Reason::KrbSkew));
+    assert_eq!(finish_sasl(&w.shared, &c, 1, refused()), SaslProgress::RefusedClosing(Reason::KrbSkew));
 }
 
 /// With `allowSaslFailedClients`, a connection survives only a limited number of failed authentication
@@ -123,8 +123,8 @@ fn a_client_that_begins_again_and_again_is_kept_a_few_times() {
         let ended = finish_sasl(&w.shared, &c, round, refused());
         let last = round == crate::limits::REFUSED_LOGINS_KEPT as i32;
         let (end, code) = match last {
-            true => (SaslEnd::Closes(Reason::KrbSkew), -115),
-            false => (SaslEnd::Kept(Reason::KrbSkew), 0),
+            true => (SaslProgress::RefusedClosing(Reason::KrbSkew), -115),
+            false => (SaslProgress::RefusedKeptOpen(Reason::KrbSkew), 0),
         };
         assert_eq!((ended, answer(&mut w, &c)), (end, (round, 0, code, None)));
     }
@@ -132,18 +132,18 @@ fn a_client_that_begins_again_and_again_is_kept_a_few_times() {
 }
 
 #[test]
-fn our_own_fault_closes_without_a_word() {
+fn a_server_side_failure_closes_the_connection_without_a_reply() {
     let mut w = world(None, false);
     let c = w.connect();
     token(&mut w, &c, 1, Some(b"x"));
-    let step = SaslStep::Broken(Refusal::new(Reason::KrbKeytab, "unreadable"));
-    assert_eq!(finish_sasl(&w.shared, &c, 1, step), SaslEnd::Broken(Reason::KrbKeytab));
+    let step = SaslStep::ServerError(AuthRefusal::new(Reason::KrbKeytab, "unreadable"));
+    assert_eq!(finish_sasl(&w.shared, &c, 1, step), SaslProgress::ServerError(Reason::KrbKeytab));
     assert!(w.frames(&c).is_empty() && c.take_outgoing(&mut Vec::new()).close_after);
 }
 
 #[test]
-fn without_a_login_section_a_null_token_answers() {
-    let mut w = World::plain();
+fn a_server_without_sasl_replies_with_a_null_token() {
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     token(&mut w, &c, 9, Some(b""));
     without_sasl(&c, 9);
@@ -162,9 +162,9 @@ fn nothing_is_served_before_the_login_that_is_required() {
         assert_eq!(w.notes.0.lock().pop().as_deref(), Some("AUTH_REQUIRED"));
     }
     let c = w.connect();
-    assert!(!is_proven(&w.shared, &c));
+    assert!(!meets_auth_requirement(&w.shared, &c));
     log_in(&mut w, &c, "hdfs@R");
-    assert!(is_proven(&w.shared, &c));
+    assert!(meets_auth_requirement(&w.shared, &c));
     assert_eq!(w.create(&c, "/a", 0), 0);
 }
 
@@ -179,21 +179,21 @@ fn a_second_login_and_a_long_token_are_refused_before_an_exchange() {
     assert_eq!(sasl_token_refusal(&c, None).unwrap().reason, Reason::SaslSequence);
 }
 
-fn end(w: &mut World, conn: &Arc<Conn>) {
-    w.node.handle(Input::Gone { conn: conn.clone() }, w.now);
+fn end(w: &mut NodeHarness, conn: &Arc<Conn>) {
+    w.node.handle(Input::Disconnected { conn: conn.clone() }, w.now);
     w.sync();
 }
 
 /// If SASL is required, a new session ends together with the connection whose authentication failed.
 #[test]
 fn a_session_that_was_made_for_whoever_is_refused_ends() {
-    let lives = |w: &World, c: &Conn| w.shared.sessions.lock().get(c.session_id()).is_some();
+    let lives = |w: &NodeHarness, c: &Conn| w.shared.sessions.lock().get(c.session_id()).is_some();
     for (required, outlives) in [(Some(["sasl"].as_slice()), false), (None, true)] {
         let mut w = world(required, false);
         let c = w.connect();
         token(&mut w, &c, 1, Some(b"x"));
         finish_sasl(&w.shared, &c, 1, refused());
-        assert_eq!(c.is_turned_away(), !outlives);
+        assert_eq!(c.is_rejected(), !outlives);
         assert!(lives(&w, &c));
         end(&mut w, &c);
         assert_eq!(lives(&w, &c), outlives, "{required:?}");

@@ -1,7 +1,7 @@
 //! Tests that multis and reads that take several steps produce the same replies, events and log entries as
 //! they would in a single step.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
 use crate::limits::{CHANGES_AT_ONCE, OUTGOING_HARD, PARTS_AT_ONCE, STEP_WORK};
 use crate::types::decision::Decision;
@@ -14,7 +14,7 @@ fn two_at_once(config: &mut ReplicaConfig) {
     config.parts_at_once = 2;
 }
 
-fn xids(w: &mut World, conn: &Conn) -> Vec<i32> {
+fn xids(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
     headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
 }
 
@@ -34,9 +34,9 @@ fn list(path: &str) -> MultiOp<'_> {
 }
 
 /// Runs the node until a multi is partly applied to the tree.
-fn until_midway(w: &mut World) {
+fn until_midway(w: &mut NodeHarness) {
     for _ in 0..100 {
-        if !w.shared.store().tree.is_whole() {
+        if !w.shared.store().tree.is_at_txn_boundary() {
             return;
         }
         w.sync();
@@ -46,8 +46,8 @@ fn until_midway(w: &mut World) {
 }
 
 #[derive(Default)]
-struct Audit(Mutex<Vec<String>>);
-impl Observe for Audit {
+struct AuditRecorder(Mutex<Vec<String>>);
+impl Observe for AuditRecorder {
     fn note(&self, event: &Event<'_>) {
         assert!(!matches!(event, Event::DigestMismatch { .. }), "{event:?}");
     }
@@ -78,16 +78,17 @@ fn part(n: u8) -> MultiOp<'static> {
 /// entries, and the audit decisions. Each element of `multis` holds the parts of a multi and the number of
 /// steps to run after sending it.
 fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec<Proposal>, Vec<String>) {
-    let audit = Arc::new(Audit::default());
+    let audit = Arc::new(AuditRecorder::default());
     let node = |config, recovered, now, _| Node::new(config, recovered, now, audit.clone());
-    let mut w = World::made(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
+    let mut w =
+        NodeHarness::build(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
     let (conn, mut log) = (w.connect(), Vec::<Proposal>::new());
     w.ask(
         &conn,
         OpCode::AddWatch,
         &Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive },
     );
-    let mut step = |w: &mut World| {
+    let mut step = |w: &mut NodeHarness| {
         w.node.take_appends(&mut log);
         log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
         w.node.handle_timeout(w.now);
@@ -109,7 +110,7 @@ fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec
 
 proptest! {
     #[test]
-    fn steps_change_no_reply_event_log_entry_or_decision(
+    fn the_step_size_does_not_affect_any_output(
         multis in prop::collection::vec((prop::collection::vec(0u8..56, 0..9), 0u8..12), 1..12),
         parts_at_once in 1usize..4,
     ) {
@@ -118,8 +119,8 @@ proptest! {
 }
 
 #[test]
-fn no_step_of_the_longest_multi_is_long() {
-    let mut w = World::plain();
+fn every_step_of_a_very_long_multi_is_bounded() {
+    let mut w = NodeHarness::plain();
     let (conn, paths) = (w.connect(), names(5 * CHANGES_AT_ONCE));
     w.send(&conn, 1, OpCode::Multi, &creates(&paths, 1));
     w.send(&conn, 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/".into() });
@@ -139,32 +140,36 @@ fn no_step_of_the_longest_multi_is_long() {
 
 #[test]
 fn nobody_sees_a_part_of_a_multi() {
-    let mut w = World::new(two_at_once);
+    let mut w = NodeHarness::new(two_at_once);
     let (writer, reader) = (w.connect(), w.connect());
     w.ask(&reader, OpCode::Exists, &Request::Exists { path: "/n0".into(), watch: true });
     w.send(&writer, 1, OpCode::Multi, &creates(&names(7), 0));
     w.send(&reader, 2, OpCode::GetData, &get("/n0", false));
-    assert_eq!(headers(&w.frames(&reader)), [(2, Code::NoNode.number())], "reads are still answered during admission");
+    assert_eq!(
+        headers(&w.frames(&reader)),
+        [(2, Code::NoNode.number())],
+        "reads are still answered during admission"
+    );
     until_midway(&mut w);
     w.send(&reader, 3, OpCode::GetData, &get("/n6", false));
     assert!(xids(&mut w, &reader).is_empty() && w.shared.begin_snapshot().is_none());
-    w.work_off();
+    w.run_until_idle();
     assert_eq!((headers(&w.frames(&reader)), xids(&mut w, &writer)), (vec![(EVENT, 0), (3, 0)], vec![1]));
     let task = w.shared.begin_snapshot().expect("the tree is whole");
     w.shared.end_snapshot(task);
 }
 
 #[test]
-fn a_session_moves_only_behind_its_open_multi() {
-    let mut e = Ensemble::new(3, two_at_once);
+fn a_session_moves_only_after_its_open_multi() {
+    let mut e = TestEnsemble::new(3, two_at_once);
     let (old, session) = e.connect_as(1, 0, vec![0; 16]);
     let session = session.expect("an answer");
     e.send(1, &old, 1, OpCode::Multi, &creates(&names(7), 0));
     e.up(1);
-    let new = e.members[2].ask_session(session.session_id, session.password.to_vec(), false);
+    let new = e.members[2].send_connect(session.session_id, session.password.to_vec(), false);
     e.settle();
     assert!(e.leader().node.is_admitting() && e.members[2].response(&new).is_none());
-    e.work_off();
+    e.run_until_idle();
     assert_eq!(e.members[2].response(&new).expect("an answer").session_id, session.session_id);
     assert_eq!(e.headers(1, &old), [(1, 0)]);
     e.assert_equal();
@@ -173,9 +178,9 @@ fn a_session_moves_only_behind_its_open_multi() {
 #[test]
 fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
     for (member, knows_password) in [(0, true), (1, true), (0, false)] {
-        let mut e = Ensemble::new(2, two_at_once);
+        let mut e = TestEnsemble::new(2, two_at_once);
         let session = e.connect_as(0, 0, vec![0; 16]).1.expect("an answer");
-        let pass = |e: &mut Ensemble, ms| {
+        let pass = |e: &mut TestEnsemble, ms| {
             let w = e.leader();
             w.now.mono = w.now.mono + std::time::Duration::from_millis(ms);
         };
@@ -187,10 +192,10 @@ fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
         let writer = e.connect(0);
         e.send(0, &writer, 1, OpCode::Multi, &creates(&names(7), 0));
         let password = if knows_password { session.password } else { [0; 16] };
-        e.members[member].ask_session(session.session_id, password.to_vec(), false);
+        e.members[member].send_connect(session.session_id, password.to_vec(), false);
         e.settle();
         pass(&mut e, 1100);
-        e.work_off();
+        e.run_until_idle();
         let w = e.leader();
         w.node.handle_timeout(w.now);
         e.settle();
@@ -199,21 +204,21 @@ fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
 }
 
 #[test]
-fn a_role_that_ends_gives_an_open_multi_up_and_finishes_a_begun_one() {
-    let mut e = Ensemble::new(1, two_at_once);
+fn ending_a_role_abandons_an_open_multi_and_finishes_a_partly_applied_one() {
+    let mut e = TestEnsemble::new(1, two_at_once);
     let (conn, paths) = (e.connect(0), names(14));
     e.send(0, &conn, 1, OpCode::Multi, &creates(&paths[..7], 0));
     e.send(0, &conn, 2, OpCode::Multi, &creates(&paths[7..], 0));
-    let late = e.leader().ask_session(0, vec![0; 16], false);
-    while e.leader().shared.store().tree.is_whole() {
+    let late = e.leader().send_connect(0, vec![0; 16], false);
+    while e.leader().shared.store().tree.is_at_txn_boundary() {
         let w = e.leader();
         w.node.handle_timeout(w.now);
         e.settle();
     }
     let w = e.leader();
     let last = durable(w.node.last_proposed());
-    w.node.look(w.now);
-    assert!(xids(w, &conn).is_empty() && late.phase() == Phase::Closed && w.shared.outstanding() == 0);
+    w.node.start_looking(w.now);
+    assert!(xids(w, &conn).is_empty() && late.phase() == ConnPhase::Closed && w.shared.outstanding() == 0);
     assert!((0..10).any(|_| w.node.fast_forward(&last)));
     let store = w.shared.store_for_clients().expect("the tree is whole");
     assert!(store.tree.find("/n6").is_some() && store.tree.find("/n7").is_none());
@@ -223,13 +228,13 @@ fn a_role_that_ends_gives_an_open_multi_up_and_finishes_a_begun_one() {
 #[test]
 fn a_long_read_before_a_write_of_its_session_does_not_see_it() {
     for member in 0..2 {
-        let mut e = Ensemble::new(2, two_at_once);
+        let mut e = TestEnsemble::new(2, two_at_once);
         let conn = e.connect(member);
         e.send(member, &conn, 1, OpCode::Multi, &creates(&names(30), 1));
         e.send(member, &conn, 2, OpCode::Sync, &Request::Sync { path: "/".into() });
         e.send(member, &conn, 3, OpCode::MultiRead, &Request::MultiRead(vec![list("/")]));
         e.send(member, &conn, 4, OpCode::Create, &create("/late", 0));
-        e.work_off();
+        e.run_until_idle();
         let frames = e.members[member].frames(&conn);
         assert_eq!(headers(&frames), [(1, 0), (2, 0), (3, 0), (4, 0)]);
         assert_eq!(Reader::new(&frames[2][16 + 9..]).vector(|r| r.string()).unwrap().unwrap().len(), 31);
@@ -238,11 +243,11 @@ fn a_long_read_before_a_write_of_its_session_does_not_see_it() {
 }
 
 #[test]
-fn long_reads_without_a_pause_stop_no_commit() {
-    let mut e = Ensemble::new(2, two_at_once);
+fn continuous_long_reads_do_not_block_commits() {
+    let mut e = TestEnsemble::new(2, two_at_once);
     let (writer, reader) = (e.connect(0), e.connect(1));
     e.send(0, &writer, 1, OpCode::Multi, &creates(&names(30), 0));
-    e.work_off();
+    e.run_until_idle();
     let read = Request::MultiRead(vec![list("/")]);
     e.send(1, &reader, 0, OpCode::MultiRead, &read);
     assert!(reader.awaits_long_answer());
@@ -256,15 +261,15 @@ fn long_reads_without_a_pause_stop_no_commit() {
 
 #[test]
 fn long_answers_that_nobody_reads_end_their_connection() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let conn = w.connect();
     w.create(&conn, "/a", 0);
     w.ask(&conn, OpCode::SetData, &set("/a", &vec![7; 1 << 20]));
     let part = MultiOp { op: OpCode::GetData, request: get("/a", false) };
     let read = Request::MultiRead(vec![part; 8]);
     (0..OUTGOING_HARD >> 22).for_each(|xid| _ = w.send(&conn, xid as i32, OpCode::MultiRead, &read));
-    w.work_off();
-    assert!(conn.phase() == Phase::Closed && conn.unsent_pieces() < OUTGOING_HARD + (9 << 20));
+    w.run_until_idle();
+    assert!(conn.phase() == ConnPhase::Closed && conn.unsent_pieces() < OUTGOING_HARD + (9 << 20));
     assert_eq!(w.shared.outstanding(), 0);
 }
 
@@ -282,10 +287,10 @@ fn a_create2_in_a_multi_is_logged_as_a_create_and_answered_with_its_stat() {
         part(CreateKind::Create2, "/c"),
     ];
     for (member, parts_at_once) in [(0, 1), (0, 1000), (1, 1), (1, 1000)] {
-        let mut e = Ensemble::new(2, |config| config.parts_at_once = parts_at_once);
+        let mut e = TestEnsemble::new(2, |config| config.parts_at_once = parts_at_once);
         let conn = e.connect(member);
         e.send(member, &conn, 1, OpCode::Multi, &Request::Multi(parts.clone()));
-        e.work_off();
+        e.run_until_idle();
         let logged = txn::decode(&e.history.last().expect("a transaction").bytes).unwrap();
         assert_eq!(logged.txn.parts_of_kind(kind::CREATE), [0, 1, 2]);
         let reply = e.members[member].frames(&conn).pop().expect("a reply");
@@ -304,12 +309,12 @@ fn a_create2_in_a_multi_is_logged_as_a_create_and_answered_with_its_stat() {
 #[test]
 fn sequence_numbers_wrap_within_a_multi() {
     use crate::txn::{CreateTxn, Txn, TxnHeader, kind};
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let mut tree = Tree::new(w.shared.config().tree);
     let last = CreateTxn { path: "/last".into(), parent_cversion: i32::MAX - 1, ..CreateTxn::default() };
     let header = TxnHeader { zxid: Zxid(1), kind: kind::CREATE, ..TxnHeader::default() };
-    tree.apply(&header, &Txn::Create(last), &mut crate::tree::Changes::unheard());
-    w.node.restored(Recovered { tree, sessions: HashMap::new() }, w.now);
+    tree.apply(&header, &Txn::Create(last), &mut crate::tree::Changes::discarding());
+    w.node.restore_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     let conn = w.connect();
     w.ask(&conn, OpCode::Multi, &creates(&vec!["/n".to_owned(); 4], 2));
     for path in ["/n2147483646", "/n2147483647", "/n-2147483648", "/n-2147483647"] {

@@ -6,16 +6,16 @@ use super::*;
 use crate::limits::{ACL_CACHED_VERDICTS, WATCHES_SET_AT_ONCE};
 use crate::proto::SetWatches;
 
-fn with_one_long_acl() -> (World, Arc<Conn>) {
+fn with_one_long_acl() -> (NodeHarness, Arc<Conn>) {
     with_long_acls(&["/a".to_owned()])
 }
 
-fn read(w: &mut World, conn: &Arc<Conn>, path: &str) -> i32 {
+fn read(w: &mut NodeHarness, conn: &Arc<Conn>, path: &str) -> i32 {
     w.ask(conn, OpCode::GetData, &get(path, false)).0.err
 }
 
 /// Reads the paths, and returns how many times the connection's task would have yielded.
-fn yields<'p>(w: &mut World, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &'p str>) -> usize {
+fn yields<'p>(w: &mut NodeHarness, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &'p str>) -> usize {
     let yields_after = |path: &&str| {
         assert_eq!(read(w, conn, path), 0);
         conn.renew_spent_acl_budget()
@@ -24,7 +24,7 @@ fn yields<'p>(w: &mut World, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &
 }
 
 /// Replaces the ACL of `/a` with a long one that `conn` can pass only as a super user.
-fn lock_out(w: &mut World, conn: &Arc<Conn>) {
+fn lock_out(w: &mut NodeHarness, conn: &Arc<Conn>) {
     let entry = |n| Acl { perms: perms::ALL, id: Id::new("digest", format!("u{n}:x")) };
     let request = Request::SetAcl { path: "/a".into(), acl: (0..8001).map(entry).collect(), version: -1 };
     assert_eq!(w.ask(conn, OpCode::SetAcl, &request).0.err, 0);
@@ -54,7 +54,7 @@ fn queued_reads_check_a_long_acl_once() {
     let (mut w, conn) = with_one_long_acl();
     w.send(&conn, 1, OpCode::SetData, &set("/", b"x"));
     (2..102).for_each(|xid| _ = w.send(&conn, xid, OpCode::GetData, &get("/a", false)));
-    let steps = w.work_off();
+    let steps = w.run_until_idle();
     assert!(steps <= 2, "{steps}");
     assert_eq!(headers(&w.frames(&conn)), (1..102).map(|xid| (xid, 0)).collect::<Vec<_>>());
 }
@@ -72,7 +72,7 @@ fn set_watches_checks_a_long_acl_once() {
     };
     w.send(&conn, 1, OpCode::SetWatches, &Request::SetWatches(lists));
     assert!(conn.renew_spent_acl_budget());
-    let steps = w.work_off();
+    let steps = w.run_until_idle();
     assert!(steps <= 3, "{steps}");
     assert_eq!(w.frames(&conn).len(), 2 * WATCHES_SET_AT_ONCE + 1);
 }
@@ -90,7 +90,7 @@ fn the_changes_of_a_multi_check_a_long_acl_once_for_each_watcher() {
     }
     let sets = vec![MultiOp { op: OpCode::SetData, request: set("/a", b"x") }; 20];
     w.send(&conn, 1, OpCode::Multi, &Request::Multi(sets));
-    let steps = w.work_off();
+    let steps = w.run_until_idle();
     assert!(steps <= 6, "expected nine checks per step, but it took {steps} steps");
     assert!(watchers.iter().all(|watcher| w.frames(watcher).len() == 20));
 }
@@ -119,13 +119,13 @@ fn the_verdict_of_a_queued_read_is_not_used_for_later_identities() {
     w.send(&conn, 2, OpCode::GetData, &get("/a", false));
     conn.revoke_super();
     w.send(&conn, 3, OpCode::GetData, &get("/a", false));
-    w.work_off();
+    w.run_until_idle();
     assert_eq!(headers(&w.frames(&conn)), [(1, 0), (2, 0), (3, Code::NoAuth.number())]);
 }
 
 #[test]
 fn a_verdict_is_cached_for_its_permission_only() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let conn = w.connect();
     let list: Arc<[Acl]> = vec![Acl { perms: perms::READ, ..Acl::open() }; 100].into();
     let check = |perms| conn.check_acl(&w.shared.config().providers, &conn.identities(), &list, perms);
@@ -140,7 +140,7 @@ fn a_verdict_is_cached_for_its_permission_only() {
 
 #[test]
 fn a_multi_read_of_a_client_with_many_identities_is_left_to_the_core() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let conn = w.connect();
     let reads = Request::MultiRead(vec![MultiOp { op: OpCode::GetData, request: get("/", false) }; 500]);
     w.send(&conn, 1, OpCode::MultiRead, &reads);
@@ -148,6 +148,6 @@ fn a_multi_read_of_a_client_with_many_identities_is_left_to_the_core() {
     conn.add_identities((0..200).map(|n| Id::new("digest", format!("u{n}:x"))).collect());
     w.send(&conn, 2, OpCode::MultiRead, &reads);
     assert!(conn.awaits_long_answer());
-    w.work_off();
+    w.run_until_idle();
     assert_eq!(headers(&w.frames(&conn)), [(1, 0), (2, 0)]);
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn nothing_is_answered_before_it_is_durable() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     w.send(&c, 1, OpCode::Create, &create("/a", 0));
     w.send(&c, 2, OpCode::GetData, &get("/a", false));
@@ -17,7 +17,7 @@ fn nothing_is_answered_before_it_is_durable() {
 
 #[test]
 fn a_read_between_two_writes_sees_the_first_and_not_the_second() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/a", 0), 0);
     w.send(&c, 1, OpCode::SetData, &set("/a", b"one"));
@@ -32,7 +32,7 @@ fn a_read_between_two_writes_sees_the_first_and_not_the_second() {
 
 #[test]
 fn an_event_leaves_before_any_reply_computed_after_its_change() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let (a, b) = (w.connect(), w.connect());
     w.create(&a, "/n", 0);
     w.ask(&a, OpCode::GetData, &get("/n", true));
@@ -47,11 +47,11 @@ fn an_event_leaves_before_any_reply_computed_after_its_change() {
 
 #[test]
 fn events_are_withheld_from_who_may_not_read() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let (a, b) = (w.connect(), w.connect());
     let mode = AddWatchMode::PersistentRecursive;
     w.ask(&a, OpCode::AddWatch, &Request::AddWatch { path: "/".into(), mode });
-    w.ask(&b, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(Proof(b"u:p")) });
+    w.ask(&b, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"u:p")) });
     let acl = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
     let request = Request::Create { kind: CreateKind::Create, path: "/s".into(), data: None, acl, flags: 0 };
     assert_eq!(w.ask(&b, OpCode::Create, &request).0.err, 0);
@@ -63,7 +63,7 @@ fn events_are_withheld_from_who_may_not_read() {
 
 #[test]
 fn a_failed_write_takes_a_zxid_and_an_undecodable_one_does_not() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     let before = w.node.last_proposed();
     assert_eq!(w.create(&c, "/no/parent", 0), Code::NoNode.number());
@@ -81,7 +81,7 @@ fn a_failed_write_takes_a_zxid_and_an_undecodable_one_does_not() {
 #[test]
 fn unknown_and_internal_operations_close_after_unimplemented() {
     for op in [0, 10, 13, 20, 99, -10] {
-        let mut w = World::plain();
+        let mut w = NodeHarness::plain();
         let c = w.connect();
         let mut body = Vec::new();
         let mut wr = Writer::new(&mut body);
@@ -91,6 +91,6 @@ fn unknown_and_internal_operations_close_after_unimplemented() {
         w.feed(&c, &body);
         let frames = w.frames(&c);
         assert_eq!(headers(&frames), vec![(5, Code::Unimplemented.number())], "op {op}");
-        assert_eq!(c.phase(), Phase::Closed);
+        assert_eq!(c.phase(), ConnPhase::Closed);
     }
 }

@@ -2,14 +2,14 @@
 //! gets them whether it authenticates before or after `setWatches`.
 
 use super::*;
-use crate::auth::sasl::{Login, Mechanism, SaslStep};
+use crate::auth::sasl::{Mechanism, SaslLogin, SaslStep};
 use crate::limits::WITHHELD_EVENTS_BYTES;
 use crate::proto::{EventKind, SetWatches};
 
 /// Returns a server on which only `hdfs@R` and the digest user `owner` may read `/secret`, together with the
 /// owner's connection.
-fn with_secret() -> (World, Arc<Conn>) {
-    let mut w = World::new(|config| config.providers.sasl = true);
+fn with_secret() -> (NodeHarness, Arc<Conn>) {
+    let mut w = NodeHarness::new(|config| config.providers.sasl = true);
     let owner = w.connect();
     add_auth(&mut w, &owner, "owner:pw");
     let acl =
@@ -20,25 +20,30 @@ fn with_secret() -> (World, Arc<Conn>) {
     (w, owner)
 }
 
-fn add_auth(w: &mut World, conn: &Arc<Conn>, login: &str) {
-    let request = Request::Auth { scheme: "digest".into(), auth: Some(Proof(login.as_bytes())) };
+fn add_auth(w: &mut NodeHarness, conn: &Arc<Conn>, login: &str) {
+    let request = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(login.as_bytes())) };
     assert!(w.send(conn, xid::AUTH, OpCode::Auth, &request));
 }
 
-fn sasl_step(w: &mut World, conn: &Arc<Conn>, step: SaslStep) {
+fn sasl_step(w: &mut NodeHarness, conn: &Arc<Conn>, step: SaslStep) {
     assert!(w.send(conn, 1, OpCode::Sasl, &Request::Sasl { token: None }));
     finish_sasl(&w.shared, conn, 1, step);
 }
 
-fn log_in(w: &mut World, conn: &Arc<Conn>, principal: &str) {
+fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
     let name = principal.to_owned();
-    let login =
-        Login { mechanism: Mechanism::Gssapi, principal: name.clone(), id: name, service: None, ends: None };
+    let login = SaslLogin {
+        mechanism: Mechanism::Gssapi,
+        principal: name.clone(),
+        id: name,
+        service: None,
+        expires_at: None,
+    };
     sasl_step(w, conn, SaslStep::Done { last: None, login });
 }
 
 /// Sends a `setWatches` request with a data watch, an exists watch and a child watch on each path.
-fn set_watches(w: &mut World, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
+fn set_watches(w: &mut NodeHarness, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
     let paths = || paths.iter().map(|path| (*path).into()).collect();
     let lists = SetWatches {
         relative_zxid: seen,
@@ -49,10 +54,10 @@ fn set_watches(w: &mut World, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
         recursive: Vec::new(),
     };
     assert!(w.send(conn, 2, OpCode::SetWatches, &Request::SetWatches(lists)));
-    w.work_off();
+    w.run_until_idle();
 }
 
-fn events(w: &mut World, conn: &Conn) -> Vec<i32> {
+fn events(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
     let frames = w.frames(conn);
     let event = |frame: &Vec<u8>| {
         let mut r = Reader::new(frame);

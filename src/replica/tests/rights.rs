@@ -2,7 +2,7 @@
 //! permissions, both for single requests and for parts of a multi.
 
 use super::*;
-use crate::auth::rules::{PartOf, Rule, part_of, rule};
+use crate::auth::rules::{AccessRule, PartOf, part_of, rule};
 use crate::proto::MultiHeader;
 
 const ME: &str = "me:hash";
@@ -36,8 +36,8 @@ fn request(op: OpCode) -> Option<Request<'static>> {
 
 /// Returns a server and a connection with the identity [`ME`], which has exactly the permissions `granted` on
 /// `/vault`.
-fn vault(granted: i32) -> (World, Arc<Conn>) {
-    let mut w = World::new(|config| {
+fn vault(granted: i32) -> (NodeHarness, Arc<Conn>) {
+    let mut w = NodeHarness::new(|config| {
         config.providers.digest = Some(crate::auth::DigestAlgorithm::Sha1);
     });
     let owner = w.connect();
@@ -59,14 +59,15 @@ fn part_code(body: &[u8]) -> i32 {
 }
 
 #[test]
-fn what_the_table_asks_for_is_enough_and_nothing_less_is() {
+fn the_permissions_in_the_table_are_necessary_and_sufficient() {
     let mut tried = 0;
     for op in OpCode::ALL.iter().copied() {
         let bits = rule(op).bits();
         let Some(request) = request(op) else {
             // An operation may be skipped here only if it needs no permission, or if its rule does not refer
             // to a single ordinary znode: reconfiguration, multis, and the server's own operations.
-            let elsewhere = matches!(rule(op), Rule::Config(_) | Rule::PerPart | Rule::ServerOnly);
+            let elsewhere =
+                matches!(rule(op), AccessRule::Config(_) | AccessRule::PerPart | AccessRule::ServerOnly);
             assert!(bits == 0 || elsewhere, "{op:?} has a rule and no test");
             continue;
         };
@@ -92,7 +93,7 @@ fn what_the_table_asks_for_is_enough_and_nothing_less_is() {
 }
 
 #[test]
-fn parts_that_belong_elsewhere_refuse_the_whole() {
+fn a_part_of_the_wrong_kind_fails_the_whole_multi() {
     let (mut w, me) = vault(perms::ALL);
     let part = |op: OpCode| MultiOp { op, request: request(op).unwrap() };
     let mixed = Request::Multi(vec![part(OpCode::SetData), part(OpCode::GetData)]);
@@ -102,7 +103,7 @@ fn parts_that_belong_elsewhere_refuse_the_whole() {
 }
 
 #[test]
-fn hashes_are_seen_by_who_may_change_the_list() {
+fn digest_hashes_are_visible_only_with_admin_permission() {
     for granted in 1..32 {
         let (mut w, me) = vault(granted);
         let (header, body) = w.ask(&me, OpCode::GetAcl, &request(OpCode::GetAcl).unwrap());
@@ -115,7 +116,7 @@ fn hashes_are_seen_by_who_may_change_the_list() {
 }
 
 #[test]
-fn ephemerals_are_those_of_the_session_alone() {
+fn get_ephemerals_lists_only_the_callers_own_ephemerals() {
     let (mut w, me) = vault(perms::ALL);
     let other = w.connect();
     assert_eq!((w.create(&me, "/mine", 1), w.create(&other, "/theirs", 1)), (0, 0));

@@ -1,9 +1,9 @@
 //! Tests a node in each of its roles (leading, learning, looking and read-only), the changes between them,
 //! and the requests that a leader refuses.
 
-use super::ensemble::Ensemble;
+use super::ensemble::TestEnsemble;
 use super::*;
-use crate::peer::{Forwarded, Touch};
+use crate::peer::{ForwardedRequest, Touch};
 use crate::session::password;
 use crate::txn::{Record, Txn, TxnDigest, TxnHeader, decode, kind};
 use crate::types::SessionId;
@@ -12,28 +12,28 @@ use bytes::Bytes;
 
 const LINK: LearnerLink = learner(9);
 
-fn forwarded(session: i64, op: i32, record: &[u8]) -> Forwarded {
-    Forwarded { session: SessionId(session), cxid: 3, op, record: Bytes::copy_from_slice(record) }
+fn forwarded(session: i64, op: i32, record: &[u8]) -> ForwardedRequest {
+    ForwardedRequest { session: SessionId(session), cxid: 3, op, record: Bytes::copy_from_slice(record) }
 }
 
 /// Takes and decodes the transactions that the node has proposed since the last call.
-fn made(w: &mut World) -> Vec<Record> {
+fn take_records(w: &mut NodeHarness) -> Vec<Record> {
     let mut appends = Vec::new();
     w.node.take_appends(&mut appends);
     appends.iter().map(|a| decode(&a.bytes).unwrap()).collect()
 }
 
-fn leader(adjust: impl Fn(&mut ReplicaConfig)) -> World {
-    let mut w = World::member(1, adjust);
+fn leader(adjust: impl Fn(&mut ReplicaConfig)) -> NodeHarness {
+    let mut w = NodeHarness::member(1, adjust);
     w.node.lead(7, w.now);
     w
 }
 
 #[test]
-fn a_leader_counts_from_one_in_its_epoch_and_its_disk_alone_commits_nothing() {
+fn a_leader_starts_at_counter_one_and_needs_a_quorum_to_commit() {
     let mut w = leader(|_| {});
-    let conn = w.ask_session(0, vec![], false);
-    let records = made(&mut w);
+    let conn = w.send_connect(0, vec![], false);
+    let records = take_records(&mut w);
     assert_eq!(records[0].header.zxid, Zxid::new(7, 1));
     w.node.handle_durable(&durable(Zxid::new(7, 1)), w.now);
     assert!(w.response(&conn).is_none());
@@ -42,8 +42,8 @@ fn a_leader_counts_from_one_in_its_epoch_and_its_disk_alone_commits_nothing() {
 }
 
 #[test]
-fn a_leader_gives_every_session_a_full_time_out_and_takes_back_its_orphans_by_transactions() {
-    let mut w = World::member(1, |_| {});
+fn a_new_leader_restarts_timeouts_and_proposes_to_delete_orphaned_ephemerals() {
+    let mut w = NodeHarness::member(1, |_| {});
     let mut sessions = HashMap::new();
     sessions.insert(5, 4000);
     let mut tree = Tree::new(w.shared.config().tree);
@@ -55,11 +55,11 @@ fn a_leader_gives_every_session_a_full_time_out_and_takes_back_its_orphans_by_tr
             crate::txn::CreateTxn { path, data: None, acl, ephemeral: true, parent_cversion: zxid as i32 };
         tree.apply(&header, &Txn::Create(new), &mut Default::default());
     }
-    w.node.replace(Recovered { tree, sessions }, w.now);
+    w.node.replace_database(RecoveredDatabase { tree, sessions }, w.now);
     w.now.mono = Instant::from_millis(60_000);
     w.node.lead(3, w.now);
     w.node.handle_timeout(w.now);
-    let records = made(&mut w);
+    let records = take_records(&mut w);
     assert_eq!(records.len(), 1);
     assert_eq!((records[0].header.client_id, records[0].header.kind), (6, kind::CLOSE_SESSION));
     w.node.handle_committed(records[0].header.zxid, w.now);
@@ -68,50 +68,65 @@ fn a_leader_gives_every_session_a_full_time_out_and_takes_back_its_orphans_by_tr
     for tick in 61..=66 {
         w.now.mono = Instant::from_millis(tick * 1000);
         w.node.handle_timeout(w.now);
-        ended.extend(made(&mut w).iter().map(|record| (tick, record.header.client_id)));
+        ended.extend(take_records(&mut w).iter().map(|record| (tick, record.header.client_id)));
     }
     assert_eq!(ended, vec![(65, 5)], "the timeout counts from the start of the role");
 }
 
 #[test]
 fn the_last_zxid_of_an_epoch_is_not_handed_out() {
-    let mut w = World::member(1, |_| {});
+    let mut w = NodeHarness::member(1, |_| {});
     let mut tree = Tree::new(w.shared.config().tree);
     tree.set_last_zxid(Zxid::new(6, 9));
-    w.node.replace(Recovered { tree, sessions: HashMap::new() }, w.now);
+    w.node.replace_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     w.node.lead(7, w.now);
     w.node.skip_to(Zxid::new(7, u32::MAX - 2));
-    let conn = w.ask_session(0, vec![], false);
-    assert_eq!(made(&mut w)[0].header.zxid, Zxid::new(7, u32::MAX - 1));
-    assert!(w.node.step_down().is_none());
+    let conn = w.send_connect(0, vec![], false);
+    assert_eq!(take_records(&mut w)[0].header.zxid, Zxid::new(7, u32::MAX - 1));
+    assert!(w.node.step_down_reason().is_none());
     w.node.handle_committed(Zxid::new(7, u32::MAX - 1), w.now);
     assert_ne!(w.response(&conn).unwrap().session_id, 0);
     w.send(&conn, 1, OpCode::Create, &create("/a", 0));
-    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
-    assert!(made(&mut w).is_empty());
-    assert_eq!(w.node.step_down(), Some(CannotPropose::EpochExhausted));
+    w.node.handle_forwarded(
+        LINK,
+        forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),
+        vec![],
+        w.now,
+    );
+    assert!(take_records(&mut w).is_empty());
+    assert_eq!(w.node.step_down_reason(), Some(CannotPropose::EpochExhausted));
     assert_eq!(conn.in_flight(), 1, "it waits for the next leader");
-    w.node.look(w.now);
+    w.node.start_looking(w.now);
     assert_eq!(conn.in_flight(), 0);
 }
 
 #[test]
 fn a_close_that_was_sent_before_the_session_moved_is_refused() {
     let mut w = leader(|_| {});
-    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
+    w.node.handle_forwarded(
+        LINK,
+        forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),
+        vec![],
+        w.now,
+    );
     assert!(w.revalidate(learner(8), Touch { session: SessionId(77), timeout: 4096 }));
-    made(&mut w);
-    let close = Forwarded { cxid: 5, ..forwarded(77, OpCode::CloseSession.number(), &[]) };
-    w.node.forwarded(LINK, close.clone(), vec![], w.now);
-    assert_eq!(made(&mut w)[0].txn, Txn::Error { err: Code::SessionMoved.number() });
-    w.node.forwarded(learner(8), close, vec![], w.now);
-    assert!(matches!(made(&mut w)[0].txn, Txn::CloseSession { .. }));
+    take_records(&mut w);
+    let close = ForwardedRequest { cxid: 5, ..forwarded(77, OpCode::CloseSession.number(), &[]) };
+    w.node.handle_forwarded(LINK, close.clone(), vec![], w.now);
+    assert_eq!(take_records(&mut w)[0].txn, Txn::Error { err: Code::SessionMoved.number() });
+    w.node.handle_forwarded(learner(8), close, vec![], w.now);
+    assert!(matches!(take_records(&mut w)[0].txn, Txn::CloseSession { .. }));
 }
 
 #[test]
 fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
     let mut w = leader(|_| {});
-    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
+    w.node.handle_forwarded(
+        LINK,
+        forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),
+        vec![],
+        w.now,
+    );
     let mut record = Vec::new();
     create("/a", 0).encode_record(&mut record);
     let bad = [
@@ -125,11 +140,11 @@ fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
         (78, OpCode::Create.number(), &record[..], Code::SessionExpired),
     ];
     for (session, op, record, _) in &bad {
-        w.node.forwarded(LINK, forwarded(*session, *op, record), vec![], w.now);
+        w.node.handle_forwarded(LINK, forwarded(*session, *op, record), vec![], w.now);
     }
-    w.node.forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
-    w.node.forwarded(learner(8), forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
-    let records = made(&mut w);
+    w.node.handle_forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
+    w.node.handle_forwarded(learner(8), forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
+    let records = take_records(&mut w);
     assert_eq!(records.len(), bad.len() + 3);
     for (i, record) in records.iter().enumerate() {
         assert_eq!((record.header.zxid, record.header.cxid), (Zxid::new(7, i as u32 + 1), 3));
@@ -145,25 +160,30 @@ fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
 #[test]
 fn a_forwarded_write_has_the_rights_of_its_client() {
     let mut w = leader(|c| c.providers.digest = Some(crate::auth::DigestAlgorithm::Sha1));
-    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
+    w.node.handle_forwarded(
+        LINK,
+        forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),
+        vec![],
+        w.now,
+    );
     let mut record = Vec::new();
     let acl = vec![Acl { perms: perms::ALL, id: Id::new("digest", "me:hash") }];
     let request = Request::Create { kind: CreateKind::Create, path: "/s".into(), data: None, acl, flags: 0 };
     request.encode_record(&mut record);
-    w.node.forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
+    w.node.handle_forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), vec![], w.now);
     let mut record = Vec::new();
     create("/s/child", 0).encode_record(&mut record);
     for auth in [vec![], vec![Id::new("digest", "me:hash")]] {
-        w.node.forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), auth, w.now);
+        w.node.handle_forwarded(LINK, forwarded(77, OpCode::Create.number(), &record), auth, w.now);
     }
-    let records = made(&mut w);
+    let records = take_records(&mut w);
     assert_eq!(records[2].txn, Txn::Error { err: Code::NoAuth.number() });
     assert!(matches!(records[3].txn, Txn::Create(_)));
 }
 
 #[test]
 fn looking_ends_every_connection_and_the_tree_becomes_the_durable_log() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(0);
     let last = e.leader().node.last_proposed();
     for path in ["/a", "/b", "/c"] {
@@ -171,26 +191,26 @@ fn looking_ends_every_connection_and_the_tree_becomes_the_durable_log() {
     }
     e.send(0, &c, 2, OpCode::GetData, &get("/a", false));
     let w = e.leader();
-    w.node.look(w.now);
-    assert_eq!((c.phase(), c.in_flight(), w.shared.outstanding()), (Phase::Closed, 0, 0));
+    w.node.start_looking(w.now);
+    assert_eq!((c.phase(), c.in_flight(), w.shared.outstanding()), (ConnPhase::Closed, 0, 0));
     w.node.handle_committed(Zxid(last.0 + 3), w.now);
     assert!(w.shared.store().tree.find("/a").is_none(), "nothing is committed without a role");
     w.node.fast_forward(&durable(Zxid(last.0 + 2)));
-    let found = |w: &World, path: &str| w.shared.store().tree.find(path).is_some();
+    let found = |w: &NodeHarness, path: &str| w.shared.store().tree.find(path).is_some();
     assert!(found(w, "/a") && found(w, "/b") && !found(w, "/c"));
     assert_eq!((w.node.last_proposed(), w.node.in_process()), (Zxid(last.0 + 2), 0));
     assert!(w.frames(&c).is_empty(), "the client got no reply");
-    let stranger = w.ask_session(0, vec![], false);
-    assert_eq!(stranger.phase(), Phase::Closed);
+    let stranger = w.send_connect(0, vec![], false);
+    assert_eq!(stranger.phase(), ConnPhase::Closed);
     w.node.lead(2, w.now);
-    let again = w.ask_session(0, vec![], false);
-    assert_eq!(made(w)[0].header.zxid, Zxid::new(2, 1));
-    assert_eq!(again.phase(), Phase::Connecting);
+    let again = w.send_connect(0, vec![], false);
+    assert_eq!(take_records(w)[0].header.zxid, Zxid::new(2, 1));
+    assert_eq!(again.phase(), ConnPhase::Connecting);
 }
 
 #[test]
-fn what_was_asked_in_an_earlier_role_is_not_asked_again() {
-    let mut e = Ensemble::plain(2);
+fn a_request_from_an_earlier_role_is_dropped() {
+    let mut e = TestEnsemble::plain(2);
     for home in [0, 1] {
         let c = e.connect(home);
         let w = &mut e.members[home];
@@ -202,26 +222,26 @@ fn what_was_asked_in_an_earlier_role_is_not_asked_again() {
             panic!()
         };
         let last = w.node.last_proposed();
-        w.node.look(w.now);
+        w.node.start_looking(w.now);
         w.node.fast_forward(&durable(last));
         match home {
             0 => w.node.lead(2, w.now),
             _ => {
-                w.node.learn(w.now);
+                w.node.start_learning(w.now);
                 w.node.serve(1, w.now);
             }
         }
         w.node.handle(input, w.now);
         let mut out = Vec::new();
         w.node.take_to_leader(&mut out);
-        assert!(made(w).is_empty() && out.is_empty());
+        assert!(take_records(w).is_empty() && out.is_empty());
         assert_eq!((c.in_flight(), w.shared.outstanding()), (0, 0));
     }
 }
 
 #[test]
-fn a_learner_that_looks_keeps_what_is_durable_of_its_proposals() {
-    let mut e = Ensemble::plain(2);
+fn a_learner_that_starts_looking_keeps_its_durable_proposals() {
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     for path in ["/a", "/b"] {
         e.send(1, &c, 1, OpCode::Create, &create(path, 0));
@@ -231,9 +251,9 @@ fn a_learner_that_looks_keeps_what_is_durable_of_its_proposals() {
     e.send(1, &c, 2, OpCode::Sync, &Request::Sync { path: "/a".into() });
     let last = e.members[1].node.last_proposed();
     let w = &mut e.members[1];
-    w.node.look(w.now);
+    w.node.start_looking(w.now);
     w.node.fast_forward(&durable(last));
-    assert_eq!((c.phase(), c.in_flight(), w.shared.outstanding()), (Phase::Closed, 0, 0));
+    assert_eq!((c.phase(), c.in_flight(), w.shared.outstanding()), (ConnPhase::Closed, 0, 0));
     assert!(w.shared.store().tree.find("/b").is_some());
     let mut out = Vec::new();
     w.node.take_to_leader(&mut out);
@@ -241,27 +261,27 @@ fn a_learner_that_looks_keeps_what_is_durable_of_its_proposals() {
 }
 
 #[test]
-fn nobody_is_served_before_the_leader_says_so() {
-    let mut w = World::member(2, |_| {});
-    w.node.learn(w.now);
-    let early = w.ask_session(0, vec![], false);
-    assert_eq!(early.phase(), Phase::Closed);
+fn a_learner_refuses_clients_until_it_is_up_to_date() {
+    let mut w = NodeHarness::member(2, |_| {});
+    w.node.start_learning(w.now);
+    let early = w.send_connect(0, vec![], false);
+    assert_eq!(early.phase(), ConnPhase::Closed);
     w.node.serve(1, w.now);
-    let late = w.ask_session(0, vec![], false);
-    assert_eq!(late.phase(), Phase::Connecting);
+    let late = w.send_connect(0, vec![], false);
+    assert_eq!(late.phase(), ConnPhase::Connecting);
 }
 
 #[test]
 fn a_read_only_server_serves_reads_to_those_who_accept_it() {
-    let mut w = World::member(1, |c| c.local_sessions = true);
+    let mut w = NodeHarness::member(1, |c| c.local_sessions = true);
     let committed = SessionId(5);
     let sessions = HashMap::from([(committed.0, 4000)]);
-    w.node.replace(Recovered { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
-    w.node.read_only(w.now);
-    assert_eq!(w.ask_session(0, vec![], false).phase(), Phase::Closed);
-    let global = w.ask_session(committed.0, password(committed).to_vec(), true);
-    assert_eq!((global.phase(), w.frames(&global).len()), (Phase::Closed, 0));
-    let c = w.ask_session(0, vec![], true);
+    w.node.replace_database(RecoveredDatabase { tree: Tree::new(w.shared.config().tree), sessions }, w.now);
+    w.node.start_read_only(w.now);
+    assert_eq!(w.send_connect(0, vec![], false).phase(), ConnPhase::Closed);
+    let global = w.send_connect(committed.0, password(committed).to_vec(), true);
+    assert_eq!((global.phase(), w.frames(&global).len()), (ConnPhase::Closed, 0));
+    let c = w.send_connect(0, vec![], true);
     let response = w.response(&c).unwrap();
     assert_eq!(response.read_only, Some(true));
     let sync = Request::Sync { path: "/".into() };
@@ -269,28 +289,28 @@ fn a_read_only_server_serves_reads_to_those_who_accept_it() {
     assert_eq!(w.ask(&c, OpCode::Create, &create("/a", 0)).0.err, Code::NotReadOnly.number());
     assert_eq!(w.ask(&c, OpCode::Sync, &sync).0.err, Code::NotReadOnly.number());
     let (again, taken) = {
-        let conn = w.ask_session(response.session_id, response.password.to_vec(), true);
+        let conn = w.send_connect(response.session_id, response.password.to_vec(), true);
         let taken = w.response(&conn);
         (conn, taken)
     };
-    assert_eq!((c.phase(), taken.unwrap().session_id), (Phase::Closed, response.session_id));
+    assert_eq!((c.phase(), taken.unwrap().session_id), (ConnPhase::Closed, response.session_id));
     assert_eq!(w.ask(&again, OpCode::CloseSession, &Request::CloseSession).0.err, 0);
     w.node.lead(4, w.now);
-    assert!(made(&mut w).is_empty(), "read-only mode produced no transaction");
+    assert!(take_records(&mut w).is_empty(), "read-only mode produced no transaction");
 }
 
 #[test]
-fn a_read_only_server_without_local_sessions_has_none_to_give() {
-    let mut w = World::member(1, |_| {});
-    w.node.read_only(w.now);
-    let c = w.ask_session(0, vec![], true);
+fn a_read_only_server_without_local_sessions_refuses_new_sessions() {
+    let mut w = NodeHarness::member(1, |_| {});
+    w.node.start_read_only(w.now);
+    let c = w.send_connect(0, vec![], true);
     assert_eq!(headers(&w.frames(&c)), vec![(0, Code::NotReadOnly.number())]);
-    assert_eq!(c.phase(), Phase::Closed);
+    assert_eq!(c.phase(), ConnPhase::Closed);
 }
 
 #[test]
 fn a_sync_at_the_leader_keeps_its_place_until_a_quorum_has_confirmed_it() {
-    let mut e = Ensemble::new(2, |c| c.linearizable_sync = true);
+    let mut e = TestEnsemble::new(2, |c| c.linearizable_sync = true);
     let syncer = e.connect(0);
     let reader = e.connect(0);
     let before = e.history.len();
@@ -304,16 +324,16 @@ fn a_sync_at_the_leader_keeps_its_place_until_a_quorum_has_confirmed_it() {
     assert_eq!(e.headers(0, &syncer), vec![]);
     assert_eq!(e.headers(0, &reader), vec![(1, 0)], "another session does not wait");
     let now = e.leader().now;
-    e.leader().node.sync_confirmed(now);
+    e.leader().node.handle_sync_confirmed(now);
     assert_eq!(e.headers(0, &syncer), vec![(1, 0), (2, 0)]);
-    e.leader().node.sync_confirmed(now);
+    e.leader().node.handle_sync_confirmed(now);
     assert_eq!(e.headers(0, &syncer), vec![(3, 0)]);
     assert_eq!(e.history.len(), before, "a sync takes no transaction");
 }
 
 #[test]
 fn a_sync_of_a_learner_does_not_wait_for_later_writes() {
-    let mut e = Ensemble::new(2, |c| c.linearizable_sync = true);
+    let mut e = TestEnsemble::new(2, |c| c.linearizable_sync = true);
     let syncer = e.connect(1);
     let writer = e.connect(1);
     e.send(1, &writer, 1, OpCode::Create, &create("/earlier", 0));
@@ -329,7 +349,7 @@ fn a_sync_of_a_learner_does_not_wait_for_later_writes() {
 }
 
 /// Returns a proposal whose digest does not match the tree that results from applying it.
-fn lie(zxid: Zxid) -> Proposal {
+fn with_wrong_digest(zxid: Zxid) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 1, kind: kind::CREATE };
     let acl = vec![Acl::open()];
     let path = format!("/lie{}", zxid.counter());
@@ -339,33 +359,33 @@ fn lie(zxid: Zxid) -> Proposal {
 }
 
 #[test]
-fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
-    let mut e = Ensemble::plain(2);
+fn a_diverged_replica_serves_no_client_until_its_state_is_replaced() {
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     assert_eq!(e.ask(1, &c, OpCode::Create, &create("/a", 0)), 0);
     let agreed = e.members[1].node.last_proposed();
     let w = &mut e.members[1];
-    let lies = lie(Zxid(agreed.0 + 1));
-    w.node.proposed(&lies, w.now).unwrap();
+    let lies = with_wrong_digest(Zxid(agreed.0 + 1));
+    w.node.handle_proposal(&lies, w.now).unwrap();
     w.node.handle_committed(lies.zxid, w.now);
     let found = w.node.divergence().expect("the divergence was detected").clone();
-    assert_eq!((found.zxid, found.recorded, found.agreed), (lies.zxid, 4711, Some(agreed)));
+    assert_eq!((found.zxid, found.recorded, found.last_match), (lies.zxid, 4711, Some(agreed)));
     assert_eq!(found.transaction, lies.bytes);
     assert_eq!(found.file_name(), format!("divergence.{:x}", lies.zxid.0));
     assert!(found.report().contains("0x1267") && found.report().ends_with("1267\n"), "{}", found.report());
-    assert_eq!(c.phase(), Phase::Closed);
-    assert_eq!(w.ask_session(0, vec![], false).phase(), Phase::Closed);
-    w.node.look(w.now);
-    w.node.learn(w.now);
+    assert_eq!(c.phase(), ConnPhase::Closed);
+    assert_eq!(w.send_connect(0, vec![], false).phase(), ConnPhase::Closed);
+    w.node.start_looking(w.now);
+    w.node.start_learning(w.now);
     let tree = Tree::new(w.shared.config().tree);
-    w.node.replace(Recovered { tree, sessions: HashMap::new() }, w.now);
+    w.node.replace_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     w.node.serve(1, w.now);
     assert!(w.node.divergence().is_none());
-    assert_eq!(w.ask_session(0, vec![], false).phase(), Phase::Connecting);
+    assert_eq!(w.send_connect(0, vec![], false).phase(), ConnPhase::Connecting);
     // The new state also differs before it has matched any digest, so another snapshot would not help. The
     // member reports the mismatch and keeps serving, as ZooKeeper does.
-    let again = lie(Zxid(agreed.0 + 9));
-    w.node.proposed(&again, w.now).unwrap();
+    let again = with_wrong_digest(Zxid(agreed.0 + 9));
+    w.node.handle_proposal(&again, w.now).unwrap();
     w.node.handle_committed(again.zxid, w.now);
     assert!(w.node.divergence().is_none());
     assert!(w.notes.0.lock().iter().filter(|n| n.starts_with("DigestMismatch")).count() == 2);
@@ -373,7 +393,7 @@ fn a_replica_that_differs_serves_nobody_until_its_state_is_replaced() {
 
 #[test]
 fn a_wrong_digest_after_a_write_to_the_root_is_tolerated_until_it_lasts_too_long() {
-    let mut e = Ensemble::plain(2);
+    let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     let set_root = Request::SetData { path: "/".into(), data: None, version: -1 };
     assert_eq!(e.ask(1, &c, OpCode::SetData, &set_root), 0);
@@ -382,24 +402,24 @@ fn a_wrong_digest_after_a_write_to_the_root_is_tolerated_until_it_lasts_too_long
     let limit = crate::limits::MISPREDICTION_MS as i64;
     for (delay, diverges) in [(0, false), (limit, false), (limit + 1, true)] {
         let zxid = Zxid(w.node.last_proposed().0 + 1);
-        let mut record = crate::txn::decode(&lie(zxid).bytes).unwrap();
+        let mut record = crate::txn::decode(&with_wrong_digest(zxid).bytes).unwrap();
         record.header.time = written + delay;
-        w.node.proposed(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
+        w.node.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
         w.node.handle_committed(zxid, w.now);
         assert_eq!(w.node.divergence().is_some(), diverges, "after {delay} ms");
-        assert_eq!(c.phase() == Phase::Closed, diverges, "after {delay} ms");
+        assert_eq!(c.phase() == ConnPhase::Closed, diverges, "after {delay} ms");
     }
 }
 
 #[test]
-fn a_state_streamed_under_traffic_is_not_judged_before_all_of_it_is_there() {
-    let mut w = World::member(2, |_| {});
-    w.node.learn(w.now);
+fn digests_of_a_fuzzy_snapshot_are_not_checked_until_the_learner_is_up_to_date() {
+    let mut w = NodeHarness::member(2, |_| {});
+    w.node.start_learning(w.now);
     let tree = Tree::new(w.shared.config().tree);
-    w.node.replace(Recovered { tree, sessions: HashMap::new() }, w.now);
+    w.node.replace_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     for (counter, judged) in [(1, false), (2, true)] {
-        let lies = lie(Zxid::new(1, counter));
-        w.node.proposed(&lies, w.now).unwrap();
+        let lies = with_wrong_digest(Zxid::new(1, counter));
+        w.node.handle_proposal(&lies, w.now).unwrap();
         w.node.handle_committed(lies.zxid, w.now);
         assert_eq!(w.node.divergence().is_some(), judged);
         w.node.serve(1, w.now);
@@ -407,11 +427,16 @@ fn a_state_streamed_under_traffic_is_not_judged_before_all_of_it_is_there() {
 }
 
 #[test]
-fn a_leader_keeps_the_time_that_its_learners_tell() {
+fn a_leader_uses_the_session_timeouts_that_its_learners_report() {
     let mut w = leader(|_| {});
-    w.node.forwarded(LINK, forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]), vec![], w.now);
+    w.node.handle_forwarded(
+        LINK,
+        forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),
+        vec![],
+        w.now,
+    );
     let touch = Touch { session: SessionId(77), timeout: 9000 };
-    w.node.touched(ServerId(2), &[touch, Touch { session: SessionId(1), timeout: 5 }], w.now);
+    w.node.handle_touches(ServerId(2), &[touch, Touch { session: SessionId(1), timeout: 5 }], w.now);
     w.shared.with_sessions(|s| {
         assert_eq!(s.get(SessionId(77)).unwrap().timeout_ms, 9000);
         assert_eq!(s.len(), 1);

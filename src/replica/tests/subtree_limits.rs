@@ -1,13 +1,17 @@
 //! Tests that a subtree's znode limit is enforced correctly while a long multi is only partly applied.
 
 use super::*;
-use crate::config::fair_share::{Figures, Limit, Subject};
+use crate::config::fair_share::{Limit, LimitAllowances, LimitSubject};
 
 #[test]
 fn the_parts_of_a_half_applied_multi_count_once() {
-    let figures = Figures { znodes: Some(42), ..Figures::default() };
-    let limit = Limit { name: "jobs".to_owned(), subject: Subject::Path("/jobs".to_owned()), figures };
-    let mut w = World::new(|config| {
+    let figures = LimitAllowances { znodes: Some(42), ..LimitAllowances::default() };
+    let limit = Limit {
+        name: "jobs".to_owned(),
+        subject: LimitSubject::Path("/jobs".to_owned()),
+        allowances: figures,
+    };
+    let mut w = NodeHarness::new(|config| {
         config.parts_at_once = 2;
         config.subtree_limits.set(&[limit]);
     });
@@ -20,12 +24,12 @@ fn the_parts_of_a_half_applied_multi_count_once() {
     let is_midway = (0..1000).any(|_| {
         w.sync();
         w.node.handle_timeout(w.now);
-        !w.shared.store().tree.is_whole()
+        !w.shared.store().tree.is_at_txn_boundary()
     });
     assert!(is_midway);
 
     w.send(&second, 1, OpCode::Create, &create("/jobs/fits", 0));
     w.send(&second, 2, OpCode::Create, &create("/jobs/exceeds", 0));
-    w.work_off();
+    w.run_until_idle();
     assert_eq!(headers(&w.frames(&second)), [(1, 0), (2, Code::QuotaExceeded.number())]);
 }

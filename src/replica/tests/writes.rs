@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 #[test]
 fn a_multi_is_all_or_nothing() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     let ops = vec![
         MultiOp { op: OpCode::Create, request: create("/m", 0) },
@@ -32,8 +32,8 @@ fn a_multi_is_all_or_nothing() {
 }
 
 #[test]
-fn a_full_disk_refuses_growth_and_lets_deletes_and_reads_through() {
-    let mut w = World::plain();
+fn a_full_disk_refuses_growth_but_allows_deletes_and_reads() {
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     w.create(&c, "/a", 0);
     w.node.handle_storage(StorageState::Full);
@@ -48,7 +48,7 @@ fn a_full_disk_refuses_growth_and_lets_deletes_and_reads_through() {
 
 #[test]
 fn container_and_ttl_nodes_are_reaped() {
-    let mut w = World::plain();
+    let mut w = NodeHarness::plain();
     let c = w.connect();
     let acl = vec![Acl::open()];
     let kinds = [(CreateKind::Container, "/c", 4), (CreateKind::Ttl(50), "/t", 5)];
@@ -69,10 +69,10 @@ fn container_and_ttl_nodes_are_reaped() {
 }
 
 #[test]
-fn acl_masking_and_any_of() {
-    let mut w = World::plain();
+fn get_acl_masks_digest_hashes_for_other_clients() {
+    let mut w = NodeHarness::plain();
     let (a, b) = (w.connect(), w.connect());
-    w.ask(&a, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(Proof(b"bob:pw")) });
+    w.ask(&a, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"bob:pw")) });
     let list = vec![
         Acl { perms: perms::ALL, id: Id::new("auth", "") },
         Acl { perms: perms::READ, id: Id::new("world", "anyone") },
@@ -133,7 +133,7 @@ proptest! {
     fn admission_and_apply_agree(
         writes in proptest::collection::vec((arbitrary_write(), 0usize..4, 0u8..8, any::<bool>()), 1..60)
     ) {
-        let mut w = World::plain();
+        let mut w = NodeHarness::plain();
         let clients = [w.connect(), w.connect(), w.connect(), w.connect()];
         let mut sent = [0; 4];
         let mut ended = [false; 4];

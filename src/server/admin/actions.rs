@@ -1,20 +1,20 @@
 //! Operator actions on a running server, shared by the console and the rescue socket.
 //!
-//! Each action blocks until it has completed, for at most [`ACTION_PATIENCE_MS`]. The caller is responsible
+//! Each action blocks until it has completed, for at most [`ACTION_TIMEOUT_MS`]. The caller is responsible
 //! for checking that the user is authorized.
 
 use std::time::{Duration, Instant};
 
-use crate::limits::ACTION_PATIENCE_MS;
+use crate::limits::ACTION_TIMEOUT_MS;
 use crate::replica::Input;
 use crate::replica::member::MemberInput;
 use crate::server::clients::front::Front;
 use crate::server::runtime::CoreMessage;
 use crate::types::{ServerId, SessionId};
 
-const PATIENCE: Duration = Duration::from_millis(ACTION_PATIENCE_MS);
-const POLL: Duration = Duration::from_millis(5);
-const LATE: &str = "it has not finished in time, and may still take effect";
+const ACTION_TIMEOUT: Duration = Duration::from_millis(ACTION_TIMEOUT_MS);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const TIMEOUT_MESSAGE: &str = "the operation did not finish in time, and may still take effect";
 
 /// Parses a hexadecimal session id, as printed by `cons` and `dump`. The `0x` prefix is optional, and zero is
 /// rejected.
@@ -32,19 +32,19 @@ pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
         return Err(format!("there is no session {id}"));
     }
     serving.core.push(CoreMessage::Input(Input::CloseSession(id)));
-    wait_for(Instant::now() + PATIENCE, || (!lives()).then_some(()))
+    wait_for(Instant::now() + ACTION_TIMEOUT, || (!lives()).then_some(()))
 }
 
 /// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
 /// Waits until another member is the leader.
 pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
-    let status = front.ensemble_status().ok_or("this server is no member of an ensemble")?;
-    let core = front.core().ok_or("the server does not take part yet")?;
-    let deadline = Instant::now() + PATIENCE;
+    let status = front.ensemble_status().ok_or("this server is not a member of an ensemble")?;
+    let core = front.core().ok_or("the server has not finished starting")?;
+    let deadline = Instant::now() + ACTION_TIMEOUT;
     let epoch = status.role().epoch;
-    let outcome = status.outcome();
+    let outcome = status.subscribe_to_transfer();
     core.push(CoreMessage::Member(MemberInput::Transfer { to }));
-    outcome.recv_timeout(PATIENCE).unwrap_or_else(|_| Err(LATE.to_owned()))?;
+    outcome.recv_timeout(ACTION_TIMEOUT).unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.to_owned()))?;
 
     // The outcome only says that this member is stepping down. Wait for the election that follows, because
     // the operator may stop this member as soon as the command returns.
@@ -67,8 +67,8 @@ fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, Str
             return Ok(value);
         }
         if Instant::now() > deadline {
-            return Err(LATE.to_owned());
+            return Err(TIMEOUT_MESSAGE.to_owned());
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -8,29 +8,29 @@
 
 use std::collections::BTreeSet;
 
-use crate::admin::console::tree::{Child, ChildPage, ChildSummary, Znode};
-use crate::auth::rules::{Rule, SEES_HASHES, rule};
-use crate::auth::{Caller, any_of, masked};
+use crate::admin::console::tree::{Child, ChildPage, ChildSummary, ZnodeView};
+use crate::auth::rules::{AccessRule, VIEW_HASHES_PERMISSION, rule};
+use crate::auth::{AclCaller, any_of, masked};
 use crate::limits::{CONSOLE_DATA, CONSOLE_LIST_BYTES, CONSOLE_PAGE_ROWS, SEARCH_STEP};
 use crate::proto::OpCode;
 use crate::replica::Shared;
 use crate::types::Acl;
 
 /// Returns whether `acl` allows `caller` to perform `op`.
-fn may(caller: Caller<'_>, acl: &[Acl], op: OpCode) -> bool {
-    matches!(rule(op), Rule::Node(bits) if any_of(acl, bits, caller))
+fn is_permitted(caller: AclCaller<'_>, acl: &[Acl], op: OpCode) -> bool {
+    matches!(rule(op), AccessRule::Node(bits) if any_of(acl, bits, caller))
 }
 
 /// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
-pub fn znode(shared: &Shared, caller: Caller<'_>, path: &str, after: &str) -> Znode {
+pub fn znode(shared: &Shared, caller: AclCaller<'_>, path: &str, after: &str) -> ZnodeView {
     let store = shared.store();
-    let Some(node) = store.tree.get(path) else { return Znode::Missing };
+    let Some(node) = store.tree.get(path) else { return ZnodeView::Missing };
     let acl = node.acl();
     // As with getACL, password hashes are masked unless the caller has the permission to see them.
-    let visible_acl = may(caller, acl, OpCode::GetAcl)
-        .then(|| if any_of(acl, SEES_HASHES, caller) { acl.to_vec() } else { masked(acl) });
-    if !may(caller, acl, OpCode::GetData) || !may(caller, acl, OpCode::GetChildren2) {
-        return Znode::Forbidden { acl: visible_acl };
+    let visible_acl = is_permitted(caller, acl, OpCode::GetAcl)
+        .then(|| if any_of(acl, VIEW_HASHES_PERMISSION, caller) { acl.to_vec() } else { masked(acl) });
+    if !is_permitted(caller, acl, OpCode::GetData) || !is_permitted(caller, acl, OpCode::GetChildren2) {
+        return ZnodeView::Forbidden { acl: visible_acl };
     }
     let data = node.data().map(|data| data.get(..CONSOLE_DATA).unwrap_or(data).to_vec());
     let stat = node.stat();
@@ -51,13 +51,13 @@ pub fn znode(shared: &Shared, caller: Caller<'_>, path: &str, after: &str) -> Zn
         has_more: names.next_page.is_some(),
         children: names.page.into_iter().filter_map(|name| child(shared, caller, path, name)).collect(),
     };
-    Znode::Shown { stat, owner, data, acl: visible_acl.unwrap_or_default(), children }
+    ZnodeView::Shown { stat, owner, data, acl: visible_acl.unwrap_or_default(), children }
 }
 
-fn child(shared: &Shared, caller: Caller<'_>, parent: &str, name: String) -> Option<Child> {
+fn child(shared: &Shared, caller: AclCaller<'_>, parent: &str, name: String) -> Option<Child> {
     let store = shared.store();
     let node = store.tree.get(&format!("{}/{name}", parent.trim_end_matches('/')))?;
-    let summary = may(caller, node.acl(), OpCode::GetData).then(|| ChildSummary {
+    let summary = is_permitted(caller, node.acl(), OpCode::GetData).then(|| ChildSummary {
         bytes: node.data_len() as u64,
         children: node.child_count() as u64,
         owner: node.owner(),

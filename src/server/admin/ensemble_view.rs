@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::members::NoAnswer;
-use crate::admin::console::overview::{Health, Lag, MemberLine, Site};
-use crate::admin::console::report::{MemberReport, Problem};
+use crate::admin::console::overview::{MemberHealth, MemberLag, MemberLine, MemberSite};
+use crate::admin::console::report::{MemberReport, ReportedProblem};
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::types::{ServerId, Zxid};
 use crate::zab::quorum::{Quorum, server_id};
 
 /// For each member id, the member's report or the reason why it gave none.
-pub type Reports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
+pub type MemberReports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
 
 /// The ids of the members at each of the two sites, as configured in zoo.cfg. Both sets are empty if
 /// `secondSite.servers` is not set.
@@ -30,22 +30,22 @@ impl SiteMap {
         SiteMap { first, second: second.clone() }
     }
 
-    fn site_of(&self, id: u64) -> Site {
+    fn site_of(&self, id: u64) -> MemberSite {
         if self.second.is_empty() {
-            Site::Only
+            MemberSite::Only
         } else if self.second.contains(&id) {
-            Site::Second
+            MemberSite::Second
         } else if self.first.contains(&id) {
-            Site::First
+            MemberSite::First
         } else {
-            Site::Neither
+            MemberSite::Neither
         }
     }
 }
 
 /// Returns the leader's report. A deposed leader may still believe that it leads, so if several members claim
 /// the role, the one with the highest zxid is chosen.
-fn leader(reports: &Reports) -> Option<&MemberReport> {
+fn leader(reports: &MemberReports) -> Option<&MemberReport> {
     reports
         .values()
         .flatten()
@@ -54,7 +54,7 @@ fn leader(reports: &Reports) -> Option<&MemberReport> {
 }
 
 /// Builds one row of the console's member table for each configured member.
-pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> Vec<MemberLine> {
+pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &MemberReports) -> Vec<MemberLine> {
     let leader = leader(reports);
     let lists_learners = leader.is_some_and(|leader| !leader.learners.is_empty());
     let lines = ensemble.members.iter().map(|(&id, member)| {
@@ -63,15 +63,15 @@ pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> 
         let acked = leader.and_then(|leader| leader.learners.iter().find(|(learner, _)| *learner == id));
         let votes = member.role == MemberKind::Participant;
         let health = match answer {
-            Some(Ok(report)) if report.serves => Health::Serving,
-            Some(Ok(_)) => Health::NotServing,
+            Some(Ok(report)) if report.serves => MemberHealth::Serving,
+            Some(Ok(_)) => MemberHealth::NotServing,
             // The member gave no report, but the leader lists it as a learner.
-            _ if acked.is_some() => Health::InSync,
+            _ if acked.is_some() => MemberHealth::InSync,
             // Voters always connect directly to the leader, so a voter that the leader does not list is not
             // serving. An observer may be connected to another member instead, so its state is unknown.
-            Some(Err(NoAnswer::Unsupported)) if votes && lists_learners => Health::NotServing,
-            Some(Err(NoAnswer::Unsupported)) => Health::Unknown,
-            _ => Health::NoAnswer,
+            Some(Err(NoAnswer::Unsupported)) if votes && lists_learners => MemberHealth::NotServing,
+            Some(Err(NoAnswer::Unsupported)) => MemberHealth::Unknown,
+            _ => MemberHealth::NoAnswer,
         };
         let position =
             acked.map(|(_, zxid)| *zxid).max(report.filter(|report| report.serves).map(|report| report.zxid));
@@ -93,33 +93,33 @@ pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &Reports) -> 
 
 /// Computes how far a member lags behind the leader, given their zxids. Members answer at different times, so
 /// a member may be ahead of the zxid that the leader reported.
-fn lag(leader: i64, member: i64) -> Lag {
+fn lag(leader: i64, member: i64) -> MemberLag {
     // Until the first transaction of an epoch, the leader reports the first zxid of the new epoch while the
     // other members report the last zxid of the previous one. That difference is not a lag.
     let is_epoch_empty = leader & 0xffff_ffff == 0;
     if member >= leader || is_epoch_empty {
-        Lag::Transactions(0)
+        MemberLag::Transactions(0)
     } else if member >> 32 == leader >> 32 {
-        Lag::Transactions(leader.abs_diff(member))
+        MemberLag::Transactions(leader.abs_diff(member))
     } else {
         // The counter restarts in each epoch, so zxids of different epochs cannot be subtracted.
-        Lag::At(Zxid(member))
+        MemberLag::EarlierEpoch(Zxid(member))
     }
 }
 
 /// Returns the problems of the ensemble as a whole, followed by those of individual members. A problem that
 /// several members share is listed once.
-pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Problem> {
+pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<ReportedProblem> {
     let mut all = Vec::from_iter(quorum_problem(ensemble, members));
-    let mut shared: Vec<(Problem, Vec<String>)> = Vec::new();
+    let mut shared: Vec<(ReportedProblem, Vec<String>)> = Vec::new();
     for member in members {
         let state = match member.health {
-            Health::NoAnswer => Some(Problem::new(
+            MemberHealth::NoAnswer => Some(ReportedProblem::new(
                 "not running, or not reachable",
                 "start it, or check its log and the network",
             )),
-            Health::NotServing => Some(Problem::new("not serving", "check its log")),
-            Health::Serving | Health::InSync | Health::Unknown => None,
+            MemberHealth::NotServing => Some(ReportedProblem::new("not serving", "check its log")),
+            MemberHealth::Serving | MemberHealth::InSync | MemberHealth::Unknown => None,
         };
         for problem in state.iter().chain(member.report.iter().flat_map(|report| &report.problems)) {
             match shared.iter_mut().find(|(known, _)| known == problem) {
@@ -130,27 +130,32 @@ pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<Pro
     }
     all.extend(shared.into_iter().map(|(problem, ids)| {
         let noun = if ids.len() == 1 { "member" } else { "members" };
-        Problem { what: format!("{noun} {}: {}", ids.join(", "), problem.what), ..problem }
+        ReportedProblem { what: format!("{noun} {}: {}", ids.join(", "), problem.what), ..problem }
     }));
     all
 }
 
 /// Returns a problem if the quorum is lost, or if a voter is already missing and one more failure could break
 /// the quorum.
-fn quorum_problem(ensemble: &Ensemble, members: &[MemberLine]) -> Option<Problem> {
+fn quorum_problem(ensemble: &Ensemble, members: &[MemberLine]) -> Option<ReportedProblem> {
     let quorum = Quorum::new(ensemble);
-    let is_away = |member: &&MemberLine| matches!(member.health, Health::NoAnswer | Health::NotServing);
+    let is_away =
+        |member: &&MemberLine| matches!(member.health, MemberHealth::NoAnswer | MemberHealth::NotServing);
     let voters = || members.iter().filter(|member| member.votes);
     let present: BTreeSet<ServerId> =
         voters().filter(|member| !is_away(member)).map(|member| server_id(member.id)).collect();
-    if !quorum.holds(&present) {
+    if !quorum.contains_quorum(&present) {
         let what = "this member cannot reach a quorum of serving members";
-        return Some(Problem::new(what, "start the missing members, or check the network between them"));
+        return Some(ReportedProblem::new(
+            what,
+            "start the missing members, or check the network between them",
+        ));
     }
-    let is_needed =
-        |id: &ServerId| !quorum.holds(&present.iter().copied().filter(|other| other != id).collect());
+    let is_needed = |id: &ServerId| {
+        !quorum.contains_quorum(&present.iter().copied().filter(|other| other != id).collect())
+    };
     (voters().any(|member| is_away(&member)) && present.iter().any(is_needed)).then(|| {
-        Problem::new(
+        ReportedProblem::new(
             "the ensemble will lose its quorum if one more voter fails",
             "do not stop another voter until the missing ones are back",
         )
@@ -168,18 +173,19 @@ mod tests {
     }
 
     fn serving(role: &str, zxid: i64) -> MemberReport {
-        let problems = vec![Problem::new("the disk is full", "make room")];
+        let problems = vec![ReportedProblem::new("the disk is full", "make room")];
         MemberReport { role: role.to_owned(), serves: true, zxid, problems, ..MemberReport::default() }
     }
 
-    fn problems(count: u64, reports: &Reports) -> Vec<String> {
+    fn problems(count: u64, reports: &MemberReports) -> Vec<String> {
         let members = member_lines(&voters(count), &SiteMap::default(), reports);
         ensemble_problems(&voters(count), &members).into_iter().map(|problem| problem.what).collect()
     }
 
     #[test]
-    fn the_margin_of_the_quorum_and_shared_problems_are_named_once() {
-        let mut reports = Reports::from([(1, Ok(serving("leader", 9))), (2, Ok(serving("follower", 9)))]);
+    fn quorum_risk_and_shared_problems_are_reported_once() {
+        let mut reports =
+            MemberReports::from([(1, Ok(serving("leader", 9))), (2, Ok(serving("follower", 9)))]);
         let expected = [
             "one more failure takes the quorum",
             "members 1, 2: the disk is full",
@@ -193,17 +199,20 @@ mod tests {
 
     #[test]
     fn nobody_lags_before_the_first_transaction_of_an_epoch() {
-        assert_eq!(lag(0x2_0000_0000, 0x1_0000_0007), Lag::Transactions(0));
-        assert_eq!(lag(0x2_0000_0001, 0x1_0000_0007), Lag::At(Zxid(0x1_0000_0007)));
+        assert_eq!(lag(0x2_0000_0000, 0x1_0000_0007), MemberLag::Transactions(0));
+        assert_eq!(lag(0x2_0000_0001, 0x1_0000_0007), MemberLag::EarlierEpoch(Zxid(0x1_0000_0007)));
     }
 
     #[test]
     fn a_member_that_only_the_leader_reaches_is_not_dead() {
         let leader = MemberReport { learners: vec![(2, 4)], ..serving("leader", 9) };
         let silent = Err(NoAnswer::Failed("silent".to_owned()));
-        let reports = Reports::from([(1, Ok(leader)), (2, silent), (3, Err(NoAnswer::Unsupported))]);
+        let reports = MemberReports::from([(1, Ok(leader)), (2, silent), (3, Err(NoAnswer::Unsupported))]);
         let members = member_lines(&voters(3), &SiteMap::default(), &reports);
-        assert_eq!((members[1].health, members[1].lag), (Health::InSync, Some(Lag::Transactions(5))));
-        assert_eq!(members[2].health, Health::NotServing);
+        assert_eq!(
+            (members[1].health, members[1].lag),
+            (MemberHealth::InSync, Some(MemberLag::Transactions(5)))
+        );
+        assert_eq!(members[2].health, MemberHealth::NotServing);
     }
 }

@@ -13,8 +13,8 @@ use zeroize::Zeroizing;
 
 use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
-use crate::auth::sasl::Refusal;
-use crate::auth::{AuthOutcome, Caller, Providers, all_of, x509_identities};
+use crate::auth::sasl::AuthRefusal;
+use crate::auth::{AclCaller, AuthOutcome, Providers, all_of, x509_identities};
 use crate::config::ConfiguredId;
 use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
@@ -24,7 +24,7 @@ use crate::types::{Acl, Id, perms};
 
 /// A user who has authenticated to the admin server.
 #[derive(Debug, Clone)]
-pub struct Known {
+pub struct AuthenticatedUser {
     /// The name that is shown in logs and on console pages.
     pub name: String,
     /// All identities that the user has authenticated as.
@@ -84,13 +84,13 @@ impl Authenticator {
         if self.spnego.is_some() {
             challenges.push("Negotiate");
         }
-        if self.takes_passwords(asked) {
+        if self.accepts_passwords(asked) {
             challenges.push(BASIC_CHALLENGE);
         }
         challenges
     }
 
-    fn takes_passwords(&self, asked: &HttpRequest) -> bool {
+    fn accepts_passwords(&self, asked: &HttpRequest) -> bool {
         let safe = asked.secure || asked.peer.ip().to_canonical().is_loopback();
         self.auth.digest && self.providers.digest.is_some() && safe
     }
@@ -103,7 +103,7 @@ impl Authenticator {
     /// # Errors
     ///
     /// Returns a refusal if the credentials are invalid or malformed, or if their scheme is not accepted.
-    pub fn identify(&self, asked: &HttpRequest) -> Result<Option<Known>, Refusal> {
+    pub fn identify(&self, asked: &HttpRequest) -> Result<Option<AuthenticatedUser>, AuthRefusal> {
         if is_logged_out(asked) {
             return Ok(self.by_certificate(asked));
         }
@@ -111,9 +111,9 @@ impl Authenticator {
         let Some(text) = asked.header(header::AUTHORIZATION) else {
             // An unusable header is an error. It must not be treated like a request without credentials.
             if has_header {
-                return Err(Refusal::new(
+                return Err(AuthRefusal::new(
                     Reason::AuthRefused,
-                    "several Authorization headers, or not plain text",
+                    "the request has several Authorization headers, or one that is not plain text",
                 ));
             }
             return Ok(self.by_certificate(asked));
@@ -123,60 +123,72 @@ impl Authenticator {
         match scheme {
             // ZooKeeper's own format, in which `user:password` is not Base64-encoded.
             "digest" => self.by_password(asked, Zeroizing::new(data.to_owned())).map(Some),
-            "x509" => self
-                .by_certificate(asked)
-                .map(Some)
-                .ok_or_else(|| Refusal::new(Reason::AuthRefused, "no client certificate on this connection")),
+            "x509" => self.by_certificate(asked).map(Some).ok_or_else(|| {
+                AuthRefusal::new(Reason::AuthRefused, "no client certificate on this connection")
+            }),
             _ if scheme.eq_ignore_ascii_case("Negotiate") => self.by_ticket(data).map(Some),
             _ if scheme.eq_ignore_ascii_case("Basic") => {
                 let bytes = STANDARD.decode(data).map(Zeroizing::new).ok();
                 let text = bytes.as_ref().and_then(|bytes| std::str::from_utf8(bytes).ok());
                 let text =
-                    text.ok_or_else(|| Refusal::new(Reason::AuthRefused, "malformed Basic credentials"))?;
+                    text.ok_or_else(|| AuthRefusal::new(Reason::AuthRefused, "malformed Basic credentials"))?;
                 self.by_password(asked, Zeroizing::new(text.to_owned())).map(Some)
             }
-            _ => Err(Refusal::new(
+            _ => Err(AuthRefusal::new(
                 Reason::AuthScheme,
-                "the admin server takes Negotiate, Basic, digest and x509",
+                "the admin server supports only the schemes Negotiate, Basic, digest and x509",
             )),
         }
     }
 
-    fn by_ticket(&self, data: &str) -> Result<Known, Refusal> {
+    fn by_ticket(&self, data: &str) -> Result<AuthenticatedUser, AuthRefusal> {
         let spnego = self.spnego.as_ref();
-        let spnego =
-            spnego.ok_or_else(|| Refusal::new(Reason::AuthScheme, "admin.auth.kerberos is not true"))?;
+        let spnego = spnego.ok_or_else(|| {
+            AuthRefusal::new(
+                Reason::AuthScheme,
+                "Kerberos is not enabled for the admin server; set admin.auth.kerberos=true",
+            )
+        })?;
         let token = STANDARD.decode(data);
-        let token = token.map_err(|_| Refusal::new(Reason::KrbBadToken, "a token that is not base64"))?;
+        let token = token
+            .map_err(|_| AuthRefusal::new(Reason::KrbBadToken, "the Negotiate token is not valid base64"))?;
         let (login, token) = spnego.accept(&token)?;
         let ids = self.providers.login_identities(&login);
         // The `admin.auth.*` keys may name either the full principal or the name that it is mapped to.
         let principal = Id::new("sasl", login.principal.as_str());
         let role = self.role(ids.iter().chain([&principal]));
-        Ok(Known { name: login.principal, ids, principal: Some(principal), role, token })
+        Ok(AuthenticatedUser { name: login.principal, ids, principal: Some(principal), role, token })
     }
 
-    fn by_certificate(&self, asked: &HttpRequest) -> Option<Known> {
+    fn by_certificate(&self, asked: &HttpRequest) -> Option<AuthenticatedUser> {
         let certificate = asked.certificate.as_ref()?;
         let ids = x509_identities(&certificate.name, self.x509_super_user.as_deref());
         let role = self.role(ids.iter());
-        Some(Known { name: certificate.name.clone(), ids, principal: None, role, token: None })
+        Some(AuthenticatedUser { name: certificate.name.clone(), ids, principal: None, role, token: None })
     }
 
-    fn by_password(&self, asked: &HttpRequest, user_password: Zeroizing<String>) -> Result<Known, Refusal> {
-        if !self.takes_passwords(asked) {
-            let why = "a password is taken over TLS or from this machine, where admin.auth.digest is true";
-            return Err(Refusal::new(Reason::AuthScheme, why));
+    fn by_password(
+        &self,
+        asked: &HttpRequest,
+        user_password: Zeroizing<String>,
+    ) -> Result<AuthenticatedUser, AuthRefusal> {
+        if !self.accepts_passwords(asked) {
+            let why = "passwords are accepted only if admin.auth.digest is true, and only over TLS or from \
+                 this machine";
+            return Err(AuthRefusal::new(Reason::AuthScheme, why));
         }
         if !user_password.contains(':') {
-            return Err(Refusal::new(Reason::AuthRefused, "credentials are user:password"));
+            return Err(AuthRefusal::new(
+                Reason::AuthRefused,
+                "the credentials must have the form user:password",
+            ));
         }
         let peer = asked.peer.ip();
         match self.providers.authenticate("digest", user_password.as_bytes(), peer, &[]) {
             AuthOutcome::Added(ids) => {
                 let user = user_password.split(':').next().unwrap_or_default();
                 let role = self.role(ids.iter());
-                Ok(Known { name: user.to_owned(), ids, principal: None, role, token: None })
+                Ok(AuthenticatedUser { name: user.to_owned(), ids, principal: None, role, token: None })
             }
             AuthOutcome::Failed(refusal) | AuthOutcome::Closed(refusal) => Err(refusal),
         }
@@ -187,8 +199,8 @@ impl Authenticator {
         // The digest scheme accepts any user name and password and derives an id from them. `digest:*` would
         // therefore match everyone, so the wildcard is ignored for that scheme.
         let is_meant = |wanted: &ConfiguredId, id: &Id| {
-            let is_wildcard = wanted.id().is(b"*") && id.scheme != "digest";
-            wanted.scheme() == id.scheme && (is_wildcard || wanted.id().is(id.id.as_bytes()))
+            let is_wildcard = wanted.id().matches(b"*") && id.scheme != "digest";
+            wanted.scheme() == id.scheme && (is_wildcard || wanted.id().matches(id.id.as_bytes()))
         };
         let named = |entries: &[ConfiguredId]| {
             ids.clone().any(|id| entries.iter().any(|wanted| is_meant(wanted, id)))
@@ -207,7 +219,7 @@ impl Authenticator {
     ///
     /// On a new server the ACL of `/` is open, and the server cannot know whether the first client that
     /// changes it is an operator. The ACL is therefore consulted only if the configuration assigns no roles.
-    pub fn rules_root(&self, known: &Known, shared: &Shared) -> bool {
+    pub fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
         if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
         {
             return false;
@@ -218,18 +230,18 @@ impl Authenticator {
 
     /// Returns whether `acl` grants the user every permission by name, and can be changed only by named
     /// users.
-    fn is_owner(&self, known: &Known, acl: &[Acl]) -> bool {
+    fn is_owner(&self, known: &AuthenticatedUser, acl: &[Acl]) -> bool {
         let (anonymous, named): (Vec<Acl>, Vec<Acl>) =
-            acl.iter().cloned().partition(|entry| self.names_nobody(&entry.id));
+            acl.iter().cloned().partition(|entry| self.is_anonymous(&entry.id));
         let anybody_can_change_it = self.providers.skip_acl
             || acl.is_empty()
             || anonymous.iter().any(|entry| entry.perms & perms::ADMIN != 0);
-        let caller = Caller { providers: &self.providers, identities: &known.ids };
+        let caller = AclCaller { providers: &self.providers, identities: &known.ids };
         !anybody_can_change_it && !named.is_empty() && all_of(&named, perms::ALL, caller)
     }
 
     /// Returns whether an ACL entry with this id matches clients regardless of which user they are.
-    fn names_nobody(&self, id: &Id) -> bool {
+    fn is_anonymous(&self, id: &Id) -> bool {
         match id.scheme.as_str() {
             "world" | "ip" => true,
             "sasl" => self.providers.any_sasl_user.as_deref() == Some(&id.id),
@@ -303,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_anybody_makes_up_is_nobodys() {
+    fn a_digest_wildcard_grants_no_role() {
         let auth = AdminAuth { operators: vec![ConfiguredId::parse("digest:*")], ..AdminAuth::default() };
         let providers = Providers { digest: Some(DigestAlgorithm::Sha1), ..Providers::default() };
         let known = Authenticator::new(&auth, &providers, None, None)
@@ -341,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_over_plain_http_from_afar_are_not_taken() {
+    fn remote_passwords_over_plain_http_are_refused() {
         let authenticator = authenticator();
         assert!(authenticator.identify(&asked("10.0.0.1", Some("digest root:pw"))).is_err());
         assert!(authenticator.challenges(&asked("10.0.0.1", None)).is_empty());

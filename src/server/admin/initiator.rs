@@ -20,7 +20,7 @@ use crate::net::http::{HttpRequest, header};
 
 /// The source that caused a request to be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Initiator {
+pub enum RequestInitiator {
     /// A program other than a browser.
     Program,
     /// A link or form on one of this server's pages.
@@ -32,30 +32,30 @@ pub enum Initiator {
     UnknownPage,
 }
 
-impl Initiator {
+impl RequestInitiator {
     /// Classifies a request by its headers. A single header that points to another site is enough to classify
     /// it as `OtherSite`.
-    pub fn of(request: &HttpRequest) -> Initiator {
+    pub fn of(request: &HttpRequest) -> RequestInitiator {
         let mut is_own_page = false;
         for site in request.headers.get_all("sec-fetch-site") {
             match site.as_bytes() {
                 b"same-origin" => is_own_page = true,
-                b"none" => return Initiator::UnknownPage,
-                _ => return Initiator::OtherSite,
+                b"none" => return RequestInitiator::UnknownPage,
+                _ => return RequestInitiator::OtherSite,
             }
         }
         for url in [header::ORIGIN, header::REFERER].iter().flat_map(|name| request.headers.get_all(name)) {
             if !url.to_str().is_ok_and(|url| is_own_url(url, request)) {
-                return Initiator::OtherSite;
+                return RequestInitiator::OtherSite;
             }
             is_own_page = true;
         }
         if is_own_page {
-            Initiator::OwnPage
+            RequestInitiator::OwnPage
         } else if needs_preflight(request) || !may_be_browser(request) {
-            Initiator::Program
+            RequestInitiator::Program
         } else {
-            Initiator::UnknownPage
+            RequestInitiator::UnknownPage
         }
     }
 }
@@ -106,12 +106,12 @@ mod tests {
 
     const FIREFOX: Header = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/128.0");
 
-    fn initiator(secure: bool, lines: &[Header]) -> Initiator {
+    fn initiator(secure: bool, lines: &[Header]) -> RequestInitiator {
         let mut headers = HeaderMap::new();
         for (name, value) in [("host", "zk1:8080")].iter().chain(lines) {
             headers.append(*name, HeaderValue::from_static(value));
         }
-        Initiator::of(&HttpRequest {
+        RequestInitiator::of(&HttpRequest {
             method: Method::GET,
             path: "/commands/stat_reset".to_owned(),
             query: Vec::new(),
@@ -139,23 +139,26 @@ mod tests {
             let mut headers = vec![("accept", "*/*")];
             headers.extend((0..sent.len()).filter(|n| kept >> n & 1 == 1).map(|n| sent[n]));
             let found = initiator(false, &headers);
-            assert!(matches!(found, Initiator::OtherSite | Initiator::UnknownPage), "{headers:?}");
+            assert!(
+                matches!(found, RequestInitiator::OtherSite | RequestInitiator::UnknownPage),
+                "{headers:?}"
+            );
         }
     }
 
     #[test]
     fn only_the_same_origin_is_an_own_page() {
         for (header, expected) in [
-            (("sec-fetch-site", "same-origin"), Initiator::OwnPage),
-            (("origin", "https://zk1:8080"), Initiator::OwnPage),
-            (("referer", "https://zk1:8080/commands/"), Initiator::OwnPage),
-            (("sec-fetch-site", "none"), Initiator::UnknownPage),
-            (("authorization", "Basic YTpi"), Initiator::UnknownPage),
-            (("sec-fetch-site", "same-site"), Initiator::OtherSite),
-            (("origin", "null"), Initiator::OtherSite),
-            (("origin", "http://zk1:8080"), Initiator::OtherSite),
-            (("origin", "https://zk1:8081"), Initiator::OtherSite),
-            (("referer", "https://other.example/https://zk1:8080/"), Initiator::OtherSite),
+            (("sec-fetch-site", "same-origin"), RequestInitiator::OwnPage),
+            (("origin", "https://zk1:8080"), RequestInitiator::OwnPage),
+            (("referer", "https://zk1:8080/commands/"), RequestInitiator::OwnPage),
+            (("sec-fetch-site", "none"), RequestInitiator::UnknownPage),
+            (("authorization", "Basic YTpi"), RequestInitiator::UnknownPage),
+            (("sec-fetch-site", "same-site"), RequestInitiator::OtherSite),
+            (("origin", "null"), RequestInitiator::OtherSite),
+            (("origin", "http://zk1:8080"), RequestInitiator::OtherSite),
+            (("origin", "https://zk1:8081"), RequestInitiator::OtherSite),
+            (("referer", "https://other.example/https://zk1:8080/"), RequestInitiator::OtherSite),
         ] {
             assert_eq!(initiator(true, &[FIREFOX, header]), expected, "{header:?}");
         }
@@ -173,7 +176,7 @@ mod tests {
             &[powershell, ("x-requested-with", "script")],
             &[powershell, ("authorization", "digest ops:pw")],
         ] {
-            assert_eq!(initiator(false, headers), Initiator::Program, "{headers:?}");
+            assert_eq!(initiator(false, headers), RequestInitiator::Program, "{headers:?}");
         }
     }
 }

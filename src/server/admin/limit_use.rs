@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::admin::console::usage::{LimitFigure, LimitLine, Unit};
 use crate::auth::Providers;
-use crate::config::fair_share::Subject;
+use crate::config::fair_share::LimitSubject;
 use crate::os::clock;
 use crate::replica::Shared;
-use crate::server::clients::fair_share::meter::{Cost, Rule};
-use crate::server::clients::fair_share::rules::Rules;
+use crate::server::clients::fair_share::meter::{ActiveLimit, Cost};
+use crate::server::clients::fair_share::rules::ActiveLimits;
 use crate::types::Usage;
 
 /// The highest current use among the subjects (identities or paths) that one limit applies to.
@@ -22,9 +22,9 @@ struct Peak {
 }
 
 /// Builds one table row for each configured limit.
-pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
+pub fn limit_lines(rules: &ActiveLimits, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
     let mut peaks = vec![Peak::default(); rules.all.len()];
-    let index = |rule: &Arc<Rule>| rules.all.iter().position(|other| Arc::ptr_eq(other, rule));
+    let index = |rule: &Arc<ActiveLimit>| rules.all.iter().position(|other| Arc::ptr_eq(other, rule));
     let now = clock::mono();
     for meter in rules.meters() {
         let Some(peak) = index(&meter.rule).and_then(|at| peaks.get_mut(at)) else { continue };
@@ -35,7 +35,7 @@ pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec
         peak.connections = peak.connections.max(meter.connections.load(Relaxed));
     }
     // Counting watches visits every connection, so it is skipped unless some limit restricts watches.
-    if rules.all.iter().any(|rule| rule.limit.figures.watches.is_some()) {
+    if rules.all.iter().any(|rule| rule.limit.allowances.watches.is_some()) {
         for conn in shared.connections() {
             let watches = shared.with_watches(|watches| watches.count_of(conn.id)) as u64;
             if watches == 0 {
@@ -50,13 +50,13 @@ pub fn limit_lines(rules: &Rules, shared: &Shared, providers: &Providers) -> Vec
     rules.all.iter().zip(peaks).map(|(rule, peak)| line(rule, peak, shared)).collect()
 }
 
-fn line(rule: &Rule, peak: Peak, shared: &Shared) -> LimitLine {
+fn line(rule: &ActiveLimit, peak: Peak, shared: &Shared) -> LimitLine {
     let (subject, stored) = match &rule.limit.subject {
-        Subject::Who(who) => (who.to_string(), Usage::default()),
-        Subject::Each(scheme) => (format!("each {scheme} identity"), Usage::default()),
-        Subject::Path(path) => (path.clone(), shared.store().tree.usage(path).unwrap_or_default()),
+        LimitSubject::Identity(who) => (who.to_string(), Usage::default()),
+        LimitSubject::EachIdentity(scheme) => (format!("each {scheme} identity"), Usage::default()),
+        LimitSubject::Path(path) => (path.clone(), shared.store().tree.usage(path).unwrap_or_default()),
     };
-    let limits = rule.limit.figures;
+    let limits = rule.limit.allowances;
     let figures = [
         ("reads", Unit::PerSecond, limits.reads, peak.rates.reads),
         ("writes", Unit::PerSecond, limits.writes, peak.rates.writes),

@@ -4,7 +4,7 @@
 //!
 //! * Only members of the current configuration are queried, and all of them in parallel. A page therefore
 //!   waits at most [`INQUIRY_MS`] plus `SRVR_TIMEOUT`, however many members fail to answer.
-//! * At most [`MEMBERS_ASKED`] query threads exist at a time, even if DNS lookups hang.
+//! * At most [`INQUIRY_THREADS`] query threads exist at a time, even if DNS lookups hang.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,18 +16,18 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::admin::console::overview::without_date;
-use crate::admin::console::report::{Answer, MemberReport, Question};
+use crate::admin::console::report::{ConsoleResponse, MemberReport, ReportRequest};
 use crate::admin::facts::MemberFacts;
 use crate::client::{four_letter_word, pairs};
-use crate::config::quorum::Member;
-use crate::limits::{INQUIRY_MS, INQUIRY_RETRY_MS, MEMBERS_ASKED};
+use crate::config::quorum::ConfiguredMember;
+use crate::limits::{INQUIRY_MS, INQUIRY_RETRY_MS, INQUIRY_THREADS};
 use crate::net::election::{Inquiries, InquiryError};
 
 /// Timeout for `srvr`, which is the fallback for members that do not support inquiries.
-const SRVR_LIMIT: Duration = Duration::from_millis(500);
+const SRVR_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Limits the number of query threads across all page requests.
-static ASKING: Semaphore = Semaphore::const_new(MEMBERS_ASKED);
+static QUERY_THREADS: Semaphore = Semaphore::const_new(INQUIRY_THREADS);
 
 /// The reason why a member did not answer an inquiry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,36 +39,41 @@ pub enum NoAnswer {
 }
 
 /// For each member id, the member's answer or the reason why it gave none.
-pub type Answers = BTreeMap<u64, Result<Answer, NoAnswer>>;
+pub type MemberAnswers = BTreeMap<u64, Result<ConsoleResponse, NoAnswer>>;
 
 /// A client that sends inquiries to the other members.
 #[derive(Clone)]
-pub struct Members {
+pub struct MemberQuerier {
     inquiries: Arc<Inquiries>,
     /// For each member, the time at which it was last found not to support inquiries. Such a member logs an
     /// error for every attempt, so it is retried only rarely.
     unsupported: Arc<Mutex<BTreeMap<u64, Instant>>>,
 }
 
-impl Members {
-    pub fn new(inquiries: Arc<Inquiries>) -> Members {
-        Members { inquiries, unsupported: Arc::default() }
+impl MemberQuerier {
+    pub fn new(inquiries: Arc<Inquiries>) -> MemberQuerier {
+        MemberQuerier { inquiries, unsupported: Arc::default() }
     }
 
     /// Sends `question` to all other members, and blocks until they have answered or timed out.
     ///
     /// `client_port` is this server's plaintext client port. Members whose server line has no client port are
     /// assumed to use the same one.
-    pub fn ask(&self, facts: &MemberFacts, client_port: Option<u16>, question: &Question) -> Answers {
+    pub fn ask(
+        &self,
+        facts: &MemberFacts,
+        client_port: Option<u16>,
+        question: &ReportRequest,
+    ) -> MemberAnswers {
         let encoded: Arc<[u8]> = serde_json::to_vec(question).unwrap_or_default().into();
         let (sender, receiver) = mpsc::channel();
-        let mut answers = Answers::new();
+        let mut answers = MemberAnswers::new();
         for (&id, member) in facts.ensemble.members.iter().filter(|(id, _)| id.cast_signed() != facts.me.0) {
             // Record a timeout in advance. It is overwritten if the member's answer arrives in time.
-            answers.insert(id, Err(NoAnswer::Failed(InquiryError::Late.to_string())));
-            let Ok(permit) = ASKING.try_acquire() else { continue };
+            answers.insert(id, Err(NoAnswer::Failed(InquiryError::TimedOut.to_string())));
+            let Ok(permit) = QUERY_THREADS.try_acquire() else { continue };
             let port = client_port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
-            let srvr = clients_of(member, port).filter(|_| matches!(question, Question::Status));
+            let srvr = client_address(member, port).filter(|_| matches!(question, ReportRequest::Status));
             let (members, member, encoded, sender) =
                 (self.clone(), member.clone(), Arc::clone(&encoded), sender.clone());
             // Each query gets its own thread, because a DNS lookup may block for longer than the page waits.
@@ -88,7 +93,7 @@ impl Members {
         }
         // With this sender dropped, the loop below ends as soon as the last thread has finished.
         drop(sender);
-        let deadline = Instant::now() + Duration::from_millis(INQUIRY_MS) + SRVR_LIMIT;
+        let deadline = Instant::now() + Duration::from_millis(INQUIRY_MS) + SRVR_TIMEOUT;
         while let Ok((id, answer)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
             answers.insert(id, answer);
@@ -96,7 +101,12 @@ impl Members {
         answers
     }
 
-    async fn inquire(&self, id: u64, member: &Member, question: &[u8]) -> Result<Answer, NoAnswer> {
+    async fn inquire(
+        &self,
+        id: u64,
+        member: &ConfiguredMember,
+        question: &[u8],
+    ) -> Result<ConsoleResponse, NoAnswer> {
         let retry = Duration::from_millis(INQUIRY_RETRY_MS);
         if self.unsupported.lock().get(&id).is_some_and(|since| since.elapsed() < retry) {
             return Err(NoAnswer::Unsupported);
@@ -112,14 +122,14 @@ impl Members {
     }
 
     /// Gets a member's status with the four-letter word `srvr`, which every server answers.
-    fn ask_srvr(&self, id: u64, host: &str, port: u16) -> Result<Answer, NoAnswer> {
-        let text = four_letter_word(host, port, "srvr", SRVR_LIMIT).ok();
+    fn ask_srvr(&self, id: u64, host: &str, port: u16) -> Result<ConsoleResponse, NoAnswer> {
+        let text = four_letter_word(host, port, "srvr", SRVR_TIMEOUT).ok();
         let report = text.and_then(|text| read_srvr(&pairs(&text, ": "))).ok_or(NoAnswer::Unsupported)?;
         if !report.version.contains("oxkeeper") {
             // The member runs ZooKeeper. Postpone the next inquiry, which would only add an error to its log.
             self.unsupported.lock().insert(id, Instant::now());
         }
-        Ok(Answer::Status(report))
+        Ok(ConsoleResponse::Status(report))
     }
 }
 
@@ -141,14 +151,14 @@ fn read_srvr(answer: &BTreeMap<String, String>) -> Option<MemberReport> {
 
 /// Returns whether another member runs on the same host. Such members cannot all use the same client port, so
 /// guessing the port could reach the wrong member.
-fn shares_host<'a>(member: &'a Member, all: impl Iterator<Item = &'a Member>) -> bool {
-    let host = |member: &'a Member| member.addresses.first().map(|address| &address.host);
+fn shares_host<'a>(member: &'a ConfiguredMember, all: impl Iterator<Item = &'a ConfiguredMember>) -> bool {
+    let host = |member: &'a ConfiguredMember| member.addresses.first().map(|address| &address.host);
     all.filter(|other| host(other) == host(member)).count() > 1
 }
 
 /// Returns the host and port at which a member accepts plaintext client connections. `port` is used if the
 /// member's server line has no client address.
-fn clients_of(member: &Member, port: Option<u16>) -> Option<(String, u16)> {
+fn client_address(member: &ConfiguredMember, port: Option<u16>) -> Option<(String, u16)> {
     let own = &member.addresses.first()?.host;
     match &member.client {
         // The member listens on all addresses, so use the host of its quorum address.
@@ -167,16 +177,16 @@ mod tests {
 
     #[test]
     fn members_are_asked_where_they_serve() {
-        let member = |client: Option<(&str, u16)>| Member {
+        let member = |client: Option<(&str, u16)>| ConfiguredMember {
             addresses: vec![MemberAddress { host: "zk2".into(), quorum_port: 2888, election_port: 3888 }],
             role: MemberKind::Participant,
             client: client.map(|(host, port)| ClientAddress { host: host.into(), port }),
         };
         let at = |host: &str, port| Some((host.to_owned(), port));
-        assert_eq!(clients_of(&member(Some(("0.0.0.0", 2182))), Some(2181)), at("zk2", 2182));
-        assert_eq!(clients_of(&member(Some(("10.0.0.2", 2182))), None), at("10.0.0.2", 2182));
-        assert_eq!(clients_of(&member(None), Some(2181)), at("zk2", 2181));
-        assert_eq!(clients_of(&member(None), None), None, "this server has no plain port either");
+        assert_eq!(client_address(&member(Some(("0.0.0.0", 2182))), Some(2181)), at("zk2", 2182));
+        assert_eq!(client_address(&member(Some(("10.0.0.2", 2182))), None), at("10.0.0.2", 2182));
+        assert_eq!(client_address(&member(None), Some(2181)), at("zk2", 2181));
+        assert_eq!(client_address(&member(None), None), None, "this server has no plain port either");
         let both = [member(None), member(None)];
         assert!(shares_host(&both[0], both.iter()) && !shares_host(&both[0], both[..1].iter()));
     }

@@ -51,24 +51,24 @@ use tracing::{info, warn};
 
 use super::clients::front::Front;
 use super::clients::key_reload;
-use super::failure::Failure;
+use super::failure::ServerFailure;
 use crate::auth::Providers;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
-use crate::config::settings::{Admin, AdminAuth, ClientAuth};
+use crate::config::settings::{AdminAuth, AdminSettings, ClientAuth};
 use crate::error::ExitCode;
-use crate::kerberos::server::NoMeters;
+use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
 use crate::kerberos::{self, GssapiConfig};
 use crate::limits::HISTORY_EVERY_MS;
-use crate::net::http::{HttpListener, HttpWire, serve};
+use crate::net::http::{HttpListener, HttpSecurity, serve};
 use crate::net::{self, ListenAddress};
 use crate::os::clock;
-use crate::tls::{Role, ServerTls};
+use crate::tls::{ServerTls, TlsRole};
 use identity::Authenticator;
 use site::AdminSite;
-use snapshots::Snapshots;
-use source::Told;
+use snapshots::SnapshotCommands;
+use source::RedactedConfig;
 
 /// Name of the Kerberos replay cache for HTTP authentication. The file is in the data directory, and no other
 /// server uses it.
@@ -84,7 +84,7 @@ pub fn open(
     front: &Arc<Front>,
     providers: &Providers,
     names: &Arc<NamePolicy>,
-) -> Result<Vec<JoinHandle<()>>, Failure> {
+) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
     let admin = &settings.admin;
     // The consoles of other members query this one, so it answers their inquiries even if it has no admin
     // server itself.
@@ -93,18 +93,18 @@ pub fn open(
         answer_inquiries(false);
         return Ok(Vec::new());
     }
-    let tls = wire(settings)?;
+    let tls = load_tls(settings)?;
     let wire = match &tls {
-        None => HttpWire::Plain,
-        Some(tls) if admin.force_https => HttpWire::Tls(Arc::clone(tls)),
-        Some(tls) => HttpWire::Either(Arc::clone(tls)),
+        None => HttpSecurity::Plain,
+        Some(tls) if admin.force_https => HttpSecurity::Tls(Arc::clone(tls)),
+        Some(tls) => HttpSecurity::Unified(Arc::clone(tls)),
     };
     let idle = Duration::from_millis(u64::from(admin.idle_timeout));
     let listener = match HttpListener::bind(&address(settings), wire, idle) {
         Ok(listener) => listener,
         Err(e) => {
             let failure = cannot_listen(admin, &e);
-            if admin.is_written {
+            if admin.address_is_explicit {
                 return Err(failure);
             }
             warn!("{}; continuing without the admin server", failure.text);
@@ -112,11 +112,13 @@ pub fn open(
             return Ok(Vec::new());
         }
     };
-    let failed = |e: std::io::Error| Failure::new(ExitCode::AdminServer, format!("cannot start the admin server: {e}"));
+    let failed = |e: std::io::Error| {
+        ServerFailure::new(ExitCode::AdminServer, format!("cannot start the admin server: {e}"))
+    };
     let local = listener.local_addr().map_err(failed)?;
     let spnego = admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;
     // Authentication is optional only if the port is bound to loopback and `admin.auth.*` is not configured.
-    let open = !admin.auth.is_written && is_loopback(local.ip());
+    let open = !admin.auth.is_configured && is_loopback(local.ip());
     answer_inquiries(open);
     let site = AdminSite {
         console: pages::Console::new(settings, front),
@@ -130,24 +132,24 @@ pub fn open(
         commands: admin.command_url.trim_end_matches('/').to_owned(),
         open,
         host: admin.server_address.clone(),
-        told: Told::of(settings),
-        snapshots: Snapshots::new(settings),
+        config: RedactedConfig::of(settings),
+        snapshots: SnapshotCommands::new(settings),
     };
     let whom = if open { "all users of this machine" } else { "users who have a role in admin.auth.*" };
     info!(address = %local, commands = admin.command_url, "the admin server is open to {whom}");
     let mut tasks = vec![serve(listener, Arc::new(site)).map_err(failed)?];
-    tasks.push(tokio::spawn(keep_history(Arc::clone(front))));
+    tasks.push(tokio::spawn(record_history(Arc::clone(front))));
     if let Some(tls) = tls {
-        front.has_keys("admin", &tls);
+        front.register_http_tls("admin", &tls);
         tasks.push(tokio::spawn(key_reload::reload(Arc::clone(front), "admin", tls)));
     }
     Ok(tasks)
 }
 
 /// Periodically samples the metrics that the console's charts display.
-async fn keep_history(front: Arc<Front>) {
+async fn record_history(front: Arc<Front>) {
     loop {
-        front.metrics.history.note(&front.metrics, clock::mono());
+        front.metrics.history.sample(&front.metrics, clock::mono());
         tokio::time::sleep(Duration::from_millis(HISTORY_EVERY_MS)).await;
     }
 }
@@ -158,18 +160,18 @@ fn address(settings: &Settings) -> ListenAddress {
     ListenAddress { host, port: admin.server_port, backlog: None, stack: settings.ip_stack }
 }
 
-fn cannot_listen(admin: &Admin, e: &std::io::Error) -> Failure {
+fn cannot_listen(admin: &AdminSettings, e: &std::io::Error) -> ServerFailure {
     let (host, port) = (&admin.server_address, admin.server_port);
     let cure = "change admin.serverPort, or set admin.enableServer=false";
     let text = format!("config: the admin server cannot listen on {host}:{port}: {e}: {cure}");
-    Failure::new(ExitCode::AdminServer, text)
+    ServerFailure::new(ExitCode::AdminServer, text)
 }
 
 /// Checks, without starting the admin server, whether its explicitly configured port can be bound. If not,
 /// returns the configuration key and the error.
-pub fn unavailable(settings: &Settings) -> Option<(&'static str, Failure)> {
-    let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.is_written)?;
-    let why = net::unavailable(&address(settings))?;
+pub fn unavailable_port(settings: &Settings) -> Option<(&'static str, ServerFailure)> {
+    let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.address_is_explicit)?;
+    let why = net::bind_error(&address(settings))?;
     Some(("admin.serverPort", cannot_listen(admin, &why)))
 }
 
@@ -179,7 +181,7 @@ fn is_loopback(ip: IpAddr) -> bool {
 
 /// Loads the TLS configuration of the admin port, or returns `None` if the port uses plain HTTP only. As in
 /// ZooKeeper, the admin server uses the quorum keys (`ssl.quorum.*`).
-fn wire(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
+fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure> {
     let admin = &settings.admin;
     if !admin.port_unification && !admin.force_https {
         return Ok(None);
@@ -190,9 +192,10 @@ fn wire(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
         admin if admin.auth.x509 => ClientAuth::Want,
         _ => ClientAuth::None,
     };
-    let tls = ServerTls::new(&side, Role::Http { prefix: "ssl.quorum." });
-    let (tls, notices) =
-        tls.map_err(|e| Failure::new(ExitCode::AdminServer, format!("cannot set up TLS for the admin server: {e}")))?;
+    let tls = ServerTls::new(&side, TlsRole::Http { prefix: "ssl.quorum." });
+    let (tls, notices) = tls.map_err(|e| {
+        ServerFailure::new(ExitCode::AdminServer, format!("cannot set up TLS for the admin server: {e}"))
+    })?;
     notices.iter().for_each(|notice| warn!("admin server: tls: {notice}"));
     Ok(Some(Arc::new(tls)))
 }
@@ -202,35 +205,35 @@ fn wire(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
 /// # Errors
 ///
 /// Returns an error if the keys or the keytab cannot be used.
-pub fn rehearse(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), Failure> {
+pub fn check_credentials(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), ServerFailure> {
     if settings.admin.enable_server {
-        wire(settings)?;
+        load_tls(settings)?;
         settings.admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;
     }
     Ok(())
 }
 
 /// Sets up Kerberos authentication over HTTP (SPNEGO).
-fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, Failure> {
+fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, ServerFailure> {
     let auth: &AdminAuth = &settings.admin.auth;
-    let refused = |text: String| Failure::new(ExitCode::AdminServer, text);
+    let refused = |text: String| ServerFailure::new(ExitCode::AdminServer, text);
     let policy = Arc::clone(names);
-    let map: kerberos::server::Names = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
-    let meters = Arc::new(NoMeters);
+    let map: kerberos::server::NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
+    let meters = Arc::new(NoKerberosMetrics);
     let own = match &auth.kerberos_keytab {
         Some(keytab) => Some(keytab.clone()),
         // Fall back to the keytab that is used to authenticate ZooKeeper clients.
         None => {
-            let clients = kerberos::config::of(settings, Arc::clone(&map), Arc::clone(&meters) as _);
+            let clients =
+                kerberos::config::from_settings(settings, Arc::clone(&map), Arc::clone(&meters) as _);
             clients.map_err(|e| refused(e.to_string()))?.gssapi.map(|gssapi| gssapi.keytab)
         }
     };
     let keytab = own.ok_or_else(|| {
-        refused(
-            "config: admin.auth.kerberos requires a keytab: set admin.auth.kerberos.keytab".to_owned(),
-        )
+        refused("config: admin.auth.kerberos requires a keytab: set admin.auth.kerberos.keytab".to_owned())
     })?;
     let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
     let config = GssapiConfig { keytab, principal: auth.kerberos_principal.clone(), replay_cache };
-    Spnego::open(&config, map, meters).map_err(|e| refused(format!("cannot set up Kerberos for the admin server: {e}")))
+    Spnego::open(&config, map, meters)
+        .map_err(|e| refused(format!("cannot set up Kerberos for the admin server: {e}")))
 }

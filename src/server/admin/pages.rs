@@ -12,34 +12,36 @@ use maud::{Markup, html};
 
 use super::actions;
 use super::browse;
-use super::ensemble_view::{Reports, SiteMap, ensemble_problems, member_lines};
-use super::identity::{Known, is_basic};
+use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lines};
+use super::identity::{AuthenticatedUser, is_basic};
 use super::limit_use::limit_lines;
-use super::members::{Answers, Members, NoAnswer};
+use super::members::{MemberAnswers, MemberQuerier, NoAnswer};
 use super::problems::problems;
 use super::reports;
 use super::search::search;
 use super::session_lists;
 use super::source::LiveSource;
 use crate::admin::console::action::Action;
-use crate::admin::console::overview::{EnsembleView, Expiry, Overview};
-use crate::admin::console::report::{Answer, Position, Problem, Question, SessionList, SessionQuery, Viewer};
+use crate::admin::console::overview::{EnsembleView, Overview, UpcomingExpiry};
+use crate::admin::console::report::{
+    ConsoleResponse, PageCursor, ReportRequest, ReportedProblem, SessionList, SessionQuery, Viewer,
+};
 use crate::admin::console::sessions::{SessionsPage, list_named};
-use crate::admin::console::tree::{Search, Znode, audit_trail, tree};
-use crate::admin::console::usage::{Demand, WatchLine, usage, watches};
+use crate::admin::console::tree::{SearchResults, ZnodeView, audit_trail, tree};
+use crate::admin::console::usage::{ClientLoad, WatchLine, usage, watches};
 use crate::admin::console::{self, Cell, Frame};
 use crate::admin::facts::MemberFacts;
-use crate::admin::{AdminSource as _, Item, SessionsStatus, Source as _};
+use crate::admin::{AdminSource as _, ListItem, SessionsStatus, StatusSource as _};
 use crate::audit::records::of_znode;
 use crate::auth::rules::AdminRole;
-use crate::auth::{Caller, Identities, Providers};
+use crate::auth::{AclCaller, Identities, Providers};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
 use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
 use crate::server::clients::front::Front;
-use crate::types::decision::RecordsOfZnode;
+use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
 
 /// Refresh interval, in seconds, for pages that are cheap to build.
@@ -84,7 +86,7 @@ impl Page {
 
 /// The console state that is kept between requests.
 pub struct Console {
-    members: Members,
+    members: MemberQuerier,
     sites: SiteMap,
     /// Whether inquiries are encrypted and the other member's host name is verified. Only then may an inquiry
     /// contain a password hash.
@@ -94,7 +96,7 @@ pub struct Console {
 impl Console {
     pub fn new(settings: &Settings, front: &Front) -> Console {
         Console {
-            members: Members::new(front.inquiries.clone()),
+            members: MemberQuerier::new(front.inquiries.clone()),
             sites: SiteMap::new(&settings.quorum.ensemble, &settings.quorum.second_site),
             has_confidential_links: settings.quorum.ssl_quorum && settings.tls.quorum.hostname_verification,
         }
@@ -102,28 +104,31 @@ impl Console {
 }
 
 /// The context for handling one request to the console.
-pub struct Visit<'a> {
+pub struct ConsoleRequest<'a> {
     pub console: &'a Console,
     pub front: &'a Front,
     pub source: &'a LiveSource<'a>,
     pub request: &'a HttpRequest,
     /// The user, if the request is authenticated.
-    pub user: Option<&'a Known>,
+    pub user: Option<&'a AuthenticatedUser>,
     /// The authentication providers, for evaluating ACLs.
     pub providers: &'a Providers,
     /// The URL path of the admin commands.
     pub commands: &'a str,
 }
 
-impl Visit<'_> {
+impl ConsoleRequest<'_> {
     /// Renders a page, or returns a static asset.
     pub fn page(&self, page: Page) -> Reply {
         if self.request.method == Method::POST {
-            return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "console pages accept only GET and HEAD requests\n")
-                .with(header::ALLOW, "GET, HEAD");
+            return Reply::text(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "console pages accept only GET and HEAD requests\n",
+            )
+            .with(header::ALLOW, "GET, HEAD");
         }
         let asset = |content_type, text: &'static str| {
-            guarded(Reply::new(StatusCode::OK, content_type, ReplyBody::Bytes(text.into())))
+            with_security_headers(Reply::new(StatusCode::OK, content_type, ReplyBody::Bytes(text.into())))
         };
         let path = self.parameter("path").unwrap_or("/");
         let (title, at, refresh, content) = match page {
@@ -131,7 +136,7 @@ impl Visit<'_> {
             Page::Script => return asset("text/javascript; charset=utf-8", console::SCRIPT),
             Page::Overview => ("Overview", "/", Some(REFRESH_OFTEN), self.overview().html()),
             Page::Sessions => ("Sessions", "/console/sessions", Some(REFRESH_OFTEN), self.sessions().html()),
-            Page::Watches => ("Watches", "/console/watches", Some(REFRESH_SELDOM), of_watches(self.source)),
+            Page::Watches => ("Watches", "/console/watches", Some(REFRESH_SELDOM), watches_page(self.source)),
             Page::Usage => ("Usage", "/console/usage", Some(REFRESH_SELDOM), self.usage()),
             Page::Tree => (
                 path,
@@ -140,7 +145,10 @@ impl Visit<'_> {
                 self.tree(path),
             ),
         };
-        guarded(Reply::html(StatusCode::OK, Frame { refresh, ..self.frame(title, at) }.page(&content)))
+        with_security_headers(Reply::html(
+            StatusCode::OK,
+            Frame { refresh, ..self.frame(title, at) }.page(&content),
+        ))
     }
 
     /// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
@@ -150,16 +158,23 @@ impl Visit<'_> {
             Action::EndSession(id) => actions::end_session(self.front, id),
             Action::Transfer(to) => actions::transfer(self.front, Some(to)),
         });
-        let content = outcome.as_ref().map_or_else(|| action.question(), |outcome| action.outcome(outcome));
+        let content =
+            outcome.as_ref().map_or_else(|| action.confirmation(), |outcome| action.outcome(outcome));
         let status = if matches!(outcome, Some(Err(_))) { StatusCode::CONFLICT } else { StatusCode::OK };
-        (guarded(Reply::html(status, self.frame(&action.title(), action.origin()).page(&content))), outcome)
+        (
+            with_security_headers(Reply::html(
+                status,
+                self.frame(&action.title(), action.origin()).page(&content),
+            )),
+            outcome,
+        )
     }
 
     fn parameter(&self, name: &str) -> Option<&str> {
         self.request.parameter(name).filter(|value| !value.trim().is_empty())
     }
 
-    fn operates(&self) -> bool {
+    fn is_operator(&self) -> bool {
         self.user.is_some_and(|user| user.role >= Some(AdminRole::Operate))
     }
 
@@ -172,7 +187,7 @@ impl Visit<'_> {
         };
         Frame {
             title,
-            at,
+            current_path: at,
             user: self.user.map(|user| user.name.as_str()),
             can_log_out: is_basic(self.request),
             server: Some(Cell::state(mode.is_some_and(|mode| mode != ServerRole::ReadOnly), server)),
@@ -182,7 +197,7 @@ impl Visit<'_> {
         }
     }
 
-    fn ask_members(&self, facts: &MemberFacts, question: &Question) -> Answers {
+    fn ask_members(&self, facts: &MemberFacts, question: &ReportRequest) -> MemberAnswers {
         let port = u16::try_from(self.front.facts.client_port()).ok().filter(|port| *port > 0);
         self.console.members.ask(facts, port, question)
     }
@@ -207,7 +222,7 @@ impl Visit<'_> {
     }
 
     /// Queries all members, and returns the view of the ensemble together with its problems.
-    fn ensemble(&self, facts: &MemberFacts) -> (EnsembleView, Vec<Problem>) {
+    fn ensemble(&self, facts: &MemberFacts) -> (EnsembleView, Vec<ReportedProblem>) {
         let me = facts.me.0.cast_unsigned();
         // Take this member's report first. An unresponsive member delays the queries, and a report taken
         // afterwards would make this member appear to be ahead of the others.
@@ -217,12 +232,12 @@ impl Visit<'_> {
         };
         // Operators are offered a leadership transfer to each voter that is a learner of this member.
         let successors =
-            own.learners.iter().map(|(id, _)| *id).filter(|id| self.operates() && votes(id)).collect();
-        let mut reports = Reports::from([(me, Ok(own))]);
-        for (id, answer) in self.ask_members(facts, &Question::Status) {
+            own.learners.iter().map(|(id, _)| *id).filter(|id| self.is_operator() && votes(id)).collect();
+        let mut reports = MemberReports::from([(me, Ok(own))]);
+        for (id, answer) in self.ask_members(facts, &ReportRequest::Status) {
             let report = answer.and_then(|answer| match answer {
-                Answer::Status(report) => Ok(report),
-                Answer::Sessions(_) | Answer::Withheld(_) => Err(NoAnswer::Unsupported),
+                ConsoleResponse::Status(report) => Ok(report),
+                ConsoleResponse::Sessions(_) | ConsoleResponse::Withheld(_) => Err(NoAnswer::Unsupported),
             });
             reports.insert(id, report);
         }
@@ -231,18 +246,20 @@ impl Visit<'_> {
         (EnsembleView { me, config_version: facts.ensemble.version, members, successors }, problems)
     }
 
-    fn expiries(&self) -> Vec<Expiry> {
+    fn expiries(&self) -> Vec<UpcomingExpiry> {
         let now = clock::wall_ms();
-        let certificate = |(port, ends): (&str, i64)| Expiry {
-            what: format!("Certificate of the {port} port"),
+        let certificate = |(port, ends): (&str, i64)| UpcomingExpiry {
+            description: format!("Certificate of the {port} port"),
             left_ms: ends.saturating_mul(1000) - now,
         };
-        let mut expiries: Vec<Expiry> = self.front.certificates().into_iter().map(certificate).collect();
+        let mut expiries: Vec<UpcomingExpiry> =
+            self.front.certificate_expiries().into_iter().map(certificate).collect();
         if let SessionsStatus::Tracker { global, .. } = self.source.sessions()
             && let Some((at, _)) = global.buckets.first()
         {
-            let what = format!("Next of {} sessions to expire, unless its client sends something", global.len());
-            expiries.push(Expiry { what, left_ms: at - now });
+            let what =
+                format!("Next of {} sessions to expire, unless its client sends something", global.len());
+            expiries.push(UpcomingExpiry { description: what, left_ms: at - now });
         }
         expiries
     }
@@ -257,10 +274,10 @@ impl Visit<'_> {
                 .chars()
                 .take(CONSOLE_NAME_CHARS)
                 .collect(),
-            after: self.parameter("after").and_then(Position::parse),
+            after: self.parameter("after").and_then(PageCursor::parse),
             ids: Vec::new(),
         };
-        let mut page = SessionsPage { operates: self.operates(), ..SessionsPage::default() };
+        let mut page = SessionsPage { can_end_sessions: self.is_operator(), ..SessionsPage::default() };
         let Some(shared) = self.front.shared() else { return page };
         page.total = shared.store().sessions.len() as u64;
         let mut reports;
@@ -282,17 +299,17 @@ impl Visit<'_> {
 
     /// Returns the session reports of all members that sent one, and for each other member the reason why it
     /// did not.
-    fn session_reports(&self, query: &SessionQuery) -> (session_lists::Reports, Vec<(u64, String)>) {
+    fn session_reports(&self, query: &SessionQuery) -> (session_lists::SessionReports, Vec<(u64, String)>) {
         let facts = self.source.member();
         let me = facts.as_ref().map(|facts| facts.me.0.cast_unsigned());
         let mut reports = vec![(me, reports::sessions(self.front, query))];
         let mut missing = Vec::new();
-        let question = Question::Sessions { viewer: self.viewer(), query: query.clone() };
+        let question = ReportRequest::Sessions { viewer: self.viewer(), query: query.clone() };
         for (id, answer) in facts.iter().flat_map(|facts| self.ask_members(facts, &question)) {
             match answer {
-                Ok(Answer::Sessions(report)) => reports.push((Some(id), report)),
-                Ok(Answer::Withheld(why)) => missing.push((id, why.to_string())),
-                Ok(Answer::Status(_)) => missing.push((id, NoAnswer::Unsupported.to_string())),
+                Ok(ConsoleResponse::Sessions(report)) => reports.push((Some(id), report)),
+                Ok(ConsoleResponse::Withheld(why)) => missing.push((id, why.to_string())),
+                Ok(ConsoleResponse::Status(_)) => missing.push((id, NoAnswer::Unsupported.to_string())),
                 Err(why) => missing.push((id, why.to_string())),
             }
         }
@@ -314,9 +331,9 @@ impl Visit<'_> {
 
     fn usage(&self) -> Markup {
         let rules = self.front.fair_share.rules();
-        let demand = Demand {
-            clients: self.front.metrics.principals.first(CONSOLE_USAGE),
-            prefixes: self.front.metrics.prefixes.first(CONSOLE_USAGE),
+        let demand = ClientLoad {
+            clients: self.front.metrics.principals.most_frequent(CONSOLE_USAGE),
+            prefixes: self.front.metrics.prefixes.most_frequent(CONSOLE_USAGE),
             limits: self
                 .front
                 .shared()
@@ -329,14 +346,14 @@ impl Visit<'_> {
     /// Renders one znode and, if the user searched for a name, the matches below that znode.
     fn tree(&self, path: &str) -> Markup {
         let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
-        let caller = Caller { providers: self.providers, identities: &identities };
+        let caller = AclCaller { providers: self.providers, identities: &identities };
         let shared = self.front.serving().map(|serving| &serving.shared);
         let found = self.parameter("find").map(str::trim).zip(shared).map(|(part, shared)| {
             let found = search(shared, caller, path, part);
-            Search { part, paths: found.paths, cut: found.cut }
+            SearchResults { substring: part, paths: found.paths, truncated: found.is_truncated }
         });
         let after = self.request.parameter("after").unwrap_or_default();
-        let znode = shared.map_or(Znode::Missing, |shared| browse::znode(shared, caller, path, after));
+        let znode = shared.map_or(ZnodeView::Missing, |shared| browse::znode(shared, caller, path, after));
         html! {
             (tree(path, &znode, self.parameter("as") == Some("hex"), found.as_ref()))
             @if let Some(records) = self.audit_records(path) { (audit_trail(&records)) }
@@ -345,8 +362,8 @@ impl Visit<'_> {
 
     /// Returns the audit records of a znode. They name users regardless of the znode's ACL, so only operators
     /// may see them.
-    fn audit_records(&self, path: &str) -> Option<RecordsOfZnode> {
-        let file = self.front.audit().filter(|_| self.operates())?.trail().file()?;
+    fn audit_records(&self, path: &str) -> Option<ZnodeAuditRecords> {
+        let file = self.front.audit().filter(|_| self.is_operator())?.trail().file()?;
         of_znode(file, path, CONSOLE_USAGE).ok()
     }
 }
@@ -355,11 +372,11 @@ impl Visit<'_> {
 pub fn logged_out(status: StatusCode) -> Reply {
     let content = html! { p { "The browser has forgotten your password. " a href="/" { "Log in again" } } };
     let frame = Frame { title: "Logged out", now_ms: clock::wall_ms(), ..Frame::default() };
-    guarded(Reply::html(status, frame.page(&content)))
+    with_security_headers(Reply::html(status, frame.page(&content)))
 }
 
 /// Adds the security headers that every console response carries.
-pub fn guarded(reply: Reply) -> Reply {
+pub fn with_security_headers(reply: Reply) -> Reply {
     reply
         .with(header::CONTENT_SECURITY_POLICY, console::POLICY)
         .with(header::X_FRAME_OPTIONS, "DENY")
@@ -369,19 +386,19 @@ pub fn guarded(reply: Reply) -> Reply {
 }
 
 /// Renders the Watches page: the watched paths, each with the number of sessions that watch it.
-fn of_watches(source: &LiveSource<'_>) -> Markup {
+fn watches_page(source: &LiveSource<'_>) -> Markup {
     let mut lines: Vec<WatchLine> = Vec::new();
     let mut bytes = 0;
     source.watches_by_path(&mut |item| {
         match item {
-            Item::Path(_) if lines.len() == CONSOLE_ROWS || bytes > CONSOLE_LIST_BYTES => {
+            ListItem::Path(_) if lines.len() == CONSOLE_ROWS || bytes > CONSOLE_LIST_BYTES => {
                 return ControlFlow::Break(());
             }
-            Item::Path(path) => {
+            ListItem::Path(path) => {
                 bytes += path.len();
                 lines.push(WatchLine { path: path.to_owned(), sessions: 0 });
             }
-            Item::Session(SessionId(_)) => {
+            ListItem::Session(SessionId(_)) => {
                 if let Some(line) = lines.last_mut() {
                     line.sessions += 1;
                 }

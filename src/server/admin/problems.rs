@@ -3,28 +3,28 @@
 //! Each problem comes with a remedy. The underlying values are also exported as metrics, and the thresholds
 //! here should match those of the alerts on these metrics.
 
-use crate::admin::console::report::Problem;
+use crate::admin::console::report::ReportedProblem;
 use crate::admin::console::units;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::server::clients::front::Front;
-use crate::types::usage::is_near;
+use crate::types::usage::is_near_max_buffer;
 
 /// A certificate is reported if it expires within this many seconds.
-const CERTIFICATE_ENDS: i64 = 30 * 86_400;
+const CERTIFICATE_WARNING_SECONDS: i64 = 30 * 86_400;
 /// A disk is reported if less than this percentage of it is free.
-const DISK_FREE: u64 = 10;
+const MIN_FREE_DISK_PERCENT: u64 = 10;
 /// With more outstanding requests than this, the server is reported as unable to keep up.
-const UNDER_WAY: usize = 1000;
+const MAX_OUTSTANDING_REQUESTS: usize = 1000;
 /// The standby site is reported if it lags by at least this many seconds.
-const SITE_LAG: u64 = 10;
+const SITE_LAG_WARNING_SECONDS: u64 = 10;
 
 /// Returns all known problems of this server. `now` is the Unix time in seconds.
-pub fn problems(front: &Front, now: i64) -> Vec<Problem> {
+pub fn problems(front: &Front, now: i64) -> Vec<ReportedProblem> {
     let mut all = Vec::new();
-    let mut add = |what: String, remedy: &str| all.push(Problem::new(what, remedy));
-    for (port, end) in front.certificates() {
-        if end - now < CERTIFICATE_ENDS {
+    let mut add = |what: String, remedy: &str| all.push(ReportedProblem::new(what, remedy));
+    for (port, end) in front.certificate_expiries() {
+        if end - now < CERTIFICATE_WARNING_SECONDS {
             let days = (end - now).max(0) / 86_400;
             let what = format!("the certificate of the {port} port expires in {days} days");
             add(what, "replace the certificate in its file; the server loads it without a restart");
@@ -32,34 +32,42 @@ pub fn problems(front: &Front, now: i64) -> Vec<Problem> {
     }
     for (dir, path) in [("dataDir", &front.facts.snapshots), ("dataLogDir", &front.facts.logs)] {
         let Ok(Some(space)) = RealDisk::new().space(path) else { continue };
-        if space.free < space.total / 100 * DISK_FREE {
+        if space.free < space.total / 100 * MIN_FREE_DISK_PERCENT {
             let what = format!("the disk that holds {dir} has only {} free", units::bytes(space.free));
             add(what, "free up space; writes fail once the disk is full");
         }
     }
-    switches(front).for_each(|(what, cure)| add(what.to_owned(), cure));
+    problems_from_metrics(front).for_each(|(what, cure)| add(what.to_owned(), cure));
     let large = front.shared().map(|shared| shared.store().tree.large_znodes(1)).unwrap_or_default();
-    if large.data.iter().chain(&large.lists).any(|znode| is_near(znode.bytes, front.facts.max_buffer)) {
+    if large
+        .data
+        .iter()
+        .chain(&large.lists)
+        .any(|znode| is_near_max_buffer(znode.bytes, front.facts.max_buffer))
+    {
         add(
             "a znode or a list of children has reached 80 % of jute.maxbuffer".to_owned(),
             "the Usage page lists the largest znodes",
         );
     }
-    if let lag @ SITE_LAG.. = front.metrics.own.site_lag_seconds.get() {
+    if let lag @ SITE_LAG_WARNING_SECONDS.. = front.metrics.own.site_lag_seconds.get() {
         add(
             format!("this member is {lag} s behind the active site"),
             "check the network between the sites and the secondSite.bandwidth setting",
         );
     }
     let under_way = front.shared().map_or(0, |shared| shared.outstanding());
-    if under_way > UNDER_WAY {
-        add(format!("{under_way} requests are waiting to be processed"), "find the busiest client on the Usage page, and set a limit for it");
+    if under_way > MAX_OUTSTANDING_REQUESTS {
+        add(
+            format!("{under_way} requests are waiting to be processed"),
+            "find the busiest client on the Usage page, and set a limit for it",
+        );
     }
     all
 }
 
 /// Returns the description and the remedy of each problem that is indicated by a non-zero metric.
-fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)> {
+fn problems_from_metrics(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = &front.metrics.own;
     let switches = [
         (
@@ -74,7 +82,11 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
             "check that a majority of the other members is serving; if all members were restored from \
              an older snapshot, see oxkeeper restore --accept-older",
         ),
-        (own.disk_stalled.get(), "the disk is not responding", "check the devices that hold dataDir and dataLogDir"),
+        (
+            own.disk_stalled.get(),
+            "the disk is not responding",
+            "check the devices that hold dataDir and dataLogDir",
+        ),
         (
             own.leader_refused.get(),
             "the leader lacks committed transactions that this member has",
@@ -90,7 +102,11 @@ fn switches(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)>
             "the audit log cannot be written",
             "check the disk that holds audit.file, and the file's permissions",
         ),
-        (own.skip_acl_enabled.get(), "ACLs are not checked, so every client has full access", "remove skipACL from the configuration"),
+        (
+            own.skip_acl_enabled.get(),
+            "ACLs are not checked, so every client has full access",
+            "remove skipACL from the configuration",
+        ),
         (
             own.secrets_readable_by_others.get(),
             "files that contain secrets are readable by other users",

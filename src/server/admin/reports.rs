@@ -12,18 +12,18 @@ use std::sync::Arc;
 
 use super::identity::Authenticator;
 use super::problems::problems;
-use crate::admin::Source as _;
+use crate::admin::StatusSource as _;
 use crate::admin::console::overview::without_date;
 use crate::admin::console::report::{
-    Answer, ConnectedSession, EndedSession, MemberReport, Position, Question, SessionList, SessionQuery,
-    SessionReport, Viewer, Withheld,
+    ConnectedSession, ConsoleResponse, EndedSession, MemberReport, PageCursor, ReportRequest, SessionList,
+    SessionQuery, SessionReport, Viewer, WithheldReason,
 };
 use crate::auth::Providers;
 use crate::config::Settings;
 use crate::limits::CONSOLE_PAGE_ROWS;
 use crate::net::election::Protection;
 use crate::os::clock;
-use crate::replica::{Conn, Phase};
+use crate::replica::{Conn, ConnPhase};
 use crate::server::clients::front::Front;
 use crate::server::telemetry::ended_sessions::identity_of;
 use crate::server::telemetry::source::WordSource;
@@ -48,20 +48,20 @@ struct Disclosure {
 impl Disclosure {
     /// Checks whether the session list may be sent over `link` to be shown to `viewer`. `has_role` says
     /// whether this member's configuration gives the viewer a role.
-    fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), Withheld> {
+    fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), WithheldReason> {
         let is_member = link.has_login || (link.has_certificate && self.certificates_name_members);
         // An inquiry from loopback needs no authentication if the console is open, because every user of this
         // machine can read that console anyway.
         if !(is_member || (self.is_open && link.is_loopback)) {
-            return Err(Withheld::Unauthenticated);
+            return Err(WithheldReason::Unauthenticated);
         }
         if self.needs_https && !(link.is_encrypted && viewer.uses_https) {
-            return Err(Withheld::Unencrypted);
+            return Err(WithheldReason::Unencrypted);
         }
         if self.needs_certificate && !viewer.has_certificate {
-            return Err(Withheld::Unencrypted);
+            return Err(WithheldReason::Unencrypted);
         }
-        if self.is_open || has_role { Ok(()) } else { Err(Withheld::NoRole) }
+        if self.is_open || has_role { Ok(()) } else { Err(WithheldReason::NoRole) }
     }
 }
 
@@ -82,13 +82,13 @@ pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Pro
     front.inquiries.answer_with(Arc::new(move |question: &[u8], link| {
         let front = weak.upgrade()?;
         let answer = match serde_json::from_slice(question).ok()? {
-            Question::Status => Answer::Status(status(&front)),
-            Question::Sessions { viewer, query } => {
+            ReportRequest::Status => ConsoleResponse::Status(status(&front)),
+            ReportRequest::Sessions { viewer, query } => {
                 let ids: Vec<Id> =
                     viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
                 match disclosure.check(link, &viewer, roles.role(ids.iter()).is_some()) {
-                    Ok(()) => Answer::Sessions(sessions(&front, &query)),
-                    Err(why) => Answer::Withheld(why),
+                    Ok(()) => ConsoleResponse::Sessions(sessions(&front, &query)),
+                    Err(why) => ConsoleResponse::Withheld(why),
                 }
             }
         };
@@ -107,7 +107,7 @@ pub fn status(front: &Front) -> MemberReport {
         role: role.as_str().to_owned(),
         serves: source.serving() && server.mode != ServerRole::ReadOnly,
         zxid: server.zxid.0,
-        connections: front.connections() as u64,
+        connections: front.connection_count() as u64,
         mean_latency_ms: server.avg_latency,
         version: without_date(FULL_VERSION).to_owned(),
         learners: learners
@@ -137,9 +137,9 @@ pub fn sessions(front: &Front, query: &SessionQuery) -> SessionReport {
 
 fn connected(front: &Front, query: &SessionQuery) -> Vec<ConnectedSession> {
     let Some(shared) = front.shared() else { return Vec::new() };
-    let position = |conn: &Conn| Position::new(0, conn.session_id().0);
+    let position = |conn: &Conn| PageCursor::new(0, conn.session_id().0);
     let mut conns = shared.connections();
-    conns.retain(|conn| conn.phase() == Phase::Established && query.is_on_or_after_page(position(conn)));
+    conns.retain(|conn| conn.phase() == ConnPhase::Established && query.is_on_or_after_page(position(conn)));
     conns.sort_by_cached_key(|conn| position(conn));
     let now_ms = clock::mono().millis();
     let rows = conns.iter().filter_map(|conn| {
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_named_only_where_the_own_console_would_name_them() {
+    fn clients_are_disclosed_only_if_the_local_console_would_show_them() {
         let closed = Disclosure { certificates_name_members: true, ..Disclosure::default() };
         let open = Disclosure { is_open: true, ..closed };
         let https = Disclosure { needs_https: true, ..closed };
@@ -175,19 +175,24 @@ mod tests {
         for (console, link, has_role, expected) in [
             (open, loopback, false, Ok(())),
             (open, tls, false, Ok(())),
-            (open, plain, true, Err(Withheld::Unauthenticated)),
-            (closed, loopback, true, Err(Withheld::Unauthenticated)),
+            (open, plain, true, Err(WithheldReason::Unauthenticated)),
+            (closed, loopback, true, Err(WithheldReason::Unauthenticated)),
             (closed, sasl, true, Ok(())),
             (closed, tls, true, Ok(())),
-            (closed, tls, false, Err(Withheld::NoRole)),
-            (closed, Protection { has_certificate: false, ..tls }, true, Err(Withheld::Unauthenticated)),
-            (Disclosure::default(), tls, true, Err(Withheld::Unauthenticated)),
-            (https, sasl, true, Err(Withheld::Unencrypted)),
+            (closed, tls, false, Err(WithheldReason::NoRole)),
+            (
+                closed,
+                Protection { has_certificate: false, ..tls },
+                true,
+                Err(WithheldReason::Unauthenticated),
+            ),
+            (Disclosure::default(), tls, true, Err(WithheldReason::Unauthenticated)),
+            (https, sasl, true, Err(WithheldReason::Unencrypted)),
             (https, tls, true, Ok(())),
-            (Disclosure { needs_certificate: true, ..https }, tls, true, Err(Withheld::Unencrypted)),
+            (Disclosure { needs_certificate: true, ..https }, tls, true, Err(WithheldReason::Unencrypted)),
         ] {
             assert_eq!(console.check(link, &viewer, has_role), expected, "{console:?} {link:?} {has_role}");
         }
-        assert_eq!(https.check(tls, &Viewer::default(), true), Err(Withheld::Unencrypted));
+        assert_eq!(https.check(tls, &Viewer::default(), true), Err(WithheldReason::Unencrypted));
     }
 }

@@ -33,29 +33,32 @@ use tracing::{info, warn};
 
 use super::actions;
 use crate::error::{Code, ExitCode};
-use crate::limits::{RESCUE_LINE, RESCUE_LOOK_MS, RESCUE_MINUTES, RESCUE_PATIENCE_MS};
+use crate::limits::{RESCUE_LINE, RESCUE_MINUTES, RESCUE_POLL_MS, RESCUE_TIMEOUT_MS};
 use crate::os::clock;
 use crate::replica::member::MemberInput;
-use crate::replica::{Conn, Phase};
+use crate::replica::{Conn, ConnPhase};
 use crate::server::clients::front::Front;
-use crate::server::failure::Failure;
+use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
-use crate::server::telemetry::audit::Audit;
+use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::sessions::Sessions;
-use crate::types::decision::{Decision, Operation, Outcome, Who};
+use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{ServerId, SessionId};
-use crate::zab::sites::{Promotion, PromotionReport, Verdict};
+use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 
 /// Binds the socket and spawns a task that answers requests until it is aborted.
 ///
 /// # Errors
 ///
 /// Returns an error that names the path if the socket cannot be bound.
-pub fn open(path: &Path, front: Arc<Front>, audit: Option<Audit>) -> Result<JoinHandle<()>, Failure> {
+pub fn open(path: &Path, front: Arc<Front>, audit: Option<Auditor>) -> Result<JoinHandle<()>, ServerFailure> {
     let listener = bind(path).map_err(|e| {
         let cure = "choose a path in a directory that the server's user can write to, such as \
              /run/oxkeeper/rescue.sock";
-        Failure::new(ExitCode::Invocation, format!("config: rescue.socket: {}: {e}: {cure}", path.display()))
+        ServerFailure::new(
+            ExitCode::Invocation,
+            format!("config: rescue.socket: {}: {e}: {cure}", path.display()),
+        )
     })?;
     info!(path = %path.display(), "the rescue socket is open to root on this machine");
     let server = Arc::new(RescueServer { front, audit });
@@ -64,7 +67,7 @@ pub fn open(path: &Path, front: Arc<Front>, audit: Option<Audit>) -> Result<Join
             match listener.accept().await {
                 Ok((stream, _)) => drop(tokio::spawn(Arc::clone(&server).serve(stream))),
                 // Probably out of file descriptors.
-                Err(_) => sleep(Duration::from_millis(RESCUE_LOOK_MS)).await,
+                Err(_) => sleep(Duration::from_millis(RESCUE_POLL_MS)).await,
             }
         }
     }))
@@ -116,24 +119,26 @@ impl Verb {
 
 /// A parsed `super <session> <minutes>` request.
 #[derive(Debug, PartialEq, Eq)]
-struct Ask {
+struct GrantRequest {
     session: SessionId,
     minutes: u64,
 }
 
-impl Ask {
-    fn parse(line: &str) -> Result<Ask, String> {
+impl GrantRequest {
+    fn parse(line: &str) -> Result<GrantRequest, String> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let ["super", session, minutes] = words.as_slice() else {
-            return Err("ask `super <session> <minutes>`".to_owned());
+            return Err("expected `super <session> <minutes>`".to_owned());
         };
         let minutes = minutes.parse().ok().filter(|n| (1..=RESCUE_MINUTES).contains(n));
         match (actions::parse_session(session), minutes) {
             (None, _) => {
-                Err("the session is a number such as 0x100000a1b2c0000; `cons` and `dump` list them".into())
+                Err("the session must be an ID such as 0x100000a1b2c0000; the four-letter words `cons` \
+                     and `dump` list the IDs"
+                    .into())
             }
-            (_, None) => Err(format!("minutes are 1 to {RESCUE_MINUTES}")),
-            (Some(session), Some(minutes)) => Ok(Ask { session, minutes }),
+            (_, None) => Err(format!("the duration must be between 1 and {RESCUE_MINUTES} minutes")),
+            (Some(session), Some(minutes)) => Ok(GrantRequest { session, minutes }),
         }
     }
 }
@@ -170,7 +175,7 @@ fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
 
 struct RescueServer {
     front: Arc<Front>,
-    audit: Option<Audit>,
+    audit: Option<Auditor>,
 }
 
 impl RescueServer {
@@ -178,21 +183,26 @@ impl RescueServer {
         let uid = stream.peer_cred().map(|who| who.uid());
         let answer = match uid {
             Ok(0) => {
-                let (answer, granted) = self.listen(stream).await;
+                let (answer, granted) = self.handle_request(stream).await;
                 if let Some((conn, length)) = granted {
-                    self.keep(conn, length).await;
+                    self.revoke_when_due(conn, length).await;
                 }
                 answer
             }
             Ok(uid) => {
                 warn!(uid, "rescue: request refused, because only root may use the rescue socket");
-                self.record(SessionId::NONE, &format!("uid {uid}"), Outcome::Denied, &[("step", "refused")])
-                    .await;
-                say(stream, "refused only root may use the rescue socket").await
+                self.audit_result(
+                    SessionId::NONE,
+                    &format!("uid {uid}"),
+                    Outcome::Denied,
+                    &[("step", "refused")],
+                )
+                .await;
+                send_answer(stream, "refused only root may use the rescue socket").await
             }
             Err(e) => {
                 warn!("rescue: request refused, because the caller's user id cannot be determined: {e}");
-                say(stream, "refused the caller's user id cannot be determined").await
+                send_answer(stream, "refused the caller's user id cannot be determined").await
             }
         };
         if let Err(e) = answer {
@@ -202,10 +212,10 @@ impl RescueServer {
 
     /// Reads one request, executes it and sends the answer. If the request granted superuser rights, also
     /// returns the connection that received them and the duration of the grant.
-    async fn listen(&self, stream: UnixStream) -> (io::Result<()>, Option<(Arc<Conn>, Duration)>) {
+    async fn handle_request(&self, stream: UnixStream) -> (io::Result<()>, Option<(Arc<Conn>, Duration)>) {
         let mut reader = BufReader::new(stream.take(RESCUE_LINE));
         let mut line = String::new();
-        let patience = Duration::from_millis(RESCUE_PATIENCE_MS);
+        let patience = Duration::from_millis(RESCUE_TIMEOUT_MS);
         if timeout(patience, reader.read_line(&mut line)).await.is_err() {
             return (Err(io::ErrorKind::TimedOut.into()), None);
         }
@@ -222,11 +232,14 @@ impl RescueServer {
             Some((Verb::Super, _)) | None => match self.grant(&line, &stream).await {
                 Ok((conn, minutes)) => {
                     let text = format!("ok {} has super rights for {minutes} minutes", conn.session_id());
-                    return (say(stream, &text).await, Some((conn, Duration::from_secs(60 * minutes))));
+                    return (
+                        send_answer(stream, &text).await,
+                        Some((conn, Duration::from_secs(60 * minutes))),
+                    );
                 }
                 Err(why) => {
                     let extra = [("step", "refused"), ("detail", why.as_str())];
-                    self.record(SessionId::NONE, "root", Outcome::Failed, &extra).await;
+                    self.audit_result(SessionId::NONE, "root", Outcome::Failed, &extra).await;
                     Err(why.into())
                 }
             },
@@ -236,7 +249,7 @@ impl RescueServer {
             Err(RequestError::Refused(why)) => format!("refused {why}"),
             Err(pending @ RequestError::Pending) => format!("unknown {pending}"),
         };
-        (say(stream, &text).await, None)
+        (send_answer(stream, &text).await, None)
     }
 
     /// Makes this member transfer its leadership to the member with the id `to`, or to the most up-to-date
@@ -248,7 +261,7 @@ impl RescueServer {
                 Some(ServerId(number.parse().map_err(|_| format!("{number:?} is not a valid server id"))?))
             }
         };
-        self.begin(SessionId::NONE, &[("step", "transfer")]).await?;
+        self.audit_begin(SessionId::NONE, &[("step", "transfer")]).await?;
         let front = Arc::clone(&self.front);
         // Check the caller only now, because writing the audit record may have blocked on the disk.
         let outcome = match ensure_waiting(caller) {
@@ -262,7 +275,7 @@ impl RescueServer {
             Err(why) => (Outcome::Failed, why.as_str()),
         };
         warn!(to = to.map_or(-1, |to| to.0), detail, "rescue: a leadership transfer was requested");
-        self.record(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
+        self.audit_result(SessionId::NONE, "root", result, &[("step", "transfer"), ("detail", detail)]).await;
         outcome
     }
 
@@ -275,15 +288,22 @@ impl RescueServer {
             return Ok(serde_json::to_string(&report).map_err(|e| e.to_string())?);
         }
         let step = if asked.force { "promote by force" } else { Verb::Promote.name() };
-        self.begin(SessionId::NONE, &[("step", step)]).await?;
+        self.audit_begin(SessionId::NONE, &[("step", step)]).await?;
         let report = self.run_promotion(asked, caller).await;
         let (result, detail) = match &report {
             Err(why) => (Outcome::Failed, why.to_string()),
-            Ok(PromotionReport { verdict: Verdict::Refused(why), .. }) => (Outcome::Failed, why.clone()),
+            Ok(PromotionReport { verdict: PromotionVerdict::Refused(why), .. }) => {
+                (Outcome::Failed, why.clone())
+            }
             Ok(report) => (Outcome::Ok, report.findings.join("; ")),
         };
-        warn!(planned = asked.planned, force = asked.force, detail, "rescue: a promotion of this site was requested");
-        self.record(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
+        warn!(
+            planned = asked.planned,
+            force = asked.force,
+            detail,
+            "rescue: a promotion of this site was requested"
+        );
+        self.audit_result(SessionId::NONE, "root", result, &[("step", step), ("detail", &detail)]).await;
         Ok(serde_json::to_string(&report?).map_err(|e| e.to_string())?)
     }
 
@@ -293,64 +313,73 @@ impl RescueServer {
         caller: &UnixStream,
     ) -> Result<PromotionReport, RequestError> {
         let refused = |why: &str| RequestError::Refused(why.to_owned());
-        let status =
-            self.front.ensemble_status().ok_or_else(|| refused("this server is no member of an ensemble"))?;
-        let core = self.front.core().ok_or_else(|| refused("the server does not take part yet"))?;
+        let status = self
+            .front
+            .ensemble_status()
+            .ok_or_else(|| refused("this server is not a member of an ensemble"))?;
+        let core = self.front.core().ok_or_else(|| refused("the server has not finished starting"))?;
         ensure_waiting(caller)?;
-        let report = status.promotion(|| {
+        let report = status.request_promotion(|| {
             core.push(CoreMessage::Member(MemberInput::Promote(asked)));
         });
-        let report = timeout(Duration::from_millis(RESCUE_PATIENCE_MS), report).await;
+        let report = timeout(Duration::from_millis(RESCUE_TIMEOUT_MS), report).await;
         report.ok().and_then(Result::ok).ok_or(RequestError::Pending)
     }
 
     /// Executes a `super` request. Returns the connection that received the rights and their duration in
     /// minutes. The caller must then call `revoke_when_due`.
     async fn grant(&self, line: &str, caller: &UnixStream) -> Result<(Arc<Conn>, u64), String> {
-        let ask = Ask::parse(line)?;
+        let ask = GrantRequest::parse(line)?;
         let minutes = ask.minutes.to_string();
         let extra = [("step", "begin"), ("minutes", minutes.as_str())];
-        self.begin(ask.session, &extra).await?;
+        self.audit_begin(ask.session, &extra).await?;
         let serving = self.front.serving().ok_or("the server is not serving")?;
-        let holds = |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == Phase::Established;
+        let holds =
+            |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == ConnPhase::Established;
         let conn = serving.shared.connections().into_iter().find(holds);
-        let conn = conn.ok_or_else(|| format!("no connection of session {} here", ask.session))?;
+        let conn = conn.ok_or_else(|| format!("session {} is not connected to this server", ask.session))?;
         ensure_waiting(caller)?;
         if !conn.grant_super() {
             return Err(format!("session {} has super rights already", ask.session));
         }
         self.front.metrics.own.rescue_sessions.inc();
         warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: granted temporary superuser rights to the session");
-        self.record(ask.session, "root", Outcome::Ok, &extra).await;
+        self.audit_result(ask.session, "root", Outcome::Ok, &extra).await;
         Ok((conn, ask.minutes))
     }
 
     /// Waits until `length` has elapsed or the connection has closed, and then revokes the superuser rights.
-    async fn keep(&self, conn: Arc<Conn>, length: Duration) {
+    async fn revoke_when_due(&self, conn: Arc<Conn>, length: Duration) {
         let ends = clock::mono() + length;
-        while conn.phase() != Phase::Closed {
+        while conn.phase() != ConnPhase::Closed {
             let left = ends.since(clock::mono());
             if left.is_zero() {
                 break;
             }
-            sleep(left.min(Duration::from_millis(RESCUE_LOOK_MS))).await;
+            sleep(left.min(Duration::from_millis(RESCUE_POLL_MS))).await;
         }
         conn.revoke_super();
         self.front.metrics.own.rescue_sessions.dec();
         warn!(session = %conn.session_id(), "rescue: the session's superuser rights have ended");
-        self.record(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]).await;
+        self.audit_result(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]).await;
     }
 
     /// Records in the audit log that an action is about to start. Fails if `audit.required` is set and the
     /// record cannot be written.
-    async fn begin(&self, session: SessionId, extra: &[(&'static str, &str)]) -> Result<(), String> {
-        let begun = self.with_decision(session, "root", Outcome::Ok, extra, Audit::begin).await?;
+    async fn audit_begin(&self, session: SessionId, extra: &[(&'static str, &str)]) -> Result<(), String> {
+        let begun = self.with_decision(session, "root", Outcome::Ok, extra, Auditor::begin).await?;
         begun.transpose().map(drop).map_err(|why| why.to_string())
     }
 
     /// Records the result of an action in the audit log. A failure to do so is only logged.
-    async fn record(&self, session: SessionId, user: &str, outcome: Outcome, extra: &[(&'static str, &str)]) {
-        if let Err(why) = self.with_decision(session, user, outcome, extra, Audit::end).await {
+    async fn audit_result(
+        &self,
+        session: SessionId,
+        user: &str,
+        outcome: Outcome,
+        extra: &[(&'static str, &str)],
+    ) {
+        if let Err(why) = self.with_decision(session, user, outcome, extra, Auditor::end).await {
             warn!("rescue: cannot record the result in the audit log: {why}");
         }
     }
@@ -363,7 +392,7 @@ impl RescueServer {
         user: &str,
         outcome: Outcome,
         extra: &[(&'static str, &str)],
-        record: fn(&Audit, &Decision<'_>) -> R,
+        record: fn(&Auditor, &Decision<'_>) -> R,
     ) -> Result<Option<R>, String> {
         let Some(audit) = self.audit.clone() else { return Ok(None) };
         let user = user.to_owned();
@@ -372,7 +401,7 @@ impl RescueServer {
             let extra: Vec<_> = extra.iter().map(|(key, value)| (*key, value.as_str())).collect();
             let session = Some(session).filter(|id| *id != SessionId::NONE);
             let code = if outcome == Outcome::Ok { Code::Ok } else { Code::AuthFailed };
-            let who = Who { session, user: Some(&user), ..Who::default() };
+            let who = AuditSubject { session, user: Some(&user), ..AuditSubject::default() };
             record(
                 &audit,
                 &Decision { outcome, extra: &extra, ..Decision::new(who, Operation::Rescue, code, 0) },
@@ -383,7 +412,7 @@ impl RescueServer {
 }
 
 /// Sends one line and shuts down the sending side of the socket.
-async fn say(mut stream: UnixStream, text: &str) -> io::Result<()> {
+async fn send_answer(mut stream: UnixStream, text: &str) -> io::Result<()> {
     stream.write_all(format!("{text}\n").as_bytes()).await?;
     stream.shutdown().await
 }
@@ -396,9 +425,11 @@ mod tests {
 
     #[test]
     fn only_whole_requests_within_bounds_are_understood() {
-        let good = Ask { session: SessionId(0x1000_00a1), minutes: 5 };
-        assert_eq!(Ask::parse("super 0x100000a1 5\n"), Ok(good));
-        assert!(Ask::parse("super ffffffffffffffff 60").is_ok_and(|ask| ask.session == SessionId(-1)));
+        let good = GrantRequest { session: SessionId(0x1000_00a1), minutes: 5 };
+        assert_eq!(GrantRequest::parse("super 0x100000a1 5\n"), Ok(good));
+        assert!(
+            GrantRequest::parse("super ffffffffffffffff 60").is_ok_and(|ask| ask.session == SessionId(-1))
+        );
         let too_long = format!("super 0x1 {}", RESCUE_MINUTES + 1);
         for bad in [
             "",
@@ -411,7 +442,7 @@ mod tests {
             "grant 0x1 5",
             "super x 5",
         ] {
-            assert!(Ask::parse(bad).is_err(), "{bad:?}");
+            assert!(GrantRequest::parse(bad).is_err(), "{bad:?}");
         }
     }
 
@@ -426,9 +457,9 @@ mod tests {
         assert!(ensure_waiting(&ours).is_err());
     }
 
-    struct Nobody;
+    struct NoopWaker;
 
-    impl crate::replica::Wake for Nobody {
+    impl crate::replica::Wake for NoopWaker {
         fn wake(&self) {}
     }
 
@@ -441,18 +472,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn rights_end_with_their_time() {
+    async fn rights_are_revoked_when_their_time_is_up() {
         let server = server();
         let peer = ([127, 0, 0, 1], 1000).into();
-        let conn = Conn::new(ConnId(1), peer, false, clock::now(), Arc::new(Nobody));
+        let conn = Conn::new(ConnId(1), peer, false, clock::now(), Arc::new(NoopWaker));
         let is_super = || conn.identities().iter().any(|id| id.scheme == "super");
         assert!(conn.grant_super() && is_super());
         server.front.metrics.own.rescue_sessions.inc();
         let begun = clock::mono();
-        server.keep(Arc::clone(&conn), Duration::from_millis(30)).await;
+        server.revoke_when_due(Arc::clone(&conn), Duration::from_millis(30)).await;
         assert!(clock::mono().since(begun) >= Duration::from_millis(30), "the rights must not end early");
         assert!(!is_super(), "the rights must end although the connection is still open");
-        assert_eq!(conn.phase(), Phase::Fresh);
+        assert_eq!(conn.phase(), ConnPhase::Fresh);
         assert_eq!(server.front.metrics.own.rescue_sessions.get(), 0);
     }
 

@@ -7,22 +7,22 @@
 //!   znodes. A long path counts as several znodes, so the work is bounded regardless of the length of the
 //!   names.
 
-use crate::auth::{Caller, any_of};
-use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_A_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
+use crate::auth::{AclCaller, any_of};
+use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_ROWS, SEARCH_BYTES_PER_ZNODE, SEARCH_STEP, SEARCH_ZNODES};
 use crate::replica::Shared;
 use crate::types::perms;
 
 /// The result of a search.
 #[derive(Debug)]
-pub struct Found {
+pub struct SearchResult {
     /// The matching paths in sorted order, at most [`CONSOLE_ROWS`] of them.
     pub paths: Vec<String>,
     /// Whether the search reached a limit, so that there may be further matches.
-    pub cut: bool,
+    pub is_truncated: bool,
 }
 
 /// Finds the znodes below `path` whose name contains `part`, ignoring case.
-pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Found {
+pub fn search(shared: &Shared, caller: AclCaller<'_>, path: &str, part: &str) -> SearchResult {
     let part = part.to_lowercase();
     // A stack of znodes that remain to be searched, each with the number of its children that were already
     // examined. The root is the empty string, so that appending `/name` gives a valid path.
@@ -35,7 +35,7 @@ pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Fo
         && found_bytes <= CONSOLE_LIST_BYTES
         && let Some((parent, mut at)) = open.pop()
     {
-        looked += 1 + parent.len() / SEARCH_BYTES_A_ZNODE;
+        looked += 1 + parent.len() / SEARCH_BYTES_PER_ZNODE;
         let store = shared.store();
         let name = if parent.is_empty() { "/" } else { &parent };
         // Skip the whole subtree if the znode has been deleted or the caller may not list its children.
@@ -47,7 +47,7 @@ pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Fo
         for child in node.children_from(at) {
             at += 1;
             let path = format!("{parent}/{}", child.name());
-            looked += 1 + path.len() / SEARCH_BYTES_A_ZNODE;
+            looked += 1 + path.len() / SEARCH_BYTES_PER_ZNODE;
             if child.name().to_lowercase().contains(&part) {
                 found_bytes += path.len();
                 paths.push(path.clone());
@@ -69,5 +69,5 @@ pub fn search(shared: &Shared, caller: Caller<'_>, path: &str, part: &str) -> Fo
     let cut = !open.is_empty() || paths.len() > CONSOLE_ROWS;
     paths.truncate(CONSOLE_ROWS);
     paths.sort_unstable();
-    Found { paths, cut }
+    SearchResult { paths, is_truncated: cut }
 }

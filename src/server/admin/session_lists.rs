@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::reports::REPORTED_ROWS;
-use crate::admin::console::report::{Position, SessionQuery, SessionReport};
+use crate::admin::console::report::{PageCursor, SessionQuery, SessionReport};
 use crate::admin::console::sessions::{EndedLine, LiveLine};
 use crate::limits::CONSOLE_PAGE_ROWS;
 use crate::os::clock;
@@ -15,28 +15,32 @@ use crate::replica::Shared;
 use crate::types::SessionId;
 
 /// Session reports, each with the id of the member that sent it. The id is `None` on a standalone server.
-pub type Reports = Vec<(Option<u64>, SessionReport)>;
+pub type SessionReports = Vec<(Option<u64>, SessionReport)>;
 
 /// Returns the first page of `rows` and, if more rows follow, the position of the last row on that page.
-fn first_page<T>(rows: BTreeMap<Position, T>) -> (Vec<T>, Option<Position>) {
+fn first_page<T>(rows: BTreeMap<PageCursor, T>) -> (Vec<T>, Option<PageCursor>) {
     let last = rows.keys().nth(CONSOLE_PAGE_ROWS - 1).copied().filter(|_| rows.len() > CONSOLE_PAGE_ROWS);
     (rows.into_values().take(CONSOLE_PAGE_ROWS).collect(), last)
 }
 
 /// Builds one page of live sessions. Also returns the position after which the next page starts, if there is
 /// one.
-pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<LiveLine>, Option<Position>) {
+pub fn live(
+    shared: &Shared,
+    query: &SessionQuery,
+    reports: SessionReports,
+) -> (Vec<LiveLine>, Option<PageCursor>) {
     // Start from the replicated session table, which also contains sessions whose client is not connected to
     // any member.
     let mut ids: Vec<i64> = shared.store().sessions.keys().copied().collect();
-    ids.retain(|id| query.is_on_or_after_page(Position::new(0, *id)) && query.matches(*id, &[]));
+    ids.retain(|id| query.is_on_or_after_page(PageCursor::new(0, *id)) && query.matches(*id, &[]));
     ids.sort_unstable_by_key(|id| id.cast_unsigned());
     let line = |id| LiveLine { id: SessionId(id), ..LiveLine::default() };
     let mut rows: BTreeMap<_, _> =
-        ids.into_iter().take(REPORTED_ROWS).map(|id| (Position::new(0, id), line(id))).collect();
+        ids.into_iter().take(REPORTED_ROWS).map(|id| (PageCursor::new(0, id), line(id))).collect();
     for (member, report) in reports {
         for connection in report.connected {
-            let row = rows.entry(Position::new(0, connection.id)).or_insert_with(|| line(connection.id));
+            let row = rows.entry(PageCursor::new(0, connection.id)).or_insert_with(|| line(connection.id));
             // A client that has just moved may still have connections to two members. Show the one that was
             // active more recently.
             if row.connection.as_ref().is_none_or(|other| connection.silent_ms < other.silent_ms) {
@@ -46,12 +50,12 @@ pub fn live(shared: &Shared, query: &SessionQuery, reports: Reports) -> (Vec<Liv
         }
     }
     let (mut lines, next) = first_page(rows);
-    lines.iter_mut().for_each(|line| complete(shared, line));
+    lines.iter_mut().for_each(|line| fill_in_details(shared, line));
     (lines, next)
 }
 
 /// Fills in the session's timeout, the time until it expires, and the number of its ephemeral znodes.
-fn complete(shared: &Shared, line: &mut LiveLine) {
+fn fill_in_details(shared: &Shared, line: &mut LiveLine) {
     let tracked = shared.with_sessions(|tracker| tracker.get(line.id));
     let timing = match &line.connection {
         Some(connection) => Some((connection.timeout_ms, connection.silent_ms)),
@@ -68,17 +72,17 @@ fn complete(shared: &Shared, line: &mut LiveLine) {
 }
 
 /// Returns the ids of the ended sessions in `reports` that belong on the page.
-pub fn ended_ids(reports: &Reports) -> Vec<i64> {
+pub fn ended_ids(reports: &SessionReports) -> Vec<i64> {
     let sessions = reports.iter().flat_map(|(_, report)| &report.ended);
-    let sorted: BTreeSet<(Position, i64)> =
+    let sorted: BTreeSet<(PageCursor, i64)> =
         sessions.map(|session| (session.position(), session.id)).collect();
     sorted.into_iter().take(REPORTED_ROWS).map(|(_, id)| id).collect()
 }
 
 /// Builds one page of ended sessions, merging what different members know about the same session. Also
 /// returns the position after which the next page starts, if there is one.
-pub fn ended(reports: Reports) -> (Vec<EndedLine>, Option<Position>) {
-    let mut rows: BTreeMap<Position, EndedLine> = BTreeMap::new();
+pub fn ended(reports: SessionReports) -> (Vec<EndedLine>, Option<PageCursor>) {
+    let mut rows: BTreeMap<PageCursor, EndedLine> = BTreeMap::new();
     for (member, report) in reports {
         for session in report.ended {
             if let Some(row) = rows.get_mut(&session.position()) {

@@ -7,8 +7,8 @@
 use std::io::Read as _;
 
 use crate::admin::answers::finish;
-use crate::admin::json::{self, Fields};
-use crate::net::Kill;
+use crate::admin::json::{self, JsonObject};
+use crate::net::KillReason;
 use crate::net::http::{HttpRequest, Reply, StatusCode};
 use crate::os::entropy;
 use crate::server::clients::front::Front;
@@ -21,7 +21,7 @@ pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
     let percentage = read.ok().and_then(|_| percentage(&body));
     let Some(percentage) = percentage else {
         let why = "the body must be {\"percentage\": 0 to 100}";
-        let fields = finish("shed_connections", Fields::new(), Some(why));
+        let fields = finish("shed_connections", JsonObject::new(), Some(why));
         return (Reply::json(StatusCode::BAD_REQUEST, json::print(&fields)), why.to_owned());
     };
     let mut closed = 0_usize;
@@ -32,11 +32,11 @@ pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
         // ones that are closed.
         let first = if all.is_empty() { 0 } else { (entropy::fraction() * all.len() as f64) as usize };
         for entry in all.iter().cycle().skip(first).take(count) {
-            entry.waker().kill(Kill::Shed);
+            entry.waker().kill(KillReason::Shed);
             closed += 1;
         }
     }
-    let data = Fields::new().with("connections_shed", closed).with("percentage_requested", percentage);
+    let data = JsonObject::new().with("connections_shed", closed).with("percentage_requested", percentage);
     let fields = finish("shed_connections", data, None);
     (Reply::json(StatusCode::OK, json::print(&fields)), format!("{closed} connections, {percentage} percent"))
 }

@@ -18,18 +18,18 @@ use maud::{PreEscaped, html};
 use tracing::{info, warn};
 
 use super::actions::parse_session;
-use super::identity::{Authenticator, BASIC_CHALLENGE, Known, is_basic, is_logged_out};
-use super::initiator::Initiator;
-use super::pages::{self, Console, Page, Visit};
-use super::snapshots::Snapshots;
-use super::source::{LiveSource, Told};
+use super::identity::{AuthenticatedUser, Authenticator, BASIC_CHALLENGE, is_basic, is_logged_out};
+use super::initiator::RequestInitiator;
+use super::pages::{self, Console, ConsoleRequest, Page};
+use super::snapshots::SnapshotCommands;
+use super::source::{LiveSource, RedactedConfig};
 use crate::admin::console::action::{Action, END_SESSION, TRANSFER};
 use crate::admin::console::html::LOGOUT;
 use crate::admin::{Command, answers, json};
 use crate::auth::rules::AdminRole;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
-use crate::net::http::{HttpRequest, Method, Reply, Site, StatusCode, Taken, header};
+use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, TransferMode, header};
 use crate::os::clock;
 use crate::server::clients::front::Front;
 use crate::types::ServerId;
@@ -48,20 +48,20 @@ pub struct AdminSite {
     /// The host that the admin server is configured to listen on.
     pub host: String,
     /// The configuration that commands may show, with secrets removed.
-    pub told: Told,
+    pub config: RedactedConfig,
     /// The handler of the `snapshot` and `restore` commands.
-    pub snapshots: Snapshots,
+    pub snapshots: SnapshotCommands,
 }
 
 /// The target of a request, as determined by its URL path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Place<'a> {
-    List,
+enum Route<'a> {
+    CommandList,
     Command(&'a str),
     Page(Page),
     EndSession,
     Transfer,
-    Nowhere,
+    NotFound,
 }
 
 /// Returns whether a command can be run without authentication. Only the health check and the metrics can.
@@ -71,27 +71,27 @@ fn is_public(command: Option<Command>) -> bool {
 
 impl AdminSite {
     /// Maps a URL path to its route.
-    fn place<'a>(&self, path: &'a str) -> Place<'a> {
+    fn route_of<'a>(&self, path: &'a str) -> Route<'a> {
         let own = !self.commands.is_empty();
         match path.strip_prefix(self.commands.as_str()) {
-            Some("" | "/") if own => return Place::List,
+            Some("" | "/") if own => return Route::CommandList,
             Some(rest) => match rest.strip_prefix('/') {
                 // If `admin.commandURL` is the root, commands and pages share one namespace, so only known
                 // command names are routed as commands.
-                Some(name) if own || Command::parse(name).is_some() => return Place::Command(name),
+                Some(name) if own || Command::parse(name).is_some() => return Route::Command(name),
                 _ => {}
             },
             None => {}
         }
         match path {
-            END_SESSION => Place::EndSession,
-            TRANSFER => Place::Transfer,
-            _ => Page::of(path).map_or(Place::Nowhere, Place::Page),
+            END_SESSION => Route::EndSession,
+            TRANSFER => Route::Transfer,
+            _ => Page::of(path).map_or(Route::NotFound, Route::Page),
         }
     }
 
     /// Authenticates, authorizes and answers one request.
-    fn route(&self, asked: HttpRequest) -> Reply {
+    fn handle_request(&self, asked: HttpRequest) -> Reply {
         if asked.method == Method::TRACE {
             return Reply::text(StatusCode::FORBIDDEN, "TRACE is not allowed\n");
         }
@@ -103,8 +103,8 @@ impl AdminSite {
             return log_out(&asked);
         }
         let path = asked.path.clone();
-        let place = self.place(&path);
-        if place == Place::Nowhere {
+        let place = self.route_of(&path);
+        if place == Route::NotFound {
             return Reply::text(
                 StatusCode::NOT_FOUND,
                 format!("not found; the admin commands are listed at {}\n", self.commands),
@@ -119,10 +119,10 @@ impl AdminSite {
         }
         let known = match self.authenticator.identify(&asked) {
             Ok(known) => known,
-            Err(refusal) => return self.unknown(&asked, &place, Some(&refusal)),
+            Err(refusal) => return self.unauthenticated(&asked, &place, Some(&refusal)),
         };
-        let reply = match self.permit(&asked, &place, known.as_ref()) {
-            Ok(()) => self.give(asked, &place, known.as_ref()),
+        let reply = match self.authorize(&asked, &place, known.as_ref()) {
+            Ok(()) => self.respond(asked, &place, known.as_ref()),
             Err(reply) => *reply,
         };
         // Complete Kerberos mutual authentication, even if the request itself was denied.
@@ -135,39 +135,39 @@ impl AdminSite {
     }
 
     /// Returns the role that a route requires.
-    fn needed(place: &Place<'_>) -> AdminRole {
+    fn required_role(place: &Route<'_>) -> AdminRole {
         match place {
-            Place::Command(name) => Command::parse(name).map_or(AdminRole::Read, Command::role),
-            Place::EndSession | Place::Transfer => AdminRole::Operate,
-            Place::List | Place::Page(_) | Place::Nowhere => AdminRole::Read,
+            Route::Command(name) => Command::parse(name).map_or(AdminRole::Read, Command::role),
+            Route::EndSession | Route::Transfer => AdminRole::Operate,
+            Route::CommandList | Route::Page(_) | Route::NotFound => AdminRole::Read,
         }
     }
 
     /// Checks whether the request is allowed. If it is not, returns the reply to send.
-    fn permit(
+    fn authorize(
         &self,
         asked: &HttpRequest,
-        place: &Place<'_>,
-        known: Option<&Known>,
+        place: &Route<'_>,
+        known: Option<&AuthenticatedUser>,
     ) -> Result<(), Box<Reply>> {
-        let needed = AdminSite::needed(place);
+        let needed = AdminSite::required_role(place);
         let command = match place {
-            Place::Command(name) => Command::parse(name),
+            Route::Command(name) => Command::parse(name),
             _ => None,
         };
         // Check for forgery first. It applies to an open admin server and to authenticated users alike.
         if needed > AdminRole::Read
             && let Some(why) = forgery_refusal(asked, place)
         {
-            self.denied(asked, known, place, why);
+            self.audit_denial(asked, known, place, why);
             return Err(Box::new(refuse(StatusCode::FORBIDDEN, place, why)));
         }
         let needs_login =
-            needed == AdminRole::Restore || matches!(place, Place::EndSession | Place::Transfer);
+            needed == AdminRole::Restore || matches!(place, Route::EndSession | Route::Transfer);
         if is_public(command) || self.open && !needs_login {
             return Ok(());
         }
-        let Some(known) = known else { return Err(Box::new(self.unknown(asked, place, None))) };
+        let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, place, None))) };
         let role = known.role.or_else(|| self.root_role(known, needed));
         if role >= Some(needed) || self.root_role(known, needed).is_some() {
             return Ok(());
@@ -177,23 +177,28 @@ impl AdminSite {
             // Answer with 401 so that the browser prompts again. After a 403 it would keep sending the same
             // password.
             let why = "Not authenticated: wrong user or password, or the user has no role in admin.auth";
-            self.denied(asked, Some(known), place, why);
+            self.audit_denial(asked, Some(known), place, why);
             return Err(Box::new(self.challenge(asked, place, why)));
         }
         let why = format!("Not authorized: this needs the role {0}; see admin.auth.{0}", needed.name());
-        self.denied(asked, Some(known), place, &why);
+        self.audit_denial(asked, Some(known), place, &why);
         Err(Box::new(refuse(StatusCode::FORBIDDEN, place, &why)))
     }
 
     /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
     /// ZooKeeper, such a user may take and restore snapshots.
-    fn root_role(&self, known: &Known, needed: AdminRole) -> Option<AdminRole> {
+    fn root_role(&self, known: &AuthenticatedUser, needed: AdminRole) -> Option<AdminRole> {
         let serving = self.front.serving().filter(|_| needed == AdminRole::Restore)?;
-        self.authenticator.rules_root(known, &serving.shared).then_some(AdminRole::Restore)
+        self.authenticator.owns_root(known, &serving.shared).then_some(AdminRole::Restore)
     }
 
     /// Builds the 401 reply to a request whose credentials are missing (`refusal` is `None`) or were refused.
-    fn unknown(&self, asked: &HttpRequest, place: &Place<'_>, refusal: Option<&Refusal>) -> Reply {
+    fn unauthenticated(
+        &self,
+        asked: &HttpRequest,
+        place: &Route<'_>,
+        refusal: Option<&AuthRefusal>,
+    ) -> Reply {
         let text = match refusal {
             None => "Auth info is missing for the command",
             Some(refusal) => {
@@ -206,13 +211,13 @@ impl AdminSite {
                 "Not authenticated"
             }
         };
-        if refusal.is_none() && AdminSite::needed(place) > AdminRole::Read {
-            self.denied(asked, None, place, text);
+        if refusal.is_none() && AdminSite::required_role(place) > AdminRole::Read {
+            self.audit_denial(asked, None, place, text);
         }
         self.challenge(asked, place, text)
     }
 
-    fn challenge(&self, asked: &HttpRequest, place: &Place<'_>, text: &str) -> Reply {
+    fn challenge(&self, asked: &HttpRequest, place: &Route<'_>, text: &str) -> Reply {
         let mut reply = refuse(StatusCode::UNAUTHORIZED, place, text);
         for challenge in self.authenticator.challenges(asked) {
             reply = reply.with(header::WWW_AUTHENTICATE, challenge);
@@ -220,12 +225,18 @@ impl AdminSite {
         reply
     }
 
-    fn denied(&self, asked: &HttpRequest, known: Option<&Known>, place: &Place<'_>, why: &str) {
+    fn audit_denial(
+        &self,
+        asked: &HttpRequest,
+        known: Option<&AuthenticatedUser>,
+        place: &Route<'_>,
+        why: &str,
+    ) {
         let name = known.map(|known| known.name.as_str());
-        self.audited(name, asked.peer.ip(), place, Code::NoAuth, why);
+        self.audit_result(name, asked.peer.ip(), place, Code::NoAuth, why);
     }
 
-    fn audited(&self, user: Option<&str>, peer: IpAddr, place: &Place<'_>, code: Code, detail: &str) {
+    fn audit_result(&self, user: Option<&str>, peer: IpAddr, place: &Route<'_>, code: Code, detail: &str) {
         if let Some(audit) = self.front.audit() {
             audit.admin(user, Some(peer), audit_name(place), code, detail);
         }
@@ -233,15 +244,21 @@ impl AdminSite {
 
     /// Records in the audit log that an action is about to start. If `audit.required` is set and the record
     /// cannot be written, returns the reply to send, and the action must not be performed.
-    fn unrecorded(&self, user: Option<&str>, peer: IpAddr, place: &Place<'_>, detail: &str) -> Option<Reply> {
+    fn audit_begin(
+        &self,
+        user: Option<&str>,
+        peer: IpAddr,
+        place: &Route<'_>,
+        detail: &str,
+    ) -> Option<Reply> {
         let why = self.front.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
         Some(refuse(StatusCode::SERVICE_UNAVAILABLE, place, &why.to_string()))
     }
 
     /// Answers a request that has been authorized.
-    fn give(&self, asked: HttpRequest, place: &Place<'_>, known: Option<&Known>) -> Reply {
-        let source = LiveSource::new(&self.front, &self.told);
-        let visit = Visit {
+    fn respond(&self, asked: HttpRequest, place: &Route<'_>, known: Option<&AuthenticatedUser>) -> Reply {
+        let source = LiveSource::new(&self.front, &self.config);
+        let visit = ConsoleRequest {
             console: &self.console,
             front: &self.front,
             source: &source,
@@ -251,33 +268,35 @@ impl AdminSite {
             commands: &self.commands,
         };
         match place {
-            Place::List => pages::guarded(Reply::html(StatusCode::OK, self.links())),
-            Place::Page(page) => visit.page(*page),
-            Place::EndSession | Place::Transfer => self.action(place, &visit),
-            Place::Command(name) => match Command::parse(name) {
+            Route::CommandList => pages::with_security_headers(Reply::html(StatusCode::OK, self.links())),
+            Route::Page(page) => visit.page(*page),
+            Route::EndSession | Route::Transfer => self.action(place, &visit),
+            Route::Command(name) => match Command::parse(name) {
                 Some(command) => self.command(command, name, asked, known, &source),
                 None => Reply::json(StatusCode::OK, json::print(&answers::unknown(name))),
             },
-            Place::Nowhere => Reply::text(StatusCode::NOT_FOUND, ""),
+            Route::NotFound => Reply::text(StatusCode::NOT_FOUND, ""),
         }
     }
 
-    fn action(&self, place: &Place<'_>, visit: &Visit<'_>) -> Reply {
+    fn action(&self, place: &Route<'_>, visit: &ConsoleRequest<'_>) -> Reply {
         let asked = visit.request;
         let user = visit.user.map(|known| known.name.as_str());
         let action = match place {
-            Place::EndSession => asked.parameter("session").and_then(parse_session).map(Action::EndSession),
+            Route::EndSession => asked.parameter("session").and_then(parse_session).map(Action::EndSession),
             _ => {
                 asked.parameter("to").and_then(|to| to.parse().ok()).map(|to| Action::Transfer(ServerId(to)))
             }
         };
         let Some(action) = action else {
-            let why = format!("missing or invalid parameter: expected {END_SESSION}?session=0x100000a1b2c0000 or \
-                 {TRANSFER}?to=2");
+            let why = format!(
+                "missing or invalid parameter: expected {END_SESSION}?session=0x100000a1b2c0000 or \
+                 {TRANSFER}?to=2"
+            );
             return refuse(StatusCode::BAD_REQUEST, place, &why);
         };
         if asked.method == Method::POST
-            && let Some(refusal) = self.unrecorded(user, asked.peer.ip(), place, &action.title())
+            && let Some(refusal) = self.audit_begin(user, asked.peer.ip(), place, &action.title())
         {
             return refusal;
         }
@@ -285,7 +304,7 @@ impl AdminSite {
         if let Some(outcome) = outcome {
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
             warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), ?outcome, "console: {}", action.title());
-            self.audited(user, asked.peer.ip(), place, code, &action.title());
+            self.audit_result(user, asked.peer.ip(), place, code, &action.title());
         }
         reply
     }
@@ -295,10 +314,10 @@ impl AdminSite {
         command: Command,
         name: &str,
         asked: HttpRequest,
-        known: Option<&Known>,
+        known: Option<&AuthenticatedUser>,
         source: &LiveSource<'_>,
     ) -> Reply {
-        let place = Place::Command(name);
+        let place = Route::Command(name);
         if command.is_post() != (asked.method == Method::POST) {
             let (takes, also) = if command.is_post() { ("POST", "") } else { ("GET", ", HEAD") };
             let why = format!("{} requires the HTTP method {takes}", command.name());
@@ -314,12 +333,16 @@ impl AdminSite {
         if command.is_expensive() {
             permit = words.limiter().admit(clock::mono());
             if permit.is_none() {
-                return refuse(StatusCode::TOO_MANY_REQUESTS, &place, "too many requests for expensive commands; try again later");
+                return refuse(
+                    StatusCode::TOO_MANY_REQUESTS,
+                    &place,
+                    "too many requests for expensive commands; try again later",
+                );
             }
         }
         let (user, peer) = (known.map(|known| known.name.clone()), asked.peer);
         if command.role() > AdminRole::Read
-            && let Some(refusal) = self.unrecorded(user.as_deref(), peer.ip(), &place, "")
+            && let Some(refusal) = self.audit_begin(user.as_deref(), peer.ip(), &place, "")
         {
             return refusal;
         }
@@ -341,7 +364,7 @@ impl AdminSite {
             let code = if reply.status == StatusCode::OK { Code::Ok } else { Code::SystemError };
             let who = user.as_deref().unwrap_or("nobody").escape_debug().to_string();
             info!(%peer, who, command = command.name(), status = reply.status.as_u16(), "admin command");
-            self.audited(user.as_deref(), peer.ip(), &place, code, &detail);
+            self.audit_result(user.as_deref(), peer.ip(), &place, code, &detail);
         }
         reply
     }
@@ -365,39 +388,41 @@ fn log_out(request: &HttpRequest) -> Reply {
 }
 
 /// Returns the value of the `command` field in the audit record for a route.
-fn audit_name(place: &Place<'_>) -> &'static str {
+fn audit_name(place: &Route<'_>) -> &'static str {
     match place {
-        Place::Command(name) => Command::parse(name).map_or("unknown", Command::name),
-        Place::List => "list",
-        Place::EndSession => "end_session",
-        Place::Transfer => "transfer",
-        Place::Page(_) | Place::Nowhere => "page",
+        Route::Command(name) => Command::parse(name).map_or("unknown", Command::name),
+        Route::CommandList => "list",
+        Route::EndSession => "end_session",
+        Route::Transfer => "transfer",
+        Route::Page(_) | Route::NotFound => "page",
     }
 }
 
 /// Builds an error reply: JSON in the usual response format for a command, and plain text for any other
 /// route.
-fn refuse(status: StatusCode, place: &Place<'_>, why: &str) -> Reply {
+fn refuse(status: StatusCode, place: &Route<'_>, why: &str) -> Reply {
     match place {
-        Place::Command(name) => {
-            Reply::json(status, json::print(&answers::finish(name, json::Fields::new(), Some(why))))
+        Route::Command(name) => {
+            Reply::json(status, json::print(&answers::finish(name, json::JsonObject::new(), Some(why))))
         }
         _ => Reply::text(status, format!("{why}\n")),
     }
 }
 
 /// Returns the reason for refusing a privileged request if another site may have caused it.
-fn forgery_refusal(asked: &HttpRequest, place: &Place<'_>) -> Option<&'static str> {
+fn forgery_refusal(asked: &HttpRequest, place: &Route<'_>) -> Option<&'static str> {
     // A GET request for a console action only shows the confirmation page, so an operator may type its URL.
-    let only_asks = matches!(place, Place::EndSession | Place::Transfer) && asked.method != Method::POST;
-    match Initiator::of(asked) {
-        Initiator::Program | Initiator::OwnPage => None,
-        Initiator::UnknownPage if only_asks => None,
-        Initiator::UnknownPage => Some(
-            "a browser may change something only from this server's own pages: use their links, or in a script send \
-             the header X-Requested-With: script",
+    let only_asks = matches!(place, Route::EndSession | Route::Transfer) && asked.method != Method::POST;
+    match RequestInitiator::of(asked) {
+        RequestInitiator::Program | RequestInitiator::OwnPage => None,
+        RequestInitiator::UnknownPage if only_asks => None,
+        RequestInitiator::UnknownPage => Some(
+            "a browser can make changes only from this server's own pages; use the links there, or send \
+             the header X-Requested-With: script from a script",
         ),
-        Initiator::OtherSite => Some("a page of another site asks: open this server's own"),
+        RequestInitiator::OtherSite => {
+            Some("the request came from a page of another site; open this server's console directly")
+        }
     }
 }
 
@@ -414,33 +439,33 @@ fn is_this_host(host: Option<&str>, configured: &str) -> bool {
         || name.parse::<IpAddr>().is_ok()
 }
 
-impl Site for AdminSite {
+impl HttpHandler for AdminSite {
     fn answer(&self, asked: HttpRequest) -> Reply {
-        self.route(asked)
+        self.handle_request(asked)
     }
 
-    fn taken(&self, method: &Method, path: &str) -> Taken {
-        let Place::Command(name) = self.place(path) else { return Taken::Whole };
+    fn transfer_mode(&self, method: &Method, path: &str) -> TransferMode {
+        let Route::Command(name) = self.route_of(path) else { return TransferMode::Buffered };
         // Snapshots can be very large, so they are streamed in both directions instead of being buffered.
         match Command::parse(name) {
-            Some(Command::RestoreSnapshot) if *method == Method::POST => Taken::Streamed,
-            Some(Command::Snapshot) if *method == Method::GET => Taken::Streamed,
-            _ => Taken::Whole,
+            Some(Command::RestoreSnapshot) if *method == Method::POST => TransferMode::Streamed,
+            Some(Command::Snapshot) if *method == Method::GET => TransferMode::Streamed,
+            _ => TransferMode::Buffered,
         }
     }
 
-    fn at_once(&self, method: &Method, path: &str) -> Option<Reply> {
+    fn answer_immediately(&self, method: &Method, path: &str) -> Option<Reply> {
         if *method != Method::GET && *method != Method::HEAD {
             return None;
         }
         super::probes::probe(path, &self.front)
     }
 
-    fn came_plain(&self) {
+    fn plaintext_accepted(&self) {
         self.front.metrics.insecure_admin_count.inc();
     }
 
-    fn tls_refused(&self, peer: std::net::SocketAddr, refusal: &Refusal) {
+    fn tls_refused(&self, peer: std::net::SocketAddr, refusal: &AuthRefusal) {
         self.front.metrics.tls.refused(refusal.reason);
         if let Some(audit) = self.front.audit() {
             audit.refused_at(peer.ip(), "tls", refusal);
@@ -453,7 +478,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_of_others_are_seen() {
+    fn foreign_host_names_are_rejected() {
         for host in ["localhost:8080", "LOCALHOST", "127.0.0.1:8080", "[::1]:8080", "10.1.2.3", "zk1"] {
             assert!(is_this_host(Some(host), "zk1"), "{host}");
         }

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use crate::admin::answers::finish;
-use crate::admin::json::{self, Fields, Json};
+use crate::admin::json::{self, Json, JsonObject};
 use crate::admin::rate::RateLimiter;
 use crate::config::Settings;
 use crate::net::http::{HeaderName, HttpRequest, Reply, ReplyBody, StatusCode};
@@ -20,59 +20,60 @@ const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
 
 /// The handler of the `snapshot` and `restore` commands. A command's rate limiter is `None` if the command is
 /// disabled.
-pub struct Snapshots {
+pub struct SnapshotCommands {
     snapshot: Option<RateLimiter>,
     restore: Option<RateLimiter>,
     /// The value of `serializeLastProcessedZxid.enabled`.
-    told_zxid: bool,
+    serializes_last_zxid: bool,
 }
 
 /// The HTTP reply to a command, and the detail text for its audit record.
-type Answered = (Reply, String);
+type AuditedReply = (Reply, String);
 
-fn answer(name: &str, status: StatusCode, data: Fields, error: Option<&str>) -> Answered {
+fn answer(name: &str, status: StatusCode, data: JsonObject, error: Option<&str>) -> AuditedReply {
     let fields = finish(name, data, error);
     (Reply::json(status, json::print(&fields)), error.unwrap_or_default().to_owned())
 }
 
-impl Snapshots {
+impl SnapshotCommands {
     /// Creates the handler from `admin.snapshot.*`, `admin.restore.*` and `admin.rateLimiterIntervalInMS`.
-    pub fn new(settings: &Settings) -> Snapshots {
+    pub fn new(settings: &Settings) -> SnapshotCommands {
         let admin = &settings.admin;
         let interval = Duration::from_millis(u64::from(admin.rate_limiter_interval_ms));
         let limiter = |enabled: bool| enabled.then(|| RateLimiter::new(interval));
-        Snapshots {
+        SnapshotCommands {
             snapshot: limiter(admin.snapshot_enabled),
             restore: limiter(admin.restore_enabled),
-            told_zxid: settings.storage.serialize_last_processed_zxid,
+            serializes_last_zxid: settings.storage.serialize_last_processed_zxid,
         }
     }
 
     /// Checks the preconditions of a command in the same order as ZooKeeper, and returns the error reply for
     /// the first one that fails. If all of them hold, the call counts against the rate limit.
-    fn against(&self, name: &str, limiter: &Option<RateLimiter>) -> Option<Answered> {
-        let refuse = |status, why: &str| Some(answer(name, status, Fields::new(), Some(why)));
+    fn check_preconditions(&self, name: &str, limiter: &Option<RateLimiter>) -> Option<AuditedReply> {
+        let refuse = |status, why: &str| Some(answer(name, status, JsonObject::new(), Some(why)));
         let Some(limiter) = limiter else {
             return refuse(
                 StatusCode::SERVICE_UNAVAILABLE,
                 &format!("config: admin.{name}.enabled is false"),
             );
         };
-        if !self.told_zxid {
-            let why = "config: serializeLastProcessedZxid.enabled is false, and snapshots do not say their last transaction";
+        if !self.serializes_last_zxid {
+            let why = "config: serializeLastProcessedZxid.enabled is false, so snapshots do not record their \
+                 last transaction";
             return refuse(StatusCode::INTERNAL_SERVER_ERROR, why);
         }
         if !limiter.allow(clock::mono()) {
-            let why = "asked for too often: see admin.rateLimiterIntervalInMS";
+            let why = "too many requests; admin.rateLimiterIntervalInMS sets the minimum interval";
             return refuse(StatusCode::TOO_MANY_REQUESTS, why);
         }
         None
     }
 
     /// Takes a snapshot, and sends it in the response body unless the request has `streaming=false`.
-    pub fn take(&self, asked: &HttpRequest, front: &Front) -> Answered {
+    pub fn take(&self, asked: &HttpRequest, front: &Front) -> AuditedReply {
         let name = "snapshot";
-        if let Some(refusal) = self.against(name, &self.snapshot) {
+        if let Some(refusal) = self.check_preconditions(name, &self.snapshot) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
                 front.metrics.snapshot_rate_limited_count.inc();
             }
@@ -86,12 +87,12 @@ impl Snapshots {
                 let opened = opened.inspect_err(|_| front.metrics.snapshot_error_count.inc());
                 opened.map(|(size, file)| (written.zxid, size, file)).map_err(|e| format!("disk: {e}"))
             }),
-            None => Err("the server does not serve yet".to_owned()),
+            None => Err("the server is not serving yet".to_owned()),
         };
         let (zxid, size, file) = match taken {
             Ok(taken) => taken,
             Err(why) => {
-                return answer(name, StatusCode::INTERNAL_SERVER_ERROR, Fields::new(), Some(&why));
+                return answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(&why));
             }
         };
         let (reply, _) = match streaming {
@@ -99,27 +100,27 @@ impl Snapshots {
                 let body = ReplyBody::Stream { length: Some(size), from: Box::new(file) };
                 (Reply::new(StatusCode::OK, "application/octet-stream", body), String::new())
             }
-            false => answer(name, StatusCode::OK, Fields::new(), None),
+            false => answer(name, StatusCode::OK, JsonObject::new(), None),
         };
         let reply = reply.with(LAST_ZXID, &format!("0x{:x}", zxid.0)).with(SNAPSHOT_SIZE, &size.to_string());
         (reply, format!("last zxid {zxid}, {size} bytes"))
     }
 
     /// Replaces the entire database with the snapshot in the request body.
-    pub fn restore(&self, mut asked: HttpRequest, front: &Front) -> Answered {
+    pub fn restore(&self, mut asked: HttpRequest, front: &Front) -> AuditedReply {
         let name = "restore";
         let Some(service) = front.snapshots() else {
-            let why = "the server does not serve yet";
-            return answer(name, StatusCode::INTERNAL_SERVER_ERROR, Fields::new(), Some(why));
+            let why = "the server is not serving yet";
+            return answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(why));
         };
         // An ensemble member never accepts a restore. Check that first, so that the attempt does not use up
         // the rate limit.
         if self.restore.is_some()
-            && let Err(why) = service.restores()
+            && let Err(why) = service.check_restore_supported()
         {
-            return answer(name, StatusCode::CONFLICT, Fields::new(), Some(why));
+            return answer(name, StatusCode::CONFLICT, JsonObject::new(), Some(why));
         }
-        if let Some(refusal) = self.against(name, &self.restore) {
+        if let Some(refusal) = self.check_preconditions(name, &self.restore) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
                 front.metrics.restore_rate_limited_count.inc();
             }
@@ -130,13 +131,17 @@ impl Snapshots {
             Ok(zxid) => {
                 let millis = clock::mono().since(begun).as_millis();
                 front.metrics.restore_time.record(i64::try_from(millis).unwrap_or(i64::MAX));
-                let (reply, _) =
-                    answer(name, StatusCode::OK, Fields::new().with("last_zxid", Json::Int(zxid.0)), None);
+                let (reply, _) = answer(
+                    name,
+                    StatusCode::OK,
+                    JsonObject::new().with("last_zxid", Json::Int(zxid.0)),
+                    None,
+                );
                 (reply, format!("last zxid {zxid}"))
             }
             Err(why) => {
                 front.metrics.restore_error_count.inc();
-                answer(name, StatusCode::INTERNAL_SERVER_ERROR, Fields::new(), Some(&why))
+                answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(&why))
             }
         }
     }

@@ -10,17 +10,17 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use crate::admin::{
-    AdminSource, ConfStatus, DirSizes, ExpirySets, MemberFacts, MonitorStatus, ObserverRow, ServerStatus,
-    SessionsStatus, Source, UsageFacts, VisitItem, VisitRow, WatchSummary,
+    AdminSource, ConfStatus, ConnectionVisitor, DataWatchCounts, DirSizes, ExpiryBuckets, ItemVisitor,
+    MemberFacts, MonitorStatus, ObserverRow, ServerStatus, SessionsStatus, StatusSource, UsageFacts,
 };
 use crate::config::Settings;
 use crate::config::keys;
-use crate::config::properties::{Entry, parse_properties};
+use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::config::quorum::Ensemble;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::metrics::{Gauges, Metrics};
 use crate::server::clients::front::Front;
-use crate::server::ensemble::LearnerNow;
+use crate::server::ensemble::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
 use crate::tree::{SessionScan, UsageScan};
 use crate::types::{ServerRole, SessionId, Zxid};
@@ -30,7 +30,7 @@ const HIDDEN: &str = "***";
 
 /// The server's configuration with all secrets masked, so that admin commands can show it.
 #[derive(Debug, Clone, Default)]
-pub struct Told {
+pub struct RedactedConfig {
     /// The text of zoo.cfg at startup.
     pub initial_configuration: String,
     /// The configured values, keyed by their Java system property names.
@@ -39,14 +39,19 @@ pub struct Told {
     pub client_host: String,
 }
 
-impl Told {
+impl RedactedConfig {
     /// Reads and redacts zoo.cfg. This is called once at startup, so later changes to the file are not
     /// reflected.
-    pub fn of(settings: &Settings) -> Told {
+    pub fn of(settings: &Settings) -> RedactedConfig {
         let text = settings.quorum.config_file.as_deref().and_then(read).unwrap_or_default();
-        let properties = settings.written.iter().map(|(name, value)| (name.clone(), value.clone()));
+        let properties =
+            settings.configured_properties.iter().map(|(name, value)| (name.clone(), value.clone()));
         let client_host = settings.client.client_port_address.clone().unwrap_or_else(|| "0.0.0.0".to_owned());
-        Told { initial_configuration: without_secrets(&text), properties: properties.collect(), client_host }
+        RedactedConfig {
+            initial_configuration: without_secrets(&text),
+            properties: properties.collect(),
+            client_host,
+        }
     }
 }
 
@@ -77,9 +82,9 @@ fn without_secret(line: &str) -> String {
         return trimmed.chars().take(1).collect();
     }
     let entry = parse_properties(line.as_bytes()).ok().and_then(|mut entries| entries.pop());
-    let Some(Entry { key, value, .. }) = entry else { return HIDDEN.to_owned() };
+    let Some(PropertyEntry { key, value, .. }) = entry else { return HIDDEN.to_owned() };
     match keys::by_name(&key).or_else(|| keys::by_property(&key)) {
-        Some(row) => match row.shown(&value) {
+        Some(row) => match row.masked(&value) {
             shown if shown == value => line.to_owned(),
             shown => format!("{key}={shown}"),
         },
@@ -96,19 +101,19 @@ fn without_secret(line: &str) -> String {
 pub struct LiveSource<'a> {
     plain: WordSource<'a>,
     secure: WordSource<'a>,
-    told: &'a Told,
+    config: &'a RedactedConfig,
 }
 
 impl<'a> LiveSource<'a> {
     /// Creates a source that reports on `front`. `told` is the redacted configuration.
-    pub fn new(front: &'a Front, told: &'a Told) -> LiveSource<'a> {
+    pub fn new(front: &'a Front, told: &'a RedactedConfig) -> LiveSource<'a> {
         let [plain, secure] = [false, true].map(|secure| WordSource::of_port(front, secure));
-        LiveSource { plain, secure, told }
+        LiveSource { plain, secure, config: told }
     }
 }
 
 impl AdminSource for LiveSource<'_> {
-    fn secure_connections(&self, visit: VisitRow<'_>) {
+    fn secure_connections(&self, visit: ConnectionVisitor<'_>) {
         self.secure.connections(visit);
     }
 
@@ -121,14 +126,14 @@ impl AdminSource for LiveSource<'_> {
             leader: role.leader,
             phase: ensemble_status.status().map_or("election", |status| status.phase),
             ensemble: Ensemble::clone(&ensemble_status.ensemble()),
-            client_address: (port > 0).then(|| format!("{}:{port}", self.told.client_host)),
+            client_address: (port > 0).then(|| format!("{}:{port}", self.config.client_host)),
         })
     }
 
     fn observers(&self) -> Vec<ObserverRow> {
         let Some(ensemble_status) = self.plain.front.ensemble_status() else { return Vec::new() };
         let observers = ensemble_status.learners().into_iter().filter(|learner| learner.observer);
-        let row = |learner: LearnerNow| ObserverRow {
+        let row = |learner: LearnerSummary| ObserverRow {
             address: learner.address,
             server: learner.server,
             established_ms: learner.since_ms,
@@ -145,11 +150,17 @@ impl AdminSource for LiveSource<'_> {
         let mut scan = UsageScan::new(path, depth, most);
         // The lock on the tree is released after each step, so that a long scan does not block writes.
         while scan.step(&shared.store().tree) {}
-        let (cut, mut largest) = (scan.is_cut(), scan.largest());
+        let (cut, mut largest) = (scan.is_truncated(), scan.largest());
         let mut sessions = SessionScan::new(&mut largest);
         while sessions.step(&shared.store().tree) {}
         let large = shared.store().tree.large_znodes(most);
-        Some(UsageFacts { all, cut, largest, large, max_buffer: self.plain.front.facts.max_buffer })
+        Some(UsageFacts {
+            total: all,
+            truncated: cut,
+            largest,
+            large,
+            max_buffer: self.plain.front.facts.max_buffer,
+        })
     }
 
     fn last_snapshot(&self) -> Option<(Zxid, i64)> {
@@ -157,12 +168,12 @@ impl AdminSource for LiveSource<'_> {
     }
 
     fn initial_configuration(&self) -> String {
-        self.told.initial_configuration.clone()
+        self.config.initial_configuration.clone()
     }
 
     fn properties(&self) -> Vec<(String, String)> {
         let of_process = self.environment().into_iter().map(|(key, value)| (key.to_owned(), value));
-        of_process.chain(self.told.properties.iter().cloned()).collect()
+        of_process.chain(self.config.properties.iter().cloned()).collect()
     }
 }
 
@@ -180,7 +191,7 @@ fn newest_snapshot(dir: &Path) -> Option<(Zxid, i64)> {
     Some((Zxid(zxid), i64::try_from(written.as_secs()).unwrap_or(i64::MAX)))
 }
 
-impl Source for LiveSource<'_> {
+impl StatusSource for LiveSource<'_> {
     fn serving(&self) -> bool {
         self.plain.serving()
     }
@@ -201,7 +212,7 @@ impl Source for LiveSource<'_> {
         self.plain.environment()
     }
 
-    fn connections(&self, visit: VisitRow<'_>) {
+    fn connections(&self, visit: ConnectionVisitor<'_>) {
         self.plain.connections(visit);
     }
 
@@ -213,23 +224,23 @@ impl Source for LiveSource<'_> {
         self.plain.ephemeral_owners()
     }
 
-    fn ephemerals(&self, visit: VisitItem<'_>) {
+    fn ephemerals(&self, visit: ItemVisitor<'_>) {
         self.plain.ephemerals(visit);
     }
 
-    fn connection_expiry(&self) -> ExpirySets<(SocketAddr, SessionId)> {
+    fn connection_expiry(&self) -> ExpiryBuckets<(SocketAddr, SessionId)> {
         self.plain.connection_expiry()
     }
 
-    fn watch_summary(&self) -> WatchSummary {
+    fn watch_summary(&self) -> DataWatchCounts {
         self.plain.watch_summary()
     }
 
-    fn watches_by_session(&self, visit: VisitItem<'_>) {
+    fn watches_by_session(&self, visit: ItemVisitor<'_>) {
         self.plain.watches_by_session(visit);
     }
 
-    fn watches_by_path(&self, visit: VisitItem<'_>) {
+    fn watches_by_path(&self, visit: ItemVisitor<'_>) {
         self.plain.watches_by_path(visit);
     }
 
@@ -268,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_be_secret_is_not_told() {
+    fn possible_secrets_are_masked() {
         assert_eq!(without_secret("tickTime=2000"), "tickTime=2000");
         assert_eq!(without_secret("  dataDir = /x"), "  dataDir = /x");
         assert_eq!(without_secret("ssl.keyStore.password=geheim"), "ssl.keyStore.password=***");
@@ -289,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_go_on_are_not_told() {
+    fn continuation_lines_are_masked() {
         let text = "tickTime=2000\r\nssl.keyStore.password=ge\\\r\n  tickTime=heim\r\n\r\ninitLimit=5\rsyncLimit=2\n";
         let told = "tickTime=2000\nssl.keyStore.password=***\n***\n\ninitLimit=5\nsyncLimit=2\n";
         assert_eq!(without_secrets(text), told);

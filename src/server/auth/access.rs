@@ -12,12 +12,12 @@ use crate::auth::enforce;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
 use crate::error::ExitCode;
-use crate::kerberos::pool::GssThreads;
-use crate::kerberos::server::{Meters, SaslServer};
+use crate::kerberos::pool::AuthThreadPool;
+use crate::kerberos::server::{KerberosMetrics, SaslServer};
 use crate::kerberos::{self, KerberosError};
 use crate::limits::SKEW_WARNING_MS;
 use crate::metrics::Metrics;
-use crate::server::failure::Failure;
+use crate::server::failure::ServerFailure;
 
 /// Builds the policy that maps authenticated names to ACL ids. `default_realm` is the default realm from
 /// krb5.conf, if there is one.
@@ -25,10 +25,13 @@ use crate::server::failure::Failure;
 /// # Errors
 ///
 /// Returns an error if a mapping rule is invalid or the authentication settings contradict each other.
-pub fn names(settings: &Settings, default_realm: Option<&str>) -> Result<Arc<NamePolicy>, Failure> {
-    let refused = |why: String| Failure::new(ExitCode::Invocation, format!("refused: {why}"));
+pub fn name_policy(
+    settings: &Settings,
+    default_realm: Option<&str>,
+) -> Result<Arc<NamePolicy>, ServerFailure> {
+    let refused = |why: String| ServerFailure::new(ExitCode::Invocation, format!("refused: {why}"));
     let names = NamePolicy::new(&settings.auth, default_realm).map_err(|bad| refused(bad.to_string()))?;
-    match enforce::refusal(&settings.auth, &names) {
+    match enforce::configuration_error(&settings.auth, &names) {
         Some(why) => Err(refused(why)),
         None => Ok(Arc::new(names)),
     }
@@ -41,15 +44,15 @@ pub fn names(settings: &Settings, default_realm: Option<&str>) -> Result<Arc<Nam
 ///
 /// Returns an error if a JAAS section or the keytab is unusable, because no client could authenticate in that
 /// case.
-pub fn logins(
+pub fn sasl_server(
     settings: &Settings,
     names: &Arc<NamePolicy>,
-    meters: Arc<dyn Meters>,
-) -> Result<Option<SaslServer>, Failure> {
-    let refused = |why: KerberosError| Failure::new(ExitCode::Invocation, why.to_string());
+    meters: Arc<dyn KerberosMetrics>,
+) -> Result<Option<SaslServer>, ServerFailure> {
+    let refused = |why: KerberosError| ServerFailure::new(ExitCode::Invocation, why.to_string());
     let policy = Arc::clone(names);
-    let map: kerberos::server::Names = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
-    let config = kerberos::config::of(settings, map, meters).map_err(refused)?;
+    let map: kerberos::server::NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
+    let config = kerberos::config::from_settings(settings, map, meters).map_err(refused)?;
     if config.is_empty() {
         return Ok(None);
     }
@@ -66,19 +69,19 @@ pub fn mechanisms(
     settings: &Settings,
     names: &Arc<NamePolicy>,
     metrics: &Arc<Metrics>,
-) -> Result<Option<Mechanisms>, Failure> {
-    let Some(server) = logins(settings, names, Arc::new(Clocks(Arc::clone(metrics))))? else {
+) -> Result<Option<Mechanisms>, ServerFailure> {
+    let Some(server) = sasl_server(settings, names, Arc::new(KerberosMeters(Arc::clone(metrics))))? else {
         return Ok(None);
     };
     let realm = names.default_realm().unwrap_or("none");
-    let others = if names.takes_other_realms() { "by full principal" } else { "refused" };
+    let others = if names.allows_other_realms() { "by full principal" } else { "refused" };
     let mapped = names.mapped_realms().join(",");
     info!(default_realm = realm, mapped_realms = %mapped, other_realms = others, "SASL authentication is enabled for clients");
-    let threads = GssThreads::start()
-        .map_err(|e| Failure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}")))?;
+    let threads = AuthThreadPool::start()
+        .map_err(|e| ServerFailure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}")))?;
     let looking = server.clone();
     Ok(Some(Mechanisms {
-        look: Box::new(move || looking.look()),
+        describe_keytab: Box::new(move || looking.describe_keys()),
         begin: Box::new(move || {
             let mut exchange = server.exchange();
             Box::new(move |token| exchange.step(token))
@@ -89,11 +92,11 @@ pub fn mechanisms(
 
 /// Records the clock skew of Kerberos clients and the key versions that they use, and warns about a large
 /// skew.
-struct Clocks(Arc<Metrics>);
+struct KerberosMeters(Arc<Metrics>);
 
-impl Meters for Clocks {
+impl KerberosMetrics for KerberosMeters {
     fn skew_ms(&self, ms: i64) {
-        if self.0.logins.skew(ms) && ms.abs() >= SKEW_WARNING_MS {
+        if self.0.logins.record_skew(ms) && ms.abs() >= SKEW_WARNING_MS {
             let (seconds, side) = (ms.abs() / 1000, if ms > 0 { "ahead of" } else { "behind" });
             warn!(
                 "a client's clock is {seconds} s {side} this server's clock; Kerberos authentication \

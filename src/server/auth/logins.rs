@@ -20,32 +20,32 @@ use tokio::runtime::Handle;
 
 use super::penalties::Penalties;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{Refusal, SaslStep};
+use crate::auth::sasl::{AuthRefusal, SaslStep};
 use crate::kerberos::pool::{Job, Lane};
 use crate::limits::LATE_REFUSAL_MS;
 use crate::os::clock;
-use crate::replica::{Conn, Input, SaslEnd, Shared, finish_sasl, sasl_token_refusal};
+use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_refusal};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::ConnId;
 
 /// The SASL exchange of one connection. Each call processes one token from the client and returns the next
 /// step. A call may block.
-pub type Exchange = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
+pub type SaslExchangeFn = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
 
 /// The SASL implementation and the thread pool that [`SaslAuthenticator`] uses.
 pub struct Mechanisms {
     /// Starts a new exchange.
-    pub begin: Box<dyn Fn() -> Exchange + Send + Sync>,
+    pub begin: Box<dyn Fn() -> SaslExchangeFn + Send + Sync>,
     /// Submits a job to the given lane of the thread pool. Returns false if that lane's queue is full.
     pub submit: Box<dyn Fn(Lane, Job) -> bool + Send + Sync>,
     /// Returns a readable list of the Kerberos keys that the keytab currently holds, or the reason why there
     /// are none. Returns `None` if Kerberos is not configured.
-    pub look: Box<dyn Fn() -> Option<Result<String, String>> + Send + Sync>,
+    pub describe_keytab: Box<dyn Fn() -> Option<Result<String, String>> + Send + Sync>,
 }
 
 /// A SASL token from a client, together with everything that is needed to reply to it.
-pub struct Token {
+pub struct SaslRequest {
     /// The state that the node shares with connections.
     pub shared: Arc<Shared>,
     /// The inbox of the core loop.
@@ -59,19 +59,22 @@ pub struct Token {
 }
 
 /// Manages the SASL exchanges of all client connections.
-pub struct Logins {
+pub struct SaslAuthenticator {
     mechanisms: Mechanisms,
-    exchanges: Mutex<HashMap<ConnId, Arc<Mutex<Exchange>>>>,
+    exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchangeFn>>>>,
     penalties: Penalties,
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     runtime: Handle,
 }
 
-impl Logins {
+impl SaslAuthenticator {
     /// Creates an authenticator with no exchanges in progress. This must be called within the runtime that
     /// serves connections.
-    pub fn new(mechanisms: Mechanisms, unauthenticated: Option<Arc<UnauthenticatedSessions>>) -> Logins {
-        Logins {
+    pub fn new(
+        mechanisms: Mechanisms,
+        unauthenticated: Option<Arc<UnauthenticatedSessions>>,
+    ) -> SaslAuthenticator {
+        SaslAuthenticator {
             mechanisms,
             exchanges: Mutex::default(),
             penalties: Penalties::default(),
@@ -82,13 +85,13 @@ impl Logins {
 
     /// Processes a token. The reply is normally queued later by a pool thread. If the token is rejected
     /// without being verified, the result is applied before this returns.
-    pub fn take(self: &Arc<Self>, token: Token) {
+    pub fn process_token(self: &Arc<Self>, token: SaslRequest) {
         if let Some(refusal) = sasl_token_refusal(&token.conn, token.bytes.as_deref()) {
             return self.finish(&token, SaslStep::Refused(refusal));
         }
         let (lane, full) = match self.penalties.is_flooding(token.conn.peer.ip(), clock::mono()) {
             true => (Lane::Slow, "the queue of addresses with many refused logins is full"),
-            false => (Lane::Usual, "the queue of logins is full"),
+            false => (Lane::Normal, "the queue of logins is full"),
         };
         let exchange = {
             let mut exchanges = self.exchanges.lock();
@@ -104,43 +107,45 @@ impl Logins {
             me.finish(&token, step);
         });
         if !(self.mechanisms.submit)(lane, job) {
-            let refusal = Refusal::new(Reason::SaslBusy, full);
-            let token = Token { shared, core, conn, xid, bytes: None };
-            self.finish(&token, SaslStep::Broken(refusal));
+            let refusal = AuthRefusal::new(Reason::SaslBusy, full);
+            let token = SaslRequest { shared, core, conn, xid, bytes: None };
+            self.finish(&token, SaslStep::ServerError(refusal));
         }
     }
 
     /// Applies the result of one step to the connection. If the exchange is over, also updates the penalties
     /// and the slots, and drops the exchange.
-    fn finish(&self, token: &Token, step: SaslStep) {
+    fn finish(&self, token: &SaslRequest, step: SaslStep) {
         let conn = &token.conn;
         let ended = finish_sasl(&token.shared, conn, token.xid, step);
         match ended {
-            SaslEnd::GoesOn => return,
-            SaslEnd::LoggedIn => {
+            SaslProgress::AwaitingToken => return,
+            SaslProgress::LoggedIn => {
                 if let Some(unauthenticated) = &self.unauthenticated {
-                    unauthenticated.proven(conn);
+                    unauthenticated.authenticated(conn);
                 }
             }
-            SaslEnd::Kept(_) | SaslEnd::Closes(_) => self.penalise(conn),
-            SaslEnd::ClosesLater(_) => {
+            SaslProgress::RefusedKeptOpen(_) | SaslProgress::RefusedClosing(_) => self.penalise(conn),
+            SaslProgress::RefusedCloseLater(_) => {
                 self.penalise(conn);
                 self.close_later(Arc::clone(conn));
             }
             // The failure was not the client's fault, so its address is not penalized.
-            SaslEnd::Broken(_) => {}
+            SaslProgress::ServerError(_) => {}
         }
-        if conn.is_turned_away() {
+        if conn.is_rejected() {
             // End the session and free its slot now. The connection may stay open until the client has read
             // the error.
-            token.core.push(CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) }));
-            self.unauthenticated.iter().for_each(|unauthenticated| unauthenticated.gone(conn, clock::mono()));
+            token.core.push(CoreMessage::Input(Input::Disconnected { conn: Arc::clone(conn) }));
+            self.unauthenticated
+                .iter()
+                .for_each(|unauthenticated| unauthenticated.connection_closed(conn, clock::mono()));
         }
         self.exchanges.lock().remove(&conn.id);
     }
 
     fn penalise(&self, conn: &Conn) {
-        self.penalties.refused(conn.peer.ip(), clock::mono());
+        self.penalties.record_failure(conn.peer.ip(), clock::mono());
     }
 
     /// Closes a refused connection after a delay. A client that believes it has authenticated reconnects
@@ -154,12 +159,12 @@ impl Logins {
     }
 
     /// Rereads the keytab and describes its keys. See [`Mechanisms::describe_keytab`].
-    pub fn look(&self) -> Option<Result<String, String>> {
-        (self.mechanisms.look)()
+    pub fn describe_keytab(&self) -> Option<Result<String, String>> {
+        (self.mechanisms.describe_keytab)()
     }
 
     /// Drops the exchange of a connection that has closed.
-    pub fn gone(&self, conn: &Conn) {
+    pub fn connection_closed(&self, conn: &Conn) {
         self.exchanges.lock().remove(&conn.id);
     }
 }

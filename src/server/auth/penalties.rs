@@ -17,12 +17,12 @@ use crate::types::Instant;
 
 /// The leaky bucket of one address. `refusals` was its level at the time `at`.
 #[derive(Debug, Clone, Copy)]
-struct Account {
+struct FailureBucket {
     refusals: f64,
     at: Instant,
 }
 
-impl Account {
+impl FailureBucket {
     fn level(&self, now: Instant) -> f64 {
         (self.refusals - now.since(self.at).as_secs_f64() * REFUSALS_FORGIVEN).max(0.0)
     }
@@ -31,32 +31,32 @@ impl Account {
 /// The recent authentication failures of each address.
 #[derive(Debug, Default)]
 pub struct Penalties {
-    accounts: Mutex<HashMap<IpAddr, Account>>,
+    buckets: Mutex<HashMap<IpAddr, FailureBucket>>,
 }
 
 impl Penalties {
     /// Records a failed authentication attempt from `source`.
-    pub fn refused(&self, source: IpAddr, now: Instant) {
-        let mut accounts = self.accounts.lock();
+    pub fn record_failure(&self, source: IpAddr, now: Instant) {
+        let mut accounts = self.buckets.lock();
         if accounts.len() >= REFUSAL_SOURCES && !accounts.contains_key(&source) {
-            forget(&mut accounts, now);
+            evict(&mut accounts, now);
         }
-        let account = accounts.entry(source).or_insert(Account { refusals: 0.0, at: now });
+        let account = accounts.entry(source).or_insert(FailureBucket { refusals: 0.0, at: now });
         // Cap the level one second's worth above the threshold. With a cap at the threshold itself, a steady
         // flood would drain below it between two attempts and return to the normal lane.
         let refusals = (account.level(now) + 1.0).min(REFUSALS_IN_A_ROW + REFUSALS_FORGIVEN);
-        *account = Account { refusals, at: now };
+        *account = FailureBucket { refusals, at: now };
     }
 
     /// Returns whether tokens from `source` have to use the slow lane.
     pub fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
-        self.accounts.lock().get(&source).is_some_and(|account| account.level(now) >= REFUSALS_IN_A_ROW)
+        self.buckets.lock().get(&source).is_some_and(|account| account.level(now) >= REFUSALS_IN_A_ROW)
     }
 }
 
 /// Makes room in the table by removing all empty buckets. If the table is still full, also removes the half
 /// of the addresses with the fewest failures.
-fn forget(accounts: &mut HashMap<IpAddr, Account>, now: Instant) {
+fn evict(accounts: &mut HashMap<IpAddr, FailureBucket>, now: Instant) {
     accounts.retain(|_, account| account.level(now) > 0.0);
     if accounts.len() < REFUSAL_SOURCES {
         return;
@@ -76,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_slowed_until_some_are_forgiven_and_others_are_not() {
+    fn only_the_flooding_address_is_slowed_and_only_until_its_bucket_drains() {
         let penalties = Penalties::default();
         let at = Instant::from_millis;
         for _ in 0..REFUSALS_IN_A_ROW as u32 - 1 {
-            penalties.refused(host(1), at(0));
+            penalties.record_failure(host(1), at(0));
         }
         assert!(!penalties.is_flooding(host(1), at(0)));
-        penalties.refused(host(1), at(0));
+        penalties.record_failure(host(1), at(0));
         assert!(penalties.is_flooding(host(1), at(0)) && !penalties.is_flooding(host(2), at(0)));
         assert!(!penalties.is_flooding(host(1), at(100)));
     }
@@ -93,12 +93,12 @@ mod tests {
         let penalties = Penalties::default();
         let now = Instant::from_millis(0);
         for _ in 0..300 {
-            penalties.refused(host(0), now);
+            penalties.record_failure(host(0), now);
         }
         for n in 1..3 * REFUSAL_SOURCES as u32 {
-            penalties.refused(host(n), now);
+            penalties.record_failure(host(n), now);
         }
-        assert!(penalties.accounts.lock().len() <= REFUSAL_SOURCES);
+        assert!(penalties.buckets.lock().len() <= REFUSAL_SOURCES);
         assert!(penalties.is_flooding(host(0), now));
     }
 }

@@ -21,7 +21,7 @@ use crate::types::Instant;
 /// The time of the last log line for one peer and reason, and the number of failures that were suppressed
 /// since then.
 #[derive(Debug, Clone, Copy)]
-struct Line {
+struct LastLogged {
     at: Instant,
     suppressed: u64,
 }
@@ -29,7 +29,7 @@ struct Line {
 /// Decides which authentication failures are logged.
 #[derive(Default)]
 pub struct RefusalLog {
-    lines: Mutex<HashMap<(IpAddr, Reason), Line>>,
+    lines: Mutex<HashMap<(IpAddr, Reason), LastLogged>>,
     /// The limit on the lines of all peers combined.
     all: LogLimit,
 }
@@ -37,7 +37,7 @@ pub struct RefusalLog {
 impl RefusalLog {
     /// Registers a failure and decides whether to log it. Returns the number of suppressed failures to report
     /// in the line, or `None` if this failure is suppressed as well.
-    pub fn passes(&self, peer: IpAddr, reason: Reason, now: Instant) -> Option<u64> {
+    pub fn admit(&self, peer: IpAddr, reason: Reason, now: Instant) -> Option<u64> {
         let mut lines = self.lines.lock();
         let mut suppressed = 0;
         if let Some(line) = lines.get_mut(&(peer, reason)) {
@@ -53,7 +53,7 @@ impl RefusalLog {
             suppressed += lines.values().map(|line| line.suppressed).sum::<u64>();
             lines.clear();
         }
-        lines.insert((peer, reason), Line { at: now, suppressed: 0 });
+        lines.insert((peer, reason), LastLogged { at: now, suppressed: 0 });
         Some(suppressed + others)
     }
 }
@@ -70,10 +70,10 @@ mod tests {
     fn the_same_refusal_of_the_same_peer_is_logged_once_a_second_with_a_count() {
         let log = RefusalLog::default();
         let at = Instant::from_millis;
-        let skew = |ms| log.passes(host(1), Reason::KrbSkew, at(ms));
+        let skew = |ms| log.admit(host(1), Reason::KrbSkew, at(ms));
         assert_eq!([skew(900), skew(950), skew(1010), skew(1899)], [Some(0), None, None, None]);
-        assert_eq!(log.passes(host(1), Reason::KrbReplay, at(1000)), Some(0), "another refusal");
-        assert_eq!(log.passes(host(2), Reason::KrbSkew, at(1000)), Some(0), "another peer");
+        assert_eq!(log.admit(host(1), Reason::KrbReplay, at(1000)), Some(0), "another refusal");
+        assert_eq!(log.admit(host(2), Reason::KrbSkew, at(1000)), Some(0), "another peer");
         assert_eq!([skew(1900), skew(1901), skew(3000)], [Some(3), None, Some(1)]);
     }
 
@@ -82,7 +82,7 @@ mod tests {
         let log = RefusalLog::default();
         for n in 0..2 * REFUSAL_SOURCES as u32 {
             let now = Instant::from_millis(u64::from(n) * 1000);
-            assert_eq!(log.passes(host(n), Reason::KrbSkew, now), Some(0));
+            assert_eq!(log.admit(host(n), Reason::KrbSkew, now), Some(0));
         }
         assert!(log.lines.lock().len() <= REFUSAL_SOURCES);
     }

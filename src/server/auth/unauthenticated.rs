@@ -22,9 +22,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
-use crate::config::settings::Auth;
-use crate::net::registry::portion;
+use crate::auth::sasl::AuthRefusal;
+use crate::config::settings::AuthSettings;
+use crate::net::registry::close_batch_size;
 use crate::replica::Conn;
 use crate::types::{ConnId, Instant};
 
@@ -40,34 +40,34 @@ struct Caps {
 /// Tracks the sessions that have not authenticated yet.
 pub struct UnauthenticatedSessions {
     caps: Caps,
-    state: Mutex<State>,
+    state: Mutex<SlotTable>,
 }
 
 #[derive(Default)]
-struct State {
+struct SlotTable {
     /// The slots of open connections.
-    places: HashMap<ConnId, Place>,
+    slots: HashMap<ConnId, SessionSlot>,
     per_source: HashMap<IpAddr, u32>,
     /// The slots of sessions whose connection has closed, sorted by the time at which the session expires.
-    left: VecDeque<(Instant, IpAddr)>,
+    disconnected: VecDeque<(Instant, IpAddr)>,
     /// The authentication deadline of each connection. All connections get the same time, so the order of
     /// acceptance is also the order of the deadlines.
     deadlines: VecDeque<(Instant, Weak<Conn>)>,
 }
 
 /// The slot of one connection: its source address, and the number of bytes that it has sent so far.
-struct Place {
+struct SessionSlot {
     source: IpAddr,
     bytes: u64,
 }
 
-impl State {
+impl SlotTable {
     fn len(&self) -> usize {
-        self.places.len() + self.left.len()
+        self.slots.len() + self.disconnected.len()
     }
 
     /// Decrements the number of slots that `source` holds.
-    fn give_back(&mut self, source: IpAddr) {
+    fn release(&mut self, source: IpAddr) {
         if let Some(count) = self.per_source.get_mut(&source) {
             *count = count.saturating_sub(1);
             if *count == 0 {
@@ -79,7 +79,7 @@ impl State {
 
 impl UnauthenticatedSessions {
     /// Creates an empty table with the limits from the settings.
-    pub fn new(auth: &Auth) -> UnauthenticatedSessions {
+    pub fn new(auth: &AuthSettings) -> UnauthenticatedSessions {
         let caps = Caps {
             per_source: auth.without_login_per_source,
             total: auth.without_login_max,
@@ -100,20 +100,20 @@ impl UnauthenticatedSessions {
     ///
     /// Returns an `AUTH_CAP` refusal if the total limit or the limit for the client's address has been
     /// reached.
-    pub fn enter(&self, conn: &Conn, bytes: usize) -> Result<(), Refusal> {
+    pub fn acquire_slot(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
         let source = conn.peer.ip();
         if state.len() >= self.caps.total as usize {
             let detail = format!("sessionsWithoutLogin.max is {}", self.caps.total);
-            return Err(Refusal::new(Reason::AuthCap, detail));
+            return Err(AuthRefusal::new(Reason::AuthCap, detail));
         }
         let same = state.per_source.entry(source).or_insert(0);
         if *same >= self.caps.per_source {
             let detail = format!("sessionsWithoutLogin.maxPerSource is {}", self.caps.per_source);
-            return Err(Refusal::new(Reason::AuthCap, detail));
+            return Err(AuthRefusal::new(Reason::AuthCap, detail));
         }
         *same += 1;
-        state.places.insert(conn.id, Place { source, bytes: bytes as u64 });
+        state.slots.insert(conn.id, SessionSlot { source, bytes: bytes as u64 });
         Ok(())
     }
 
@@ -122,13 +122,13 @@ impl UnauthenticatedSessions {
     /// # Errors
     ///
     /// Returns an `AUTH_BUDGET` refusal if the connection has now exceeded the budget.
-    pub fn received(&self, conn: &Conn, bytes: usize) -> Result<(), Refusal> {
+    pub fn received(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
-        let Some(place) = state.places.get_mut(&conn.id) else { return Ok(()) };
+        let Some(place) = state.slots.get_mut(&conn.id) else { return Ok(()) };
         place.bytes = place.bytes.saturating_add(bytes as u64);
         if place.bytes > self.caps.bytes {
             let detail = format!("sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
-            return Err(Refusal::new(Reason::AuthBudget, detail));
+            return Err(AuthRefusal::new(Reason::AuthBudget, detail));
         }
         Ok(())
     }
@@ -136,52 +136,53 @@ impl UnauthenticatedSessions {
     /// Returns whether a frame of this length fits in the connection's byte budget. This is checked before
     /// the body of the frame is read.
     pub fn has_room(&self, conn: &Conn, length: usize) -> bool {
-        let taken = self.state.lock().places.get(&conn.id).map_or(0, |place| place.bytes);
+        let taken = self.state.lock().slots.get(&conn.id).map_or(0, |place| place.bytes);
         taken.saturating_add(length as u64) <= self.caps.bytes
     }
 
     /// Returns the refusal for a frame that does not fit in the byte budget.
-    pub fn too_much(&self, length: usize) -> Refusal {
+    pub fn budget_refusal(&self, length: usize) -> AuthRefusal {
         let detail =
             format!("a frame of {length} bytes; sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
-        Refusal::new(Reason::AuthBudget, detail)
+        AuthRefusal::new(Reason::AuthBudget, detail)
     }
 
     /// Releases the slot of a connection that has authenticated.
-    pub fn proven(&self, conn: &Conn) {
+    pub fn authenticated(&self, conn: &Conn) {
         let mut state = self.state.lock();
-        if let Some(place) = state.places.remove(&conn.id) {
-            state.give_back(place.source);
+        if let Some(place) = state.slots.remove(&conn.id) {
+            state.release(place.source);
         }
     }
 
     /// Handles the end of a connection. If it leaves a live session behind, the slot stays occupied until
     /// that session times out. Otherwise the slot is released now.
-    pub fn gone(&self, conn: &Conn, now: Instant) {
+    pub fn connection_closed(&self, conn: &Conn, now: Instant) {
         let mut state = self.state.lock();
-        let Some(place) = state.places.remove(&conn.id) else { return };
-        match conn.session().filter(|_| !conn.is_turned_away()) {
+        let Some(place) = state.slots.remove(&conn.id) else { return };
+        match conn.session().filter(|_| !conn.is_rejected()) {
             Some(session) => {
                 let ends = now + Duration::from_millis(u64::from(session.timeout_ms()));
-                let at = state.left.partition_point(|(other, _)| *other <= ends);
-                state.left.insert(at, (ends, place.source));
+                let at = state.disconnected.partition_point(|(other, _)| *other <= ends);
+                state.disconnected.insert(at, (ends, place.source));
             }
-            None => state.give_back(place.source),
+            None => state.release(place.source),
         }
     }
 
     /// Removes and returns one batch of the connections whose deadline has passed, and releases the slots of
-    /// sessions that have timed out. [`portion`] determines the size of the batch.
+    /// sessions that have timed out. [`close_batch_size`] determines the size of the batch.
     ///
     /// The batch includes connections that authenticated in time, so the caller has to check each one before
     /// closing it.
-    pub fn overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
+    pub fn take_overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
         let mut state = self.state.lock();
-        let ended = state.left.partition_point(|(ends, _)| *ends <= now);
-        let sources: Vec<IpAddr> = state.left.drain(..ended).map(|(_, source)| source).collect();
-        sources.into_iter().for_each(|source| state.give_back(source));
+        let ended = state.disconnected.partition_point(|(ends, _)| *ends <= now);
+        let sources: Vec<IpAddr> = state.disconnected.drain(..ended).map(|(_, source)| source).collect();
+        sources.into_iter().for_each(|source| state.release(source));
         let mut due = Vec::new();
-        let portion = state.deadlines.front().map_or(0, |(by, _)| portion(now.since(*by).as_millis() as u64));
+        let portion =
+            state.deadlines.front().map_or(0, |(by, _)| close_batch_size(now.since(*by).as_millis() as u64));
         while due.len() < portion && state.deadlines.front().is_some_and(|(by, _)| *by <= now) {
             due.extend(state.deadlines.pop_front().and_then(|(_, conn)| conn.upgrade()));
         }
@@ -194,9 +195,9 @@ impl UnauthenticatedSessions {
     }
 
     /// Returns the refusal for a connection that did not authenticate in time.
-    pub fn too_late(&self) -> Refusal {
+    pub fn timeout_refusal(&self) -> AuthRefusal {
         let detail = format!("sessionsWithoutLogin.timeoutMs is {}", self.caps.time.as_millis());
-        Refusal::new(Reason::AuthTimeout, detail)
+        AuthRefusal::new(Reason::AuthTimeout, detail)
     }
 }
 
@@ -206,15 +207,15 @@ mod tests {
     use crate::replica::Wake;
     use crate::types::Now;
 
-    struct Nobody;
+    struct NoopWaker;
 
-    impl Wake for Nobody {
+    impl Wake for NoopWaker {
         fn wake(&self) {}
     }
 
     fn conn(id: u64, host: u8) -> Arc<Conn> {
         let peer = ([10, 0, 0, host], 1000).into();
-        Conn::new(ConnId(id), peer, false, Now { mono: at(0), wall_ms: 0 }, Arc::new(Nobody))
+        Conn::new(ConnId(id), peer, false, Now { mono: at(0), wall_ms: 0 }, Arc::new(NoopWaker))
     }
 
     fn at(ms: u64) -> Instant {
@@ -222,31 +223,34 @@ mod tests {
     }
 
     fn unauthenticated() -> UnauthenticatedSessions {
-        let auth = Auth {
+        let auth = AuthSettings {
             without_login_per_source: 2,
             without_login_max: 3,
             without_login_timeout_ms: 100,
             without_login_bytes: 1000,
-            ..Auth::default()
+            ..AuthSettings::default()
         };
         UnauthenticatedSessions::new(&auth)
     }
 
     #[test]
-    fn places_are_bounded_by_source_and_in_all_and_come_back() {
+    fn slots_are_limited_per_address_and_in_total_and_are_released() {
         let unauthenticated = unauthenticated();
         let all: Vec<_> = (0..5).map(|i| conn(i, (i / 3) as u8)).collect();
-        assert!(unauthenticated.enter(&all[0], 44).is_ok() && unauthenticated.enter(&all[1], 44).is_ok());
-        assert_eq!(unauthenticated.enter(&all[2], 44).unwrap_err().reason, Reason::AuthCap);
-        assert!(unauthenticated.enter(&all[3], 44).is_ok());
-        assert!(unauthenticated.enter(&all[4], 44).is_err(), "the total limit is three");
-        unauthenticated.proven(&all[0]);
-        unauthenticated.proven(&all[0]);
+        assert!(
+            unauthenticated.acquire_slot(&all[0], 44).is_ok()
+                && unauthenticated.acquire_slot(&all[1], 44).is_ok()
+        );
+        assert_eq!(unauthenticated.acquire_slot(&all[2], 44).unwrap_err().reason, Reason::AuthCap);
+        assert!(unauthenticated.acquire_slot(&all[3], 44).is_ok());
+        assert!(unauthenticated.acquire_slot(&all[4], 44).is_err(), "the total limit is three");
+        unauthenticated.authenticated(&all[0]);
+        unauthenticated.authenticated(&all[0]);
         assert_eq!(unauthenticated.count(), 2);
-        assert!(unauthenticated.enter(&all[4], 44).is_ok());
-        unauthenticated.gone(&all[1], at(0));
-        unauthenticated.gone(&all[3], at(0));
-        unauthenticated.gone(&all[4], at(0));
+        assert!(unauthenticated.acquire_slot(&all[4], 44).is_ok());
+        unauthenticated.connection_closed(&all[1], at(0));
+        unauthenticated.connection_closed(&all[3], at(0));
+        unauthenticated.connection_closed(&all[4], at(0));
         assert_eq!(unauthenticated.count(), 0);
     }
 
@@ -256,19 +260,23 @@ mod tests {
         let one = conn(1, 1);
         unauthenticated.accepted(&one, at(50));
         assert!(unauthenticated.has_room(&one, 1000) && !unauthenticated.has_room(&one, 1001));
-        unauthenticated.enter(&one, 400).unwrap();
+        unauthenticated.acquire_slot(&one, 400).unwrap();
         assert!(unauthenticated.has_room(&one, 600) && !unauthenticated.has_room(&one, 601));
         assert!(unauthenticated.received(&one, 600).is_ok());
         assert_eq!(unauthenticated.received(&one, 1).unwrap_err().reason, Reason::AuthBudget);
-        assert!(unauthenticated.overdue(at(149)).is_empty());
-        assert_eq!(unauthenticated.overdue(at(150)).len(), 1);
-        assert!(unauthenticated.overdue(at(150)).is_empty());
+        assert!(unauthenticated.take_overdue(at(149)).is_empty());
+        assert_eq!(unauthenticated.take_overdue(at(150)).len(), 1);
+        assert!(unauthenticated.take_overdue(at(150)).is_empty());
         let crowd: Vec<_> = (0..30).map(|i| conn(10 + i, 2)).collect();
         crowd.iter().for_each(|conn| unauthenticated.accepted(conn, at(200)));
         let kept: Vec<_> = crowd.into_iter().skip(15).collect();
-        let portions: Vec<_> = (0..8).map(|_| unauthenticated.overdue(at(300)).len()).collect();
-        assert_eq!(portions, [2, 2, 2, 2, 2, 2, 2, 1], "batches are small, and dropped connections do not count");
+        let portions: Vec<_> = (0..8).map(|_| unauthenticated.take_overdue(at(300)).len()).collect();
+        assert_eq!(
+            portions,
+            [2, 2, 2, 2, 2, 2, 2, 1],
+            "batches are small, and dropped connections do not count"
+        );
         kept.iter().for_each(|conn| unauthenticated.accepted(conn, at(200)));
-        assert_eq!(unauthenticated.overdue(at(4300)).len(), 6, "the batch grows with the delay");
+        assert_eq!(unauthenticated.take_overdue(at(4300)).len(), 6, "the batch grows with the delay");
     }
 }

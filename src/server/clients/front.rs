@@ -29,17 +29,17 @@ use crate::config::quorum::ClientAddress;
 use crate::limits::{CLOSED_APART_MS, WITHOUT_LOGIN_SWEEP_MS};
 use crate::metrics::Metrics;
 use crate::net::election::Inquiries;
-use crate::net::{BlueThrottle, Kill, LargeBudget, Registry, TaskWaker};
+use crate::net::{BlueThrottle, KillReason, LargeBudget, Registry, TaskWaker};
 use crate::os::clock;
-use crate::replica::{Conn, Phase, Shared, Wake, is_proven, note_refusal};
-use crate::server::auth::logins::{Logins, Mechanisms};
+use crate::replica::{Conn, ConnPhase, Shared, Wake, meets_auth_requirement, note_refusal};
+use crate::server::auth::logins::{Mechanisms, SaslAuthenticator};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::ensemble::EnsembleStatus;
 use crate::server::lifecycle::watchdog::Watchdog;
 use crate::server::runtime::executor::Submit;
 use crate::server::runtime::snapshot_service::SnapshotService;
 use crate::server::runtime::{CoreMessage, Queue};
-use crate::server::telemetry::audit::{Audit, Hold};
+use crate::server::telemetry::audit::{AuditBarrier, Auditor};
 use crate::server::telemetry::ended_sessions::EndedSessions;
 use crate::server::telemetry::status::Facts;
 use crate::tls::ServerTls;
@@ -51,7 +51,7 @@ pub struct Serving {
     /// The inbox of the core loop.
     pub core: Arc<Queue<CoreMessage>>,
     /// A fast path for a single message, if available. It may run the core loop on the calling thread.
-    pub short: Option<Arc<dyn Submit>>,
+    pub fast_path: Option<Arc<dyn Submit>>,
     /// The service that takes and restores snapshots.
     pub snapshots: Arc<dyn SnapshotService>,
     /// The status of this ensemble member, or `None` on a standalone server.
@@ -70,26 +70,26 @@ pub struct Front {
     suspended: AtomicBool,
     /// Set while the database is being replaced by a restored snapshot.
     restoring: AtomicBool,
-    audit: Option<Audit>,
+    audit: Option<Auditor>,
     /// Holds back replies until their audit records have been written. This is present only if auditing is
     /// required.
-    hold: Option<Arc<Hold>>,
+    audit_hold: Option<Arc<AuditBarrier>>,
     words: FourLetterWords,
     throttle: Option<Mutex<BlueThrottle>>,
-    large: Option<Arc<LargeBudget>>,
+    large_request_budget: Option<Arc<LargeBudget>>,
     /// The certificate expiry of each port, other than the client ports, that has its own certificate.
     certificates: Mutex<Vec<(&'static str, NotAfter)>>,
     /// The HTTP ports that use TLS, each with its TLS configuration.
-    keyed: Mutex<Vec<(&'static str, Arc<ServerTls>)>>,
+    http_tls_ports: Mutex<Vec<(&'static str, Arc<ServerTls>)>>,
     /// The sessions that have not authenticated yet. This is present only if authentication is required.
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
-    logins: Option<Arc<Logins>>,
+    logins: Option<Arc<SaslAuthenticator>>,
     outstanding_limit: AtomicUsize,
     /// The per-client limits (`limit.<name>.*`).
     pub fair_share: FairShare,
     local_sessions: bool,
     /// The address that the latest reconfiguration assigned to the plaintext client port.
-    moves: watch::Sender<Option<ClientAddress>>,
+    client_port_moves: watch::Sender<Option<ClientAddress>>,
     /// The metrics of the whole server.
     pub metrics: Arc<Metrics>,
     /// Mostly static information about the server, which the four-letter words report.
@@ -137,15 +137,16 @@ impl Front {
             suspended: AtomicBool::new(false),
             restoring: AtomicBool::new(false),
             audit: None,
-            hold: None,
+            audit_hold: None,
             words: FourLetterWords::new(Whitelist::new(
                 &settings.fourlw,
                 settings.session.readonlymode_enabled,
             )),
             throttle: throttle.map(Mutex::new),
             certificates: Mutex::default(),
-            keyed: Mutex::default(),
-            large: large.map(|t| Arc::new(LargeBudget::new(t, settings.throttle.large_request_max_bytes))),
+            http_tls_ports: Mutex::default(),
+            large_request_budget: large
+                .map(|t| Arc::new(LargeBudget::new(t, settings.throttle.large_request_max_bytes))),
             unauthenticated: Enforcement::of(&settings.auth)
                 .is_secure()
                 .then(|| Arc::new(UnauthenticatedSessions::new(&settings.auth))),
@@ -153,7 +154,7 @@ impl Front {
             outstanding_limit: AtomicUsize::new(outstanding_limit(settings)),
             fair_share: FairShare::new(&settings.fair_share),
             local_sessions: settings.session.local_sessions_enabled,
-            moves: watch::Sender::new(None),
+            client_port_moves: watch::Sender::new(None),
             metrics,
             facts,
             plain: registry(),
@@ -166,29 +167,29 @@ impl Front {
     }
 
     /// Enables SASL authentication. This must be called within the runtime that serves connections.
-    pub fn log_in_by(mut self, mechanisms: Mechanisms) -> Front {
-        self.logins = Some(Arc::new(Logins::new(mechanisms, self.unauthenticated.clone())));
+    pub fn with_sasl(mut self, mechanisms: Mechanisms) -> Front {
+        self.logins = Some(Arc::new(SaslAuthenticator::new(mechanisms, self.unauthenticated.clone())));
         self
     }
 
     /// Enables auditing of the events that happen outside the node, such as TLS handshakes and admin
     /// commands. If `hold` is given, replies are held back until their audit records have been written.
-    pub fn audited(mut self, audit: Audit, hold: Option<Arc<Hold>>) -> Front {
-        (self.audit, self.hold) = (Some(audit), hold);
+    pub fn with_audit(mut self, audit: Auditor, hold: Option<Arc<AuditBarrier>>) -> Front {
+        (self.audit, self.audit_hold) = (Some(audit), hold);
         self
     }
 
     /// Applies the settings that can change at runtime: the whitelist of four-letter words, the connection
     /// limits, the limit on outstanding requests, and the per-client limits.
-    pub fn adopt(&self, settings: &Settings) {
+    pub fn apply_settings(&self, settings: &Settings) {
         let client = &settings.client;
-        self.words.allow(Whitelist::new(&settings.fourlw, settings.session.readonlymode_enabled));
+        self.words.set_whitelist(Whitelist::new(&settings.fourlw, settings.session.readonlymode_enabled));
         for registry in [&self.plain, &self.secure] {
-            registry.limit(client.max_client_cnxns, client.max_cnxns);
+            registry.set_limits(client.max_client_cnxns, client.max_cnxns);
         }
-        self.facts.limited(client.max_client_cnxns);
+        self.facts.set_max_client_cnxns(client.max_client_cnxns);
         self.outstanding_limit.store(outstanding_limit(settings), Ordering::Relaxed);
-        self.fair_share.adopt(&settings.fair_share);
+        self.fair_share.set_limits(&settings.fair_share);
         if let Some(shared) = self.shared() {
             shared.config().subtree_limits.set(&settings.fair_share);
         }
@@ -196,17 +197,17 @@ impl Front {
 
     /// Moves the plaintext client port to the address that a reconfiguration has assigned to this server.
     pub fn move_client_port(&self, to: &ClientAddress) {
-        self.moves.send_replace(Some(to.clone()));
+        self.client_port_moves.send_replace(Some(to.clone()));
     }
 
     /// Returns a receiver that is notified of each call of [`Front::move_client_port`].
-    pub fn moves(&self) -> watch::Receiver<Option<ClientAddress>> {
-        self.moves.subscribe()
+    pub fn subscribe_client_port_moves(&self) -> watch::Receiver<Option<ClientAddress>> {
+        self.client_port_moves.subscribe()
     }
 
     /// Connects the front to the running core. A standalone server serves clients from now on, and an
     /// ensemble member does so whenever its role allows it.
-    pub fn serve(&self, serving: Serving) {
+    pub fn start_serving(&self, serving: Serving) {
         let first = self.serving.set(serving);
         debug_assert!(first.is_ok(), "a server starts serving only once");
     }
@@ -249,7 +250,7 @@ impl Front {
     }
 
     /// Returns the audit log, if auditing is enabled.
-    pub fn audit(&self) -> Option<&Audit> {
+    pub fn audit(&self) -> Option<&Auditor> {
         self.audit.as_ref()
     }
 
@@ -257,7 +258,7 @@ impl Front {
     /// sessions.
     pub fn suspend(&self) {
         self.suspended.store(true, Ordering::Release);
-        self.kill_all(Kill::NotServing);
+        self.kill_all(KillReason::NotServing);
     }
 
     /// Resumes serving after [`Front::suspend`].
@@ -272,17 +273,17 @@ impl Front {
 
     /// Marks the start or the end of a database restore. At the start all connections are closed, and no
     /// client is served until the end.
-    pub fn restores(&self, restores: bool) {
+    pub fn set_restoring(&self, restores: bool) {
         self.restoring.store(restores, Ordering::Release);
         if restores {
-            self.kill_all(Kill::NotServing);
+            self.kill_all(KillReason::NotServing);
         }
     }
 
     /// Returns the handles to the core if the server is currently serving clients.
     pub fn serving(&self) -> Option<&Serving> {
         let may = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
-        self.present().filter(|_| may && self.has_role())
+        self.running().filter(|_| may && self.has_role())
     }
 
     /// Returns the handles to the core if frames from `conn` can currently be processed.
@@ -292,7 +293,7 @@ impl Front {
     #[inline]
     fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
         let is_available = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
-        self.present().filter(|_| is_available && (self.has_role() || conn.phase() == Phase::Established))
+        self.running().filter(|_| is_available && (self.has_role() || conn.phase() == ConnPhase::Established))
     }
 
     /// Returns whether this server's role allows it to serve clients. This is always true for a standalone
@@ -304,65 +305,69 @@ impl Front {
 
     /// Returns the inbox of the core loop while the core is running, even if clients are not being served.
     pub fn core(&self) -> Option<&Queue<CoreMessage>> {
-        self.present().map(|serving| &*serving.core)
+        self.running().map(|serving| &*serving.core)
     }
 
     /// Returns the state that connections read while the core is running, even if clients are not being
     /// served.
     pub fn shared(&self) -> Option<&Arc<Shared>> {
-        self.present().map(|serving| &serving.shared)
+        self.running().map(|serving| &serving.shared)
     }
 
     /// Returns the SASL authenticator, if SASL is configured.
-    pub fn logins(&self) -> Option<&Arc<Logins>> {
+    pub fn logins(&self) -> Option<&Arc<SaslAuthenticator>> {
         self.logins.as_ref()
     }
 
     /// Returns the handles to the core from its start until its stop, even while clients are temporarily not
     /// served. The core still has to receive requests that were already accepted, and to learn of closed
     /// connections.
-    fn present(&self) -> Option<&Serving> {
+    fn running(&self) -> Option<&Serving> {
         self.serving.get().filter(|_| !self.stopped.load(Ordering::Acquire))
     }
 
     /// Returns the number of open client connections.
-    pub fn connections(&self) -> usize {
+    pub fn connection_count(&self) -> usize {
         self.plain.len() + self.secure.len()
     }
 
     /// Closes all client connections.
-    pub fn kill_all(&self, why: Kill) {
+    pub fn kill_all(&self, why: KillReason) {
         self.plain.kill_all(why);
         self.secure.kill_all(why);
     }
 
     /// Returns the memory budget for large requests, if one is configured.
-    pub fn large(&self) -> Option<&Arc<LargeBudget>> {
-        self.large.as_ref()
+    pub fn large_request_budget(&self) -> Option<&Arc<LargeBudget>> {
+        self.large_request_budget.as_ref()
     }
 
     /// Registers the certificate of a port, so that its expiry is reported. `not_after` returns the expiry of
     /// the certificate that is currently in use.
-    pub fn has_certificate(&self, port: &'static str, not_after: impl Fn() -> Option<i64> + Send + 'static) {
+    pub fn register_certificate(
+        &self,
+        port: &'static str,
+        not_after: impl Fn() -> Option<i64> + Send + 'static,
+    ) {
         self.certificates.lock().push((port, Box::new(not_after)));
     }
 
     /// Registers the TLS configuration of an HTTP port, so that its keys are reloaded on SIGHUP and the
     /// expiry of its certificate is reported.
-    pub fn has_keys(&self, port: &'static str, tls: &Arc<ServerTls>) {
-        self.keyed.lock().push((port, Arc::clone(tls)));
+    pub fn register_http_tls(&self, port: &'static str, tls: &Arc<ServerTls>) {
+        self.http_tls_ports.lock().push((port, Arc::clone(tls)));
         let ends = Arc::clone(tls);
-        self.has_certificate(port, move || ends.own_not_after());
+        self.register_certificate(port, move || ends.own_not_after());
     }
 
     /// Returns the HTTP ports that use TLS, each with its TLS configuration.
-    pub fn keyed(&self) -> Vec<(&'static str, Arc<ServerTls>)> {
-        self.keyed.lock().clone()
+    pub fn http_tls_ports(&self) -> Vec<(&'static str, Arc<ServerTls>)> {
+        self.http_tls_ports.lock().clone()
     }
 
     /// Returns the name of each port that has a certificate, and that certificate's expiry as Unix time in
     /// seconds.
-    pub fn certificates(&self) -> Vec<(&'static str, i64)> {
+    pub fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
         let client = self.tls.own_not_after().map(|end| (tls::CLIENT, end));
         let others = self.certificates.lock();
         let others = others.iter().filter_map(|(port, not_after)| Some((*port, not_after()?)));
@@ -386,18 +391,18 @@ impl Front {
         let mut pause = WITHOUT_LOGIN_SWEEP_MS;
         loop {
             tokio::time::sleep(Duration::from_millis(pause)).await;
-            let due = unauthenticated.overdue(clock::mono());
+            let due = unauthenticated.take_overdue(clock::mono());
             // Overdue connections are closed in small batches, so that other clients' requests never queue
             // behind thousands of closes. After a non-empty batch there may be more, so check again soon.
             pause = if due.is_empty() { WITHOUT_LOGIN_SWEEP_MS } else { CLOSED_APART_MS };
-            if let Some(serving) = self.present() {
-                for conn in due.into_iter().filter(|conn| !is_proven(&serving.shared, conn)) {
-                    note_refusal(&serving.shared, &conn, "", &unauthenticated.too_late());
+            if let Some(serving) = self.running() {
+                for conn in due.into_iter().filter(|conn| !meets_auth_requirement(&serving.shared, conn)) {
+                    note_refusal(&serving.shared, &conn, "", &unauthenticated.timeout_refusal());
                     conn.close_after_flush();
                     conn.wake();
                 }
             }
-            self.metrics.logins.without_login_is(unauthenticated.count());
+            self.metrics.logins.set_without_login(unauthenticated.count());
         }
     }
 }

@@ -10,9 +10,9 @@ use tracing::warn;
 
 use super::front::Front;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::auth::x509_identities;
-use crate::net::Peer;
+use crate::net::ClientEndpoint;
 use crate::replica::Conn;
 use crate::tls::X509Identity;
 
@@ -29,7 +29,7 @@ pub fn secured(front: &Front, conn: &Conn, identity: Option<&X509Identity>) {
 }
 
 /// Handles a failed handshake: audits it, counts it in the metrics, and logs it if the rate limit allows.
-pub fn refused(front: &Front, peer: Peer, refusal: &Refusal) {
+pub fn refused(front: &Front, peer: ClientEndpoint, refusal: &AuthRefusal) {
     let metrics = &front.metrics;
     if let Some(audit) = front.audit() {
         audit.refused_at(peer.ip, "tls", refusal);
@@ -42,10 +42,10 @@ pub fn refused(front: &Front, peer: Peer, refusal: &Refusal) {
         metrics.unsuccessful_handshake.inc();
         metrics.stats.auth_failed.inc();
     }
-    if front.tls.may_log() {
-        let Refusal { reason, who, detail } = refusal;
+    if front.tls.admit_log_line() {
+        let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.cure(), detail.escape_debug().to_string());
+        let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());
         warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {cure}");
     }
 }

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::front::Front;
 use super::tls::CLIENT;
 use crate::limits::TLS_RELOAD_MS;
-use crate::tls::{Polled, ServerTls};
+use crate::tls::{ReloadOutcome, ServerTls};
 
 /// Polls the TLS files of the client ports until the task is aborted. Returns at once if the client ports
 /// have no TLS or reloading is disabled.
@@ -29,7 +29,7 @@ pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) 
     loop {
         tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
         let (front, tls) = (Arc::clone(&front), Arc::clone(&tls));
-        if tokio::task::spawn_blocking(move || look_at(&front, port, &tls)).await.is_err() {
+        if tokio::task::spawn_blocking(move || reload_if_changed(&front, port, &tls)).await.is_err() {
             return;
         }
     }
@@ -37,19 +37,19 @@ pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) 
 
 /// Checks the TLS files of all client and HTTP ports now, and reloads those that have changed. This blocks on
 /// file I/O.
-pub fn look(front: &Front) {
+pub fn reload_all(front: &Front) {
     if let Some(tls) = &front.tls.tls {
-        look_at(front, CLIENT, tls);
+        reload_if_changed(front, CLIENT, tls);
     }
-    for (port, tls) in front.keyed() {
-        look_at(front, port, &tls);
+    for (port, tls) in front.http_tls_ports() {
+        reload_if_changed(front, port, &tls);
     }
 }
 
-fn look_at(front: &Front, port: &str, tls: &ServerTls) {
+fn reload_if_changed(front: &Front, port: &str, tls: &ServerTls) {
     match tls.poll() {
-        Polled::Unchanged => {}
-        Polled::Reloaded(notices) => {
+        ReloadOutcome::Unchanged => {}
+        ReloadOutcome::Reloaded(notices) => {
             front.metrics.tls.reloaded();
             notices.iter().for_each(|notice| warn!(port, "tls: {notice}"));
             info!(
@@ -58,7 +58,7 @@ fn look_at(front: &Front, port: &str, tls: &ServerTls) {
                  new connections"
             );
         }
-        Polled::Kept(e) => {
+        ReloadOutcome::Failed(e) => {
             front.metrics.tls.reload_failed();
             warn!(port, "{e}; the previously loaded keys and certificates remain in use");
         }
@@ -75,7 +75,7 @@ mod tests {
     use crate::metrics::{Metrics, Provider};
     use crate::server::clients::tls::SecureClients;
     use crate::server::telemetry::status::Facts;
-    use crate::tls::Role;
+    use crate::tls::TlsRole;
 
     /// Writes a private key and a certificate that expires in `year`.
     fn write(path: &std::path::Path, year: i32) {
@@ -89,7 +89,7 @@ mod tests {
     /// No polling task runs in this test, so it shows that an explicit reload checks the files of every port
     /// by itself.
     #[test]
-    fn a_look_takes_over_the_keys_of_http_ports_and_keeps_what_it_cannot_replace() {
+    fn a_reload_replaces_the_keys_of_http_ports_unless_the_new_ones_are_invalid() {
         let home = tempfile::tempdir().expect("a directory");
         let settings = Settings::default();
         let metrics = Arc::new(Metrics::new(Provider::Prometheus));
@@ -102,17 +102,17 @@ mod tests {
             side.client_auth = ClientAuth::None;
             side.key_store.location = Some(key.clone());
             side.key_store.kind = Some(crate::config::settings::StoreKind::Pem);
-            let (tls, _) = ServerTls::new(&side, Role::Http { prefix: "ssl." }).expect("good keys");
-            front.has_keys(port, &Arc::new(tls));
+            let (tls, _) = ServerTls::new(&side, TlsRole::Http { prefix: "ssl." }).expect("good keys");
+            front.register_http_tls(port, &Arc::new(tls));
         }
         let years = |front: &Front| -> Vec<(&str, i64)> {
-            let ends = front.certificates().into_iter();
+            let ends = front.certificate_expiries().into_iter();
             ends.map(|(port, end)| (port, 1970 + (end + 86_400) / 31_556_952)).collect()
         };
         assert_eq!(years(&front), [("admin", 2050), ("metrics", 2050)]);
         write(&home.path().join("admin"), 2060);
         std::fs::write(home.path().join("metrics"), "no keys").expect("written");
-        look(&front);
+        reload_all(&front);
         assert_eq!(years(&front), [("admin", 2060), ("metrics", 2050)]);
         assert_eq!(front.metrics.tls.reloads(), (1, 1));
     }

@@ -22,28 +22,28 @@ use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
 use crate::error::ExitCode;
 use crate::net::sockets::{Listener, Listening};
-use crate::net::{self, ConnectionLimits, ListenAddress, Wire, accept_loop, sweep_loop};
+use crate::net::{self, ConnectionLimits, ListenAddress, PortSecurity, accept_loop, sweep_loop};
 use crate::os::listeners;
-use crate::server::failure::Failure;
+use crate::server::failure::ServerFailure;
 use crate::types::version::FULL_VERSION;
 
 /// A client port that is configured but not bound yet.
-pub struct Port {
+pub struct ClientPort {
     at: ListenAddress,
-    wire: Wire,
+    wire: PortSecurity,
     secure: bool,
 }
 
-impl Port {
+impl ClientPort {
     /// Returns the port for `clientPort`, if that is set.
-    pub fn plain(settings: &Settings, tls: &SecureClients) -> Option<Port> {
+    pub fn plain(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
         let wire = tls.plain_wire(settings.client.port_unification);
-        Some(Port { at: plain_address(settings)?, wire, secure: false })
+        Some(ClientPort { at: plain_address(settings)?, wire, secure: false })
     }
 
     /// Returns the port for `secureClientPort`, if that is set.
-    pub fn secure(settings: &Settings, tls: &SecureClients) -> Option<Port> {
-        Some(Port { at: secure_address(settings)?, wire: tls.secure_wire()?, secure: true })
+    pub fn secure(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
+        Some(ClientPort { at: secure_address(settings)?, wire: tls.secure_wire()?, secure: true })
     }
 
     /// Binds the port without accepting connections yet.
@@ -51,10 +51,10 @@ impl Port {
     /// # Errors
     ///
     /// Returns an error that names the address, the cause and a remedy if the port cannot be bound.
-    pub fn bind(self) -> Result<Bound, Failure> {
+    pub fn bind(self) -> Result<BoundPort, ServerFailure> {
         let listener = net::bind(&self.at).map_err(|e| cannot_listen(&self.at, self.secure, &e))?;
         let port = listener.local_addr().map(|a| a.port()).unwrap_or(self.at.port);
-        Ok(Bound { asked: self, listener, port })
+        Ok(BoundPort { config: self, listener, port })
     }
 }
 
@@ -82,74 +82,76 @@ fn key(secure: bool) -> &'static str {
     if secure { "secureClientPort" } else { "clientPort" }
 }
 
-fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> Failure {
+fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> ServerFailure {
     let (key, host) = (key(secure), at.host.as_deref().unwrap_or("*"));
     let cure = match e.kind() {
-        io::ErrorKind::AddrInUse => listeners::cure(at.port, key),
-        io::ErrorKind::PermissionDenied => format!("ports below 1024 require special privileges: change {key}"),
+        io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(at.port, key),
+        io::ErrorKind::PermissionDenied => {
+            format!("ports below 1024 require special privileges: change {key}")
+        }
         _ => format!("{key}Address must be an address of this machine"),
     };
     let text = format!("config: cannot listen on {host}:{}: {e}: {cure}", at.port);
-    Failure::new(ExitCode::Unexpected, text)
+    ServerFailure::new(ExitCode::Unexpected, text)
 }
 
 /// Returns the configuration key and the error for each client port that cannot be bound at the moment.
-pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, Failure)> {
+pub fn unavailable_ports(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
     let ports = [(plain_address(settings), false), (secure_address(settings), true)];
     ports.into_iter().filter_map(|(at, secure)| {
         let at = at?;
-        let why = net::unavailable(&at)?;
+        let why = net::bind_error(&at)?;
         Some((key(secure), cannot_listen(&at, secure, &why)))
     })
 }
 
 /// A client port that is bound but does not accept connections yet. Clients that connect wait in the listen
 /// backlog.
-pub struct Bound {
-    asked: Port,
+pub struct BoundPort {
+    config: ClientPort,
     listener: Listening,
     /// The actual port number, which the operating system chooses if port 0 was configured.
     pub port: u16,
 }
 
-impl Bound {
+impl BoundPort {
     /// Starts serving connections and four-letter words on the port. Returns two tasks: one accepts
     /// connections, and the other closes idle ones.
     ///
     /// # Errors
     ///
     /// Returns an error if the socket cannot be registered with the runtime.
-    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, Failure> {
-        let Bound { asked, listener, port } = self;
+    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
+        let BoundPort { config: asked, listener, port } = self;
         let listener = listener.register().map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
         let address = asked.at.host.as_deref().unwrap_or("*");
         let speaks = match asked.wire {
-            Wire::Plain | Wire::PlainBesideTls => "plain",
-            Wire::Tls { .. } => "tls",
-            Wire::Either(_) => "plain and tls",
+            PortSecurity::Plain | PortSecurity::PlainBesideTls => "plain",
+            PortSecurity::Tls { .. } => "tls",
+            PortSecurity::Unified(_) => "plain and tls",
         };
         info!(version = FULL_VERSION, address, port, speaks, "listening");
         let max_frame = settings.limits.jute_maxbuffer;
-        let shared = Arc::new(net::Front {
+        let shared = Arc::new(net::ListenerContext {
             service: Arc::clone(front),
             registry: Arc::clone(if asked.secure { &front.secure } else { &front.plain }),
-            limits: Arc::new(ConnectionLimits { max_frame, large: front.large().cloned() }),
+            limits: Arc::new(ConnectionLimits { max_frame, large: front.large_request_budget().cloned() }),
             secure: asked.secure,
-            wire: asked.wire,
+            security: asked.wire,
             keep_alive: settings.client.client_tcp_keep_alive,
         });
         // A server line can specify only the plaintext port, so a reconfiguration never moves the TLS port.
-        let moves = (!asked.secure).then(|| front.moves());
-        let accepting = tokio::spawn(stay_open(asked.at, listener, Arc::clone(&shared), moves));
+        let moves = (!asked.secure).then(|| front.subscribe_client_port_moves());
+        let accepting = tokio::spawn(accept_and_follow_moves(asked.at, listener, Arc::clone(&shared), moves));
         Ok(vec![accepting, tokio::spawn(sweep_loop(shared))])
     }
 }
 
 /// Accepts connections, and rebinds the listener whenever `moves` delivers a new address.
-async fn stay_open(
+async fn accept_and_follow_moves(
     mut here: ListenAddress,
     listener: Listener,
-    shared: Arc<net::Front<Front>>,
+    shared: Arc<net::ListenerContext<Front>>,
     moves: Option<watch::Receiver<Option<ClientAddress>>>,
 ) {
     let mut accepting = JoinSet::new();
@@ -160,7 +162,9 @@ async fn stay_open(
     };
     while moves.changed().await.is_ok() {
         let wanted = moves.borrow_and_update().clone();
-        let Some(to) = wanted.map(|to| moved(&here, to)).filter(|to| *to != here) else { continue };
+        let Some(to) = wanted.map(|to| to_listen_address(&here, to)).filter(|to| *to != here) else {
+            continue;
+        };
         if to.port == here.port {
             // The port number is unchanged, so the old listener could conflict with the new one. Close it
             // first.
@@ -170,8 +174,8 @@ async fn stay_open(
             Ok(listener) => {
                 accepting.shutdown().await;
                 accepting.spawn(accept_loop(listener, Arc::clone(&shared)));
-                shared.service.facts.moved(to.port);
-                info!(from = %shown(&here), to = %shown(&to), "the client port has moved to the address in the new configuration");
+                shared.service.facts.set_client_port(to.port);
+                info!(from = %display_address(&here), to = %display_address(&to), "the client port has moved to the address in the new configuration");
                 here = to;
             }
             Err(e) => {
@@ -179,7 +183,7 @@ async fn stay_open(
                     "config: cannot listen on {}, the client address in the new configuration: {e}; \
                      clients are still served at the previous address: free the new address, or \
                      reconfigure this server again",
-                    shown(&to)
+                    display_address(&to)
                 );
                 // If the old listener was closed to make way for the new one, open it again.
                 if accepting.is_empty()
@@ -194,13 +198,13 @@ async fn stay_open(
 
 /// Converts the client address of a server line into a listen address, keeping the other options of `here`.
 /// Server lines write the wildcard address as `0.0.0.0`, whereas a listen address represents it as no host.
-fn moved(here: &ListenAddress, to: ClientAddress) -> ListenAddress {
+fn to_listen_address(here: &ListenAddress, to: ClientAddress) -> ListenAddress {
     let everywhere = to.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     let host = Some(to.host).filter(|_| !everywhere);
     ListenAddress { host, port: to.port, ..*here }
 }
 
-fn shown(at: &ListenAddress) -> String {
+fn display_address(at: &ListenAddress) -> String {
     format!("{}:{}", at.host.as_deref().unwrap_or("*"), at.port)
 }
 
@@ -225,11 +229,11 @@ mod tests {
         };
         let line = |host: &str, port| ClientAddress { host: host.to_owned(), port };
         let everywhere = at(None, 2181);
-        assert_eq!(moved(&everywhere, line("0.0.0.0", 2181)), everywhere);
-        assert_eq!(moved(&everywhere, line("::", 2182)), at(None, 2182));
-        assert_eq!(moved(&everywhere, line("10.0.0.1", 2181)), at(Some("10.0.0.1"), 2181));
+        assert_eq!(to_listen_address(&everywhere, line("0.0.0.0", 2181)), everywhere);
+        assert_eq!(to_listen_address(&everywhere, line("::", 2182)), at(None, 2182));
+        assert_eq!(to_listen_address(&everywhere, line("10.0.0.1", 2181)), at(Some("10.0.0.1"), 2181));
         let one = at(Some("h"), 2181);
-        assert_eq!(moved(&one, line("h", 2181)), one);
-        assert_eq!(shown(&moved(&one, line("0.0.0.0", 2181))), "*:2181");
+        assert_eq!(to_listen_address(&one, line("h", 2181)), one);
+        assert_eq!(display_address(&to_listen_address(&one, line("0.0.0.0", 2181))), "*:2181");
     }
 }

@@ -9,10 +9,10 @@ use tracing::warn;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::limits::REFUSALS_LOGGED_PER_SECOND;
-use crate::net::Wire;
+use crate::net::PortSecurity;
 use crate::os::clock;
-use crate::server::failure::Failure;
-use crate::tls::{Role, ServerTls, TlsError};
+use crate::server::failure::ServerFailure;
+use crate::tls::{ServerTls, TlsError, TlsRole};
 
 /// The name of the client ports in logs and metrics.
 pub const CLIENT: &str = "client";
@@ -37,7 +37,7 @@ impl SecureClients {
     /// # Errors
     ///
     /// Returns an error that names the invalid file or setting, and a remedy.
-    pub fn new(settings: &Settings) -> Result<SecureClients, Failure> {
+    pub fn new(settings: &Settings) -> Result<SecureClients, ServerFailure> {
         let client = &settings.client;
         let used = client.secure_client_port.is_some() || client.port_unification;
         let scheme = &settings.auth.ssl_auth_provider;
@@ -60,18 +60,18 @@ impl SecureClients {
     }
 
     /// Returns the transport for `secureClientPort`, or `None` if TLS is not configured.
-    pub fn secure_wire(&self) -> Option<Wire> {
+    pub fn secure_wire(&self) -> Option<PortSecurity> {
         let tls = self.tls.as_ref()?;
-        Some(Wire::Tls { tls: Arc::clone(tls), early_drop: self.early_drop })
+        Some(PortSecurity::Tls { tls: Arc::clone(tls), early_drop: self.early_drop })
     }
 
     /// Returns the transport for `clientPort`. If `unified` is set (port unification), the port accepts both
     /// plaintext and TLS.
-    pub fn plain_wire(&self, unified: bool) -> Wire {
+    pub fn plain_wire(&self, unified: bool) -> PortSecurity {
         match &self.tls {
-            Some(tls) if unified => Wire::Either(Arc::clone(tls)),
-            Some(_) => Wire::PlainBesideTls,
-            None => Wire::Plain,
+            Some(tls) if unified => PortSecurity::Unified(Arc::clone(tls)),
+            Some(_) => PortSecurity::PlainBesideTls,
+            None => PortSecurity::Plain,
         }
     }
 
@@ -87,7 +87,7 @@ impl SecureClients {
 
     /// Counts a failed handshake, and returns whether the rate limit for the current second allows it to be
     /// logged.
-    pub(super) fn may_log(&self) -> bool {
+    pub(super) fn admit_log_line(&self) -> bool {
         let second = clock::mono().millis() / 1000;
         let mut logged = self.logged.lock();
         if logged.0 != second {
@@ -99,14 +99,14 @@ impl SecureClients {
 }
 
 fn acceptor(settings: &Settings) -> Result<ServerTls, TlsError> {
-    let (tls, notices) = ServerTls::new(&settings.tls.client, Role::Client)?;
+    let (tls, notices) = ServerTls::new(&settings.tls.client, TlsRole::Client)?;
     notices.iter().for_each(|notice| warn!("tls: {notice}"));
     Ok(match settings.client.outstanding_handshake_limit {
-        Some(limit) => tls.with_handshakes(limit as usize),
+        Some(limit) => tls.with_handshake_limit(limit as usize),
         None => tls,
     })
 }
 
-fn failure(e: &TlsError) -> Failure {
-    Failure::new(ExitCode::Invocation, e.to_string())
+fn failure(e: &TlsError) -> ServerFailure {
+    ServerFailure::new(ExitCode::Invocation, e.to_string())
 }

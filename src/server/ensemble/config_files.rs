@@ -21,7 +21,7 @@ pub struct ConfigFiles<D> {
     zoo_cfg: PathBuf,
     me: u64,
     /// The version of the configuration in `.dynamic.next`, or 0 if there has been none.
-    proposed: u64,
+    proposed_version: u64,
 }
 
 impl<D: Disk> ConfigFiles<D> {
@@ -31,7 +31,7 @@ impl<D: Disk> ConfigFiles<D> {
     /// `dynamicConfigFile` in that form. `proposed` is the configuration that `.dynamic.next` contained at
     /// startup.
     pub fn new(disk: D, zoo_cfg: PathBuf, me: u64, proposed: Option<&Ensemble>) -> ConfigFiles<D> {
-        ConfigFiles { disk, zoo_cfg, me, proposed: proposed.map_or(0, |e| e.version) }
+        ConfigFiles { disk, zoo_cfg, me, proposed_version: proposed.map_or(0, |e| e.version) }
     }
 
     /// Copies zoo.cfg to `zoo.cfg.bak`. ZooKeeper does this at every start if `reconfigEnabled` is set and
@@ -50,8 +50,8 @@ impl<D: Disk> ConfigFiles<D> {
     /// # Errors
     ///
     /// Returns the I/O error if the write fails. The file keeps its previous content in that case.
-    pub fn proposed(&mut self, ensemble: &Ensemble) -> io::Result<()> {
-        self.proposed = ensemble.version;
+    pub fn write_proposed(&mut self, ensemble: &Ensemble) -> io::Result<()> {
+        self.proposed_version = ensemble.version;
         let text = dynamic_text(ensemble, true);
         self.disk.replace(&next_path(&self.zoo_cfg), text.as_bytes()).map(drop)
     }
@@ -63,7 +63,7 @@ impl<D: Disk> ConfigFiles<D> {
     ///
     /// Returns an error if a file operation fails or zoo.cfg can no longer be parsed. zoo.cfg is then either
     /// unchanged or completely updated.
-    pub fn committed(&self, ensemble: &Ensemble) -> io::Result<()> {
+    pub fn write_committed(&self, ensemble: &Ensemble) -> io::Result<()> {
         let dynamic = dynamic_path(&self.zoo_cfg, ensemble.version);
         let _durable = self.disk.replace(&dynamic, dynamic_text(ensemble, false).as_bytes())?;
         // If this member's server line has a client port, that replaces `clientPort` in zoo.cfg.
@@ -75,7 +75,7 @@ impl<D: Disk> ConfigFiles<D> {
             let _durable = self.disk.replace(&self.zoo_cfg, &after)?;
         }
         let next = next_path(&self.zoo_cfg);
-        if self.proposed <= ensemble.version && self.disk.exists(&next)? {
+        if self.proposed_version <= ensemble.version && self.disk.exists(&next)? {
             self.disk.remove(&next)?;
             let _durable = self.disk.sync_dir(next.parent().unwrap_or(Path::new(".")))?;
         }
@@ -110,10 +110,10 @@ mod tests {
     #[test]
     fn a_proposed_configuration_becomes_the_committed_one() {
         let (disk, mut files) = files();
-        files.proposed(&ensemble()).expect("kept");
+        files.write_proposed(&ensemble()).expect("kept");
         let lines = "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2:participant";
         assert_eq!(read(&disk, "zoo.cfg.dynamic.next"), Some(format!("{lines}\nversion=100000000")));
-        files.committed(&ensemble()).expect("written");
+        files.write_committed(&ensemble()).expect("written");
         assert_eq!(read(&disk, "zoo.cfg.dynamic.next"), None);
         assert_eq!(read(&disk, "zoo.cfg.dynamic.100000000").as_deref(), Some(lines));
         let zoo_cfg = "tickTime=2000\ndynamicConfigFile=/c/zoo.cfg.dynamic.100000000\n";
@@ -123,13 +123,13 @@ mod tests {
     #[test]
     fn a_newer_proposal_stays() {
         let (disk, mut files) = files();
-        files.proposed(&Ensemble { version: 0x2_0000_0000, ..ensemble() }).expect("kept");
-        files.committed(&ensemble()).expect("written");
+        files.write_proposed(&Ensemble { version: 0x2_0000_0000, ..ensemble() }).expect("kept");
+        files.write_committed(&ensemble()).expect("written");
         assert!(read(&disk, "zoo.cfg.dynamic.next").is_some());
     }
 
     #[test]
-    fn zoo_cfg_is_kept_beside_itself() {
+    fn zoo_cfg_is_backed_up_in_its_directory() {
         let (disk, files) = files();
         files.back_up().expect("kept");
         assert_eq!(read(&disk, "zoo.cfg.bak").as_deref(), Some(OLD));

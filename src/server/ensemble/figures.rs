@@ -33,39 +33,39 @@ struct Stall {
 }
 
 /// Updates the ensemble metrics as the member changes roles and exchanges packets.
-pub struct Figures {
+pub struct MemberMetrics {
     metrics: Arc<Metrics>,
     role: ServerRole,
     /// When the member stopped serving in a role. `None` while it serves.
-    away: Option<Instant>,
+    unavailable_since: Option<Instant>,
     /// When the current election began.
-    looking: Option<Instant>,
+    looking_since: Option<Instant>,
     /// When the member began to synchronize with its leader or, if it is the leader, to wait for its
     /// followers.
-    syncing: Option<Instant>,
+    syncing_since: Option<Instant>,
     /// The last committed zxid that has been counted.
     committed: Zxid,
     /// Whether the member has no trustworthy data and must get a full copy from a leader.
-    relearns: bool,
+    needs_repair: bool,
     /// When the member last warned that there is no leader to repair it.
     repair_reminded: Option<Instant>,
     stall: Option<Stall>,
 }
 
-impl Figures {
+impl MemberMetrics {
     /// Creates the metrics of a member that starts its first election at `now`.
-    pub fn new(metrics: Arc<Metrics>, now: Instant) -> Figures {
+    pub fn new(metrics: Arc<Metrics>, now: Instant) -> MemberMetrics {
         metrics.looking_count.inc();
         let (away, looking) = (Some(now), Some(now));
         let (role, committed) = (ServerRole::Looking, Zxid::ZERO);
-        Figures {
+        MemberMetrics {
             metrics,
             role,
-            away,
-            looking,
-            syncing: None,
+            unavailable_since: away,
+            looking_since: looking,
+            syncing_since: None,
             committed,
-            relearns: false,
+            needs_repair: false,
             repair_reminded: None,
             stall: None,
         }
@@ -73,37 +73,39 @@ impl Figures {
 
     /// Records a role change. A member reports each role twice: when the election is decided, and again when
     /// it has synchronized and begins to serve.
-    pub fn role(&mut self, change: &RoleChange, now: Instant) {
+    pub fn record_role_change(&mut self, change: &RoleChange, now: Instant) {
         let took = |since: Option<Instant>| since.map(|since| (now - since).as_millis() as u64);
         let metrics = &self.metrics;
         self.role = change.role;
         match change.role {
-            ServerRole::Stopped => (self.away, self.looking, self.syncing) = (None, None, None),
+            ServerRole::Stopped => {
+                (self.unavailable_since, self.looking_since, self.syncing_since) = (None, None, None)
+            }
             ServerRole::Looking => {
                 // Entering read-only mode is also reported as LOOKING, but it does not start a new election.
-                if self.looking.is_none() {
+                if self.looking_since.is_none() {
                     metrics.looking_count.inc();
-                    (self.looking, self.syncing) = (Some(now), None);
-                    self.away = self.away.or(Some(now));
+                    (self.looking_since, self.syncing_since) = (Some(now), None);
+                    self.unavailable_since = self.unavailable_since.or(Some(now));
                 }
             }
             // The election is decided, and synchronization begins.
             _ if !change.serving => {
-                if let Some(ms) = took(self.looking.take()) {
+                if let Some(ms) = took(self.looking_since.take()) {
                     metrics.election_time.record_ms(ms);
-                    self.syncing = Some(now);
+                    self.syncing_since = Some(now);
                 }
             }
             // Synchronization is complete, and the member serves.
             role => {
-                if let Some(ms) = took(self.syncing.take()) {
+                if let Some(ms) = took(self.syncing_since.take()) {
                     match role {
                         ServerRole::Follower => metrics.follower_sync_time.record_ms(ms),
                         ServerRole::Observer => metrics.observer_sync_time.record_ms(ms),
                         _ => {}
                     }
                 }
-                if let Some(ms) = took(self.away.take()) {
+                if let Some(ms) = took(self.unavailable_since.take()) {
                     metrics.unavailable_time.record_ms(ms);
                     if role == ServerRole::Leader {
                         metrics.leader_unavailable_time.record_ms(ms);
@@ -115,7 +117,7 @@ impl Figures {
 
     /// Counts a packet received from the leader or from a learner.
     #[inline]
-    pub fn received(&self, kind: PacketKind) {
+    pub fn record_packet(&self, kind: PacketKind) {
         match (self.role, kind) {
             (ServerRole::Follower, PacketKind::Proposal) => {
                 self.metrics.learner_proposal_received_count.inc()
@@ -131,7 +133,7 @@ impl Figures {
     /// Records that a transaction of `bytes` bytes is appended to the log. On the leader, it counts as a
     /// proposal.
     #[inline]
-    pub fn logged(&self, bytes: usize) {
+    pub fn record_append(&self, bytes: usize) {
         if self.role == ServerRole::Leader {
             self.metrics.proposal_count.inc();
             self.metrics.stats.proposals.record(bytes);
@@ -139,7 +141,7 @@ impl Figures {
     }
 
     /// Updates the gauges of a two-site ensemble. Called after each batch of the core loop.
-    pub fn sites(&self, sites: &SiteStatus) {
+    pub fn update_sites(&self, sites: &SiteStatus) {
         let (own, lag) = (&self.metrics.own, sites.lag.unwrap_or_default());
         // The gauge still has its previous value, so the warning is logged only when the state changes.
         if sites.unconfirmed && own.site_unconfirmed.get() == 0 {
@@ -158,7 +160,7 @@ impl Figures {
 
     /// Records whether the member needs repair, and warns if the repair is stuck for lack of a leader.
     /// Returns `true` if a repair has just completed.
-    pub fn relearns(&mut self, relearns: bool) -> bool {
+    pub fn update_repair_state(&mut self, relearns: bool) -> bool {
         if relearns && self.take_repair_reminder(clock::mono()) {
             warn!(
                 "this member is not being repaired: it has no trustworthy data, and the other members \
@@ -167,21 +169,23 @@ impl Figures {
                  all and run oxkeeper restore --accept-older on each"
             );
         }
-        if relearns == self.relearns {
+        if relearns == self.needs_repair {
             return false;
         }
-        self.relearns = relearns;
+        self.needs_repair = relearns;
         self.metrics.own.relearning.set(u64::from(relearns));
         if !relearns {
-            info!("repair complete: this member has resynchronized from the leader, and votes and counts \
-                 towards the quorum again");
+            info!(
+                "repair complete: this member has resynchronized from the leader, and votes and counts \
+                 towards the quorum again"
+            );
         }
         !relearns
     }
 
     /// Returns `true` once for every [`REPAIR_REMINDER`] that the current election has lasted.
     fn take_repair_reminder(&mut self, now: Instant) -> bool {
-        let Some(looking) = self.looking else { return false };
+        let Some(looking) = self.looking_since else { return false };
         let is_due = now.since(self.repair_reminded.map_or(looking, |at| at.max(looking))) >= REPAIR_REMINDER;
         if is_due {
             self.repair_reminded = Some(now);
@@ -191,7 +195,7 @@ impl Figures {
 
     /// Updates the `disk_stalled` gauge. Logs a warning periodically during a stall, and one line when it
     /// ends.
-    pub fn disk_stalled(&mut self, is_stalled: bool) {
+    pub fn update_disk_stall(&mut self, is_stalled: bool) {
         if is_stalled {
             let now = clock::mono();
             let stall = self.stall.get_or_insert(Stall { noticed: now, next_warning: now });
@@ -214,7 +218,7 @@ impl Figures {
     }
 
     /// Records whether the member is refusing to follow a leader that lacks committed transactions.
-    pub fn refuses_leader(&self, refuses: bool) {
+    pub fn set_leader_refused(&self, refuses: bool) {
         self.metrics.own.leader_refused.set(refuses.into());
     }
 
@@ -229,7 +233,7 @@ impl Figures {
 
     /// Records that all transactions up to `upto` are committed. Only the leader counts commits.
     #[inline]
-    pub fn committed(&mut self, upto: Zxid) {
+    pub fn record_commits(&mut self, upto: Zxid) {
         // The counter of a zxid restarts in every epoch, so differences are meaningful only within one epoch.
         if self.role == ServerRole::Leader && upto.epoch() == self.committed.epoch() {
             let more = upto.counter().saturating_sub(self.committed.counter());
@@ -253,10 +257,10 @@ mod tests {
     #[test]
     fn a_repair_without_a_leader_is_reported_once_a_minute() {
         let at = |seconds: u64| Instant::from_millis(seconds * 1000);
-        let mut figures = Figures::new(Arc::new(Metrics::default()), at(0));
+        let mut figures = MemberMetrics::new(Arc::new(Metrics::default()), at(0));
         let due = [59, 60, 119, 120].map(|seconds| figures.take_repair_reminder(at(seconds)));
         assert_eq!(due, [false, true, false, true]);
-        figures.role(&change(ServerRole::Follower, false), at(130));
+        figures.record_role_change(&change(ServerRole::Follower, false), at(130));
         assert!(!figures.take_repair_reminder(at(500)), "a leader is sending its snapshot");
     }
 
@@ -264,28 +268,28 @@ mod tests {
     fn an_election_and_a_sync_are_timed_once() {
         let metrics = Arc::new(Metrics::default());
         let at = Instant::from_millis;
-        let mut figures = Figures::new(metrics.clone(), at(0));
-        figures.role(&change(ServerRole::Looking, true), at(100));
-        figures.role(&change(ServerRole::Follower, false), at(300));
-        figures.role(&change(ServerRole::Follower, true), at(350));
-        figures.received(PacketKind::Proposal);
-        figures.received(PacketKind::Commit);
-        figures.received(PacketKind::Inform);
-        figures.logged(10);
+        let mut figures = MemberMetrics::new(metrics.clone(), at(0));
+        figures.record_role_change(&change(ServerRole::Looking, true), at(100));
+        figures.record_role_change(&change(ServerRole::Follower, false), at(300));
+        figures.record_role_change(&change(ServerRole::Follower, true), at(350));
+        figures.record_packet(PacketKind::Proposal);
+        figures.record_packet(PacketKind::Commit);
+        figures.record_packet(PacketKind::Inform);
+        figures.record_append(10);
         assert_eq!(metrics.looking_count.get(), 1);
         assert_eq!(metrics.learner_proposal_received_count.get(), 1);
         assert_eq!(metrics.learner_commit_received_count.get(), 1);
         assert_eq!(metrics.proposal_count.get(), 0, "a follower makes no proposals");
-        figures.role(&change(ServerRole::Looking, false), at(400));
+        figures.record_role_change(&change(ServerRole::Looking, false), at(400));
         assert_eq!(metrics.looking_count.get(), 2);
     }
 
     #[test]
     fn a_stalled_disk_is_shown_while_it_lasts() {
         let metrics = Arc::new(Metrics::default());
-        let mut figures = Figures::new(metrics.clone(), Instant::default());
+        let mut figures = MemberMetrics::new(metrics.clone(), Instant::default());
         for is_stalled in [false, true, true, false, true] {
-            figures.disk_stalled(is_stalled);
+            figures.update_disk_stall(is_stalled);
             assert_eq!(metrics.own.disk_stalled.get(), u64::from(is_stalled));
         }
     }
@@ -293,13 +297,13 @@ mod tests {
     #[test]
     fn a_leader_counts_its_proposals_and_commits() {
         let metrics = Arc::new(Metrics::default());
-        let mut figures = Figures::new(metrics.clone(), Instant::from_millis(0));
-        figures.role(&change(ServerRole::Leader, false), Instant::from_millis(5));
-        figures.role(&change(ServerRole::Leader, true), Instant::from_millis(6));
-        figures.logged(40);
-        figures.committed(Zxid::new(2, 0));
-        figures.committed(Zxid::new(2, 3));
-        figures.committed(Zxid::new(2, 3));
+        let mut figures = MemberMetrics::new(metrics.clone(), Instant::from_millis(0));
+        figures.record_role_change(&change(ServerRole::Leader, false), Instant::from_millis(5));
+        figures.record_role_change(&change(ServerRole::Leader, true), Instant::from_millis(6));
+        figures.record_append(40);
+        figures.record_commits(Zxid::new(2, 0));
+        figures.record_commits(Zxid::new(2, 3));
+        figures.record_commits(Zxid::new(2, 3));
         assert_eq!((metrics.proposal_count.get(), metrics.commit_count.get()), (1, 3));
         assert_eq!(metrics.stats.proposals.read().last, 40);
     }

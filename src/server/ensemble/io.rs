@@ -12,22 +12,22 @@ use std::sync::Arc;
 
 use tracing::{error, info, warn};
 
-use super::figures::Figures;
-use super::learners::Learners;
+use super::figures::MemberMetrics;
+use super::learners::LearnerTracker;
 use super::status::EnsembleStatus;
 use super::store::{LogChunks, SnapshotChunks};
 use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
 use crate::driver::SnapshotSender;
-use crate::net::Kill;
+use crate::net::KillReason;
 use crate::net::election::ElectionNetwork;
 use crate::net::peering::PeerAuth;
-use crate::net::quorum::{LinkOut, Links, Port};
+use crate::net::quorum::{LinkOut, LinkPort, Links};
 use crate::os::clock;
-use crate::replica::member::{LinkItem, Member, MemberOutput, RoleChange, Warning};
+use crate::replica::member::{LastCopyWarning, LinkItem, Member, MemberOutput, RoleChange};
 use crate::server::clients::front::Front;
 use crate::server::ensemble::config_files::ConfigFiles;
-use crate::server::ensemble::kept_config::KeptConfig;
+use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::storage::LogReader;
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.
@@ -48,52 +48,52 @@ pub struct MemberIo<D: Disk> {
     /// `zoo.cfg`.
     pub files: Option<ConfigFiles<D>>,
     /// Stores a configuration that cannot be written next to `zoo.cfg`.
-    pub kept: KeptConfig<D>,
+    pub fallback: FallbackConfig<D>,
     /// Set if a configuration could not be saved in either location. The member must then not acknowledge it,
     /// so the core loop treats this as a fatal error.
-    pub unkept: Option<String>,
+    pub save_error: Option<String>,
     /// Reads the transaction log, to send parts of it to learners.
     pub log: LogReader<D>,
-    pub figures: Figures,
+    pub metrics: MemberMetrics,
     /// Statistics about the connected learners.
-    pub learners: Learners,
+    pub learners: LearnerTracker,
     /// Whether the server is shutting down. If so, all peer connections are closed as soon as the member has
     /// stopped.
-    pub ending: bool,
+    pub shutting_down: bool,
     /// Whether a second site is configured. In that case observers also relay to other observers.
     pub has_sites: bool,
 }
 
 impl<D: Disk + Sync> MemberIo<D> {
     /// Executes one output. [`MemberOutput::Disk`] is ignored, because the core loop handles disk operations.
-    pub fn carry_out(&mut self, output: MemberOutput) {
+    pub fn execute(&mut self, output: MemberOutput) {
         match output {
-            MemberOutput::Role(change) => self.role(&change),
+            MemberOutput::Role(change) => self.apply_role_change(&change),
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
-            MemberOutput::Transferred(outcome) => self.status.handed_over(&outcome),
-            MemberOutput::Promoted(report) => self.status.promoted(report),
-            MemberOutput::Warning(warning @ Warning::Refused(_)) => error!("{warning}"),
+            MemberOutput::Transferred(outcome) => self.status.finish_transfer(&outcome),
+            MemberOutput::Promoted(report) => self.status.finish_promotion(report),
+            MemberOutput::Warning(warning @ LastCopyWarning::Refused(_)) => error!("{warning}"),
             MemberOutput::Warning(warning) => warn!("{warning}"),
             MemberOutput::Disk(_) => {}
-            output => self.tell(output),
+            output => self.send_to_peers(output),
         }
     }
 
     /// Executes an output that concerns other members.
-    fn tell(&mut self, output: MemberOutput) {
+    fn send_to_peers(&mut self, output: MemberOutput) {
         let Some((election, links)) = &self.net else { return };
         match output {
             MemberOutput::Notify { to, note } => election.send(to, &note),
             MemberOutput::Heartbeat { to, heartbeat } => election.send_heartbeat(to, &heartbeat),
             MemberOutput::Dial { link, to, relay } => {
-                links.dial(link, to, if relay { Port::Observers } else { Port::Quorum });
+                links.dial(link, to, if relay { LinkPort::Observers } else { LinkPort::Quorum });
             }
             MemberOutput::Send { link, item } => {
                 self.learners.sent(link);
-                links.send(link, self.out(item));
+                links.send(link, self.to_link_output(item));
             }
             MemberOutput::Hangup { link, why } => {
-                self.learners.gone(link);
+                self.learners.remove(link);
                 links.hangup(link, &why);
             }
             _ => {}
@@ -101,10 +101,12 @@ impl<D: Disk + Sync> MemberIo<D> {
     }
 
     /// Converts `item` for the link. Snapshots and log ranges become streams, which the link reads in chunks.
-    fn out(&self, item: LinkItem) -> LinkOut {
+    fn to_link_output(&self, item: LinkItem) -> LinkOut {
         match item {
             LinkItem::Bytes(bytes) => LinkOut::Bytes(bytes),
-            LinkItem::Snapshot(open) => LinkOut::Stream(Box::new(SnapshotChunks(SnapshotSender::of(open)))),
+            LinkItem::Snapshot(open) => {
+                LinkOut::Stream(Box::new(SnapshotChunks(SnapshotSender::from_open(open))))
+            }
             LinkItem::Log { after, upto } => {
                 let log = self.log.clone();
                 LinkOut::Stream(Box::new(LogChunks { log, after, upto, sender: None }))
@@ -115,24 +117,24 @@ impl<D: Disk + Sync> MemberIo<D> {
     /// Saves a configuration and starts using it. `active` is `true` if it is committed and `false` if it is
     /// only proposed.
     fn new_config(&mut self, ensemble: Ensemble, active: bool) {
-        self.keep(&ensemble, active);
+        self.save_config(&ensemble, active);
         if active {
             info!(version = %format_args!("{:x}", ensemble.version), "a new ensemble configuration is active");
-            self.status.ensemble_is(&ensemble);
+            self.status.set_ensemble(&ensemble);
             // A proposed configuration stays relevant only if it is newer than the one that was just
             // committed.
             let newer = |next: &Arc<Ensemble>| next.version > ensemble.version;
             self.next = self.next.take().filter(newer);
-            self.follow_own_line(&ensemble);
+            self.rebind_changed_ports(&ensemble);
             self.active = Arc::new(ensemble);
         } else {
             self.next = Some(Arc::new(ensemble));
         }
-        self.members();
+        self.publish_membership();
     }
 
     /// Moves the listening ports if `ensemble` changes the addresses in this member's `server.<id>` line.
-    fn follow_own_line(&self, ensemble: &Ensemble) {
+    fn rebind_changed_ports(&self, ensemble: &Ensemble) {
         let Ok(me) = u64::try_from(self.status.me.0) else { return };
         let (Some(own), before) = (ensemble.members.get(&me), self.active.members.get(&me)) else { return };
         if let Some((election, links)) = &self.net
@@ -150,27 +152,34 @@ impl<D: Disk + Sync> MemberIo<D> {
 
     /// Saves a configuration next to `zoo.cfg` or, if that fails, in the fallback location. Sets `save_error`
     /// if both fail.
-    fn keep(&mut self, ensemble: &Ensemble, active: bool) {
+    fn save_config(&mut self, ensemble: &Ensemble, active: bool) {
         let Some(files) = &mut self.files else { return };
-        let written = if active { files.committed(ensemble) } else { files.proposed(ensemble) };
+        let written = if active { files.write_committed(ensemble) } else { files.write_proposed(ensemble) };
         let Err(e) = written else {
-            if let Err(e) = self.kept.forget(active) {
-                warn!("disk: cannot remove an outdated copy of the ensemble configuration from dataLogDir: {e}");
+            if let Err(e) = self.fallback.remove(active) {
+                warn!(
+                    "disk: cannot remove an outdated copy of the ensemble configuration from dataLogDir: {e}"
+                );
             }
             return;
         };
         let what = format!("disk: cannot write the ensemble configuration next to zoo.cfg: {e}");
-        match self.kept.keep(ensemble, active) {
-            Ok(path) => error!("{what}; it was saved as {} instead; make the directory of zoo.cfg writable", path.display()),
+        match self.fallback.save(ensemble, active) {
+            Ok(path) => error!(
+                "{what}; it was saved as {} instead; make the directory of zoo.cfg writable",
+                path.display()
+            ),
             Err(e) => {
-                self.unkept = Some(format!("{what}; saving it in dataLogDir failed too: {e}; make both directories writable"))
+                self.save_error = Some(format!(
+                    "{what}; saving it in dataLogDir failed too: {e}; make both directories writable"
+                ))
             }
         }
     }
 
     /// Passes the active and proposed configurations to peer authentication and to the election and quorum
     /// networks.
-    pub fn members(&self) {
+    pub fn publish_membership(&self) {
         let (active, next) = (&self.active, self.next.as_ref());
         self.auth.set_ensembles(active, next.map(|next| &**next));
         if let Some((election, links)) = &self.net {
@@ -180,7 +189,7 @@ impl<D: Disk + Sync> MemberIo<D> {
     }
 
     /// Logs and publishes a role change, and opens or closes the ports that depend on the role.
-    fn role(&mut self, change: &RoleChange) {
+    fn apply_role_change(&mut self, change: &RoleChange) {
         let leader = change.leader.map(|l| l.to_string()).unwrap_or_else(|| "nobody".to_owned());
         let (role, epoch, serving) = (change.role, change.epoch, change.serving);
         info!(?role, %leader, epoch, serving, "{}", change.why);
@@ -189,14 +198,14 @@ impl<D: Disk + Sync> MemberIo<D> {
             let opened = [links.lead(role == ServerRole::Leader), links.serve_observers(relays && serving)];
             opened.into_iter().filter_map(Result::err).for_each(|why| error!("{why}"));
         }
-        self.status.role_is(change);
-        self.figures.role(change, clock::mono());
+        self.status.set_role(change);
+        self.metrics.record_role_change(change, clock::mono());
         // The status was updated first, so no new client is admitted while the existing ones are being
         // closed. Connections that the node holds through the election stay open.
         if !serving && !self.front.shared().is_some_and(|shared| shared.is_holding()) {
-            self.front.kill_all(Kill::NotServing);
+            self.front.kill_all(KillReason::NotServing);
         }
-        if role == ServerRole::Stopped && self.ending {
+        if role == ServerRole::Stopped && self.shutting_down {
             // Closing the connections shows the other members at once that this one is gone, so they need not
             // wait for a timeout.
             self.net = None;
@@ -205,22 +214,22 @@ impl<D: Disk + Sync> MemberIo<D> {
 
     /// Publishes the member's state for four-letter words and metrics. Called after each batch of the core
     /// loop.
-    pub fn flush(&mut self, member: &Member) {
+    pub fn publish_state(&mut self, member: &Member) {
         if let Some((_, links)) = &self.net {
             // Stop reading from a link while the disk installs the snapshot that arrived over it.
-            links.hold(member.installing());
+            links.pause_reading(member.installing());
         }
-        self.figures.committed(member.node().committed());
-        if self.figures.relearns(member.relearns()) {
+        self.metrics.record_commits(member.node().committed());
+        if self.metrics.update_repair_state(member.needs_repair()) {
             // The repair has moved the damaged files aside.
-            self.figures.count_damaged_sets(&self.log);
+            self.metrics.count_damaged_sets(&self.log);
         }
-        self.figures.disk_stalled(member.is_disk_stalled());
-        self.figures.refuses_leader(member.refuses_leader());
+        self.metrics.update_disk_stall(member.is_disk_stalled());
+        self.metrics.set_leader_refused(member.refuses_leader());
         if let Some(sites) = member.site_status() {
-            self.figures.sites(&sites);
+            self.metrics.update_sites(&sites);
         }
-        self.status.status_is(member.status());
-        self.learners.tell(member, &self.status);
+        self.status.set_status(member.status());
+        self.learners.publish(member, &self.status);
     }
 }

@@ -12,7 +12,7 @@
 
 use crate::config::dynamic::dynamic_text;
 use crate::config::quorum::Ensemble;
-use crate::config::settings::Quorum;
+use crate::config::settings::QuorumSettings;
 use crate::disk::Disk;
 use crate::limits::CONFIG_MAX_BYTES;
 use std::io;
@@ -21,15 +21,15 @@ use std::path::{Path, PathBuf};
 /// The two fallback files: `configuration` for the active configuration and `configuration.next` for a
 /// proposed one.
 #[derive(Clone, Debug)]
-pub struct KeptConfig<D> {
+pub struct FallbackConfig<D> {
     disk: D,
     folder: PathBuf,
 }
 
-impl<D: Disk> KeptConfig<D> {
+impl<D: Disk> FallbackConfig<D> {
     /// Uses files in `folder`, which is created when the first file is written.
-    pub fn new(disk: D, folder: PathBuf) -> KeptConfig<D> {
-        KeptConfig { disk, folder }
+    pub fn new(disk: D, folder: PathBuf) -> FallbackConfig<D> {
+        FallbackConfig { disk, folder }
     }
 
     fn path(&self, active: bool) -> PathBuf {
@@ -41,7 +41,7 @@ impl<D: Disk> KeptConfig<D> {
     /// # Errors
     ///
     /// Returns the I/O error. The previous file is then left in place.
-    pub fn keep(&self, ensemble: &Ensemble, active: bool) -> io::Result<PathBuf> {
+    pub fn save(&self, ensemble: &Ensemble, active: bool) -> io::Result<PathBuf> {
         self.disk.create_dir_all(&self.folder)?;
         let path = self.path(active);
         let _durable = self.disk.replace(&path, dynamic_text(ensemble, true).as_bytes())?;
@@ -54,7 +54,7 @@ impl<D: Disk> KeptConfig<D> {
     ///
     /// Returns the I/O error. A leftover file is harmless, because it is ignored unless it is newer than the
     /// files next to `zoo.cfg`.
-    pub fn forget(&self, active: bool) -> io::Result<()> {
+    pub fn remove(&self, active: bool) -> io::Result<()> {
         let path = self.path(active);
         if self.disk.exists(&path)? { self.disk.remove(&path) } else { Ok(()) }
     }
@@ -65,7 +65,7 @@ impl<D: Disk> KeptConfig<D> {
     /// # Errors
     ///
     /// Fails if a file cannot be read or parsed. The message includes the remedy.
-    pub fn recall(&self, quorum: &mut Quorum) -> Result<Option<String>, String> {
+    pub fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, String> {
         let mut told = None;
         for active in [true, false] {
             let path = self.path(active);
@@ -113,39 +113,39 @@ mod tests {
     }
 
     #[test]
-    fn what_is_newer_holds_after_a_restart() {
-        let kept = KeptConfig::new(MemDisk::default(), "/log/oxkeeper".into());
+    fn a_newer_fallback_is_used_after_a_restart() {
+        let kept = FallbackConfig::new(MemDisk::default(), "/log/oxkeeper".into());
         let mut quorum = Settings::default().quorum;
         quorum.ensemble = ensemble(5);
-        assert_eq!(kept.recall(&mut quorum), Ok(None));
-        kept.keep(&ensemble(6), true).expect("kept");
-        kept.keep(&ensemble(7), false).expect("kept");
-        assert!(kept.recall(&mut quorum).expect("read").is_some_and(|told| told.contains("writable")));
+        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
+        kept.save(&ensemble(6), true).expect("kept");
+        kept.save(&ensemble(7), false).expect("kept");
+        assert!(kept.load_if_newer(&mut quorum).expect("read").is_some_and(|told| told.contains("writable")));
         assert_eq!((quorum.ensemble.version, quorum.last_seen.map(|next| next.version)), (6, Some(7)));
     }
 
     #[test]
-    fn what_is_older_or_forgotten_does_not() {
-        let kept = KeptConfig::new(MemDisk::default(), "/log/oxkeeper".into());
+    fn an_older_or_removed_fallback_is_ignored() {
+        let kept = FallbackConfig::new(MemDisk::default(), "/log/oxkeeper".into());
         let mut quorum = Settings::default().quorum;
         (quorum.ensemble, quorum.last_seen) = (ensemble(6), Some(ensemble(8)));
-        kept.keep(&ensemble(6), true).expect("kept");
-        kept.keep(&ensemble(7), false).expect("kept");
-        assert_eq!(kept.recall(&mut quorum), Ok(None));
-        kept.keep(&ensemble(9), true).expect("kept");
-        kept.forget(true).expect("removed");
-        kept.forget(true).expect("nothing to remove");
-        assert_eq!(kept.recall(&mut quorum), Ok(None));
+        kept.save(&ensemble(6), true).expect("kept");
+        kept.save(&ensemble(7), false).expect("kept");
+        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
+        kept.save(&ensemble(9), true).expect("kept");
+        kept.remove(true).expect("removed");
+        kept.remove(true).expect("nothing to remove");
+        assert_eq!(kept.load_if_newer(&mut quorum), Ok(None));
     }
 
     #[test]
-    fn a_file_that_is_none_is_named() {
+    fn the_error_names_an_invalid_file() {
         let disk = MemDisk::default();
-        let kept = KeptConfig::new(disk.clone(), "/log/oxkeeper".into());
+        let kept = FallbackConfig::new(disk.clone(), "/log/oxkeeper".into());
         disk.create_dir_all(Path::new("/log/oxkeeper")).expect("a folder");
         let _synced =
             disk.replace(Path::new("/log/oxkeeper/configuration"), b"server.1=:::").expect("written");
-        let why = kept.recall(&mut Settings::default().quorum).expect_err("no configuration");
+        let why = kept.load_if_newer(&mut Settings::default().quorum).expect_err("no configuration");
         assert!(why.contains("/log/oxkeeper/configuration") && why.contains("remove this file"), "{why}");
     }
 }

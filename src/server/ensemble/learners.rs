@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::status::{EnsembleStatus, LearnerNow};
-use crate::limits::LEARNERS_TOLD_MS;
+use super::status::{EnsembleStatus, LearnerSummary};
+use crate::limits::LEARNER_STATUS_INTERVAL_MS;
 use crate::os::clock;
 use crate::replica::member::{Member, MemberInput};
 use crate::types::{Instant, LinkId};
 
 /// Statistics of one learner connection.
 #[derive(Debug)]
-struct Link {
+struct LinkStats {
     address: Option<SocketAddr>,
     since_ms: i64,
     received: u64,
@@ -25,30 +25,30 @@ struct Link {
 
 /// Tracks the connections that learners have opened to this member.
 #[derive(Debug, Default)]
-pub struct Learners {
-    links: BTreeMap<LinkId, Link>,
+pub struct LearnerTracker {
+    links: BTreeMap<LinkId, LinkStats>,
     /// When the statistics were last published.
-    told: Option<Instant>,
+    last_published: Option<Instant>,
 }
 
-impl Learners {
+impl LearnerTracker {
     /// Starts or stops tracking a connection. Called with each input before the member handles it.
-    pub fn note(&mut self, input: &MemberInput) {
+    pub fn observe_input(&mut self, input: &MemberInput) {
         match input {
             MemberInput::LinkAccepted { link, from } => {
                 // The address may be followed by a space and the peer's authenticated name.
                 let address = from.split(' ').next().and_then(|address| address.parse().ok());
-                let link_now = Link { address, since_ms: clock::wall_ms(), received: 0, sent: 0 };
+                let link_now = LinkStats { address, since_ms: clock::wall_ms(), received: 0, sent: 0 };
                 self.links.insert(*link, link_now);
             }
-            MemberInput::LinkDown { link, .. } => self.gone(*link),
+            MemberInput::LinkDown { link, .. } => self.remove(*link),
             _ => {}
         }
     }
 
     /// Stops tracking a connection. This must also be called when the member itself hangs up, because no
     /// `LinkDown` event follows in that case.
-    pub fn gone(&mut self, link: LinkId) {
+    pub fn remove(&mut self, link: LinkId) {
         self.links.remove(&link);
     }
 
@@ -67,15 +67,18 @@ impl Learners {
     }
 
     /// Publishes the statistics to `status`, unless that was done very recently.
-    pub fn tell(&mut self, member: &Member, status: &EnsembleStatus) {
+    pub fn publish(&mut self, member: &Member, status: &EnsembleStatus) {
         let now = clock::mono();
-        if self.told.is_some_and(|told| now.since(told) < Duration::from_millis(LEARNERS_TOLD_MS)) {
+        if self
+            .last_published
+            .is_some_and(|told| now.since(told) < Duration::from_millis(LEARNER_STATUS_INTERVAL_MS))
+        {
             return;
         }
-        self.told = Some(now);
+        self.last_published = Some(now);
         let learners = member.learners().into_iter().map(|(link, server, observer, acked)| {
             let known = self.links.get(&link);
-            LearnerNow {
+            LearnerSummary {
                 server,
                 observer,
                 acked,
@@ -85,7 +88,7 @@ impl Learners {
                 sent: known.map_or(0, |link| link.sent),
             }
         });
-        status.learners_are(learners.collect());
+        status.set_learners(learners.collect());
     }
 }
 
@@ -95,12 +98,12 @@ mod tests {
 
     #[test]
     fn nothing_is_kept_of_a_connection_that_was_hung_up() {
-        let mut learners = Learners::default();
+        let mut learners = LearnerTracker::default();
         for link in [2, 4].map(LinkId) {
-            learners.note(&MemberInput::LinkAccepted { link, from: "127.0.0.1:4000".into() });
+            learners.observe_input(&MemberInput::LinkAccepted { link, from: "127.0.0.1:4000".into() });
         }
-        learners.gone(LinkId(2));
-        learners.note(&MemberInput::LinkDown { link: LinkId(4), why: String::new() });
+        learners.remove(LinkId(2));
+        learners.observe_input(&MemberInput::LinkDown { link: LinkId(4), why: String::new() });
         assert!(learners.links.is_empty());
     }
 }

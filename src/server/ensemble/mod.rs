@@ -34,4 +34,4 @@ pub mod state_machine;
 pub mod status;
 pub mod store;
 
-pub use status::{EnsembleStatus, LearnerNow, Outcome};
+pub use status::{EnsembleStatus, LearnerSummary, TransferResult};

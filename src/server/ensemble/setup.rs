@@ -11,18 +11,18 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use super::figures::Figures;
+use super::figures::MemberMetrics;
 use super::io::MemberIo;
-use super::learners::Learners;
+use super::learners::LearnerTracker;
 use super::state_machine::EnsembleMember;
 use super::status::EnsembleStatus;
 use super::store::MemberStore;
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
 use crate::config::settings;
-use crate::driver::MemberRules;
+use crate::driver::MemberWorkerConfig;
 use crate::error::ExitCode;
-use crate::limits::DISK_PATIENCE_MS;
+use crate::limits::DISK_STALL_TIMEOUT_MS;
 use crate::limits::SUBMITTED_PACKETS;
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
@@ -33,12 +33,12 @@ use crate::os::{clock, entropy};
 use crate::replica::ReplicaConfig;
 use crate::replica::member::{Member, MemberConfig, MemberInput, MemberStart};
 use crate::server::ensemble::config_files::ConfigFiles;
-use crate::server::ensemble::kept_config::KeptConfig;
-use crate::server::failure::Failure;
+use crate::server::ensemble::kept_config::FallbackConfig;
+use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
 use crate::server::runtime::executor::Submit as _;
 use crate::server::runtime::start::{Handles, Starting};
-use crate::storage::{Dirs, Rules};
+use crate::storage::{Dirs, StorageRules};
 use crate::types::ServerId;
 use crate::zab::quorum::Quorum;
 
@@ -47,8 +47,8 @@ use crate::zab::quorum::Quorum;
 /// # Errors
 ///
 /// Fails if `myid` is missing or too large, or if there is no matching `server.<id>` line.
-pub fn who_am_i(quorum: &settings::Quorum) -> Result<ServerId, Failure> {
-    let missing = |text: String| Failure::new(ExitCode::Invocation, text);
+pub fn own_server_id(quorum: &settings::QuorumSettings) -> Result<ServerId, ServerFailure> {
+    let missing = |text: String| ServerFailure::new(ExitCode::Invocation, text);
     let id = quorum.my_id.ok_or_else(|| {
         missing(
             "config: the file myid is missing in dataDir: create it with this server's id, the N of its \
@@ -68,19 +68,19 @@ pub fn who_am_i(quorum: &settings::Quorum) -> Result<ServerId, Failure> {
 /// # Errors
 ///
 /// Fails if a fallback file exists but cannot be read or parsed.
-pub fn recall(settings: &mut Settings) -> Result<(), Failure> {
+pub fn load_fallback_config(settings: &mut Settings) -> Result<(), ServerFailure> {
     if !(settings.quorum.is_distributed() && settings.quorum.reconfig_enabled) {
         return Ok(());
     }
-    let told = kept(settings).recall(&mut settings.quorum);
-    let told = told.map_err(|why| Failure::new(ExitCode::Invocation, why))?;
+    let told = fallback_config(settings).load_if_newer(&mut settings.quorum);
+    let told = told.map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
     told.into_iter().for_each(|told| warn!("{told}"));
     Ok(())
 }
 
-fn kept(settings: &Settings) -> KeptConfig<RealDisk> {
+fn fallback_config(settings: &Settings) -> FallbackConfig<RealDisk> {
     let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
-    KeptConfig::new(RealDisk::new(), dirs.own())
+    FallbackConfig::new(RealDisk::new(), dirs.oxkeeper())
 }
 
 /// Derives the configuration of the member's state machine from the settings.
@@ -89,11 +89,11 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
     let silence = quorum.peer_silence.map(millis);
     // With `flushDelay`, even a healthy disk completes a write that much later.
-    let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_PATIENCE_MS))
+    let disk_patience = silence.unwrap_or_default().max(Duration::from_millis(DISK_STALL_TIMEOUT_MS))
         + Duration::from_millis(settings.storage.flush_delay);
     MemberConfig {
-        silence,
-        disk_patience,
+        peer_silence: silence,
+        disk_stall_timeout: disk_patience,
         last_seen: quorum.last_seen.clone(),
         second_site: quorum.second_site.clone(),
         init_limit: quorum.init_limit,
@@ -108,15 +108,15 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
         max_snap_syncs: quorum.max_concurrent_snap_syncs as usize,
         max_diff_syncs: quorum.max_concurrent_diff_syncs as usize,
         leader_serves: quorum.leader_serves,
-        disloyal_after: quorum.max_time_to_wait_for_epoch.map(millis),
+        max_epoch_wait: quorum.max_time_to_wait_for_epoch.map(millis),
         relays: quorum.observer_master_port.is_some(),
         reconnect_delay: Duration::from_millis(quorum.observer_reconnect_delay_ms),
         observer_delay: Duration::from_millis(quorum.observer_election_delay_ms),
         observer: quorum.peer_type == MemberKind::Observer,
         multi_address: quorum.multi_address_enabled,
         standalone_enabled: quorum.standalone_enabled,
-        self_repair: repairs_itself(settings, me),
-        hold: millis(quorum.election_hold_ms),
+        self_repair: can_self_repair(settings, me),
+        election_hold: millis(quorum.election_hold_ms),
         empty_wait: quorum.empty_member_wait.map_or(replica.tick * quorum.init_limit, millis),
         record_commits: true,
         ..MemberConfig::new(me, quorum.ensemble.clone(), replica, entropy::seed())
@@ -127,15 +127,15 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
 ///
 /// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
 /// others cannot establish which transactions were committed.
-pub fn repairs_itself(settings: &Settings, me: ServerId) -> bool {
-    let settings::Quorum { ensemble, second_site, .. } = &settings.quorum;
+pub fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
+    let settings::QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
     // For a member of the second site, use the voters that the ensemble has once that site is promoted.
     let quorum = match second_site.contains(&me.0.cast_unsigned()) {
         true => Quorum::new(&ensemble.promoted(second_site)),
         false => Quorum::new(ensemble),
     };
     let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
-    settings.storage.self_repair && quorum.holds(&others)
+    settings.storage.self_repair && quorum.contains_quorum(&others)
 }
 
 /// Returns the files in which the member saves configurations, or `None` if reconfiguration is disabled or
@@ -143,7 +143,7 @@ pub fn repairs_itself(settings: &Settings, me: ServerId) -> bool {
 ///
 /// Like ZooKeeper, this backs up `zoo.cfg` if it still contains the server list, because a reconfiguration
 /// moves that list to a dynamic configuration file.
-fn files_of(quorum: &settings::Quorum, me: ServerId) -> Option<ConfigFiles<RealDisk>> {
+fn config_files(quorum: &settings::QuorumSettings, me: ServerId) -> Option<ConfigFiles<RealDisk>> {
     let zoo_cfg = quorum.config_file.clone().filter(|_| quorum.reconfig_enabled)?;
     let folder = match zoo_cfg.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder.to_path_buf(),
@@ -165,8 +165,8 @@ fn files_of(quorum: &settings::Quorum, me: ServerId) -> Option<ConfigFiles<RealD
 }
 
 /// Returns the settings for the member's disk worker.
-pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberRules {
-    MemberRules {
+pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberWorkerConfig {
+    MemberWorkerConfig {
         tree: replica.tree,
         window: settings.storage.commit_log_count as usize,
         snapshot_size_factor: settings.quorum.snapshot_size_factor,
@@ -178,14 +178,14 @@ pub fn member(
     starting: &mut Starting,
     begin: MemberStart,
     handles: &Handles<EnsembleMember<RealDisk>>,
-) -> Result<EnsembleMember<RealDisk>, Failure> {
+) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
     let (settings, front) = (&starting.settings, &starting.front);
-    let me = who_am_i(&settings.quorum)?;
+    let me = own_server_id(&settings.quorum)?;
     let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble));
-    let auth = PeerAuth::new(settings).map_err(|why| Failure::new(ExitCode::Invocation, why))?;
+    let auth = PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
     let auth = Arc::new(auth);
     let guarded = Arc::clone(&auth);
-    front.has_certificate("quorum", move || guarded.own_not_after());
+    front.register_certificate("quorum", move || guarded.own_not_after());
     starting.tasks.push(tokio::spawn(Arc::clone(&auth).watch()));
     let net = connect(starting, me, &auth, handles)?;
     let config = config(settings, me, starting.replica.clone());
@@ -196,16 +196,16 @@ pub fn member(
         auth,
         active: Arc::new(settings.quorum.ensemble.clone()),
         next: settings.quorum.last_seen.clone().map(Arc::new),
-        files: files_of(&settings.quorum, me),
-        kept: kept(settings),
-        unkept: None,
+        files: config_files(&settings.quorum, me),
+        fallback: fallback_config(settings),
+        save_error: None,
         log: handles.log.clone(),
-        figures: Figures::new(Arc::clone(&front.metrics), clock::mono()),
-        learners: Learners::default(),
-        ending: false,
+        metrics: MemberMetrics::new(Arc::clone(&front.metrics), clock::mono()),
+        learners: LearnerTracker::default(),
+        shutting_down: false,
         has_sites: !settings.quorum.second_site.is_empty(),
     };
-    io.members();
+    io.publish_membership();
     let member = Member::new(config, begin, clock::now(), starting.observer());
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
@@ -216,20 +216,20 @@ fn connect(
     me: ServerId,
     auth: &Arc<PeerAuth>,
     handles: &Handles<EnsembleMember<RealDisk>>,
-) -> Result<(ElectionNetwork, Links), Failure> {
+) -> Result<(ElectionNetwork, Links), ServerFailure> {
     let settings = &starting.settings;
-    let bound = |why| Failure::new(ExitCode::QuorumPort, why);
+    let bound = |why| ServerFailure::new(ExitCode::QuorumPort, why);
     let core = Arc::clone(&handles.executor.inbox);
     let told = Arc::new(move |event| {
-        core.push(of_election(event));
+        core.push(election_message(event));
     });
     let election =
         ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), told).map_err(bound)?;
-    election.take_inquiries(&starting.front.inquiries);
+    election.enable_inquiries(&starting.front.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
         dirs: starting.dirs.clone(),
-        rules: Rules::of(&settings.storage),
+        rules: StorageRules::of(&settings.storage),
         tree: starting.replica.tree,
         disk: Arc::clone(&handles.disk),
     };
@@ -238,20 +238,20 @@ fn connect(
     let told = Arc::new(move |event| match event {
         // A few packets are handled on the thread that read them if the core loop is idle, which saves waking
         // the core thread. Larger batches are queued, so that this thread can go on reading meanwhile.
-        LinkEvent::Packets { link, packets, charge } if packets.len() <= SUBMITTED_PACKETS => {
+        LinkEvent::Packets { link, packets, permit: charge } if packets.len() <= SUBMITTED_PACKETS => {
             let start = StepStart::new(clock::mono());
             executor.submit(CoreMessage::Packets { link, packets, charge });
             counted.steps.record(Step::LinkPackets, start, clock::mono().since(start.at));
         }
         event => {
-            executor.inbox.push(of_link(event));
+            executor.inbox.push(link_message(event));
         }
     });
     let links = Links::start(LinksConfig::of(settings, me), Arc::clone(auth), Arc::new(store), told, metrics);
     Ok((election, links.map_err(bound)?))
 }
 
-fn of_election(event: ElectionEvent) -> CoreMessage {
+fn election_message(event: ElectionEvent) -> CoreMessage {
     CoreMessage::Member(match event {
         ElectionEvent::Notification { from, note } => MemberInput::Notification { from, note },
         ElectionEvent::Heartbeat { from, heartbeat } => MemberInput::Heartbeat { from, heartbeat },
@@ -259,9 +259,9 @@ fn of_election(event: ElectionEvent) -> CoreMessage {
     })
 }
 
-fn of_link(event: LinkEvent) -> CoreMessage {
+fn link_message(event: LinkEvent) -> CoreMessage {
     CoreMessage::Member(match event {
-        LinkEvent::Packets { link, packets, charge } => {
+        LinkEvent::Packets { link, packets, permit: charge } => {
             return CoreMessage::Packets { link, packets, charge };
         }
         LinkEvent::Up { link } => MemberInput::LinkUp { link },

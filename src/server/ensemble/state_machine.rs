@@ -16,7 +16,7 @@ use tracing::{error, info, warn};
 
 use super::io::MemberIo;
 use crate::disk::Disk;
-use crate::driver::Branch;
+use crate::driver::HistoryLock;
 use crate::peer::{Packet, PacketKind};
 use crate::replica::member::{Member, MemberInput, MemberOutput};
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
@@ -29,7 +29,7 @@ pub struct EnsembleMember<D: Disk> {
     pub member: Member,
     /// Notified when the member has adopted a database that was reloaded from disk. No snapshot is taken
     /// between the reload and that moment.
-    pub branch: Branch,
+    pub branch: HistoryLock,
     /// Executes all outputs other than disk operations.
     pub io: MemberIo<D>,
 }
@@ -39,7 +39,7 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
     /// without it.
     const APPENDS_INLINE: bool = false;
 
-    const RESTORES: bool = false;
+    const SUPPORTS_RESTORE: bool = false;
 
     const ON_FAILURE: &'static str = "this member is leaving the ensemble";
 
@@ -58,40 +58,49 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
                  oxkeeper diff",
                 path.display()
             ),
-            DiskDone::TailKept(Ok(path)) => {
-                info!("the leader's history replaces some local transactions; a copy of them is in {}", path.display());
+            DiskDone::TailSaved(Ok(path)) => {
+                info!(
+                    "the leader's history replaces some local transactions; a copy of them is in {}",
+                    path.display()
+                );
             }
-            DiskDone::TailKept(Err(why)) => {
-                warn!("the leader's history replaces some local transactions, and saving a copy of them \
-                     failed: {why}")
+            DiskDone::TailSaved(Err(why)) => {
+                warn!(
+                    "the leader's history replaces some local transactions, and saving a copy of them \
+                     failed: {why}"
+                )
             }
-            DiskDone::Kept(Ok(path)) => error!("a report on the digest mismatch was saved in {}", path.display()),
-            DiskDone::Kept(Err(why)) => warn!("cannot save a report on the digest mismatch: {why}"),
+            DiskDone::DivergenceSaved(Ok(path)) => {
+                error!("a report on the digest mismatch was saved in {}", path.display())
+            }
+            DiskDone::DivergenceSaved(Err(why)) => {
+                warn!("cannot save a report on the digest mismatch: {why}")
+            }
             _ => {}
         }
         self.member.handle(MemberInput::Disk(done), now);
         // The tree matches the files again only now that the member has handled the reload.
         if reloaded {
-            self.branch.adopt();
+            self.branch.mark_tree_replaced();
         }
     }
 
     fn handle_member(&mut self, input: MemberInput, now: Now) {
-        self.io.ending |= matches!(input, MemberInput::Stop);
-        self.io.learners.note(&input);
+        self.io.shutting_down |= matches!(input, MemberInput::Stop);
+        self.io.learners.observe_input(&input);
         self.member.handle(input, now);
     }
 
     fn handle_packets(&mut self, link: LinkId, packets: &mut IntoIter<Packet>, budget: &TimeSlice, now: Now) {
         let waiting = packets.len();
         while let Some(packet) = packets.next() {
-            self.io.figures.received(packet.kind);
+            self.io.metrics.record_packet(packet.kind);
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             if is_commit(&packet) && packets.as_slice().first().is_some_and(is_commit) {
                 // Consecutive commits are applied together when the last one arrives. Skipping the time check
                 // is safe: one read from the link limits their number, and the node applies them in bounded
                 // steps.
-                self.member.handle_commit_of_many(link, packet, now);
+                self.member.handle_batched_commit(link, packet, now);
                 continue;
             }
             self.member.handle(MemberInput::Packet { link, packet }, now);
@@ -115,18 +124,18 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             match output {
                 MemberOutput::Disk(op) => {
                     if let DiskOp::Append(proposal) = &op {
-                        self.io.figures.logged(proposal.bytes.len());
+                        self.io.metrics.record_append(proposal.bytes.len());
                     }
                     into.push(op);
                 }
-                output => self.io.carry_out(output),
+                output => self.io.execute(output),
             }
         }
-        self.io.unkept.take().map_or(Ok(()), Err)
+        self.io.save_error.take().map_or(Ok(()), Err)
     }
 
     fn batch_done(&mut self) {
-        self.io.flush(&self.member);
+        self.io.publish_state(&self.member);
     }
 
     fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {

@@ -27,7 +27,7 @@ use crate::zab::sites::PromotionReport;
 
 /// The most recently reported role.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RoleNow {
+pub struct CurrentRole {
     pub role: ServerRole,
     /// The member's leader, which is the member itself if it leads.
     pub leader: Option<ServerId>,
@@ -39,7 +39,7 @@ pub struct RoleNow {
 
 /// A learner that has synchronized with this leader and may serve clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LearnerNow {
+pub struct LearnerSummary {
     /// The learner's server id.
     pub server: ServerId,
     /// Whether the learner is configured as an observer.
@@ -62,24 +62,24 @@ pub struct EnsembleStatus {
     /// This member's server id.
     pub me: ServerId,
     serving: AtomicBool,
-    role: Mutex<RoleNow>,
+    role: Mutex<CurrentRole>,
     status: Mutex<Option<MemberStatus>>,
     ensemble: Mutex<Arc<Ensemble>>,
     /// Empty unless this member is the leader.
-    learners: Mutex<Vec<LearnerNow>>,
+    learners: Mutex<Vec<LearnerSummary>>,
     /// Callers that are waiting for the result of a leadership transfer.
-    waiting: Mutex<Vec<Sender<Outcome>>>,
+    transfer_waiters: Mutex<Vec<Sender<TransferResult>>>,
     /// Callers that are waiting for the result of a promotion, oldest request first.
     promotions: Mutex<VecDeque<oneshot::Sender<PromotionReport>>>,
 }
 
 /// The result of a leadership transfer. The error says why it failed.
-pub type Outcome = Result<(), String>;
+pub type TransferResult = Result<(), String>;
 
 impl EnsembleStatus {
     /// Creates the status of a member in the LOOKING state.
     pub fn new(me: ServerId, ensemble: &Ensemble) -> EnsembleStatus {
-        let role = RoleNow { role: ServerRole::Looking, leader: None, epoch: 0, since: clock::mono() };
+        let role = CurrentRole { role: ServerRole::Looking, leader: None, epoch: 0, since: clock::mono() };
         EnsembleStatus {
             me,
             serving: AtomicBool::new(false),
@@ -87,46 +87,46 @@ impl EnsembleStatus {
             status: Mutex::default(),
             ensemble: Mutex::new(Arc::new(ensemble.clone())),
             learners: Mutex::default(),
-            waiting: Mutex::default(),
+            transfer_waiters: Mutex::default(),
             promotions: Mutex::default(),
         }
     }
 
     /// Publishes a role change.
-    pub fn role_is(&self, change: &RoleChange) {
+    pub fn set_role(&self, change: &RoleChange) {
         let mut role = self.role.lock();
         // A role is reported again when it begins to serve. That does not reset its start time.
         let since = if role.role == change.role { role.since } else { clock::mono() };
-        *role = RoleNow { role: change.role, leader: change.leader, epoch: change.epoch, since };
+        *role = CurrentRole { role: change.role, leader: change.leader, epoch: change.epoch, since };
         self.serving.store(change.serving, Ordering::Release);
     }
 
     /// Publishes the member's statistics. Called after each batch of the core loop.
-    pub fn status_is(&self, status: MemberStatus) {
+    pub fn set_status(&self, status: MemberStatus) {
         *self.status.lock() = Some(status);
     }
 
     /// Publishes a newly activated configuration.
-    pub fn ensemble_is(&self, ensemble: &Ensemble) {
+    pub fn set_ensemble(&self, ensemble: &Ensemble) {
         *self.ensemble.lock() = Arc::new(ensemble.clone());
     }
 
     /// Publishes the list of learners, which is empty unless this member is the leader.
-    pub fn learners_are(&self, learners: Vec<LearnerNow>) {
+    pub fn set_learners(&self, learners: Vec<LearnerSummary>) {
         *self.learners.lock() = learners;
     }
 
     /// Returns a channel that receives the result of the next leadership transfer. Call this before
     /// requesting the transfer, or the result may be missed.
-    pub fn outcome(&self) -> Receiver<Outcome> {
+    pub fn subscribe_to_transfer(&self) -> Receiver<TransferResult> {
         let (told, outcome) = channel();
-        self.waiting.lock().push(told);
+        self.transfer_waiters.lock().push(told);
         outcome
     }
 
     /// Sends the result of a leadership transfer to all waiting callers.
-    pub fn handed_over(&self, outcome: &Outcome) {
-        for told in self.waiting.lock().drain(..) {
+    pub fn finish_transfer(&self, outcome: &TransferResult) {
+        for told in self.transfer_waiters.lock().drain(..) {
             // The caller may have stopped waiting.
             let _ = told.send(outcome.clone());
         }
@@ -134,7 +134,7 @@ impl EnsembleStatus {
 
     /// Calls `ask`, which must queue a promotion request for the core loop, and returns a channel that
     /// receives the result.
-    pub fn promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
+    pub fn request_promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
         let (told, report) = oneshot::channel();
         // Results are matched to callers by order. Holding the lock during `ask` keeps this list in the same
         // order as the requests in the core loop's inbox.
@@ -145,7 +145,7 @@ impl EnsembleStatus {
     }
 
     /// Sends `report` to the caller with the oldest pending promotion request.
-    pub fn promoted(&self, report: PromotionReport) {
+    pub fn finish_promotion(&self, report: PromotionReport) {
         if let Some(told) = self.promotions.lock().pop_front() {
             // The caller may have stopped waiting.
             let _ = told.send(report);
@@ -158,7 +158,7 @@ impl EnsembleStatus {
         self.serving.load(Ordering::Acquire)
     }
 
-    pub fn role(&self) -> RoleNow {
+    pub fn role(&self) -> CurrentRole {
         self.role.lock().clone()
     }
 
@@ -178,7 +178,7 @@ impl EnsembleStatus {
     }
 
     /// Returns the most recently published list of learners.
-    pub fn learners(&self) -> Vec<LearnerNow> {
+    pub fn learners(&self) -> Vec<LearnerSummary> {
         self.learners.lock().clone()
     }
 

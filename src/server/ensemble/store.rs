@@ -16,13 +16,15 @@ use bytes::BytesMut;
 use tracing::warn;
 
 use crate::disk::Disk;
-use crate::driver::{BackgroundWork, LogSender, NotReceived, NotSent, SnapshotReceiver, SnapshotSender};
+use crate::driver::{
+    BackgroundWork, LogSender, SnapshotReceiveError, SnapshotReceiver, SnapshotSendError, SnapshotSender,
+};
 use crate::limits::SNAPSHOT_STEP;
-use crate::net::quorum::{Chunks, Staging, Store};
+use crate::net::quorum::{Chunks, Staging, StagingProvider};
 use crate::replica::DiskDone;
 use crate::server::runtime::disk_thread::{DiskService, DiskWork};
 use crate::server::runtime::dispose::dispose;
-use crate::storage::{Dirs, LogReader, Rules, StorageError};
+use crate::storage::{Dirs, LogReader, StorageError, StorageRules};
 use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid};
 
@@ -32,23 +34,23 @@ pub struct MemberStore<D: Disk> {
     /// The data directories.
     pub dirs: Dirs,
     /// Settings for writing the snapshot file.
-    pub rules: Rules,
+    pub rules: StorageRules,
     /// Settings for the tree that is rebuilt from the snapshot.
     pub tree: TreeConfig,
     /// The disk thread, which takes over each complete snapshot.
     pub disk: Arc<DiskService<D>>,
 }
 
-impl<D: Disk + Sync> Store for MemberStore<D> {
+impl<D: Disk + Sync> StagingProvider for MemberStore<D> {
     fn receive(&self, link: LinkId, zxid: Zxid) -> Box<dyn Staging> {
         let dir = self.dirs.snap();
         let receiver = SnapshotReceiver::begin(&self.medium, &dir, &self.rules, self.tree, link, zxid);
-        Box::new(Receiving { receiver: Some(receiver), link, disk: Arc::clone(&self.disk) })
+        Box::new(IncomingSnapshot { receiver: Some(receiver), link, disk: Arc::clone(&self.disk) })
     }
 }
 
 /// A snapshot that is being received over a link.
-struct Receiving<D: Disk> {
+struct IncomingSnapshot<D: Disk> {
     /// `None` once the snapshot is complete. An error from creating the file is stored here and reported by
     /// `feed`.
     receiver: Option<Result<SnapshotReceiver<D>, StorageError>>,
@@ -56,26 +58,26 @@ struct Receiving<D: Disk> {
     disk: Arc<DiskService<D>>,
 }
 
-impl<D: Disk> Staging for Receiving<D> {
+impl<D: Disk> Staging for IncomingSnapshot<D> {
     fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
         let complete = match &mut self.receiver {
             Some(Ok(receiver)) => receiver.feed(from),
-            Some(Err(e)) => Err(NotReceived::Disk(e.clone())),
+            Some(Err(e)) => Err(SnapshotReceiveError::Disk(e.clone())),
             None => return Ok(true),
         };
-        let complete = complete.map_err(|e| self.given_up(e))?;
+        let complete = complete.map_err(|e| self.report_failure(e))?;
         if !complete {
             return Ok(false);
         }
         if let Some(Ok(receiver)) = self.receiver.take() {
-            let staged = receiver.finish().map_err(|e| self.given_up(e))?;
+            let staged = receiver.finish().map_err(|e| self.report_failure(e))?;
             self.disk.inbox.push(DiskWork::Stage(self.link, Box::new(staged)));
         }
         Ok(true)
     }
 }
 
-impl<D: Disk> Drop for Receiving<D> {
+impl<D: Disk> Drop for IncomingSnapshot<D> {
     /// If the link was lost, the receiver holds a partly built tree, which may take long to free.
     fn drop(&mut self) {
         if let Some(Ok(receiver)) = self.receiver.take() {
@@ -84,12 +86,12 @@ impl<D: Disk> Drop for Receiving<D> {
     }
 }
 
-impl<D: Disk> Receiving<D> {
+impl<D: Disk> IncomingSnapshot<D> {
     /// Returns the reason with which the link is closed. If the cause is a disk error, also reports it to the
     /// disk thread.
-    fn given_up(&self, why: NotReceived) -> String {
+    fn report_failure(&self, why: SnapshotReceiveError) -> String {
         let text = why.to_string();
-        if let NotReceived::Disk(e) = why {
+        if let SnapshotReceiveError::Disk(e) = why {
             self.disk.inbox.push(DiskWork::NotReceived(e));
         }
         text
@@ -131,7 +133,7 @@ pub struct SnapshotChunks(pub Option<SnapshotSender>);
 
 impl Chunks for SnapshotChunks {
     fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String> {
-        let Some(sender) = &mut self.0 else { return Err(NotSent::Replaced.to_string()) };
+        let Some(sender) = &mut self.0 else { return Err(SnapshotSendError::Replaced.to_string()) };
         sender.chunk(SNAPSHOT_STEP, out).map_err(|e| e.to_string())
     }
 }

@@ -9,24 +9,26 @@ use crate::config::Settings;
 use crate::net::peering::listen::PeerAddress;
 use crate::server::admin;
 use crate::server::clients::ports as clients;
-use crate::server::ensemble::setup::who_am_i;
-use crate::server::failure::Failure;
+use crate::server::ensemble::setup::own_server_id;
+use crate::server::failure::ServerFailure;
 use crate::server::telemetry::scrape::port as metrics;
 use crate::storage::Dirs;
 
 /// Returns the configuration key of each unavailable port, together with a message that gives the cause and
 /// the remedy.
 pub fn unavailable(settings: &Settings) -> Vec<(String, String)> {
-    let named = |(key, failure): (&str, Failure)| (key.to_owned(), failure.text);
-    let ports = clients::unavailable(settings).chain(admin::unavailable(settings));
-    ports.chain(metrics::unavailable(settings)).map(named).chain(of_member(settings)).collect()
+    let named = |(key, failure): (&str, ServerFailure)| (key.to_owned(), failure.text);
+    let ports = clients::unavailable_ports(settings).chain(admin::unavailable_port(settings));
+    ports.chain(metrics::unavailable(settings)).map(named).chain(unavailable_peer_ports(settings)).collect()
 }
 
 /// Checks the election and quorum ports in this server's `server.<id>` line.
-fn of_member(settings: &Settings) -> Vec<(String, String)> {
+fn unavailable_peer_ports(settings: &Settings) -> Vec<(String, String)> {
     let quorum = &settings.quorum;
-    let me =
-        who_am_i(quorum).ok().filter(|_| quorum.is_distributed()).and_then(|me| u64::try_from(me.0).ok());
+    let me = own_server_id(quorum)
+        .ok()
+        .filter(|_| quorum.is_distributed())
+        .and_then(|me| u64::try_from(me.0).ok());
     let Some((id, member)) = me.and_then(|me| quorum.ensemble.members.get_key_value(&me)) else {
         return Vec::new();
     };
@@ -42,7 +44,7 @@ fn of_member(settings: &Settings) -> Vec<(String, String)> {
 /// be in use.
 pub fn is_running(settings: &Settings) -> bool {
     let storage = &settings.storage;
-    let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).own().join("lock");
+    let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).oxkeeper().join("lock");
     let (Ok(lock), Ok(locks)) = (fs::metadata(lock), fs::read_to_string("/proc/locks")) else { return false };
     // Search `/proc/locks` instead of trying the lock: holding it even briefly could make a server that is
     // just starting fail.

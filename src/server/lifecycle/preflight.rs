@@ -15,17 +15,17 @@ use rustix::fs::{Access, access as may};
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::kerberos;
-use crate::kerberos::server::NoMeters;
+use crate::kerberos::server::NoKerberosMetrics;
 use crate::net::peering::PeerAuth;
 use crate::os::disk::RealDisk;
 use crate::server::admin;
 use crate::server::auth::access;
 use crate::server::clients::tls::SecureClients;
-use crate::server::failure::Failure;
+use crate::server::failure::ServerFailure;
 use crate::server::runtime::start;
 use crate::server::telemetry::scrape::port;
-use crate::storage::recover::foresee;
-use crate::storage::{Dirs, Rules};
+use crate::storage::recover::precheck_dirs;
+use crate::storage::{Dirs, StorageRules};
 
 /// Returns a message, including the remedy, for each problem that would make startup fail. This covers
 /// directories, addresses, key and trust stores, keytabs and name rules.
@@ -38,19 +38,21 @@ pub fn failures(settings: &Settings) -> Vec<String> {
     // directory that does not exist, so that nothing is written.
     settings.storage.data_dir.push("rehearsal");
     let settings = &settings;
-    let mut found = vec![start::refuse(settings), SecureClients::new(settings).map(drop)];
-    match access::names(settings, kerberos::default_realm().ok().as_deref()) {
+    let mut found = vec![start::validate(settings), SecureClients::new(settings).map(drop)];
+    match access::name_policy(settings, kerberos::default_realm().ok().as_deref()) {
         Ok(names) => {
-            found.push(access::logins(settings, &names, Arc::new(NoMeters)).map(drop));
-            found.push(admin::rehearse(settings, &names));
+            found.push(access::sasl_server(settings, &names, Arc::new(NoKerberosMetrics)).map(drop));
+            found.push(admin::check_credentials(settings, &names));
         }
         Err(why) => found.push(Err(why)),
     }
-    found.push(port::keys(settings).map(drop));
+    found.push(port::load_tls(settings).map(drop));
     found.extend(directories.map(Err));
-    found.extend(unresolved(settings).map(Err));
+    found.extend(unresolved_addresses(settings).map(Err));
     if settings.quorum.is_distributed() {
-        found.push(PeerAuth::new(settings).map(drop).map_err(|why| Failure::new(ExitCode::Invocation, why)));
+        found.push(
+            PeerAuth::new(settings).map(drop).map_err(|why| ServerFailure::new(ExitCode::Invocation, why)),
+        );
     }
     let mut texts: Vec<String> =
         found.into_iter().filter_map(Result::err).map(|failure| failure.text).collect();
@@ -60,31 +62,31 @@ pub fn failures(settings: &Settings) -> Vec<String> {
 
 /// Checks for data directories that startup would reject: missing ones that it is not allowed to create, and
 /// ones that belong to another server or hold the wrong kind of files.
-fn refused_directories(settings: &Settings) -> Option<Failure> {
+fn refused_directories(settings: &Settings) -> Option<ServerFailure> {
     // Inaccessible directories are reported separately. If only the current user lacks access, that is just a
     // warning, because the server may run as another user.
-    if !blocked(settings).is_empty() {
+    if !unusable_directories(settings).is_empty() {
         return None;
     }
     let storage = &settings.storage;
     let dirs = Dirs::new(&storage.data_dir, &storage.data_log_dir);
     let alone = !settings.quorum.is_distributed();
-    let why = foresee(&RealDisk::new(), &dirs, &Rules::of(storage), alone).err()?;
-    Some(Failure::new(why.exit_code(), why.to_string()))
+    let why = precheck_dirs(&RealDisk::new(), &dirs, &StorageRules::of(storage), alone).err()?;
+    Some(ServerFailure::new(why.exit_code(), why.to_string()))
 }
 
 /// Checks that the directory of `audit.file` exists. Startup creates the file, but not its directory.
-fn missing_audit_directory(settings: &Settings) -> Option<Failure> {
+fn missing_audit_directory(settings: &Settings) -> Option<ServerFailure> {
     let file = settings.audit.file.as_deref().filter(|_| settings.audit.enable)?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty())?;
     let why = directory.metadata().err().filter(|why| why.kind() == ErrorKind::NotFound)?;
     let cure = "create its directory and make the server's account the owner, or correct audit.file";
     let text = format!("config: audit.file: {}: {why}: {cure}", file.display());
-    Some(Failure::new(ExitCode::Invocation, text))
+    Some(ServerFailure::new(ExitCode::Invocation, text))
 }
 
 /// Returns a failure for each client port address that cannot be resolved.
-fn unresolved(settings: &Settings) -> impl Iterator<Item = Failure> {
+fn unresolved_addresses(settings: &Settings) -> impl Iterator<Item = ServerFailure> {
     let client = &settings.client;
     let addresses = [
         ("clientPortAddress", client.client_port_address.as_deref()),
@@ -92,40 +94,43 @@ fn unresolved(settings: &Settings) -> impl Iterator<Item = Failure> {
     ];
     addresses.into_iter().filter_map(|(key, host)| {
         let why = (host?, 0).to_socket_addrs().err()?;
-        let text = format!("config: {key}: cannot resolve {}: {why}: use an address or host name of this machine", host?);
-        Some(Failure::new(ExitCode::Invocation, text))
+        let text = format!(
+            "config: {key}: cannot resolve {}: {why}: use an address or host name of this machine",
+            host?
+        );
+        Some(ServerFailure::new(ExitCode::Invocation, text))
     })
 }
 
 /// A data directory that cannot be created or written to.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Blocked {
+pub struct UnusableDirectory {
     /// The configured directory.
     pub directory: PathBuf,
     /// The path that causes the problem: the directory itself, or its nearest existing ancestor.
-    pub by: PathBuf,
+    pub obstacle: PathBuf,
     /// `true` if `obstacle` is not a directory, which affects every user. `false` if the current user only
     /// lacks permission.
-    pub for_everybody: bool,
+    pub affects_all_users: bool,
 }
 
 /// Returns the data directories that the current user cannot use.
-pub fn blocked(settings: &Settings) -> Vec<Blocked> {
+pub fn unusable_directories(settings: &Settings) -> Vec<UnusableDirectory> {
     let mut directories = vec![&settings.storage.data_dir, &settings.storage.data_log_dir];
     directories.dedup();
-    directories.into_iter().filter_map(|directory| block(directory)).collect()
+    directories.into_iter().filter_map(|directory| check_directory(directory)).collect()
 }
 
-fn block(directory: &Path) -> Option<Blocked> {
+fn check_directory(directory: &Path) -> Option<UnusableDirectory> {
     let here = Path::new(".");
     let mut above = directory.ancestors().map(|path| if path.as_os_str().is_empty() { here } else { path });
     let by = above.find(|path| path.symlink_metadata().is_ok())?;
     let for_everybody = !by.is_dir();
     let usable = may(by, Access::WRITE_OK | Access::EXEC_OK).is_ok();
-    (for_everybody || !usable).then(|| Blocked {
+    (for_everybody || !usable).then(|| UnusableDirectory {
         directory: directory.to_owned(),
-        by: by.to_owned(),
-        for_everybody,
+        obstacle: by.to_owned(),
+        affects_all_users: for_everybody,
     })
 }
 
@@ -138,14 +143,17 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("file");
         std::fs::write(&file, "").unwrap();
-        assert_eq!(block(&home.path().join("new/deep")), None);
-        assert_eq!(block(Path::new("relative-and-new")), None);
+        assert_eq!(check_directory(&home.path().join("new/deep")), None);
+        assert_eq!(check_directory(Path::new("relative-and-new")), None);
         let directory = file.join("data");
-        assert_eq!(block(&directory), Some(Blocked { directory, by: file, for_everybody: true }));
+        assert_eq!(
+            check_directory(&directory),
+            Some(UnusableDirectory { directory, obstacle: file, affects_all_users: true })
+        );
     }
 
     #[test]
-    fn what_ends_a_start_is_told_and_nothing_is_written() {
+    fn startup_failures_are_reported_and_nothing_is_written() {
         let home = tempfile::tempdir().unwrap();
         let mut settings = Settings::default();
         settings.storage.data_dir = home.path().to_owned();

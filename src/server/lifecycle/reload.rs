@@ -17,12 +17,12 @@ use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub const RELOADED: [&str; 5] =
+pub const RELOADABLE_KEYS: [&str; 5] =
     ["4lw.commands.whitelist", "globalOutstandingLimit", "limit.<name>.<what>", "maxClientCnxns", "maxCnxns"];
 
 /// The result of rereading the configuration.
 #[derive(Debug)]
-pub struct Fresh {
+pub struct ReloadedConfig {
     /// The new settings, or `None` if the configuration has errors. The errors have already been logged.
     pub settings: Option<Settings>,
     /// The keys whose values have changed since startup or since the last reload.
@@ -30,32 +30,32 @@ pub struct Fresh {
 }
 
 /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on file I/O.
-pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> Fresh) {
-    let Some(audit) = front.audit() else { return take_over(front, auth, &read()) };
+pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
+    let Some(audit) = front.audit() else { return apply_changes(front, auth, &read()) };
     // The audit record must come first, because reading the configuration already changes the log level.
     if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
         return warn!("reload: nothing was changed, because {why}");
     }
     let fresh = read();
-    take_over(front, auth, &fresh);
+    apply_changes(front, auth, &fresh);
     let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
     audit.admin(None, None, "reload", code, &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")));
 }
 
 /// Applies the new settings. The stores and the keytab are checked even if the configuration has errors.
-fn take_over(front: &Front, auth: Option<&PeerAuth>, fresh: &Fresh) {
+fn apply_changes(front: &Front, auth: Option<&PeerAuth>, fresh: &ReloadedConfig) {
     match &fresh.settings {
         None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
         Some(settings) => {
-            front.adopt(settings);
-            keys(&fresh.changed);
+            front.apply_settings(settings);
+            log_changed_keys(&fresh.changed);
         }
     }
-    key_reload::look(front);
+    key_reload::reload_all(front);
     if let Some(auth) = auth {
-        auth.look();
+        auth.reload_tls();
     }
-    match front.logins().and_then(|logins| logins.look()) {
+    match front.logins().and_then(|logins| logins.describe_keytab()) {
         None => {}
         Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),
         Some(Err(why)) => warn!("reload: {why}"),
@@ -63,14 +63,14 @@ fn take_over(front: &Front, auth: Option<&PeerAuth>, fresh: &Fresh) {
     info!("reloaded");
 }
 
-fn is_reloaded(key: &str) -> bool {
-    by_name(key).is_some_and(|row| RELOADED.contains(&row.id()))
+fn is_reloadable(key: &str) -> bool {
+    by_name(key).is_some_and(|row| RELOADABLE_KEYS.contains(&row.id()))
 }
 
 /// Logs which of the changed keys have taken effect and which need a restart.
-fn keys(changed: &[String]) {
+fn log_changed_keys(changed: &[String]) {
     let (taken, later): (Vec<&str>, Vec<&str>) =
-        changed.iter().map(String::as_str).partition(|key| is_reloaded(key));
+        changed.iter().map(String::as_str).partition(|key| is_reloadable(key));
     if !taken.is_empty() {
         info!("reload: now in effect: {}", taken.join(", "));
     }
@@ -85,10 +85,10 @@ mod tests {
     use crate::config::keys;
 
     #[test]
-    fn reloaded_keys_are_keys_that_work() {
-        for name in RELOADED {
+    fn every_reloadable_key_is_a_supported_key() {
+        for name in RELOADABLE_KEYS {
             let key = keys::by_name(name).expect(name);
-            assert_eq!((key.id(), key.status), (name, keys::Status::Works));
+            assert_eq!((key.id(), key.status), (name, keys::KeySupport::Works));
         }
     }
 }

@@ -7,22 +7,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits::{READY_LOOK_MS, STATUS_LOOK_MS, STATUS_PATIENCE};
+use crate::limits::{READY_POLL_MS, STATUS_POLL_MS, STATUS_POLLS_PER_UPDATE};
 use crate::os::notify::Notify;
 use crate::server::clients::front::Front;
 use crate::types::ServerRole;
 
 /// The two parts of the status line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Status {
+struct StatusLine {
     /// The server's id and role, which rarely change.
     role: String,
     /// The last zxid and the number of connections, which change constantly.
-    figures: String,
+    counters: String,
 }
 
-impl Status {
-    fn of(front: &Front) -> Status {
+impl StatusLine {
+    fn of(front: &Front) -> StatusLine {
         let role = match front.ensemble_status() {
             None => "standalone".to_owned(),
             Some(ensemble_status) => {
@@ -45,40 +45,40 @@ impl Status {
             if front.is_suspended() { ", service suspended: the audit log cannot be written" } else { "" };
         let zxid = front.shared().map(|shared| shared.store().tree.last_zxid().to_string());
         let zxid = zxid.as_deref().unwrap_or("unknown");
-        let figures = format!("zxid {zxid}, {} connections", front.connections());
-        Status { role: format!("{role}{held}"), figures }
+        let figures = format!("zxid {zxid}, {} connections", front.connection_count());
+        StatusLine { role: format!("{role}{held}"), counters: figures }
     }
 
     fn line(&self) -> String {
-        format!("{}; {}", self.role, self.figures)
+        format!("{}; {}", self.role, self.counters)
     }
 }
 
 /// Returns the current status line.
 pub fn status(front: &Front) -> String {
-    Status::of(front).line()
+    StatusLine::of(front).line()
 }
 
-/// Reports readiness, and then keeps the status line up to date until the task is aborted. If `with_quorum`
+/// Reports readiness, and then keeps the status line up to date until the task is aborted. If `ready_with_quorum`
 /// is set, readiness waits until clients are served.
-pub async fn tell(front: Arc<Front>, notify: Arc<Notify>, with_quorum: bool) {
-    let mut told = Status::of(&front);
+pub async fn report_status(front: Arc<Front>, notify: Arc<Notify>, with_quorum: bool) {
+    let mut told = StatusLine::of(&front);
     if with_quorum && front.serving().is_none() {
         notify.status(&told.line());
         while front.serving().is_none() {
-            tokio::time::sleep(Duration::from_millis(READY_LOOK_MS)).await;
+            tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
         }
-        told = Status::of(&front);
+        told = StatusLine::of(&front);
     }
     notify.ready(&told.line());
-    let mut look = tokio::time::interval(Duration::from_millis(STATUS_LOOK_MS));
+    let mut look = tokio::time::interval(Duration::from_millis(STATUS_POLL_MS));
     let mut quiet = 0;
     loop {
         look.tick().await;
-        let now = Status::of(&front);
+        let now = StatusLine::of(&front);
         quiet += 1;
         // Report a new role immediately, but new counters only occasionally, to keep the load on systemd low.
-        if now.role != told.role || (now != told && quiet >= STATUS_PATIENCE) {
+        if now.role != told.role || (now != told && quiet >= STATUS_POLLS_PER_UPDATE) {
             notify.status(&now.line());
             (told, quiet) = (now, 0);
         }

@@ -7,12 +7,12 @@ use tracing::warn;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::metrics::Metrics;
-use crate::os::secrecy::{exposed, forbid_core_dumps, guard_panics};
-use crate::server::failure::Failure;
+use crate::os::secrecy::{exposed, forbid_core_dumps, install_redacting_panic_hook};
+use crate::server::failure::ServerFailure;
 
 /// Keeps secrets out of core dumps and panic messages, unless `process.coreDumps` is set.
-pub fn protect(settings: &Settings) {
-    guard_panics(settings.safety.core_dumps);
+pub fn protect_secrets(settings: &Settings) {
+    install_redacting_panic_hook(settings.safety.core_dumps);
     if settings.safety.core_dumps {
         warn!(
             "core dumps are enabled (process.coreDumps=true) and would contain keys, passwords and \
@@ -28,7 +28,7 @@ pub fn protect(settings: &Settings) {
 /// # Errors
 ///
 /// Fails if other users can read such a file and `secrets.strictPermissions` is set.
-pub fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
+pub fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), ServerFailure> {
     if settings.auth.super_digest.is_some() {
         metrics.own.super_digest_enabled.set(1);
         warn!(
@@ -40,10 +40,10 @@ pub fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
         metrics.own.skip_acl_enabled.set(1);
         warn!("skipACL=yes: ACLs are not checked, so every client has full access; remove this setting");
     }
-    secrets(settings, metrics)
+    check_secret_files(settings, metrics)
 }
 
-fn secrets(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
+fn check_secret_files(settings: &Settings, metrics: &Metrics) -> Result<(), ServerFailure> {
     let files = settings.secret_files.iter();
     let open: Vec<_> = files.filter_map(|file| Some((file, exposed(&file.path)?))).collect();
     metrics.own.secrets_readable_by_others.set(open.len() as u64);
@@ -52,15 +52,16 @@ fn secrets(settings: &Settings, metrics: &Metrics) -> Result<(), Failure> {
     }
     let named: Vec<String> = open
         .iter()
-        .map(|(file, e)| format!("{} ({}, mode {:04o})", file.path.display(), file.what, e.mode))
+        .map(|(file, e)| format!("{} ({}, mode {:04o})", file.path.display(), file.description, e.mode))
         .collect();
-    let cures: Vec<&str> = open.iter().map(|(_, e)| e.cure.as_str()).collect();
+    let cures: Vec<&str> = open.iter().map(|(_, e)| e.remedy.as_str()).collect();
     let (named, cures) = (named.join(", "), cures.join(" && "));
     if settings.safety.strict_permissions {
-        let text =
-            format!("config: other users can read files with secrets (secrets.strictPermissions=true): \
-                 {named}: run {cures}");
-        return Err(Failure::new(ExitCode::Invocation, text));
+        let text = format!(
+            "config: other users can read files with secrets (secrets.strictPermissions=true): \
+                 {named}: run {cures}"
+        );
+        return Err(ServerFailure::new(ExitCode::Invocation, text));
     }
     warn!("other users can read files with secrets: {named}: run {cures}");
     Ok(())

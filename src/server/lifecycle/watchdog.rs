@@ -33,7 +33,7 @@ impl Watchdog {
     ///
     /// Returns `false` if the watchdog's timeout is too short for an idle core loop, which wakes only every
     /// [`CORE_TICK_MS`].
-    pub fn feed(&self, notify: &Arc<Notify>) -> bool {
+    pub fn enable(&self, notify: &Arc<Notify>) -> bool {
         let Some(time) = notify.watchdog() else { return true };
         let every = u64::try_from((time / WATCHDOG_FEEDS).as_millis()).unwrap_or(u64::MAX);
         if self.watchdog.set((Arc::clone(notify), every)).is_ok() {
@@ -46,12 +46,12 @@ impl Watchdog {
     #[inline]
     pub fn beat(&self, now: Instant) {
         if now.millis() >= self.due.load(Ordering::Relaxed) {
-            self.tell(now);
+            self.send_keep_alive(now);
         }
     }
 
     #[cold]
-    fn tell(&self, now: Instant) {
+    fn send_keep_alive(&self, now: Instant) {
         if let Some((notify, every)) = self.watchdog.get() {
             self.due.store(now.millis().saturating_add(*every), Ordering::Relaxed);
             notify.alive();
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signs_of_life_leave_when_they_are_due_and_only_from_beats() {
+    fn keep_alives_are_sent_only_by_beats_and_only_when_due() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("notify");
         let systemd = UnixDatagram::bind(&path).expect("a socket");
@@ -80,7 +80,7 @@ mod tests {
         let watchdog = Watchdog::default();
         watchdog.beat(Instant::from_millis(1));
         assert_eq!(signs(), 0, "the watchdog is not enabled yet");
-        assert!(watchdog.feed(&Arc::new(notify)), "the timeout is long enough for an idle core loop");
+        assert!(watchdog.enable(&Arc::new(notify)), "the timeout is long enough for an idle core loop");
         assert_eq!(signs(), 0, "there has been no beat since it was enabled");
         for ms in [5, 6, 3004, 3005, 3006, 60_000, 60_001] {
             watchdog.beat(Instant::from_millis(ms));
@@ -89,9 +89,9 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_an_idle_core_cannot_keep_is_told() {
+    fn a_timeout_too_short_for_an_idle_core_is_reported() {
         let watchdog = Watchdog::default();
         let hasty = Notify::to("/nowhere".as_ref(), Some(Duration::from_millis(2999))).expect("a way");
-        assert!(!watchdog.feed(&Arc::new(hasty)));
+        assert!(!watchdog.enable(&Arc::new(hasty)));
     }
 }

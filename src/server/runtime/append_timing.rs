@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::config::settings::Storage;
-use crate::metrics::{Metrics, Run};
+use crate::config::settings::StorageSettings;
+use crate::metrics::{Metrics, RunLengthRecorder};
 use crate::types::Instant;
 
 /// Transactions that were written and synced together.
-pub struct Batch<'a> {
+pub struct AppendBatch<'a> {
     /// The number of transactions.
     pub transactions: usize,
     /// When the write began.
@@ -20,12 +20,12 @@ pub struct Batch<'a> {
     pub took: Duration,
     /// When each transaction was queued for the disk thread. Empty if the core thread wrote the batch itself,
     /// in which case the transactions did not wait.
-    pub since: &'a [Instant],
+    pub queued_at: &'a [Instant],
 }
 
 /// Records the metrics of a batch that has been written and synced.
-pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
-    let Batch { transactions: count, begun, took, since } = *batch;
+pub fn measure(metrics: &Metrics, settings: &StorageSettings, batch: &AppendBatch<'_>) {
+    let AppendBatch { transactions: count, begun, took, queued_at: since } = *batch;
     let millis = millis(took);
     metrics.sync_processor_batch_size.record_len(count);
     metrics.sync_processor_queue_size.record_len(since.len());
@@ -39,7 +39,7 @@ pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
     metrics.sync_processor_queue_and_flush_time_ms.record_many(millis, at_once);
     let (queue, whole) =
         (&metrics.sync_processor_queue_time_ms, &metrics.sync_processor_queue_and_flush_time_ms);
-    let (mut waits, mut waits_and_flush) = (Run::default(), Run::default());
+    let (mut waits, mut waits_and_flush) = (RunLengthRecorder::default(), RunLengthRecorder::default());
     for since in since {
         let waited = begun.since(*since);
         waits.record(queue, self::millis(waited));
@@ -49,7 +49,11 @@ pub fn measure(metrics: &Metrics, settings: &Storage, batch: &Batch<'_>) {
     waits_and_flush.finish(whole);
     if took > Duration::from_millis(settings.fsync_warning_threshold_ms) {
         metrics.stats.fsync_threshold_exceeded.inc();
-        warn!(took_ms = millis, transactions = count, "disk: writing and syncing the transaction log was slow");
+        warn!(
+            took_ms = millis,
+            transactions = count,
+            "disk: writing and syncing the transaction log was slow"
+        );
     }
 }
 
@@ -63,11 +67,11 @@ mod tests {
     use crate::config::Settings;
 
     #[test]
-    fn waits_are_counted_one_by_one_and_the_rest_at_once() {
+    fn queued_transactions_record_their_wait_and_the_others_zero() {
         let metrics = Metrics::default();
         let since = [30, 50].map(Instant::from_millis);
         let begun = Instant::from_millis(60);
-        let batch = Batch { transactions: 5, begun, took: Duration::ZERO, since: &since };
+        let batch = AppendBatch { transactions: 5, begun, took: Duration::ZERO, queued_at: &since };
         measure(&metrics, &Settings::default().storage, &batch);
         let read = |s: &crate::metrics::Summary| (s.read().count, s.read().sum);
         assert_eq!(read(&metrics.sync_processor_queue_time_ms), (5, 40));

@@ -65,12 +65,12 @@ impl Backlog {
     }
 
     /// Removes the next message from the ensemble lane.
-    pub fn next_of_ensemble(&mut self) -> Option<CoreMessage> {
+    pub fn pop_ensemble(&mut self) -> Option<CoreMessage> {
         self.ensemble.pop_front()
     }
 
     /// Removes the next message from the client lane.
-    pub fn next_of_clients(&mut self) -> Option<CoreMessage> {
+    pub fn pop_client(&mut self) -> Option<CoreMessage> {
         self.clients.pop_front()
     }
 
@@ -92,12 +92,12 @@ mod tests {
         backlog.push(CoreMessage::Finish);
         backlog.push(CoreMessage::Disk(Vec::new()));
         backlog.push(CoreMessage::Member(MemberInput::Stop));
-        let first = backlog.next_of_ensemble().expect("two wait");
+        let first = backlog.pop_ensemble().expect("two wait");
         assert!(matches!(first, CoreMessage::Disk(_)));
         backlog.put_back(first);
-        assert!(matches!(backlog.next_of_ensemble(), Some(CoreMessage::Disk(_))));
-        assert!(matches!(backlog.next_of_ensemble(), Some(CoreMessage::Member(_))));
-        assert!(backlog.next_of_ensemble().is_none() && !backlog.is_empty());
-        assert!(matches!(backlog.next_of_clients(), Some(CoreMessage::Finish)) && backlog.is_empty());
+        assert!(matches!(backlog.pop_ensemble(), Some(CoreMessage::Disk(_))));
+        assert!(matches!(backlog.pop_ensemble(), Some(CoreMessage::Member(_))));
+        assert!(backlog.pop_ensemble().is_none() && !backlog.is_empty());
+        assert!(matches!(backlog.pop_client(), Some(CoreMessage::Finish)) && backlog.is_empty());
     }
 }

@@ -17,7 +17,7 @@ pub struct BatchTiming {
     /// The last proposed zxid at the end of the previous batch.
     proposed: Zxid,
     /// When the current step began.
-    mark: StepStart,
+    step_start: StepStart,
     /// Number of transactions in this batch for which `record_dispatch` has not been called yet.
     unmeasured: usize,
 }
@@ -25,18 +25,18 @@ pub struct BatchTiming {
 impl BatchTiming {
     /// Creates the timing state of a core loop whose last proposed zxid is `proposed`.
     pub fn new(metrics: Arc<Metrics>, proposed: Zxid) -> BatchTiming {
-        BatchTiming { metrics, proposed, mark: StepStart::new(clock::mono()), unmeasured: 0 }
+        BatchTiming { metrics, proposed, step_start: StepStart::new(clock::mono()), unmeasured: 0 }
     }
 
     /// Starts a step at `now`.
     pub fn begin(&mut self, now: Instant) {
-        self.mark = StepStart::new(now);
+        self.step_start = StepStart::new(now);
     }
 
     /// Records the duration of `step`, and starts the next step.
     pub fn end(&mut self, step: Step) {
         let now = clock::mono();
-        self.metrics.steps.record(step, self.mark, now.since(self.mark.at));
+        self.metrics.steps.record(step, self.step_start, now.since(self.step_start.at));
         self.begin(now);
     }
 
@@ -44,7 +44,7 @@ impl BatchTiming {
     ///
     /// `proposed` is the last proposed zxid. `decides` is `true` if this server assigns zxids itself, and
     /// `false` if it receives them from a leader.
-    pub fn handled(&mut self, messages: usize, begun: Instant, proposed: Zxid, decides: bool) {
+    pub fn record_batch(&mut self, messages: usize, begun: Instant, proposed: Zxid, decides: bool) {
         let before = std::mem::replace(&mut self.proposed, proposed);
         if messages > 0 {
             let size = if decides {
@@ -62,24 +62,24 @@ impl BatchTiming {
             _ => 0,
         };
         if self.unmeasured > 0 {
-            let took = self.mark.at.since(begun);
+            let took = self.step_start.at.since(begun);
             self.metrics.prep_process_time.record_share(took, self.unmeasured);
             self.metrics.stages.admit.record_share(took, self.unmeasured);
         }
     }
 
     /// Records how long it took to pass the batch's transactions on to the links and the log.
-    pub fn handed_over(&mut self) {
+    pub fn record_dispatch(&mut self) {
         let made = std::mem::take(&mut self.unmeasured);
         if made > 0 {
-            let took = clock::mono().since(self.mark.at);
+            let took = clock::mono().since(self.step_start.at);
             self.metrics.proposal_process_time.record_share(took, made);
         }
     }
 
     /// Calls `send`, which writes replies to `connections` connections on this thread, and records its
     /// duration.
-    pub fn sends(&mut self, connections: usize, send: impl FnOnce()) {
+    pub fn time_replies(&mut self, connections: usize, send: impl FnOnce()) {
         if connections == 0 {
             return send();
         }
@@ -90,7 +90,7 @@ impl BatchTiming {
 
     /// Records by how much a sleep that began at `since` exceeded its timeout `patience`. The excess means
     /// that the process or the machine was paused (compare ZooKeeper's `JvmPauseMonitor`).
-    pub fn overslept(&self, since: Instant, patience: Duration) {
+    pub fn record_pause(&self, since: Instant, patience: Duration) {
         let pause = clock::mono().since(since).saturating_sub(patience);
         self.metrics.jvm_pause_time_ms.record_ms(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
     }
@@ -107,13 +107,13 @@ mod tests {
         let begun = clock::mono();
         timing.begin(begun);
         timing.end(Step::CoreMessages);
-        timing.handled(5, begun, Zxid::new(1, 7), true);
-        timing.handed_over();
-        timing.handed_over();
-        timing.handled(2, begun, Zxid::new(1, 7), true);
-        timing.handled(0, begun, Zxid::new(2, 0), true);
-        timing.handled(9, begun, Zxid::new(2, 8), false);
-        timing.handed_over();
+        timing.record_batch(5, begun, Zxid::new(1, 7), true);
+        timing.record_dispatch();
+        timing.record_dispatch();
+        timing.record_batch(2, begun, Zxid::new(1, 7), true);
+        timing.record_batch(0, begun, Zxid::new(2, 0), true);
+        timing.record_batch(9, begun, Zxid::new(2, 8), false);
+        timing.record_dispatch();
         let count = |summary: &crate::metrics::Summary| summary.read().count;
         assert_eq!(count(&metrics.prep_process_time), 3);
         assert_eq!(count(&metrics.proposal_process_time), 3);
@@ -127,9 +127,9 @@ mod tests {
         let metrics = Arc::new(Metrics::default());
         let mut timing = BatchTiming::new(metrics.clone(), Zxid::ZERO);
         let mut sent = 0;
-        timing.sends(0, || sent += 1);
-        timing.sends(4, || sent += 1);
-        timing.overslept(clock::mono(), Duration::from_secs(3600));
+        timing.time_replies(0, || sent += 1);
+        timing.time_replies(4, || sent += 1);
+        timing.record_pause(clock::mono(), Duration::from_secs(3600));
         assert_eq!((sent, metrics.stages.reply.summary.read().count), (2, 4));
         assert_eq!((metrics.jvm_pause_time_ms.read().count, metrics.jvm_pause_time_ms.read().max), (1, 0));
     }

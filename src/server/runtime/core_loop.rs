@@ -33,17 +33,17 @@ use tracing::error;
 use super::backlog::{Backlog, TimeSlice};
 use super::batch_timing::BatchTiming;
 use super::disk_thread::{DiskService, DiskWork};
-use super::executor::{Caller, EventLoop};
-use super::log_activity::storage_is;
+use super::executor::{EventLoop, LoopThread};
+use super::log_activity::update_storage_state;
 use super::message::CoreMessage;
-use super::queue::{Queue, Taken};
-use super::snapshot_service::{Restored, Restoring};
+use super::queue::{Queue, TakeOutcome};
+use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
 use crate::limits::{CORE_TICK_MS, SENT_BY_CORE, WOKEN_AT_ONCE, WRITTEN_BY_CORE};
 use crate::metrics::Step;
-use crate::net::{Kill, LargeGuard};
+use crate::net::{KillReason, LargeGuard};
 use crate::os::clock;
 use crate::replica::{Conn, DiskDone, DiskOp, StorageState};
 use crate::server::clients::front::Front;
@@ -83,12 +83,12 @@ pub struct CoreLoop<M, D: Disk> {
     /// standalone server, because a member also issues other operations, and its disk may abandon appends.
     unwritten: u64,
     /// Connections that have new output and have not been woken yet.
-    touched: Vec<Arc<Conn>>,
+    dirty_conns: Vec<Arc<Conn>>,
     /// Shares of the large-request budget. Each is released once its connection has no request in flight.
-    large: Vec<(Arc<Conn>, LargeGuard)>,
+    large_requests: Vec<(Arc<Conn>, LargeGuard)>,
     storage: StorageState,
     /// A restore that is waiting for the requests in flight to complete.
-    restoring: Option<Box<Restoring>>,
+    restoring: Option<Box<PendingRestore>>,
     /// Whether the inbox is closed and empty.
     closed: bool,
     /// Whether `CoreMessage::Finish` has been received.
@@ -108,15 +108,15 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             ops: Vec::new(),
             work: Vec::new(),
             unwritten: 0,
-            touched: Vec::new(),
-            large: Vec::new(),
+            dirty_conns: Vec::new(),
+            large_requests: Vec::new(),
             storage: StorageState::Good,
             restoring: None,
             closed: false,
             finishing: false,
             failed: false,
         };
-        first.hand_on(Caller::Submitter);
+        first.flush_outputs(LoopThread::Submitter);
         first
     }
 
@@ -140,14 +140,14 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             // New messages must not overtake the backlog. Each lane gets half of the time, the ensemble
             // first.
             messages.for_each(|message| self.backlog.push(message));
-            handled += self.work_off(now, Backlog::next_of_ensemble);
-            handled += self.work_off(clock::now(), Backlog::next_of_clients);
+            handled += self.process_lane(now, Backlog::pop_ensemble);
+            handled += self.process_lane(clock::now(), Backlog::pop_client);
         }
         handled
     }
 
     /// Handles messages from one lane for up to half a time slice, and returns how many were handled.
-    fn work_off(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
+    fn process_lane(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
         let (mut handled, budget) = (0, TimeSlice::half(now.mono));
         while let Some(message) = next(&mut self.backlog) {
             self.handle(message, &budget, now);
@@ -163,7 +163,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         let machine = &mut self.core.machine;
         match message {
             CoreMessage::Input(input) => self.core.throttle.offer(machine, input, now),
-            CoreMessage::Large(conn, guard) => self.large.push((conn, guard)),
+            CoreMessage::Large(conn, guard) => self.large_requests.push((conn, guard)),
             CoreMessage::Member(input) => machine.handle_member(input, now),
             CoreMessage::Packets { link, packets, charge } => {
                 let mut packets = packets.into_iter();
@@ -176,13 +176,13 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
                 }
             }
             CoreMessage::Disk(answers) => self.handle_disk(answers, now),
-            CoreMessage::Restore(restoring) if !M::RESTORES => {
+            CoreMessage::Restore(restoring) if !M::SUPPORTS_RESTORE => {
                 drop(restoring.refuse("a member of an ensemble cannot be restored while it is running"));
             }
             CoreMessage::Restore(restoring) => {
                 // Close all connections and admit no new ones. The restore runs once the requests in flight
                 // have completed.
-                self.core.front.restores(true);
+                self.core.front.set_restoring(true);
                 self.restoring = Some(restoring);
             }
             CoreMessage::Finish => self.finishing = true,
@@ -205,7 +205,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             self.core.machine.handle_disk(answer, now);
             if let Some(state) = state {
-                storage_is(&mut self.storage, state);
+                update_storage_state(&mut self.storage, state);
             }
             if let Some(why) = failure {
                 self.fail(&why);
@@ -220,13 +220,13 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             error!("{why}");
             error!("writes can no longer be made durable; {}", M::ON_FAILURE);
             self.core.front.stop();
-            self.core.front.kill_all(Kill::NotServing);
+            self.core.front.kill_all(KillReason::NotServing);
             (self.core.on_failure)(why.to_owned());
         }
     }
 
     /// Dispatches the state machine's output to other members, to the disk and to client connections.
-    fn hand_on(&mut self, caller: Caller) {
+    fn flush_outputs(&mut self, caller: LoopThread) {
         // An inline append makes room in the throttle, which can admit more writes. Repeat until there are no
         // operations left or they have to go to the disk thread.
         loop {
@@ -235,7 +235,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
                 self.ops.clear();
                 self.fail(&why);
             }
-            self.timing.handed_over();
+            self.timing.record_dispatch();
             if self.ops.is_empty() || !self.append_now(caller) {
                 break;
             }
@@ -247,13 +247,13 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             self.core.disk.inbox.push_all(&mut self.work);
         }
         self.core.machine.batch_done();
-        self.answer();
+        self.flush_connections();
         self.timing.end(Step::CoreOutputs);
     }
 
     /// Writes the pending appends on this thread if that delays no other work. Returns `true` if it did.
-    fn append_now(&mut self, caller: Caller) -> bool {
-        let may_wait = M::APPENDS_INLINE && caller == Caller::CoreThread;
+    fn append_now(&mut self, caller: LoopThread) -> bool {
+        let may_wait = M::APPENDS_INLINE && caller == LoopThread::CoreThread;
         // Writing while the disk thread still has unwritten transactions would reorder the log.
         if !may_wait || self.unwritten > 0 || self.ops.len() > WRITTEN_BY_CORE {
             return false;
@@ -272,11 +272,11 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     }
 
     /// Sends the queued replies and events, or wakes the connections' tasks to do so.
-    fn answer(&mut self) {
-        self.core.machine.take_dirty_conns(&mut self.touched);
-        let touched = &mut self.touched;
+    fn flush_connections(&mut self) {
+        self.core.machine.take_dirty_conns(&mut self.dirty_conns);
+        let touched = &mut self.dirty_conns;
         if touched.len() <= SENT_BY_CORE {
-            self.timing.sends(touched.len(), || touched.drain(..).for_each(|conn| conn.send()));
+            self.timing.time_replies(touched.len(), || touched.drain(..).for_each(|conn| conn.send()));
         } else {
             // Waking thousands of tasks takes time too. Connections that do not fit into this slice stay at
             // the front of the list for the next batch.
@@ -290,26 +290,26 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             }
             touched.drain(..woken);
         }
-        if !self.large.is_empty() {
-            self.large.retain(|(conn, _)| conn.in_flight() > 0);
+        if !self.large_requests.is_empty() {
+            self.large_requests.retain(|(conn, _)| conn.in_flight() > 0);
         }
     }
 
     /// Runs a pending restore once nothing is in flight, or refuses it if that takes too long.
-    fn restore(&mut self, now: Now) {
+    fn poll_restore(&mut self, now: Now) {
         let Some(restoring) = self.restoring.take() else { return };
         let quiet = self.unwritten == 0 && self.is_idle();
         let outcome = match quiet {
             _ if self.failed => restoring.refuse("cannot restore because the disk has failed"),
             true => self.core.machine.restore(*restoring, now),
-            false if restoring.is_late() => {
+            false if restoring.has_timed_out() => {
                 restoring.refuse("timed out waiting for requests in flight to complete: try again")
             }
             false => return self.restoring = Some(restoring),
         };
         match outcome {
-            Restored::Failed(why) => self.fail(&why),
-            Restored::Yes | Restored::No => self.core.front.restores(false),
+            RestoreOutcome::Failed(why) => self.fail(&why),
+            RestoreOutcome::Replaced | RestoreOutcome::Refused => self.core.front.set_restoring(false),
         }
     }
 
@@ -320,9 +320,9 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
 }
 
 impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
-    fn run_once(&mut self, caller: Caller) {
+    fn run_once(&mut self, caller: LoopThread) {
         let mut batch = std::mem::take(&mut self.batch);
-        self.closed = self.core.inbox.take(&mut batch, Some(Duration::ZERO)) == Taken::Closed;
+        self.closed = self.core.inbox.take(&mut batch, Some(Duration::ZERO)) == TakeOutcome::Closed;
         let now = clock::now();
         self.core.front.watchdog.beat(now.mono);
         self.timing.begin(now.mono);
@@ -336,15 +336,15 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
             self.timing.end(Step::CoreTimeouts);
         }
         let (proposed, assigns) = (machine.node().last_proposed(), machine.assigns_zxids());
-        self.timing.handled(messages, now.mono, proposed, assigns);
-        self.hand_on(caller);
-        self.restore(now);
+        self.timing.record_batch(messages, now.mono, proposed, assigns);
+        self.flush_outputs(caller);
+        self.poll_restore(now);
         let behind = !self.backlog.is_empty() || self.core.machine.node().is_behind();
         self.core.behind.store(behind, Ordering::Relaxed);
     }
 
     fn deadline(&self) -> Instant {
-        if !self.backlog.is_empty() || !self.touched.is_empty() {
+        if !self.backlog.is_empty() || !self.dirty_conns.is_empty() {
             // A deadline in the past makes the executor run the loop again without sleeping.
             return Instant::default();
         }
@@ -353,13 +353,13 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
     }
 
     fn overslept(&self, since: Instant, patience: Duration) {
-        self.timing.overslept(since, patience);
+        self.timing.record_pause(since, patience);
     }
 
     fn is_finished(&self) -> bool {
         // Requests in flight cannot complete after a failure or without a role, so do not wait for them.
         let over = self.is_idle() || self.failed || !self.core.front.has_role();
-        self.touched.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
+        self.dirty_conns.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
     }
 }
 

@@ -20,15 +20,15 @@ use parking_lot::Mutex;
 use super::executor::Submit;
 use super::log_activity::LogActivity;
 use super::message::CoreMessage;
-use super::queue::{Queue, Taken};
+use super::queue::{Queue, TakeOutcome};
 use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
-use crate::driver::{MemberWorker, Staged};
+use crate::driver::{MemberWorker, StagedSnapshot};
 use crate::limits::{LOG_BATCH_BYTES, LOG_IDLE_MS};
 use crate::metrics::Metrics;
 use crate::os::clock;
-use crate::replica::{DiskDone, DiskOp, Recovered};
+use crate::replica::{DiskDone, DiskOp, RecoveredDatabase};
 use crate::storage::StorageError;
 use crate::storage::log::format::FRAME;
 use crate::types::{Instant, LinkId};
@@ -38,7 +38,7 @@ pub enum DiskWork<D: Disk> {
     /// Execute an operation that was queued at the given time.
     Op(DiskOp, Instant),
     /// Keep a snapshot that was received over a link, until the core loop asks to install it.
-    Stage(LinkId, Box<Staged<D>>),
+    Stage(LinkId, Box<StagedSnapshot<D>>),
     /// An incoming snapshot could not be written.
     NotReceived(StorageError),
     /// Remove old snapshots and logs.
@@ -61,7 +61,7 @@ impl<D: Disk> DiskService<D> {
     pub fn new(
         worker: MemberWorker<D>,
         metrics: Arc<Metrics>,
-        settings: settings::Storage,
+        settings: settings::StorageSettings,
     ) -> DiskService<D> {
         let activity = LogActivity::new(metrics, settings);
         DiskService { inbox: Queue::default(), worker: Mutex::new(worker), activity }
@@ -72,7 +72,7 @@ impl<D: Disk> DiskService<D> {
     /// Returns `None` and does nothing if the disk is in use, if the appends need more than one write, or if
     /// `flushDelay` is set.
     pub fn append_now(&self, ops: &mut Vec<DiskOp>) -> Option<Vec<DiskDone>> {
-        if self.activity.settings.flush_delay > 0 || one_write(ops) < ops.len() {
+        if self.activity.settings.flush_delay > 0 || ops_in_first_write(ops) < ops.len() {
             return None;
         }
         let mut worker = self.worker.try_lock()?;
@@ -85,7 +85,7 @@ impl<D: Disk> DiskService<D> {
     /// # Errors
     ///
     /// Returns the reason for the failure, which is fatal: nothing can be made durable afterwards.
-    pub fn install(&self, staged: Staged<D>) -> Result<Box<Recovered>, String> {
+    pub fn install(&self, staged: StagedSnapshot<D>) -> Result<Box<RecoveredDatabase>, String> {
         // A standalone server has no links, so any id will do to match the staged snapshot with the
         // operation.
         let link = LinkId(0);
@@ -131,20 +131,20 @@ impl<D: Disk> DiskThread<D> {
         let disk = &*self.disk;
         loop {
             let taken = disk.inbox.take(&mut work, Some(idle));
-            let mut ends = self.sort(&mut work, &mut ops, &mut since) || taken == Taken::Closed;
+            let mut ends = self.collect_ops(&mut work, &mut ops, &mut since) || taken == TakeOutcome::Closed;
             // With `flushDelay`, wait for more transactions to join the group. `since` has one entry per
             // append, so the lengths differ as soon as there is any other operation, and those must not be
             // delayed.
             while !ends
                 && ops.len() == since.len()
                 && let Some(wait) = disk.activity.group_commit_delay(ops.len(), flushed)
-                && disk.inbox.take(&mut work, Some(wait)) == Taken::Some
+                && disk.inbox.take(&mut work, Some(wait)) == TakeOutcome::Items
             {
-                ends = self.sort(&mut work, &mut ops, &mut since);
+                ends = self.collect_ops(&mut work, &mut ops, &mut since);
             }
             let mut answers = Vec::new();
             if !ops.is_empty() {
-                answers = self.carry_out(&mut ops, &mut since);
+                answers = self.execute(&mut ops, &mut since);
                 flushed = clock::mono();
             }
             // About once a second, update the durable marks, check the free space, and retry any operations
@@ -154,14 +154,14 @@ impl<D: Disk> DiskThread<D> {
                 answers.extend(disk.activity.maintain(|| {
                     let mut worker = disk.worker.lock();
                     worker.refresh();
-                    worker.check()
+                    worker.check_space()
                 }));
             }
-            self.answer(answers);
+            self.deliver_results(answers);
             if ends {
                 disk.worker.lock().refresh();
             }
-            if ends || taken == Taken::Nothing {
+            if ends || taken == TakeOutcome::Empty {
                 self.settle();
             }
             if ends {
@@ -173,9 +173,9 @@ impl<D: Disk> DiskThread<D> {
     /// Executes `ops` in as many writes as needed. `since` holds the time at which each append was queued.
     ///
     /// Returns the results of the last write. Those of earlier writes are sent to the core loop immediately.
-    fn carry_out(&self, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> Vec<DiskDone> {
+    fn execute(&self, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> Vec<DiskDone> {
         loop {
-            let mut rest = ops.split_off(one_write(ops));
+            let mut rest = ops.split_off(ops_in_first_write(ops));
             let appends = ops.iter().filter(|op| matches!(op, DiskOp::Append(_))).count();
             let mut worker = self.disk.worker.lock();
             let answers = self.disk.activity.measure(appends, &since[..appends], || worker.handle(ops));
@@ -190,7 +190,7 @@ impl<D: Disk> DiskThread<D> {
 
     /// Delivers results to the core loop. If the disk has no more work, this thread may run the loop itself,
     /// which saves waking the core thread.
-    fn answer(&self, answers: Vec<DiskDone>) {
+    fn deliver_results(&self, answers: Vec<DiskDone>) {
         if answers.is_empty() {
             return;
         }
@@ -204,7 +204,12 @@ impl<D: Disk> DiskThread<D> {
 
     /// Moves the operations in `work` to `ops` and handles all other items immediately. Returns `true` if the
     /// thread was asked to finish.
-    fn sort(&self, work: &mut Vec<DiskWork<D>>, ops: &mut Vec<DiskOp>, since: &mut Vec<Instant>) -> bool {
+    fn collect_ops(
+        &self,
+        work: &mut Vec<DiskWork<D>>,
+        ops: &mut Vec<DiskOp>,
+        since: &mut Vec<Instant>,
+    ) -> bool {
         let mut ends = false;
         for item in work.drain(..) {
             match item {
@@ -214,7 +219,7 @@ impl<D: Disk> DiskThread<D> {
                 }
                 DiskWork::Stage(link, staged) => self.disk.worker.lock().stage(link, *staged),
                 // The periodic check reports a failure to the core loop within a second.
-                DiskWork::NotReceived(e) => self.disk.worker.lock().not_received(e),
+                DiskWork::NotReceived(e) => self.disk.worker.lock().snapshot_write_failed(e),
                 DiskWork::Purge => self.purge(),
                 DiskWork::Finish => ends = true,
             }
@@ -232,13 +237,13 @@ impl<D: Disk> DiskThread<D> {
 
     fn purge(&self) {
         let keep = self.disk.activity.settings.snap_retain_count as usize;
-        LogActivity::purged(self.disk.activity.maintain(|| self.disk.worker.lock().purge(keep)));
+        LogActivity::log_purge(self.disk.activity.maintain(|| self.disk.worker.lock().purge(keep)));
     }
 }
 
 /// Returns how many of the leading operations fit into one write of the log. The first operation always
 /// counts, however large it is.
-fn one_write(ops: &[DiskOp]) -> usize {
+fn ops_in_first_write(ops: &[DiskOp]) -> usize {
     let mut bytes = 0;
     let too_many = ops.iter().position(|op| {
         if let DiskOp::Append(proposal) = op {

@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use crate::limits::{DRAIN_BUSY_MS, DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
-use crate::net::{Kill, Service};
+use crate::net::{KillReason, Service};
 use crate::os::clock;
-use crate::replica::{Conn, Phase};
+use crate::replica::{Conn, ConnPhase};
 use crate::server::clients::front::Front;
 
 /// Returns whether the member has enough clients to make draining useful, and other members can take them
@@ -18,21 +18,21 @@ use crate::server::clients::front::Front;
 pub(super) fn is_worthwhile(front: &Front) -> bool {
     let Some(status) = front.ensemble_status() else { return false };
     let has_quorum = front.serving().is_some() && status.role().leader.is_some();
-    has_quorum && status.ensemble().voters() > 1 && front.connections() >= DRAIN_MIN_CONNECTIONS
+    has_quorum && status.ensemble().voters() > 1 && front.connection_count() >= DRAIN_MIN_CONNECTIONS
 }
 
 /// Closes the connections that have a session, within `limit`.
 pub(super) fn close_connections(front: &Front, limit: Duration) {
     let mut connections = front.plain.all();
     connections.extend(front.secure.all());
-    connections.retain(|entry| entry.client.phase() != Phase::Fresh);
+    connections.retain(|entry| entry.client.phase() != ConnPhase::Fresh);
     let mut schedule = Schedule::new(connections, limit);
     let begun = clock::mono();
     loop {
         let elapsed = clock::mono().since(begun);
         let is_busy = |conn: &Conn| front.is_busy(conn) || conn.outgoing_len() > 0;
         for entry in schedule.take_due(elapsed, |entry| is_busy(&entry.client)) {
-            entry.waker().kill(Kill::Shutdown);
+            entry.waker().kill(KillReason::Shutdown);
         }
         if schedule.is_finished() {
             return;
@@ -44,11 +44,11 @@ pub(super) fn close_connections(front: &Front, limit: Duration) {
 /// Decides when each connection is closed. Times are measured from the start of the drain.
 struct Schedule<C> {
     /// Connections whose scheduled time has not come yet, with that time. The latest comes first.
-    later: Vec<(Duration, C)>,
+    scheduled: Vec<(Duration, C)>,
     /// Connections that have been busy ever since their scheduled time.
     busy: Vec<(Duration, C)>,
     /// How long after its scheduled time a connection is closed even if it is still busy.
-    patience: Duration,
+    grace_period: Duration,
 }
 
 impl<C> Schedule<C> {
@@ -59,20 +59,20 @@ impl<C> Schedule<C> {
         // `limit`.
         let interval = Duration::from_millis(DRAIN_INTERVAL_MS).min((limit - patience) / count);
         let turns = (0..count).rev().map(|place| interval * place);
-        Schedule { later: turns.zip(connections).collect(), busy: Vec::new(), patience }
+        Schedule { scheduled: turns.zip(connections).collect(), busy: Vec::new(), grace_period: patience }
     }
 
     /// Removes and returns the connections that are to be closed now.
     fn take_due(&mut self, elapsed: Duration, is_busy: impl Fn(&C) -> bool) -> Vec<C> {
-        let not_yet = self.later.partition_point(|(turn, _)| *turn > elapsed);
-        self.busy.extend(self.later.drain(not_yet..));
-        let patience = self.patience;
+        let not_yet = self.scheduled.partition_point(|(turn, _)| *turn > elapsed);
+        self.busy.extend(self.scheduled.drain(not_yet..));
+        let patience = self.grace_period;
         let due = self.busy.extract_if(.., |(turn, conn)| elapsed >= *turn + patience || !is_busy(conn));
         due.map(|(_, conn)| conn).collect()
     }
 
     fn is_finished(&self) -> bool {
-        self.later.is_empty() && self.busy.is_empty()
+        self.scheduled.is_empty() && self.busy.is_empty()
     }
 }
 
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_spread_evenly_over_the_limit() {
+    fn many_connections_are_spread_evenly_over_the_limit() {
         let times = closing_times(100_000, 5000, |_| false);
         let largest_batch = times.chunk_by(|a, b| a == b).map(<[u64]>::len).max();
         assert_eq!(largest_batch, Some(22));

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 
 use super::message::CoreMessage;
 use super::queue::Queue;
-use super::vital::Vital;
+use super::vital::AbortOnPanic;
 use crate::os::clock;
 use crate::types::Instant;
 
@@ -33,7 +33,7 @@ pub trait Submit: Send + Sync {
 
 /// The kind of thread that is running the loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Caller {
+pub enum LoopThread {
     /// The dedicated core thread, which may block on the disk.
     CoreThread,
     /// A thread that submitted a message. It has other work to do and must not block.
@@ -43,7 +43,7 @@ pub enum Caller {
 /// A loop that an executor runs one iteration at a time.
 pub trait EventLoop: Send {
     /// Handles the messages in the inbox and any work that is due.
-    fn run_once(&mut self, caller: Caller);
+    fn run_once(&mut self, caller: LoopThread);
 
     /// Returns when the loop must run next if no message arrives.
     fn deadline(&self) -> Instant;
@@ -62,13 +62,13 @@ pub struct CallerRunsExecutor<L> {
     pub inbox: Arc<Queue<CoreMessage>>,
     /// `None` before the loop starts and after it has finished. The thread that holds this lock runs the
     /// loop.
-    running: Mutex<Option<Running<L>>>,
+    running: Mutex<Option<LoopState<L>>>,
 }
 
-struct Running<L> {
+struct LoopState<L> {
     event_loop: L,
     /// When the core thread's current sleep times out.
-    wakes: Instant,
+    wake_at: Instant,
 }
 
 impl<L: EventLoop> CallerRunsExecutor<L> {
@@ -79,23 +79,23 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
 
     /// The body of the core thread. Returns when the loop has finished.
     pub fn run(&self, event_loop: L) {
-        *self.running.lock() = Some(Running { event_loop, wakes: Instant::default() });
+        *self.running.lock() = Some(LoopState { event_loop, wake_at: Instant::default() });
         loop {
             let asleep = clock::mono();
             let patience = {
                 let mut running = self.running.lock();
                 let Some(running) = running.as_mut() else { return };
-                running.wakes = running.event_loop.deadline();
-                running.wakes.since(asleep)
+                running.wake_at = running.event_loop.deadline();
+                running.wake_at.since(asleep)
             };
             // The lock is released during the wait, so that submitters can run the loop.
             let woken = self.inbox.wait(patience);
             let mut running = self.running.lock();
-            let Some(Running { event_loop, .. }) = running.as_mut() else { return };
+            let Some(LoopState { event_loop, .. }) = running.as_mut() else { return };
             if !woken && !patience.is_zero() {
                 event_loop.overslept(asleep, patience);
             }
-            event_loop.run_once(Caller::CoreThread);
+            event_loop.run_once(LoopThread::CoreThread);
             if event_loop.is_finished() {
                 // Dropping the loop closes links and connections, which may submit messages. Release the lock
                 // first.
@@ -116,10 +116,10 @@ impl<L: EventLoop> Submit for CallerRunsExecutor<L> {
         }
         // If another thread holds the lock, it checks the inbox again after releasing it.
         let Some(mut running) = self.running.try_lock() else { return };
-        let done = running.as_mut().is_some_and(|Running { event_loop, wakes }| {
+        let done = running.as_mut().is_some_and(|LoopState { event_loop, wake_at: wakes }| {
             // A panic in the loop must abort the process, whichever thread it happens on.
-            let _vital = Vital;
-            event_loop.run_once(Caller::Submitter);
+            let _vital = AbortOnPanic;
+            event_loop.run_once(LoopThread::Submitter);
             !event_loop.is_finished() && event_loop.deadline() >= *wakes
         });
         drop(running);
@@ -137,11 +137,11 @@ mod tests {
 
     use super::*;
     use crate::replica::DiskDone;
-    use crate::server::runtime::queue::Taken;
+    use crate::server::runtime::queue::TakeOutcome;
 
     /// What the test loop has observed.
     #[derive(Default)]
-    struct Notes {
+    struct Observations {
         seen: Mutex<Vec<String>>,
         busy: AtomicBool,
         /// Number of messages handled on threads other than the core thread.
@@ -150,17 +150,17 @@ mod tests {
 
     struct Recorder {
         inbox: Arc<Queue<CoreMessage>>,
-        notes: Arc<Notes>,
+        notes: Arc<Observations>,
         finished: bool,
         due: Instant,
     }
 
     impl EventLoop for Recorder {
-        fn run_once(&mut self, caller: Caller) {
+        fn run_once(&mut self, caller: LoopThread) {
             assert!(!self.notes.busy.swap(true, SeqCst), "two threads run the loop");
             let mut batch = Vec::new();
-            self.finished |= self.inbox.take(&mut batch, Some(Duration::ZERO)) == Taken::Closed;
-            if caller == Caller::Submitter {
+            self.finished |= self.inbox.take(&mut batch, Some(Duration::ZERO)) == TakeOutcome::Closed;
+            if caller == LoopThread::Submitter {
                 self.notes.by_submitters.fetch_add(batch.len(), SeqCst);
             }
             for message in batch {
@@ -198,9 +198,9 @@ mod tests {
     }
 
     /// Creates an executor and starts its core thread.
-    fn started() -> (Arc<CallerRunsExecutor<Recorder>>, Arc<Notes>, std::thread::JoinHandle<()>) {
+    fn started() -> (Arc<CallerRunsExecutor<Recorder>>, Arc<Observations>, std::thread::JoinHandle<()>) {
         let executor = Arc::new(CallerRunsExecutor::new(Arc::new(Queue::default())));
-        let notes = Arc::new(Notes::default());
+        let notes = Arc::new(Observations::default());
         let recorder = Recorder {
             inbox: Arc::clone(&executor.inbox),
             notes: Arc::clone(&notes),
@@ -247,11 +247,15 @@ mod tests {
         executor.submit(CoreMessage::Finish);
         core.join().expect("no panic");
         executor.submit(message("late".to_owned()));
-        assert_eq!(notes.seen.lock().len(), senders * each, "messages are not handled after the loop has finished");
+        assert_eq!(
+            notes.seen.lock().len(),
+            senders * each,
+            "messages are not handled after the loop has finished"
+        );
     }
 
     #[test]
-    fn who_submits_something_to_an_idle_loop_runs_it() {
+    fn a_submitter_runs_an_idle_loop() {
         let (executor, notes, core) = started();
         let deadline = std::time::Instant::now() + Duration::from_secs(60);
         while notes.by_submitters.load(SeqCst) == 0 {
@@ -264,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn the_core_thread_keeps_a_time_that_somebody_else_was_given() {
+    fn the_core_thread_meets_a_deadline_set_while_a_submitter_ran_the_loop() {
         let (executor, notes, core) = started();
         std::thread::sleep(Duration::from_millis(20));
         executor.submit(message("soon".to_owned()));

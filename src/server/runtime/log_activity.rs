@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tracing::{error, info, warn};
 
-use super::append_timing::{self, Batch};
+use super::append_timing::{self, AppendBatch};
 use crate::config::settings;
 use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::{clock, medium};
@@ -22,7 +22,7 @@ use crate::types::Instant;
 /// Tracks and times the work on the transaction log.
 pub struct LogActivity {
     /// The storage settings.
-    pub settings: settings::Storage,
+    pub settings: settings::StorageSettings,
     metrics: Arc<Metrics>,
     busy: AtomicBool,
     /// Whether anything has been written since the durable marks were last made exact.
@@ -31,7 +31,7 @@ pub struct LogActivity {
 
 impl LogActivity {
     /// Creates the tracker for an idle log.
-    pub fn new(metrics: Arc<Metrics>, settings: settings::Storage) -> LogActivity {
+    pub fn new(metrics: Arc<Metrics>, settings: settings::StorageSettings) -> LogActivity {
         LogActivity { settings, metrics, busy: AtomicBool::new(false), unsettled: AtomicBool::new(false) }
     }
 
@@ -42,11 +42,11 @@ impl LogActivity {
     pub fn measure<T>(&self, transactions: usize, since: &[Instant], work: impl FnOnce() -> T) -> T {
         let step = if transactions > 0 { Step::DiskAppend } else { Step::DiskOther };
         self.busy.store(true, Ordering::Relaxed);
-        let (done, begun, took) = self.step(step, work);
+        let (done, begun, took) = self.timed(step, work);
         self.busy.store(false, Ordering::Relaxed);
         self.unsettled.store(true, Ordering::Relaxed);
         if transactions > 0 {
-            let batch = Batch { transactions, begun, took, since };
+            let batch = AppendBatch { transactions, begun, took, queued_at: since };
             append_timing::measure(&self.metrics, &self.settings, &batch);
         }
         done
@@ -55,11 +55,11 @@ impl LogActivity {
     /// Runs and times maintenance work, such as checking the free space, updating the durable marks or
     /// purging.
     pub fn maintain<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.step(Step::DiskOther, work).0
+        self.timed(Step::DiskOther, work).0
     }
 
     /// Runs `work`, and returns its result, its start time and its duration.
-    fn step<T>(&self, step: Step, work: impl FnOnce() -> T) -> (T, Instant, Duration) {
+    fn timed<T>(&self, step: Step, work: impl FnOnce() -> T) -> (T, Instant, Duration) {
         let start = StepStart::new(clock::mono());
         let done = work();
         let (took, waited) = (clock::mono().since(start.at), medium::take_waited());
@@ -97,7 +97,7 @@ impl LogActivity {
     }
 
     /// Logs the result of a purge.
-    pub fn purged<W: Display, E: Display>(removed: Result<Vec<W>, E>) {
+    pub fn log_purge<W: Display, E: Display>(removed: Result<Vec<W>, E>) {
         match removed {
             Ok(removed) => removed.iter().for_each(|what| info!("purge: {what}")),
             Err(why) => error!("purge: {why}"),
@@ -106,7 +106,7 @@ impl LogActivity {
 }
 
 /// Sets `before` to `now` and logs what the change means for clients. Returns whether the state changed.
-pub fn storage_is(before: &mut StorageState, now: StorageState) -> bool {
+pub fn update_storage_state(before: &mut StorageState, now: StorageState) -> bool {
     if std::mem::replace(before, now) == now {
         return false;
     }
@@ -127,14 +127,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_waits_for_company_only_where_that_is_wanted_and_until_it_is_full() {
+    fn a_group_waits_only_with_flush_delay_and_until_it_is_full() {
         let activity = |flush_delay, max_batch_size| {
             let max_write_queue_poll_time = 20_000;
-            let settings = settings::Storage {
+            let settings = settings::StorageSettings {
                 flush_delay,
                 max_batch_size,
                 max_write_queue_poll_time,
-                ..settings::Storage::default()
+                ..settings::StorageSettings::default()
             };
             LogActivity::new(Arc::default(), settings)
         };

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::snapshot_service::Restoring;
+use super::snapshot_service::PendingRestore;
 use crate::net::LargeGuard;
-use crate::net::quorum::Charge;
+use crate::net::quorum::InboxPermit;
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;
 use crate::replica::{Conn, DiskDone, Input};
@@ -28,10 +28,10 @@ pub enum CoreMessage {
         packets: Vec<Packet>,
         /// The buffer space that the packets occupy. The link cannot reuse it until this is dropped, which
         /// limits how far the link reads ahead.
-        charge: Charge,
+        charge: InboxPermit,
     },
     /// An administrator's request to replace the database.
-    Restore(Box<Restoring>),
+    Restore(Box<PendingRestore>),
     /// The server is shutting down. Complete the requests in flight, then exit.
     Finish,
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-struct State<T> {
+struct QueueState<T> {
     items: Vec<T>,
     /// Whether the consumer is waiting on the condition variable. The thread that wakes it clears this flag.
     asleep: bool,
@@ -24,24 +24,24 @@ struct State<T> {
 
 /// A queue with any number of producers and one consumer.
 pub struct Queue<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<QueueState<T>>,
     filled: Condvar,
 }
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        let state = State { items: Vec::new(), asleep: false, notified: false, closed: false };
+        let state = QueueState { items: Vec::new(), asleep: false, notified: false, closed: false };
         Queue { state: Mutex::new(state), filled: Condvar::new() }
     }
 }
 
 /// The result of [`Queue::take`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Taken {
+pub enum TakeOutcome {
     /// At least one item was taken.
-    Some,
+    Items,
     /// The wait ended and the queue is still empty.
-    Nothing,
+    Empty,
     /// The queue is empty and closed.
     Closed,
 }
@@ -99,7 +99,7 @@ impl<T> Queue<T> {
     ///
     /// The lock is released first. The consumer may immediately preempt a lower-priority producer, and would
     /// then block on the lock that the producer still holds.
-    fn wake(&self, mut state: MutexGuard<'_, State<T>>) {
+    fn wake(&self, mut state: MutexGuard<'_, QueueState<T>>) {
         let asleep = std::mem::take(&mut state.asleep);
         drop(state);
         if asleep {
@@ -109,14 +109,14 @@ impl<T> Queue<T> {
 
     /// Moves all items to `into`, which must be empty. If there are none, waits for up to `patience`, or
     /// indefinitely if it is `None`.
-    pub fn take(&self, into: &mut Vec<T>, patience: Option<Duration>) -> Taken {
+    pub fn take(&self, into: &mut Vec<T>, patience: Option<Duration>) -> TakeOutcome {
         let mut state = self.state.lock();
         self.sleep(&mut state, patience);
         std::mem::swap(&mut state.items, into);
         match (into.is_empty(), state.closed) {
-            (false, _) => Taken::Some,
-            (true, false) => Taken::Nothing,
-            (true, true) => Taken::Closed,
+            (false, _) => TakeOutcome::Items,
+            (true, false) => TakeOutcome::Empty,
+            (true, true) => TakeOutcome::Closed,
         }
     }
 
@@ -125,7 +125,7 @@ impl<T> Queue<T> {
         self.sleep(&mut self.state.lock(), Some(patience))
     }
 
-    fn sleep(&self, state: &mut MutexGuard<'_, State<T>>, patience: Option<Duration>) -> bool {
+    fn sleep(&self, state: &mut MutexGuard<'_, QueueState<T>>, patience: Option<Duration>) -> bool {
         let notified = std::mem::take(&mut state.notified);
         if notified || state.closed || !state.items.is_empty() {
             return true;
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_in_quietly_wakes_nobody_and_a_rousing_is_not_lost() {
+    fn a_silent_push_does_not_wake_and_a_notification_is_not_lost() {
         let queue = Queue::default();
         queue.notify();
         assert!(queue.wait(Duration::from_secs(60)), "notified before it waited");
@@ -212,7 +212,10 @@ mod tests {
         assert_eq!((queue.push_silent('a'), queue.push_silent('b')), (1, 2));
         assert!(queue.wait(Duration::from_secs(60)), "something is there");
         let mut out = Vec::new();
-        assert_eq!((queue.take(&mut out, Some(Duration::ZERO)), &*out), (Taken::Some, &['a', 'b'][..]));
+        assert_eq!(
+            (queue.take(&mut out, Some(Duration::ZERO)), &*out),
+            (TakeOutcome::Items, &['a', 'b'][..])
+        );
         std::thread::scope(|scope| {
             let sleeper = scope.spawn(|| queue.wait(Duration::from_secs(60)));
             while !queue.state.lock().asleep {
@@ -228,11 +231,11 @@ mod tests {
     }
 
     #[test]
-    fn waiting_ends_in_time_and_at_the_close() {
+    fn a_wait_ends_on_timeout_and_on_close() {
         let queue = Arc::new(Queue::<u8>::default());
         let mut out = Vec::new();
-        assert_eq!(queue.take(&mut out, Some(Duration::ZERO)), Taken::Nothing);
-        assert_eq!(queue.take(&mut out, Some(Duration::from_millis(2))), Taken::Nothing);
+        assert_eq!(queue.take(&mut out, Some(Duration::ZERO)), TakeOutcome::Empty);
+        assert_eq!(queue.take(&mut out, Some(Duration::from_millis(2))), TakeOutcome::Empty);
         let closer = Arc::clone(&queue);
         let closing = std::thread::spawn(move || {
             assert!(closer.push(7));
@@ -240,7 +243,7 @@ mod tests {
             assert!(!closer.push(8) && !closer.push_all(&mut vec![9]));
         });
         let mut taken = Vec::new();
-        while queue.take(&mut out, None) != Taken::Closed {
+        while queue.take(&mut out, None) != TakeOutcome::Closed {
             taken.append(&mut out);
         }
         assert_eq!(taken, [7]);

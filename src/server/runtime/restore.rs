@@ -24,17 +24,17 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use super::disk_thread::DiskService;
-use super::snapshot_service::{Restoring, SnapshotService, Waiting, Written};
+use super::snapshot_service::{PendingRestore, SnapshotService, SnapshotWaiters, WrittenSnapshot};
 use super::{CoreMessage, Queue};
 use crate::config::settings::Compression;
-use crate::driver::{Branch, Staged};
+use crate::driver::{HistoryLock, StagedSnapshot};
 use crate::limits::{RESTORE_ZXIDS, SNAPSHOT_STEP};
 use crate::os::clock;
 use crate::os::disk::RealDisk;
-use crate::replica::{Rebuild, Recovered, Shared};
-use crate::storage::names::{SnapshotFile, UNDER_CONSTRUCTION};
+use crate::replica::{Rebuild, RecoveredDatabase, Shared};
+use crate::storage::names::{SnapshotFile, TEMP_PREFIX};
 use crate::storage::snapshot::read_snapshot;
-use crate::storage::{Dirs, Rules, SnapshotVisitor, SnapshotWriter, Tail, ZxidDigest};
+use crate::storage::{Dirs, SnapshotTrailers, SnapshotVisitor, SnapshotWriter, StorageRules, ZxidDigest};
 use crate::tree::Tree;
 use crate::txn::DIGEST_VERSION;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -45,13 +45,13 @@ pub struct SnapshotRequests {
     /// The snapshot thread's inbox.
     pub snapshots: Arc<Queue<()>>,
     /// Callers that are waiting for the next snapshot.
-    pub waiting: Arc<Waiting>,
+    pub waiting: Arc<SnapshotWaiters>,
     /// `None` on a member of an ensemble.
     pub restorer: Option<Restorer>,
 }
 
 impl SnapshotService for SnapshotRequests {
-    fn take(&self) -> Result<Written, String> {
+    fn take(&self) -> Result<WrittenSnapshot, String> {
         let (told, written) = channel();
         // Register first, so that the snapshot thread finds this caller when it picks up the request.
         self.waiting.push(told);
@@ -60,17 +60,20 @@ impl SnapshotService for SnapshotRequests {
     }
 
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
-        self.restores()?;
-        self.restorer.as_ref().map_or_else(|| Err("this server does not support restores".to_owned()), |restorer| restorer.restore(body))
+        self.check_restore_supported()?;
+        self.restorer.as_ref().map_or_else(
+            || Err("this server does not support restores".to_owned()),
+            |restorer| restorer.restore(body),
+        )
     }
 
-    fn restores(&self) -> Result<(), &'static str> {
+    fn check_restore_supported(&self) -> Result<(), &'static str> {
         match self.restorer {
             Some(_) => Ok(()),
-            None => Err(
-                "refused: restoring a single member would make its data differ from the rest of the \
-                 ensemble: stop all servers and run `oxkeeper restore` on each",
-            ),
+            None => {
+                Err("refused: restoring a single member would make its data differ from the rest of the \
+                 ensemble: stop all servers and run `oxkeeper restore` on each")
+            }
         }
     }
 }
@@ -86,15 +89,15 @@ pub struct Restorer {
     /// The data directories.
     pub dirs: Dirs,
     /// Settings for writing the snapshot file.
-    pub rules: Rules,
+    pub rules: StorageRules,
     /// Tracks whether the tree in memory matches the files on disk.
-    pub branch: Branch,
+    pub branch: HistoryLock,
 }
 
 /// Rebuilds a database from the records of a snapshot.
-struct Rebuilding(Rebuild);
+struct RebuildVisitor(Rebuild);
 
-impl SnapshotVisitor for Rebuilding {
+impl SnapshotVisitor for RebuildVisitor {
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.0.head(head);
         Ok(())
@@ -106,9 +109,9 @@ impl SnapshotVisitor for Rebuilding {
 }
 
 /// A temporary file that is removed on drop.
-struct Spool(PathBuf);
+struct SpoolFile(PathBuf);
 
-impl Drop for Spool {
+impl Drop for SpoolFile {
     fn drop(&mut self) {
         // If this fails, the next startup removes the file.
         let _ = std::fs::remove_file(&self.0);
@@ -117,7 +120,7 @@ impl Drop for Spool {
 
 impl Restorer {
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
-        let spool = Spool(self.dirs.snap().join(format!("{UNDER_CONSTRUCTION}restore")));
+        let spool = SpoolFile(self.dirs.snap().join(format!("{TEMP_PREFIX}restore")));
         let disk = |e: io::Error| format!("disk: {}: {e}", spool.0.display());
         receive(body, &spool.0).map_err(disk)?;
         let mut recovered = self.rebuild(&spool.0)?;
@@ -130,21 +133,22 @@ impl Restorer {
         }
         let (writer, tail) = self.stage(&mut recovered)?;
         let (zxid, disk) = (recovered.tree.last_zxid(), Arc::clone(&self.disk));
-        let staged = Staged::new(writer, tail, recovered);
+        let staged = StagedSnapshot::new(writer, tail, recovered);
         let install = Box::new(move || disk.install(staged));
         let (done, outcome) = channel();
-        let restoring = Restoring { zxid, install, branch: self.branch.clone(), since: clock::mono(), done };
+        let restoring =
+            PendingRestore { zxid, install, branch: self.branch.clone(), requested_at: clock::mono(), done };
         self.core.push(CoreMessage::Restore(Box::new(restoring)));
         outcome.recv().unwrap_or_else(|_| Err("the server is shutting down".to_owned()))
     }
 
     /// Reads and verifies the snapshot at `path`, and returns the database that it contains.
-    fn rebuild(&self, path: &Path) -> Result<Recovered, String> {
-        let mut rebuilding = Rebuilding(Rebuild::new(self.shared.config().tree));
+    fn rebuild(&self, path: &Path) -> Result<RecoveredDatabase, String> {
+        let mut rebuilding = RebuildVisitor(Rebuild::new(self.shared.config().tree));
         rebuilding.0.begin_snapshot();
         let file = SnapshotFile { path: path.to_owned(), zxid: Zxid::ZERO, compression: Compression::None };
         let refuse = |what: &str| format!("client: the upload is not a complete, valid snapshot: {what}");
-        let info = read_snapshot(&RealDisk::new(), &file, &mut rebuilding).map_err(|e| refuse(&e.what))?;
+        let info = read_snapshot(&RealDisk::new(), &file, &mut rebuilding).map_err(|e| refuse(&e.message))?;
         let zxid = info.last_zxid.ok_or_else(|| {
             refuse(
                 "it does not record its last zxid; take the snapshot with \
@@ -160,21 +164,24 @@ impl Restorer {
     }
 
     /// Writes `recovered` to a temporary snapshot file, without touching the existing files.
-    fn stage(&self, recovered: &mut Recovered) -> Result<(SnapshotWriter<RealDisk>, Tail), String> {
+    fn stage(
+        &self,
+        recovered: &mut RecoveredDatabase,
+    ) -> Result<(SnapshotWriter<RealDisk>, SnapshotTrailers), String> {
         let text = |e: crate::storage::StorageError| e.to_string();
         let zxid = recovered.tree.last_zxid();
         let (dir, compression) = (self.dirs.snap(), self.rules.compression);
-        let mut writer =
-            SnapshotWriter::beside(&RealDisk::new(), &dir, zxid, "restore.", compression).map_err(text)?;
+        let mut writer = SnapshotWriter::begin_tagged(&RealDisk::new(), &dir, zxid, "restore.", compression)
+            .map_err(text)?;
         let sessions: Vec<(i64, i32)> =
             recovered.sessions.iter().map(|(id, timeout)| (*id, *timeout)).collect();
-        write(&mut recovered.tree, &sessions, |bytes| writer.chunk(bytes).map_err(text))?;
+        encode_snapshot(&mut recovered.tree, &sessions, |bytes| writer.chunk(bytes).map_err(text))?;
         let digest = self.shared.config().tree.digest.then(|| {
             let digest = if zxid == Zxid::ZERO { 0 } else { recovered.tree.digest() };
             ZxidDigest { zxid, version: DIGEST_VERSION, digest }
         });
         let last_zxid = self.rules.serialize_last_zxid.then_some(zxid);
-        Ok((writer, Tail { digest, last_zxid }))
+        Ok((writer, SnapshotTrailers { digest, last_zxid }))
     }
 }
 
@@ -187,7 +194,7 @@ fn receive(body: &mut dyn Read, path: &Path) -> io::Result<u64> {
 }
 
 /// Encodes the sessions and the tree as a snapshot, and passes it to `chunk` piece by piece.
-fn write(
+fn encode_snapshot(
     tree: &mut Tree,
     sessions: &[(i64, i32)],
     mut chunk: impl FnMut(&[u8]) -> Result<(), String>,

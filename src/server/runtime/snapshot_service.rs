@@ -9,15 +9,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::info;
 
-use crate::driver::Branch;
+use crate::driver::HistoryLock;
 use crate::limits::RESTORE_QUIET_MS;
 use crate::os::clock;
-use crate::replica::{Node, Recovered};
+use crate::replica::{Node, RecoveredDatabase};
 use crate::types::{Instant, Now, Zxid};
 
 /// A snapshot that has been written to disk.
 #[derive(Debug, Clone)]
-pub struct Written {
+pub struct WrittenSnapshot {
     /// The path of the snapshot file.
     pub path: PathBuf,
     /// The zxid of the last transaction that it contains.
@@ -26,17 +26,17 @@ pub struct Written {
 
 /// Callers that are waiting for the next snapshot.
 #[derive(Debug, Default)]
-pub struct Waiting(Mutex<Vec<Sender<Result<Written, String>>>>);
+pub struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, String>>>>);
 
-impl Waiting {
+impl SnapshotWaiters {
     /// Registers a channel that receives the result of the next snapshot.
-    pub fn push(&self, told: Sender<Result<Written, String>>) {
+    pub fn push(&self, told: Sender<Result<WrittenSnapshot, String>>) {
         self.0.lock().push(told);
     }
 
     /// Removes and returns all waiters. The snapshot thread calls this before it begins a snapshot, so no
     /// caller gets a snapshot that is older than its request.
-    pub fn take(&self) -> Vec<Sender<Result<Written, String>>> {
+    pub fn take(&self) -> Vec<Sender<Result<WrittenSnapshot, String>>> {
         std::mem::take(&mut *self.0.lock())
     }
 }
@@ -48,7 +48,7 @@ pub trait SnapshotService: Send + Sync {
     /// # Errors
     ///
     /// Fails if the snapshot cannot be written or the server is shutting down.
-    fn take(&self) -> Result<Written, String>;
+    fn take(&self) -> Result<WrittenSnapshot, String>;
 
     /// Replaces the database with the snapshot read from `body`, and returns the server's new last zxid.
     /// Blocks until the restore is complete.
@@ -64,24 +64,24 @@ pub trait SnapshotService: Send + Sync {
     /// # Errors
     ///
     /// Returns a message that explains why it does not.
-    fn restores(&self) -> Result<(), &'static str>;
+    fn check_restore_supported(&self) -> Result<(), &'static str>;
 }
 
 /// A verified and staged snapshot that is waiting for the core loop to install it.
-pub struct Restoring {
+pub struct PendingRestore {
     /// The last zxid of the restored state.
     pub(super) zxid: Zxid,
     /// Replaces the files on disk with the snapshot, and returns the restored database.
-    pub(super) install: Box<dyn FnOnce() -> Result<Box<Recovered>, String> + Send>,
+    pub(super) install: Box<dyn FnOnce() -> Result<Box<RecoveredDatabase>, String> + Send>,
     /// Notified once the node serves the restored state.
-    pub(super) branch: Branch,
+    pub(super) branch: HistoryLock,
     /// When the request was sent to the core loop.
-    pub(super) since: Instant,
+    pub(super) requested_at: Instant,
     /// Receives the result.
     pub(super) done: Sender<Result<Zxid, String>>,
 }
 
-impl std::fmt::Debug for Restoring {
+impl std::fmt::Debug for PendingRestore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Restoring({})", self.zxid)
     }
@@ -89,46 +89,48 @@ impl std::fmt::Debug for Restoring {
 
 /// The outcome of a restore.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Restored {
+pub enum RestoreOutcome {
     /// The database was replaced.
-    Yes,
+    Replaced,
     /// The restore was refused, and nothing was changed.
-    No,
+    Refused,
     /// The disk failed for the given reason.
     Failed(String),
 }
 
-impl Restoring {
+impl PendingRestore {
     /// Returns whether the restore has waited too long for the requests in flight.
-    pub fn is_late(&self) -> bool {
-        clock::mono().since(self.since) > Duration::from_millis(RESTORE_QUIET_MS)
+    pub fn has_timed_out(&self) -> bool {
+        clock::mono().since(self.requested_at) > Duration::from_millis(RESTORE_QUIET_MS)
     }
 
     /// Refuses the restore and sends `why` to the caller.
-    pub fn refuse(self, why: &str) -> Restored {
+    pub fn refuse(self, why: &str) -> RestoreOutcome {
         // The caller may have stopped waiting.
         let _ = self.done.send(Err(why.to_owned()));
-        Restored::No
+        RestoreOutcome::Refused
     }
 
     /// Installs the snapshot and replaces the state of `node`, which must have no request in flight.
-    pub fn carry_out(self, node: &mut Node, now: Now) -> Restored {
+    pub fn execute(self, node: &mut Node, now: Now) -> RestoreOutcome {
         let zxid = self.zxid;
         // The zxid was chosen while the server was still accepting writes, which may have overtaken it since.
         if zxid <= node.last_proposed() {
-            return self.refuse("too many transactions were committed while the restore was being prepared: try again");
+            return self.refuse(
+                "too many transactions were committed while the restore was being prepared: try again",
+            );
         }
         let recovered = match (self.install)() {
             Ok(recovered) => *recovered,
             Err(why) => {
                 let _ = self.done.send(Err(why.clone()));
-                return Restored::Failed(why);
+                return RestoreOutcome::Failed(why);
             }
         };
-        node.restored(recovered, now);
-        self.branch.adopt();
+        node.restore_database(recovered, now);
+        self.branch.mark_tree_replaced();
         info!(%zxid, "the database was restored from a snapshot");
         let _ = self.done.send(Ok(zxid));
-        Restored::Yes
+        RestoreOutcome::Replaced
     }
 }

@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use tracing::{debug, error, info};
 
-use super::queue::{Queue, Taken};
-use super::snapshot_service::{Waiting, Written};
+use super::queue::{Queue, TakeOutcome};
+use super::snapshot_service::{SnapshotWaiters, WrittenSnapshot};
 use crate::disk::Disk;
-use crate::driver::{Branch, SnapshotJob};
+use crate::driver::{HistoryLock, SnapshotJob};
 use crate::limits::{SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_STEP, SNAPSHOT_YIELD_MS};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::Shared;
-use crate::storage::{Dirs, Result, Rules};
+use crate::storage::{Dirs, Result, StorageRules};
 use crate::types::Instant;
 
 /// The operations on the transaction log that the snapshot thread and the shutdown code need.
@@ -42,19 +42,19 @@ pub struct SnapshotThread<D: Disk> {
     /// The data directories.
     pub dirs: Dirs,
     /// Detects that the history was replaced, in which case a snapshot of the old tree must not be completed.
-    pub branch: Branch,
+    pub branch: HistoryLock,
     /// Settings for writing snapshot files.
-    pub rules: Rules,
+    pub rules: StorageRules,
     /// Each item requests a snapshot. One snapshot satisfies all requests that are queued when it begins.
     pub inbox: Arc<Queue<()>>,
     /// Callers that are waiting for the next snapshot.
-    pub waiting: Arc<Waiting>,
+    pub waiting: Arc<SnapshotWaiters>,
     /// The transaction log, which has priority on the disk. Its thread also performs the purges.
     pub log: Arc<dyn LogService>,
     /// Set while the core loop has leftover work, for which it needs the tree's lock and CPU time.
     pub core_behind: Arc<AtomicBool>,
     /// Set at shutdown. A snapshot that is in progress is then abandoned.
-    pub ending: Arc<AtomicBool>,
+    pub shutting_down: Arc<AtomicBool>,
     pub metrics: Arc<Metrics>,
     /// `autopurge.purgeInterval`.
     pub purge_every: Option<Duration>,
@@ -74,16 +74,16 @@ impl<D: Disk> SnapshotThread<D> {
             }
             let patience = next_purge.map(|at| at.since(clock::mono()));
             match self.inbox.take(&mut due, patience) {
-                Taken::Closed => return,
-                Taken::Nothing => continue,
-                Taken::Some => due.clear(),
+                TakeOutcome::Closed => return,
+                TakeOutcome::Empty => continue,
+                TakeOutcome::Items => due.clear(),
             }
             let begun = clock::mono();
             let waiting = self.waiting.take();
             let outcome = self.snapshot(begun);
-            tell(waiting, &outcome);
+            notify_waiters(waiting, &outcome);
             match outcome {
-                Ok(Some((Written { zxid, .. }, bytes))) => {
+                Ok(Some((WrittenSnapshot { zxid, .. }, bytes))) => {
                     let millis = clock::mono().since(begun).as_millis();
                     self.metrics.snapshottime.record(i64::try_from(millis).unwrap_or(i64::MAX));
                     info!(%zxid, bytes, took_ms = millis as u64, "snapshot written");
@@ -99,7 +99,7 @@ impl<D: Disk> SnapshotThread<D> {
 
     /// Writes one snapshot and returns it with its size in bytes. Returns `None` if the server began to shut
     /// down in the meantime.
-    fn snapshot(&self, begun: Instant) -> Result<Option<(Written, u64)>> {
+    fn snapshot(&self, begun: Instant) -> Result<Option<(WrittenSnapshot, u64)>> {
         let Some(mut job) = self.begin()? else { return Ok(None) };
         loop {
             self.yield_to_writes();
@@ -107,14 +107,14 @@ impl<D: Disk> SnapshotThread<D> {
             if !more {
                 break;
             }
-            if self.ending.load(Ordering::Relaxed) {
+            if self.shutting_down.load(Ordering::Relaxed) {
                 return Ok(None);
             }
             pace(begun, job.written());
         }
         let (zxid, bytes) = (job.zxid(), job.written());
         let path = job.finish()?.get().path.clone();
-        Ok(Some((Written { path, zxid }, bytes)))
+        Ok(Some((WrittenSnapshot { path, zxid }, bytes)))
     }
 
     /// Begins a snapshot, waiting if the tree is in the middle of a transaction. Returns `None` if the server
@@ -123,7 +123,7 @@ impl<D: Disk> SnapshotThread<D> {
         let dir = self.dirs.snap();
         loop {
             let job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &self.branch)?;
-            if job.is_some() || self.ending.load(Ordering::Relaxed) {
+            if job.is_some() || self.shutting_down.load(Ordering::Relaxed) {
                 return Ok(job);
             }
             std::thread::sleep(Duration::from_millis(1));
@@ -143,9 +143,9 @@ impl<D: Disk> SnapshotThread<D> {
 }
 
 /// Sends the result of a snapshot to the callers that are still waiting for it.
-fn tell(
-    waiting: Vec<Sender<std::result::Result<Written, String>>>,
-    outcome: &Result<Option<(Written, u64)>>,
+fn notify_waiters(
+    waiting: Vec<Sender<std::result::Result<WrittenSnapshot, String>>>,
+    outcome: &Result<Option<(WrittenSnapshot, u64)>>,
 ) {
     for told in waiting {
         let _ = told.send(match outcome {

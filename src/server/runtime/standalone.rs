@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use super::snapshot_service::{Restored, Restoring};
+use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use super::state_machine::StateMachine;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request, StorageState};
 use crate::server::clients::front::Front;
@@ -31,7 +31,7 @@ impl Standalone {
         Standalone { node, front, appends: Vec::new(), failed: false }
     }
 
-    fn storage_is(&mut self, state: StorageState) {
+    fn set_storage_state(&mut self, state: StorageState) {
         self.failed |= state == StorageState::Failed;
         self.node.handle_storage(state);
     }
@@ -41,7 +41,7 @@ impl StateMachine for Standalone {
     /// Every request that reaches the core loop depends on the disk anyway, so blocking on it delays nothing.
     const APPENDS_INLINE: bool = true;
 
-    const RESTORES: bool = true;
+    const SUPPORTS_RESTORE: bool = true;
 
     const ON_FAILURE: &'static str = "the server has stopped serving";
 
@@ -56,9 +56,9 @@ impl StateMachine for Standalone {
                 if let Some(durable) = &durable {
                     self.node.handle_durable(durable, now);
                 }
-                self.storage_is(state);
+                self.set_storage_state(state);
             }
-            DiskDone::Failed(_) => self.storage_is(StorageState::Failed),
+            DiskDone::Failed(_) => self.set_storage_state(StorageState::Failed),
             other => unreachable!("a standalone server only issues appends, but got {other:?}"),
         }
     }
@@ -108,7 +108,7 @@ impl StateMachine for Standalone {
         self.node.abandon(request);
     }
 
-    fn restore(&mut self, restoring: Restoring, now: Now) -> Restored {
-        restoring.carry_out(&mut self.node, now)
+    fn restore(&mut self, restoring: PendingRestore, now: Now) -> RestoreOutcome {
+        restoring.execute(&mut self.node, now)
     }
 }

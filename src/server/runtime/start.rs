@@ -28,15 +28,18 @@ use super::executor::{CallerRunsExecutor, Submit};
 use super::message::CoreMessage;
 use super::queue::Queue;
 use super::restore::{Restorer, SnapshotRequests};
-use super::snapshot_service::Waiting;
+use super::snapshot_service::SnapshotWaiters;
 use super::snapshots::{LogService, SnapshotThread};
 use super::standalone::Standalone;
 use super::state_machine::StateMachine;
-use super::stop::Running;
+use super::stop::RunningServer;
 use super::throttle::RequestThrottle;
 use super::vital::VitalThread;
 use crate::config::Settings;
-use crate::driver::{self, Branch, MemberFiles, MemberRules, MemberWorker, Progress, SnapshotPolicy, Start};
+use crate::driver::{
+    self, HistoryLock, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig,
+    SnapshotPolicy,
+};
 use crate::error::ExitCode;
 use crate::kerberos;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS, PROGRESS_LOGGED_MS};
@@ -50,28 +53,27 @@ use crate::server::admin::rescue;
 use crate::server::auth::access;
 use crate::server::clients::front::{Front, Serving};
 use crate::server::clients::key_reload;
-use crate::server::clients::ports::Port;
+use crate::server::clients::ports::ClientPort;
 use crate::server::clients::tls::SecureClients;
 use crate::server::ensemble::{self, EnsembleStatus};
-use crate::server::failure::Failure;
+use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::audit;
 use crate::server::lifecycle::warnings;
-use crate::server::telemetry::audit::Audit;
+use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
 use crate::server::telemetry::status::Facts;
-use crate::storage::{Dirs, LogReader, Rules, StorageError, set_aside};
+use crate::storage::{Dirs, LogReader, StorageError, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
 /// Rejects settings with which the server cannot run, before anything is started.
-pub fn refuse(settings: &Settings) -> Result<(), Failure> {
-    let refusal = |text: String| Err(Failure::new(ExitCode::Invocation, text));
+pub fn validate(settings: &Settings) -> Result<(), ServerFailure> {
+    let refusal = |text: String| Err(ServerFailure::new(ExitCode::Invocation, text));
     if settings.quorum.is_distributed() {
-        ensemble::setup::who_am_i(&settings.quorum)?;
+        ensemble::setup::own_server_id(&settings.quorum)?;
     }
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
-        let text =
-            "config: neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
+        let text = "config: neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
         return refusal(text.to_owned());
     }
     Ok(())
@@ -88,27 +90,27 @@ pub struct Starting {
     pub(in crate::server) settings: Settings,
     pub(in crate::server) front: Arc<Front>,
     pub(in crate::server) tasks: Vec<JoinHandle<()>>,
-    pub(in crate::server) failed: UnboundedSender<Failure>,
+    pub(in crate::server) failed: UnboundedSender<ServerFailure>,
     pub(in crate::server) replica: ReplicaConfig,
     pub(in crate::server) dirs: Dirs,
-    pub(in crate::server) audit: Option<Audit>,
+    pub(in crate::server) audit: Option<Auditor>,
 }
 
 /// The data that was recovered from disk.
-pub enum Found {
+pub enum RecoveredData {
     /// The database of a standalone server.
-    Alone(Box<Start<RealDisk>>),
+    Standalone(Box<LoadedDatabase<RealDisk>>),
     /// The database and the epochs of an ensemble member.
     Member(Box<MemberFiles<RealDisk>>),
 }
 
 /// The result of recovery.
-pub type Recovery = Result<Found, Failure>;
+pub type Recovery = Result<RecoveredData, ServerFailure>;
 
 impl Starting {
     /// Returns a closure that records a failed startup in the audit log (ZooKeeper's
     /// `addServerStartFailureAuditLog`). The closure remains usable after `serve` has consumed `self`.
-    pub fn failed(&self) -> impl FnOnce() + use<> {
+    pub fn failure_auditor(&self) -> impl FnOnce() + use<> {
         let trail = self.audit.as_ref().map(|audit| Arc::clone(audit.trail()));
         move || {
             if let Some(trail) = trail {
@@ -126,26 +128,26 @@ impl Starting {
     pub fn listen(
         settings: Settings,
         open_files: Option<u64>,
-        failed: UnboundedSender<Failure>,
-    ) -> Result<Starting, Failure> {
-        let names = access::names(&settings, kerberos::default_realm().ok().as_deref())?;
+        failed: UnboundedSender<ServerFailure>,
+    ) -> Result<Starting, ServerFailure> {
+        let names = access::name_policy(&settings, kerberos::default_realm().ok().as_deref())?;
         let tls = SecureClients::new(&settings)?;
-        let plain = Port::plain(&settings, &tls).map(Port::bind).transpose()?;
-        let secure = Port::secure(&settings, &tls).map(Port::bind).transpose()?;
+        let plain = ClientPort::plain(&settings, &tls).map(ClientPort::bind).transpose()?;
+        let secure = ClientPort::secure(&settings, &tls).map(ClientPort::bind).transpose()?;
         let scraped = MetricsPorts::bind(&settings)?;
         let provider = match &settings.metrics {
             metrics if metrics.prometheus => Provider::Prometheus,
-            metrics if metrics.nothing => Provider::Null,
+            metrics if metrics.null_provider => Provider::Null,
             _ => Provider::Default,
         };
         let metrics = Arc::new(Metrics::new(provider));
         let facts = Facts::new(&settings);
-        facts.bound(plain.as_ref().map(|b| b.port), secure.as_ref().map(|b| b.port));
-        warn_of_few_files(&settings, open_files);
+        facts.set_bound_ports(plain.as_ref().map(|b| b.port), secure.as_ref().map(|b| b.port));
+        warn_if_file_limit_is_low(&settings, open_files);
         let mut replica = match settings.quorum.is_distributed() {
             true => ReplicaConfig::member(
                 &settings,
-                ensemble::setup::who_am_i(&settings.quorum)?,
+                ensemble::setup::own_server_id(&settings.quorum)?,
                 entropy::seed(),
             ),
             false => ReplicaConfig::standalone(&settings, entropy::seed()),
@@ -154,7 +156,7 @@ impl Starting {
         warnings::warn_all(&settings, &metrics)?;
         let mut front = Front::new(&settings, Arc::clone(&metrics), facts, tls);
         if let Some(mechanisms) = access::mechanisms(&settings, &names, &metrics)? {
-            front = front.log_in_by(mechanisms);
+            front = front.with_sasl(mechanisms);
         }
         let (front, audit) = audit::open(&settings, &replica.providers, front)?;
         let mut tasks = vec![tokio::spawn(key_reload::reload_loop(Arc::clone(&front)))];
@@ -171,12 +173,12 @@ impl Starting {
 
     /// Starts recovering the database on a blocking thread, so that ports and signals are still handled
     /// meanwhile.
-    pub fn recovery(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
+    pub fn recover(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
         let (dirs, mut rules, tree) =
-            (self.dirs.clone(), Rules::of(&self.settings.storage), self.replica.tree);
+            (self.dirs.clone(), StorageRules::of(&self.settings.storage), self.replica.tree);
         let member = self.settings.quorum.is_distributed();
-        rules.self_repair = ensemble::setup::who_am_i(&self.settings.quorum)
-            .is_ok_and(|me| ensemble::setup::repairs_itself(&self.settings, me));
+        rules.self_repair = ensemble::setup::own_server_id(&self.settings.quorum)
+            .is_ok_and(|me| ensemble::setup::can_self_repair(&self.settings, me));
         let window = self.settings.storage.commit_log_count as usize;
         let metrics = Arc::clone(&self.front.metrics);
         info!(data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering");
@@ -186,7 +188,7 @@ impl Starting {
             let mut logged = begun;
             let mut told = |progress| {
                 let now = clock::mono();
-                if progress == Progress::Loaded {
+                if progress == LoadProgress::Loaded {
                     loaded = now;
                 } else if now.since(logged) >= Duration::from_millis(PROGRESS_LOGGED_MS) {
                     logged = now;
@@ -195,16 +197,16 @@ impl Starting {
             };
             let disk = RealDisk::new();
             let found = match member {
-                true => driver::start_member_told(&disk, &dirs, &rules, tree, window, &mut told)
-                    .map(|files| Found::Member(Box::new(files))),
-                false => driver::start_told(&disk, &dirs, &rules, tree, &mut told)
-                    .map(|start| Found::Alone(Box::new(start))),
+                true => driver::start_member_with_progress(&disk, &dirs, &rules, tree, window, &mut told)
+                    .map(|files| RecoveredData::Member(Box::new(files))),
+                false => driver::start_with_progress(&disk, &dirs, &rules, tree, &mut told)
+                    .map(|start| RecoveredData::Standalone(Box::new(start))),
             };
             let ended = clock::mono();
-            let found = found.map_err(|e: StorageError| Failure::new(e.exit_code(), e.to_string()))?;
+            let found = found.map_err(|e: StorageError| ServerFailure::new(e.exit_code(), e.to_string()))?;
             let (start, damage) = match &found {
-                Found::Alone(start) => (&**start, None),
-                Found::Member(files) => (&files.start, files.damage.as_ref()),
+                RecoveredData::Standalone(start) => (&**start, None),
+                RecoveredData::Member(files) => (&files.start, files.damage.as_ref()),
             };
             metrics.own.damaged_sets_kept.set(u64::from(set_aside::count(&disk, &dirs)));
             metrics.own.damaged_tails_kept.set(crate::storage::cut::count_damaged(&disk, &dirs) as u64);
@@ -213,7 +215,7 @@ impl Starting {
             metrics.startup_snap_load_time.record_ns((loaded.0).saturating_sub(begun.0));
             metrics.startup_txns_load_time.record_ns((ended.0).saturating_sub(loaded.0));
             metrics.startup_txns_loaded.record(i64::try_from(start.replayed).unwrap_or(i64::MAX));
-            report(start, millis);
+            log_recovery(start, millis);
             damage.into_iter().for_each(report_damage);
             Ok(found)
         })
@@ -221,17 +223,17 @@ impl Starting {
 
     /// Creates the state machine and starts the server's threads. A standalone server serves from here on,
     /// and a member as soon as it has a role.
-    pub fn serve(self, found: Found) -> Result<Running, Failure> {
+    pub fn serve(self, found: RecoveredData) -> Result<RunningServer, ServerFailure> {
         match found {
-            Found::Alone(start) => self.standalone(*start),
-            Found::Member(files) => self.member(*files),
+            RecoveredData::Standalone(start) => self.serve_standalone(*start),
+            RecoveredData::Member(files) => self.serve_member(*files),
         }
     }
 
-    fn standalone(self, start: Start<RealDisk>) -> Result<Running, Failure> {
+    fn serve_standalone(self, start: LoadedDatabase<RealDisk>) -> Result<RunningServer, ServerFailure> {
         let (settings, replica) = (&self.settings, self.replica.clone());
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
-        let rules = MemberRules { tree: replica.tree, window: 0, snapshot_size_factor: None };
+        let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
         let worker = MemberWorker::standalone(start.storage, start.durable, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let node = Node::new(replica, start.recovered, clock::now(), self.observer());
@@ -240,24 +242,24 @@ impl Starting {
             disk: Arc::clone(&handles.disk),
             core: Arc::clone(&handles.executor.inbox),
             dirs: self.dirs.clone(),
-            rules: Rules::of(&settings.storage),
+            rules: StorageRules::of(&settings.storage),
             branch: handles.branch.clone(),
         };
         let machine = Standalone::new(node, Arc::clone(&self.front));
         // Connections do not run the core loop themselves here. They must not block on the disk, whereas the
         // core thread can write the log inline.
-        let running = self.run(machine, handles, Some(restorer), None, None)?;
+        let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
         info!("serving");
         Ok(running)
     }
 
-    fn member(mut self, files: MemberFiles<RealDisk>) -> Result<Running, Failure> {
+    fn serve_member(mut self, files: MemberFiles<RealDisk>) -> Result<RunningServer, ServerFailure> {
         let integrity = files.integrity();
         let MemberFiles { start, epochs, promises, window, damage: _ } = files;
         let committed = start.storage.committed();
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
-        let worker = MemberWorker::new(start.storage, epochs, promises.last, policy, rules);
+        let worker = MemberWorker::new(start.storage, epochs, promises.last_zxid, policy, rules);
         let handles = Handles::new(worker, &self)?;
         let begin = MemberStart { recovered: start.recovered, integrity, committed, promises, window };
         let machine = ensemble::setup::member(&mut self, begin, &handles)?;
@@ -265,28 +267,28 @@ impl Starting {
         let (me, members) = (status.me, self.settings.quorum.ensemble.members.len());
         let auth = Arc::clone(&machine.io.auth);
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
-        let running = self.run(machine, handles, None, Some(short), Some(status))?;
+        let running = self.spawn_threads(machine, handles, None, Some(short), Some(status))?;
         info!(server = me.0, members, "joining the ensemble");
-        Ok(Running { auth: Some(auth), ..running })
+        Ok(RunningServer { auth: Some(auth), ..running })
     }
 
     /// Starts the core, disk and snapshot threads for either kind of server.
     ///
     /// If `short` is given, a connection with a single request submits it there and may run the core loop
     /// itself.
-    fn run<M: StateMachine + 'static>(
+    fn spawn_threads<M: StateMachine + 'static>(
         self,
         machine: M,
         handles: Handles<M>,
         restorer: Option<Restorer>,
         short: Option<Arc<dyn Submit>>,
         ensemble: Option<Arc<EnsembleStatus>>,
-    ) -> Result<Running, Failure> {
+    ) -> Result<RunningServer, ServerFailure> {
         let Handles { executor, disk, branch, .. } = handles;
         let Starting { settings, front, mut tasks, failed, dirs, audit, .. } = self;
         let metrics = Arc::clone(&front.metrics);
         let (inbox, snapshots) = (Arc::clone(&executor.inbox), Arc::new(Queue::default()));
-        let (ending, waiting) = (Arc::new(AtomicBool::new(false)), Arc::new(Waiting::default()));
+        let (ending, waiting) = (Arc::new(AtomicBool::new(false)), Arc::new(SnapshotWaiters::default()));
         let shared = machine.node().shared();
         let disk_thread = DiskThread {
             disk: Arc::clone(&disk),
@@ -298,12 +300,12 @@ impl Starting {
             disk: RealDisk::new(),
             dirs,
             branch,
-            rules: Rules::of(&settings.storage),
+            rules: StorageRules::of(&settings.storage),
             inbox: Arc::clone(&snapshots),
             waiting: Arc::clone(&waiting),
             log: Arc::clone(&disk) as Arc<dyn LogService>,
             core_behind: Arc::default(),
-            ending: Arc::clone(&ending),
+            shutting_down: Arc::clone(&ending),
             metrics: Arc::clone(&metrics),
             purge_every: settings.storage.purge_interval,
         };
@@ -315,32 +317,32 @@ impl Starting {
             behind: Arc::clone(&snapshot_thread.core_behind),
             throttle: RequestThrottle::new(&settings.throttle, metrics),
             front: Arc::clone(&front),
-            on_failure: Box::new(move |why| drop(failed.send(Failure::new(ExitCode::Unexpected, why)))),
+            on_failure: Box::new(move |why| drop(failed.send(ServerFailure::new(ExitCode::Unexpected, why)))),
         };
         let requests = SnapshotRequests { snapshots: Arc::clone(&snapshots), waiting, restorer };
         // Requests that arrive before the core thread has started simply wait in its inbox.
-        front.serve(Serving {
+        front.start_serving(Serving {
             shared,
             core: Arc::clone(&inbox),
-            short,
+            fast_path: short,
             snapshots: Arc::new(requests),
             ensemble,
         });
         let threads = (
-            VitalThread::spawn("core", move || executor.run(CoreLoop::new(core))).map_err(no_thread)?,
-            VitalThread::spawn("log", move || disk_thread.run()).map_err(no_thread)?,
-            VitalThread::spawn("snapshots", move || snapshot_thread.run()).map_err(no_thread)?,
+            VitalThread::spawn("core", move || executor.run(CoreLoop::new(core))).map_err(spawn_failure)?,
+            VitalThread::spawn("log", move || disk_thread.run()).map_err(spawn_failure)?,
+            VitalThread::spawn("snapshots", move || snapshot_thread.run()).map_err(spawn_failure)?,
         );
-        tasks.extend(announce(&settings, &front, audit.as_ref())?);
+        tasks.extend(finish_startup(&settings, &front, audit.as_ref())?);
         let trail = audit.map(|audit| Arc::clone(audit.trail()));
         let drain_limit = settings.quorum.shutdown_drain;
-        Ok(Running {
+        Ok(RunningServer {
             front,
             tasks,
             inbox,
             log: disk,
             snapshots,
-            ending,
+            shutting_down: ending,
             threads,
             trail,
             auth: None,
@@ -367,21 +369,21 @@ pub struct Handles<M> {
     pub executor: Arc<CallerRunsExecutor<CoreLoop<M, RealDisk>>>,
     pub disk: Arc<DiskService<RealDisk>>,
     /// Tracks whether the tree in memory matches the files on disk.
-    pub branch: Branch,
+    pub branch: HistoryLock,
     /// Reads the transaction log independently of the disk thread.
     pub log: LogReader<RealDisk>,
 }
 
 impl<M: StateMachine> Handles<M> {
-    fn new(mut worker: MemberWorker<RealDisk>, starting: &Starting) -> Result<Handles<M>, Failure> {
+    fn new(mut worker: MemberWorker<RealDisk>, starting: &Starting) -> Result<Handles<M>, ServerFailure> {
         let (metrics, settings) = (Arc::clone(&starting.front.metrics), starting.settings.storage.clone());
         let inbox: Arc<Queue<CoreMessage>> = Arc::default();
         let core = Arc::clone(&inbox);
         let tell = move |done| {
             core.push(CoreMessage::Disk(vec![done]));
         };
-        worker.set_background(ensemble::store::background_thread(tell).map_err(no_thread)?);
-        let (branch, log) = (worker.branch(), worker.storage().reader());
+        worker.set_background(ensemble::store::background_thread(tell).map_err(spawn_failure)?);
+        let (branch, log) = (worker.history_lock(), worker.storage().reader());
         Ok(Handles {
             executor: Arc::new(CallerRunsExecutor::new(inbox)),
             disk: Arc::new(DiskService::new(worker, metrics, settings)),
@@ -391,16 +393,16 @@ impl<M: StateMachine> Handles<M> {
     }
 }
 
-fn no_thread(e: io::Error) -> Failure {
-    Failure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}"))
+fn spawn_failure(e: io::Error) -> ServerFailure {
+    ServerFailure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}"))
 }
 
 /// Records the startup in the audit log, and opens the rescue socket if one is configured.
-fn announce(
+fn finish_startup(
     settings: &Settings,
     front: &Arc<Front>,
-    audit: Option<&Audit>,
-) -> Result<Option<JoinHandle<()>>, Failure> {
+    audit: Option<&Auditor>,
+) -> Result<Option<JoinHandle<()>>, ServerFailure> {
     if let Some(audit) = audit {
         audit.trail().server(Operation::ServerStart, |_| {});
     }
@@ -408,7 +410,7 @@ fn announce(
     path.map(|path| rescue::open(path, Arc::clone(front), audit.cloned())).transpose()
 }
 
-fn warn_of_few_files(settings: &Settings, open_files: Option<u64>) {
+fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
     if let (Some(limit), Some(max)) = (open_files, settings.client.max_cnxns)
         && limit < u64::from(max) + 64
     {
@@ -421,11 +423,11 @@ fn warn_of_few_files(settings: &Settings, open_files: Option<u64>) {
 }
 
 /// Logs the progress of recovery.
-fn log_progress(progress: Progress) {
+fn log_progress(progress: LoadProgress) {
     match progress {
-        Progress::Znodes(znodes) => info!(znodes, "recovering: reading the snapshot"),
-        Progress::Loaded => {}
-        Progress::Transactions(transactions) => info!(transactions, "recovering: replaying the log"),
+        LoadProgress::Znodes(znodes) => info!(znodes, "recovering: reading the snapshot"),
+        LoadProgress::Loaded => {}
+        LoadProgress::Transactions(transactions) => info!(transactions, "recovering: replaying the log"),
     }
 }
 
@@ -441,7 +443,7 @@ fn report_damage(damage: &StorageError) {
 }
 
 /// Logs the result of recovery.
-fn report(start: &Start<RealDisk>, millis: i64) {
+fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
     for notice in &start.notices {
         // If the log is `doubtful`, its lost tail may have been acknowledged. The tail of an interrupted
         // write never was, so that case needs no warning.

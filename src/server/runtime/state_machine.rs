@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 
 use super::backlog::TimeSlice;
-use super::snapshot_service::{Restored, Restoring};
+use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use crate::peer::Packet;
 use crate::replica::member::MemberInput;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
@@ -24,7 +24,7 @@ pub trait StateMachine: Send {
 
     /// Whether an administrator can replace the database at run time. A member cannot allow that, because its
     /// data must match the rest of the ensemble.
-    const RESTORES: bool;
+    const SUPPORTS_RESTORE: bool;
 
     /// The consequence of a storage failure, as stated in the log message.
     const ON_FAILURE: &'static str;
@@ -76,7 +76,7 @@ pub trait StateMachine: Send {
 
     /// Replaces the database. Called only if [`StateMachine::SUPPORTS_RESTORE`] is set and nothing is in
     /// flight.
-    fn restore(&mut self, restoring: Restoring, _now: Now) -> Restored {
+    fn restore(&mut self, restoring: PendingRestore, _now: Now) -> RestoreOutcome {
         restoring.refuse("a member of an ensemble cannot be restored while it is running")
     }
 }

@@ -14,7 +14,7 @@
 //!
 //! # Invariants
 //!
-//! * Even if a step hangs, the process exits with status 0 after [`LAST_RESORT_MS`] plus the time allowed for
+//! * Even if a step hangs, the process exits with status 0 after [`SHUTDOWN_DEADLINE_MS`] plus the time allowed for
 //!   draining. This is safe because every acknowledged write is already on disk.
 
 use std::sync::Arc;
@@ -30,8 +30,8 @@ use super::queue::Queue;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
 use crate::audit::Trail;
-use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, LAST_RESORT_MS};
-use crate::net::Kill;
+use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
+use crate::net::KillReason;
 use crate::net::peering::PeerAuth;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
@@ -41,7 +41,7 @@ use crate::types::ServerRole;
 use crate::types::decision::{Operation, Outcome};
 
 /// A running server, with the handles that are needed to stop it.
-pub struct Running {
+pub struct RunningServer {
     /// The service that handles client connections.
     pub front: Arc<Front>,
     /// Background tasks, such as accept loops and periodic sweeps. They are aborted at shutdown.
@@ -52,7 +52,7 @@ pub struct Running {
     /// The snapshot thread's inbox.
     pub snapshots: Arc<Queue<()>>,
     /// Makes the snapshot thread abandon a snapshot that is in progress.
-    pub ending: Arc<AtomicBool>,
+    pub shutting_down: Arc<AtomicBool>,
     /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
     /// The audit log.
@@ -72,29 +72,29 @@ pub enum StopCause {
     Failure,
 }
 
-impl Running {
+impl RunningServer {
     /// Shuts the server down gracefully, in the order described in the module documentation.
     pub fn stop(self, cause: StopCause) {
         if cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.front) {
-            last_resort(self.drain_limit);
+            spawn_shutdown_timer(self.drain_limit);
             self.drain();
         } else {
-            last_resort(Duration::ZERO);
+            spawn_shutdown_timer(Duration::ZERO);
         }
         let (core, log, snapshots) = &self.threads;
         self.tasks.iter().for_each(JoinHandle::abort);
-        self.hand_over();
+        self.give_up_role();
         self.front.stop();
         // Writes that are waiting for their audit records must reach the core loop before `Finish` does.
         if let Some(audit) = self.front.audit() {
             audit.flush_writes();
         }
-        self.ending.store(true, Ordering::Relaxed);
+        self.shutting_down.store(true, Ordering::Relaxed);
         self.snapshots.close();
         self.inbox.push(CoreMessage::Finish);
         core.wait(Duration::from_millis(FINISH_MS));
         self.inbox.close();
-        self.front.kill_all(Kill::Shutdown);
+        self.front.kill_all(KillReason::Shutdown);
         // The disk thread stops only now, because the core loop needed it to complete the last writes.
         self.log.finish();
         self.wait_for_connections();
@@ -118,7 +118,7 @@ impl Running {
         // Check again, because the quorum may have been lost meanwhile. No other member could then take the
         // clients.
         if drain::is_worthwhile(&self.front) {
-            let connections = self.front.connections();
+            let connections = self.front.connection_count();
             info!(connections, "closing client connections gradually");
             drain::close_connections(
                 &self.front,
@@ -132,7 +132,7 @@ impl Running {
     fn become_follower(&self, status: &EnsembleStatus, limit: Duration) {
         let begun = clock::mono();
         let epoch = status.role().epoch;
-        let outcome = status.outcome();
+        let outcome = status.subscribe_to_transfer();
         self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None }));
         if let Ok(Err(why)) = outcome.recv_timeout(limit) {
             return warn!("could not transfer the leadership before closing client connections: {why}");
@@ -145,9 +145,9 @@ impl Running {
 
     /// Makes a member give up its role. A leader first transfers the leadership, so that the clients of other
     /// members do not have to wait for an election.
-    fn hand_over(&self) {
+    fn give_up_role(&self) {
         let Some(ensemble_status) = self.front.ensemble_status() else { return };
-        let outcome = ensemble_status.outcome();
+        let outcome = ensemble_status.subscribe_to_transfer();
         self.inbox.push(CoreMessage::Member(MemberInput::Stop));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
             Ok(Ok(())) => info!("this member has given up its role in the ensemble"),
@@ -160,19 +160,19 @@ impl Running {
     fn wait_for_connections(&self) {
         let begun = clock::mono();
         let patience = Duration::from_millis(FLUSH_MS);
-        while self.front.connections() > 0 && clock::mono().since(begun) < patience {
+        while self.front.connection_count() > 0 && clock::mono().since(begun) < patience {
             std::thread::sleep(Duration::from_millis(2));
         }
     }
 }
 
 /// Spawns a thread that terminates the process if the shutdown takes too long.
-fn last_resort(drain_limit: Duration) {
+fn spawn_shutdown_timer(drain_limit: Duration) {
     let watch = move || {
-        std::thread::sleep(drain_limit + Duration::from_millis(LAST_RESORT_MS));
+        std::thread::sleep(drain_limit + Duration::from_millis(SHUTDOWN_DEADLINE_MS));
         error!("shutdown is taking too long; exiting without waiting for it to complete");
         std::thread::sleep(Duration::from_millis(100)); // Allow time for the log line to be written.
-        crate::kerberos::leave(0);
+        crate::kerberos::exit_immediately(0);
     };
     if let Err(e) = std::thread::Builder::new().name("last-resort".to_owned()).spawn(watch) {
         warn!("cannot start the thread that enforces the shutdown timeout: {e}");

@@ -14,26 +14,26 @@ use std::time::Duration;
 
 use super::state_machine::StateMachine;
 use crate::config::settings;
-use crate::metrics::{Metrics, Run};
-use crate::replica::{Input, Phase, Request};
+use crate::metrics::{Metrics, RunLengthRecorder};
+use crate::replica::{ConnPhase, Input, Request};
 use crate::types::{Instant, Now};
 
 /// Passes requests to the node, or queues them while it has too many in process.
 pub struct RequestThrottle {
-    settings: settings::Throttle,
+    settings: settings::ThrottleSettings,
     metrics: Arc<Metrics>,
     waiting: VecDeque<Input>,
     /// Wait times, in milliseconds, of the requests admitted since the last [`RequestThrottle::advance`].
-    waits: Run,
+    waits: RunLengthRecorder,
 }
 
 impl RequestThrottle {
-    pub fn new(settings: &settings::Throttle, metrics: Arc<Metrics>) -> RequestThrottle {
+    pub fn new(settings: &settings::ThrottleSettings, metrics: Arc<Metrics>) -> RequestThrottle {
         RequestThrottle {
             settings: settings.clone(),
             metrics,
             waiting: VecDeque::new(),
-            waits: Run::default(),
+            waits: RunLengthRecorder::default(),
         }
     }
 
@@ -41,7 +41,7 @@ impl RequestThrottle {
     #[inline]
     pub fn offer(&mut self, node: &mut impl StateMachine, input: Input, now: Now) {
         if self.settings.request_throttle_max_requests.is_none() {
-            self.hand_over(node, input, now);
+            self.admit(node, input, now);
             return;
         }
         self.waiting.push_back(input);
@@ -71,7 +71,7 @@ impl RequestThrottle {
                     if stale {
                         self.metrics.stale_requests.inc();
                     }
-                    self.hand_over(node, input, now);
+                    self.admit(node, input, now);
                 }
                 None => return,
             }
@@ -92,7 +92,7 @@ impl RequestThrottle {
     /// timeout. Each check can be disabled in the settings.
     fn is_stale(&self, request: &Request, now: Instant) -> bool {
         let conn = request.conn();
-        let gone = self.settings.request_stale_connection_check && conn.phase() == Phase::Closed;
+        let gone = self.settings.request_stale_connection_check && conn.phase() == ConnPhase::Closed;
         let timeout = conn.session().map_or(u64::MAX, |s| u64::from(s.timeout_ms()));
         let late = self.settings.request_stale_latency_check
             && now.since(request.received()) > Duration::from_millis(timeout);
@@ -100,7 +100,7 @@ impl RequestThrottle {
     }
 
     #[inline]
-    fn hand_over(&mut self, node: &mut impl StateMachine, mut input: Input, now: Now) {
+    fn admit(&mut self, node: &mut impl StateMachine, mut input: Input, now: Now) {
         if let Input::Request(request) = &mut input {
             let waited = now.mono.since(request.received());
             let millis = i64::try_from(waited.as_millis()).unwrap_or(i64::MAX);

@@ -12,13 +12,13 @@ use tracing::warn;
 pub struct VitalThread {
     name: &'static str,
     /// Disconnects when the thread exits. Unlike a `JoinHandle`, this can be waited for with a timeout.
-    over: Receiver<()>,
+    exited: Receiver<()>,
 }
 
 /// A guard that aborts the process if its thread panics. A release build aborts on any panic even without it.
-pub struct Vital;
+pub struct AbortOnPanic;
 
-impl Drop for Vital {
+impl Drop for AbortOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
             std::process::abort();
@@ -32,15 +32,15 @@ impl VitalThread {
         let (alive, over) = channel();
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             let _alive = alive;
-            let _vital = Vital;
+            let _vital = AbortOnPanic;
             work();
         })?;
-        Ok(VitalThread { name, over })
+        Ok(VitalThread { name, exited: over })
     }
 
     /// Waits up to `patience` for the thread to exit, and logs a warning if it does not.
     pub fn wait(&self, patience: Duration) {
-        if self.over.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
+        if self.exited.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
             warn!(thread = self.name, "a thread did not exit in time; continuing the shutdown without it");
         }
     }
@@ -52,7 +52,7 @@ mod tests {
     use crate::os::clock;
 
     #[test]
-    fn a_thread_that_ends_is_not_waited_for_longer() {
+    fn waiting_ends_when_the_thread_exits_or_the_timeout_expires() {
         let thread = VitalThread::spawn("short", || {}).expect("a thread");
         let begun = clock::mono();
         thread.wait(Duration::from_secs(60));
@@ -61,6 +61,6 @@ mod tests {
         let long = VitalThread::spawn("long", move || held.recv().unwrap_or_default()).expect("a thread");
         long.wait(Duration::from_millis(1));
         drop(hold);
-        assert_eq!(long.over.recv(), Err(std::sync::mpsc::RecvError));
+        assert_eq!(long.exited.recv(), Err(std::sync::mpsc::RecvError));
     }
 }

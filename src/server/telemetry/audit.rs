@@ -24,13 +24,13 @@ use parking_lot::{Condvar, Mutex};
 use super::write_gate::WriteGate;
 use crate::audit::{Notices, Trail, shorten};
 use crate::auth::Providers;
-use crate::auth::sasl::Refusal;
+use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::limits::{AUDIT_WAIT_MS, FLUSH_MS};
 use crate::os::clock;
-use crate::replica::{Conn, Input, Outgoing, SessionEvent, describe_write};
+use crate::replica::{AfterSend, Conn, Input, SessionEvent, describe_write};
 use crate::server::runtime::{CoreMessage, Queue};
-use crate::types::decision::{Decision, Operation, Outcome, Who};
+use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{Id, SessionId};
 
 /// The error returned when an administrative action is refused because its audit record did not reach the
@@ -43,17 +43,17 @@ pub struct Unrecorded;
 
 /// The server's handle to the audit log.
 #[derive(Clone)]
-pub struct Audit {
+pub struct Auditor {
     trail: Arc<Trail>,
     providers: Arc<Providers>,
     /// Present with `audit.required`.
-    hold: Option<Arc<Hold>>,
+    hold: Option<Arc<AuditBarrier>>,
 }
 
-impl Audit {
+impl Auditor {
     /// Wraps an open audit log. `providers` map identities to user names.
-    pub fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<Hold>>) -> Audit {
-        Audit { trail, providers: Arc::new(providers), hold }
+    pub fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<AuditBarrier>>) -> Auditor {
+        Auditor { trail, providers: Arc::new(providers), hold }
     }
 
     /// Returns the underlying audit log.
@@ -142,7 +142,7 @@ impl Audit {
     /// (`AuthUtil.getUsers`).
     fn users(&self, identities: &[Id]) -> String {
         let mut users = String::new();
-        for id in identities.iter().filter(|id| self.providers.knows(&id.scheme)) {
+        for id in identities.iter().filter(|id| self.providers.is_registered(&id.scheme)) {
             let name = self.providers.user_name(id);
             if !name.trim().is_empty() {
                 if !users.is_empty() {
@@ -164,11 +164,11 @@ impl Audit {
             SessionEvent::Expired => (Operation::Expire, Code::Ok),
         };
         let identities = conn.map(Conn::identities);
-        let who = Who {
+        let who = AuditSubject {
             session: Some(id),
             address: conn.map(|conn| conn.peer.ip()),
             identities: identities.as_deref().unwrap_or_default(),
-            ..Who::default()
+            ..AuditSubject::default()
         };
         let mut decision = Decision::new(who, operation, code, 0);
         if what == SessionEvent::Refused {
@@ -183,26 +183,30 @@ impl Audit {
         conn: &Conn,
         scheme: &str,
         principal: Option<&str>,
-        refused: Option<&Refusal>,
+        refused: Option<&AuthRefusal>,
     ) {
         let identities = conn.identities();
-        let who = Who {
+        let who = AuditSubject {
             session: Some(conn.session_id()).filter(|id| *id != SessionId::NONE),
             address: Some(conn.peer.ip()),
             principal: principal.or(refused.and_then(|refusal| refusal.who.as_deref())),
             identities: &identities,
-            ..Who::default()
+            ..AuditSubject::default()
         };
         self.login(Some(conn), who, scheme, refused);
     }
 
     /// Records that authentication of `peer` failed before it had a session.
-    pub fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &Refusal) {
-        let who = Who { address: Some(peer), principal: refusal.who.as_deref(), ..Who::default() };
+    pub fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &AuthRefusal) {
+        let who = AuditSubject {
+            address: Some(peer),
+            principal: refusal.who.as_deref(),
+            ..AuditSubject::default()
+        };
         self.login(None, who, scheme, Some(refusal));
     }
 
-    fn login(&self, conn: Option<&Conn>, who: Who<'_>, scheme: &str, refused: Option<&Refusal>) {
+    fn login(&self, conn: Option<&Conn>, who: AuditSubject<'_>, scheme: &str, refused: Option<&AuthRefusal>) {
         let code = if refused.is_some() { Code::AuthFailed } else { Code::Ok };
         let mut extra = vec![("scheme", scheme)];
         if let Some(refusal) = refused {
@@ -243,7 +247,7 @@ fn with_admin_decision<R>(
     detail: &str,
     record: impl FnOnce(&Decision<'_>) -> R,
 ) -> R {
-    let who = Who { user, address, ..Who::default() };
+    let who = AuditSubject { user, address, ..AuditSubject::default() };
     let mut extra = vec![("command", what)];
     if !detail.is_empty() {
         extra.push(("detail", detail));
@@ -254,7 +258,7 @@ fn with_admin_decision<R>(
 /// Delays replies, writes and administrative actions until their audit records are on disk. Exists only for
 /// `audit.required`.
 #[derive(Default)]
-pub struct Hold {
+pub struct AuditBarrier {
     /// All records up to this place are on disk.
     safe: AtomicU64,
     /// Connections to wake when `safe` advances.
@@ -268,7 +272,7 @@ pub struct Hold {
     failed: AtomicBool,
 }
 
-impl Hold {
+impl AuditBarrier {
     /// Blocks until the record at `place` is on disk. Fails after `patience`, or as soon as the log cannot be
     /// written.
     fn wait_until_safe(&self, place: u64, patience: Duration) -> Result<(), Unrecorded> {
@@ -285,13 +289,13 @@ impl Hold {
     }
 
     /// Takes a connection's outgoing bytes if every record about them is on disk. Otherwise arranges for the
-    /// connection to be woken when more records are. `may_send` is as in [`Conn::take_portion`].
+    /// connection to be woken when more records are. `may_send` is as in [`Conn::take_chunk`].
     pub fn take_outgoing(
         &self,
         conn: &Arc<Conn>,
         into: &mut Vec<u8>,
         may_send: impl Fn() -> bool,
-    ) -> Option<Outgoing> {
+    ) -> Option<AfterSend> {
         let mut is_recorded = false;
         let taken = conn.take_if_recorded(self.safe.load(Ordering::Acquire), into, || {
             is_recorded = true;
@@ -318,7 +322,7 @@ impl Hold {
     }
 }
 
-impl Notices for Hold {
+impl Notices for AuditBarrier {
     fn safe(&self, upto: u64) {
         self.writes.open_up_to(upto);
         self.safe.fetch_max(upto, Ordering::AcqRel);

@@ -16,7 +16,7 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::Mutex;
 use tracing::{debug, info};
 
-use crate::admin::console::report::{EndedSession, Heard, clip};
+use crate::admin::console::report::{EndedSession, LastHeard, truncate_name};
 use crate::limits::{CLOSED_SESSIONS_KEPT, ENDED_SESSIONS_KEPT, SESSION_CLIENTS_KEPT};
 use crate::os::clock;
 use crate::replica::{Conn, SessionEnded};
@@ -26,7 +26,7 @@ use crate::types::{Id, Instant, SessionEnd, SessionId};
 
 /// What is known about a session that has not ended yet.
 #[derive(Debug, Default)]
-struct Notes {
+struct SessionDetails {
     client: Option<String>,
     identity: Option<String>,
     /// When the session's connection last heard from the client.
@@ -36,8 +36,8 @@ struct Notes {
     cause: Option<SessionEnd>,
 }
 
-impl Notes {
-    fn describe(&mut self, conn: &Conn) {
+impl SessionDetails {
+    fn update_from(&mut self, conn: &Conn) {
         self.client = Some(conn.peer.to_string());
         self.identity = identity_of(conn).or(self.identity.take());
         self.heard = conn.session().map(|session| Instant::from_millis(session.heard_ms()));
@@ -49,8 +49,8 @@ struct Tables {
     /// Details of live sessions, in two generations. A member that synchronizes by snapshot never sees some
     /// sessions end, so their entries would accumulate. The older generation is therefore dropped whenever
     /// the newer one is full.
-    newer: HashMap<SessionId, Notes>,
-    older: HashMap<SessionId, Notes>,
+    newer: HashMap<SessionId, SessionDetails>,
+    older: HashMap<SessionId, SessionDetails>,
     /// Sessions that were closed by their clients, oldest first.
     closed: VecDeque<EndedSession>,
     /// Sessions that ended for any other reason, oldest first.
@@ -59,7 +59,7 @@ struct Tables {
 
 impl Tables {
     /// Returns the details of a session, creating them or moving them to the newer generation as needed.
-    fn notes(&mut self, id: SessionId) -> &mut Notes {
+    fn details_mut(&mut self, id: SessionId) -> &mut SessionDetails {
         if self.newer.len() >= SESSION_CLIENTS_KEPT {
             let full = std::mem::take(&mut self.newer);
             dispose(std::mem::replace(&mut self.older, full));
@@ -87,7 +87,7 @@ impl EndedSessions {
     /// Saves the client's details when a connection closes while its session stays alive.
     pub fn disconnected(&self, conn: &Conn) {
         if let Some(session) = conn.session() {
-            self.0.lock().notes(session.id).describe(conn);
+            self.0.lock().details_mut(session.id).update_from(conn);
         }
     }
 
@@ -95,19 +95,20 @@ impl EndedSessions {
     /// known if that member fails.
     pub fn identified(&self, id: SessionId, identities: &[Id]) {
         let mut tables = self.0.lock();
-        let notes = tables.notes(id);
+        let notes = tables.details_mut(id);
         if notes.identity.is_none() {
             notes.identity = first_name(identities);
         }
         if notes.client.is_none() {
-            notes.client = identities.iter().find(|id| id.scheme == "ip").map(|address| clip(&address.id));
+            notes.client =
+                identities.iter().find(|id| id.scheme == "ip").map(|address| truncate_name(&address.id));
         }
     }
 
     /// Notes that this member has decided to end a session, and why.
     pub fn ending(&self, id: SessionId, cause: SessionEnd, silent_since: Option<Instant>) {
         let mut tables = self.0.lock();
-        let notes = tables.notes(id);
+        let notes = tables.details_mut(id);
         notes.cause = Some(cause);
         notes.reported = silent_since;
     }
@@ -118,7 +119,7 @@ impl EndedSessions {
         let older = tables.older.remove(&end.id);
         let mut notes = tables.newer.remove(&end.id).or(older).unwrap_or_default();
         if let Some(conn) = end.conn {
-            notes.describe(conn);
+            notes.update_from(conn);
         }
         let now = clock::now();
         let wall_ms = |at: Instant| now.wall_ms - now.mono.since(at).as_millis() as i64;
@@ -135,7 +136,7 @@ impl EndedSessions {
             heard_ms: notes.heard.map(wall_ms),
             reported_ms: notes.reported.map(wall_ms),
             timeout_ms: end.timeout_ms,
-            ephemeral: end.ephemeral.map(clip),
+            ephemeral: end.ephemeral.map(truncate_name),
         };
         tables.keep(session.clone());
         drop(tables);
@@ -161,13 +162,13 @@ impl EndedSessions {
 /// Returns the name by which an operator knows the client: its principal or, failing that, its first other
 /// authenticated identity.
 pub fn identity_of(conn: &Conn) -> Option<String> {
-    conn.login().map(|login| clip(&login.principal)).or_else(|| first_name(&conn.identities()))
+    conn.login().map(|login| truncate_name(&login.principal)).or_else(|| first_name(&conn.identities()))
 }
 
 fn first_name(identities: &[Id]) -> Option<String> {
     let named = identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super"))?;
     // `Display` omits the password hash of a digest identity.
-    Some(clip(&named.to_string()))
+    Some(truncate_name(&named.to_string()))
 }
 
 fn log(ended: &EndedSession) {
@@ -181,7 +182,7 @@ fn log(ended: &EndedSession) {
         }
         cause => format!("session ended: {cause}"),
     };
-    let heard_ms = ended.last_heard().map(Heard::wall_ms);
+    let heard_ms = ended.last_heard().map(LastHeard::wall_ms);
     info!(
         %session,
         client = ended.client.as_deref(),
@@ -230,7 +231,7 @@ mod tests {
     fn notes_of_sessions_whose_end_is_never_seen_are_bounded() {
         let mut tables = Tables::default();
         for id in 0..3 * SESSION_CLIENTS_KEPT as i64 {
-            tables.notes(SessionId(id));
+            tables.details_mut(SessionId(id));
         }
         assert_eq!(tables.newer.len() + tables.older.len(), 2 * SESSION_CLIENTS_KEPT);
     }

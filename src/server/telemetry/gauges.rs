@@ -14,7 +14,7 @@ fn int(n: impl TryInto<i64>) -> i64 {
 }
 
 /// Adds the gauges that only an ensemble member has. Which ones it has depends on its role.
-fn of_quorum(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatus) {
+fn add_ensemble_gauges(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatus) {
     let mode = ensemble_status.mode();
     let Some(status) = ensemble_status.status().filter(|_| mode != ServerRole::ReadOnly) else { return };
     gauges.quorum_size = Some(int(status.quorum_size));
@@ -39,20 +39,20 @@ fn of_quorum(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatu
 pub fn gauges(front: &Front) -> Gauges {
     let stats = &front.metrics.stats;
     let mut gauges = Gauges {
-        num_alive_connections: int(front.connections()),
+        num_alive_connections: int(front.connection_count()),
         connection_drop_probability: front.drop_chance(),
         outstanding_tls_handshake: int(front.tls.handshakes()),
         uptime: int(clock::mono().since(front.facts.started).as_millis()),
-        ..Gauges::of(stats)
+        ..Gauges::from_stats(stats)
     };
     gauges.set_process(&process::figures(), front.facts.exports_process);
     let Some(serving) = front.serving() else { return gauges };
     if let Some(ensemble_status) = front.ensemble_status() {
-        of_quorum(&mut gauges, front, ensemble_status);
+        add_ensemble_gauges(&mut gauges, front, ensemble_status);
     }
     let shared = &serving.shared;
     gauges.outstanding_requests = int(shared.outstanding());
-    gauges.local_sessions = int(shared.with_sessions(|tracker| tracker.locals()));
+    gauges.local_sessions = int(shared.with_sessions(|tracker| tracker.local_count()));
     gauges.watch_count = int(shared.with_watches(|watches| watches.count()));
     let store = shared.store();
     gauges.global_sessions = int(store.sessions.len());

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
 
-use super::audit::Audit;
+use super::audit::Auditor;
 use super::ended_sessions::{EndedSessions, identity_of};
 use super::log_limit::LogLimit;
-use super::request_metrics::{RequestMetrics, aged};
-use crate::auth::sasl::{Mechanism, Refusal};
+use super::request_metrics::{RequestMetrics, record_age};
+use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
 use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS};
@@ -34,7 +34,7 @@ use crate::types::{OnceEvery, SessionId};
 pub struct Observer {
     metrics: Arc<Metrics>,
     /// The audit log; `None` when it is off.
-    audit: Option<Audit>,
+    audit: Option<Auditor>,
     ended_sessions: Arc<EndedSessions>,
     refusals: RefusalLog,
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
@@ -42,16 +42,16 @@ pub struct Observer {
     drop_lines: LogLimit,
     quota_lines: LogLimit,
     held_lines: OnceEvery,
-    measures: RequestMetrics,
+    request_metrics: RequestMetrics,
     /// Whether an ensemble name is configured for the `ensemble` authentication scheme.
-    named: bool,
+    has_ensemble_name: bool,
 }
 
 impl Observer {
     /// Creates an observer that updates `metrics`, and records decisions in `audit` if it is given.
     pub fn new(
         metrics: Arc<Metrics>,
-        audit: Option<Audit>,
+        audit: Option<Auditor>,
         ended_sessions: Arc<EndedSessions>,
         settings: &Settings,
     ) -> Observer {
@@ -66,8 +66,8 @@ impl Observer {
             drop_lines,
             quota_lines,
             held_lines,
-            measures,
-            named,
+            request_metrics: measures,
+            has_ensemble_name: named,
         }
     }
 
@@ -83,7 +83,7 @@ impl Observer {
 
     fn output_held(&self, unconfirmed_for: Duration) {
         self.metrics.own.output_held.inc();
-        if self.held_lines.passes(clock::mono(), OUTPUT_HELD_LOGGED_MS) {
+        if self.held_lines.try_acquire(clock::mono(), OUTPUT_HELD_LOGGED_MS) {
             warn!(
                 "holding back replies and events: this member's contact with a leader and its quorum was last \
                  confirmed {} ms ago; check the network between the members, and their load",
@@ -104,7 +104,10 @@ impl Observer {
             %session, %peer, mechanism = login.mechanism.name(), principal, id = login.id, "logged in"
         );
         // Warn only the first time. Later occurrences are counted in the metrics.
-        if login.mechanism == Mechanism::DigestMd5 && !conn.encrypted() && logins.bare_digest() {
+        if login.mechanism == Mechanism::DigestMd5
+            && !conn.encrypted()
+            && logins.record_digest_md5_without_tls()
+        {
             warn!(%peer, "a client authenticated with DIGEST-MD5 without TLS, which exposes its password to \
                  guessing by an eavesdropper; use Kerberos or TLS");
         }
@@ -112,8 +115,8 @@ impl Observer {
 
     /// Counts a client's check of the ensemble name (`EnsembleAuthenticationProvider`). `this` is whether the
     /// name matched.
-    fn meant_ensemble(&self, this: bool) {
-        match (self.named, this) {
+    fn count_ensemble_auth(&self, this: bool) {
+        match (self.has_ensemble_name, this) {
             (false, _) => self.metrics.ensemble_auth_skip.inc(),
             (true, true) => self.metrics.ensemble_auth_success.inc(),
             (true, false) => self.metrics.ensemble_auth_fail.inc(),
@@ -122,10 +125,10 @@ impl Observer {
 
     /// Counts a failed authentication and, subject to the rate limit, logs the client, the reason code, the
     /// cause and the remedy.
-    fn refused(&self, conn: &Conn, scheme: &str, who: Option<&str>, refusal: &Refusal) {
+    fn refused(&self, conn: &Conn, scheme: &str, who: Option<&str>, refusal: &AuthRefusal) {
         let reason = refusal.reason;
         self.metrics.logins.refused(reason.code());
-        let Some(suppressed) = self.refusals.passes(conn.peer.ip(), reason, clock::mono()) else { return };
+        let Some(suppressed) = self.refusals.admit(conn.peer.ip(), reason, clock::mono()) else { return };
         warn!(
             session = %conn.session_id(),
             peer = %conn.peer,
@@ -136,12 +139,12 @@ impl Observer {
             "refused: {}: {}; {}",
             reason.cause(),
             refusal.detail,
-            reason.cure(),
+            reason.remedy(),
         );
     }
 
     /// Counts a watch event that was sent to `told` connections, in `bytes` bytes altogether.
-    fn fired(&self, kind: EventKind, told: usize, bytes: usize) {
+    fn count_watch_event(&self, kind: EventKind, told: usize, bytes: usize) {
         let metrics = &self.metrics;
         let told_count = i64::try_from(told).unwrap_or(i64::MAX);
         match kind {
@@ -208,32 +211,34 @@ impl Observe for Observer {
     fn note(&self, event: &Event<'_>) {
         match *event {
             Event::Answered { conn, op, path, code, ref stages, bytes } => {
-                self.measures.answered(conn, op, path, stages, bytes);
+                self.request_metrics.answered(conn, op, path, stages, bytes);
                 self.metrics.decisions.count(operation_of(op), code);
                 if code == Code::Ok {
-                    self.measures.read_by_namespace(op, path, bytes);
+                    self.request_metrics.read_by_namespace(op, path, bytes);
                 }
             }
-            Event::Written { path, bytes, times } => self.measures.written(path, bytes, times),
-            Event::Applied { applied, times } => self.measures.applied(applied, times),
-            Event::Begins(work) => self.measures.begins(work),
-            Event::Ends(work) => self.measures.ends(work),
-            Event::Round(ref round) => self.measures.round(round),
-            Event::Proposed { age_ms } => aged(&self.metrics.proposal_latency, age_ms, 1),
-            Event::Logged { age_ms } => aged(&self.metrics.proposal_ack_creation_latency, age_ms, 1),
+            Event::Written { path, bytes, times } => self.request_metrics.written(path, bytes, times),
+            Event::Applied { applied, times } => self.request_metrics.applied(applied, times),
+            Event::Begins(work) => self.request_metrics.begins(work),
+            Event::Ends(work) => self.request_metrics.ends(work),
+            Event::Round(ref round) => self.request_metrics.round(round),
+            Event::Proposed { age_ms } => record_age(&self.metrics.proposal_latency, age_ms, 1),
+            Event::Logged { age_ms } => record_age(&self.metrics.proposal_ack_creation_latency, age_ms, 1),
             Event::Acknowledged { server, age_ms } if age_ms >= 0 => {
                 self.metrics.ack_latency.record(&server.0.to_string(), age_ms);
             }
             Event::Acknowledged { .. } => {}
             Event::Hold(event) => self.hold(event),
             Event::LeftByVoter => self.metrics.quit_leading_due_to_disloyal_voter.inc(),
-            Event::Sync { snapshot, in_flight, begins } => self.measures.sync(snapshot, in_flight, begins),
+            Event::Sync { snapshot, in_flight, begins } => {
+                self.request_metrics.sync(snapshot, in_flight, begins)
+            }
             Event::Denied { conn, op, path, code } => {
                 debug!(session = %conn.session_id(), ?op, path, ?code, "denied");
             }
             Event::Authenticated { conn, scheme, principal, refused } => {
                 if scheme == "ensemble" {
-                    self.meant_ensemble(refused.is_none());
+                    self.count_ensemble_auth(refused.is_none());
                 }
                 match refused {
                     None => self.logged_in(conn, scheme, principal),
@@ -243,13 +248,13 @@ impl Observe for Observer {
                     audit.authenticated(conn, scheme, principal, refused);
                 }
             }
-            Event::Fired { kind, told, bytes, .. } => self.fired(kind, told, bytes),
+            Event::Fired { kind, notified: told, bytes, .. } => self.count_watch_event(kind, told, bytes),
             Event::Admitted { changes, .. } => {
                 self.metrics.prep_processor_request_queued.inc();
                 self.metrics.sync_processor_request_queued.inc();
                 self.metrics.outstanding_changes_queued.add(changes as u64);
             }
-            Event::Session { id, what, conn } => self.session(id, what, conn),
+            Event::Session { id, event: what, conn } => self.session(id, what, conn),
             Event::Disconnected(conn) => self.ended_sessions.disconnected(conn),
             Event::Identified { id, identities } => self.ended_sessions.identified(id, identities),
             Event::Ending { id, cause, silent_since } => self.ended_sessions.ending(id, cause, silent_since),

@@ -8,7 +8,7 @@
 //!
 //! * The age of a transaction compares the wall clocks of two servers and can be negative. Such values are
 //!   not recorded, as in ZooKeeper.
-//! * [`Work`] begins and ends only inside the core loop, so a single start time is enough.
+//! * [`TimedWork`] begins and ends only inside the core loop, so a single start time is enough.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use tracing::warn;
 use super::log_limit::LogLimit;
 use crate::config::Settings;
 use crate::limits::{SLOW_TEXT, TOP_SAMPLE};
-use crate::metrics::{Metrics, Slow, Summary, top, top_namespace};
+use crate::metrics::{Metrics, SlowOperation, Summary, top, top_namespace};
 use crate::os::clock;
 use crate::proto::OpCode;
-use crate::replica::{Applied, Conn, Round, Work, operation_of};
+use crate::replica::{AppliedStats, Conn, RoundStats, TimedWork, operation_of};
 use crate::types::stages::StageTimes;
 use crate::types::{Instant, ServerRole};
 
 /// Records the age of `times` transactions, unless it is negative.
-pub fn aged(summary: &Summary, age_ms: i64, times: usize) {
+pub fn record_age(summary: &Summary, age_ms: i64, times: usize) {
     if age_ms >= 0 {
         summary.record_many(age_ms, times);
     }
@@ -57,7 +57,7 @@ thread_local! {
 
 /// Returns `true` once in every [`TOP_SAMPLE`] calls on each thread.
 #[inline]
-fn is_sample() -> bool {
+fn take_sample_turn() -> bool {
     REQUESTS.with(|count| {
         let next = count.get() + 1;
         count.set(if next >= TOP_SAMPLE { 0 } else { next });
@@ -100,7 +100,7 @@ impl RequestMetrics {
                 metrics.stale_replies.inc();
             }
         }
-        if op != OpCode::Ping && is_sample() {
+        if op != OpCode::Ping && take_sample_turn() {
             self.sample(conn, path);
         }
     }
@@ -147,7 +147,7 @@ impl RequestMetrics {
     #[cold]
     fn slow(&self, conn: &Conn, op: OpCode, path: &str, stages: &StageTimes, nanos: u64) {
         let took_ms = nanos / 1_000_000;
-        let slow = Slow {
+        let slow = SlowOperation {
             at_ms: clock::now().wall_ms,
             session: conn.session_id().0,
             peer: conn.peer,
@@ -155,7 +155,7 @@ impl RequestMetrics {
             operation: operation_of(op).name(),
             path: path.to_owned(),
             took_ms,
-            stage: longest(stages),
+            stage: slowest_stage(stages),
         };
         if let Some(suppressed) = self.logged.passes(clock::mono()) {
             let path: String = path.chars().take(SLOW_TEXT).collect();
@@ -175,10 +175,10 @@ impl RequestMetrics {
     }
 
     /// Records `times` applied transactions that are all described by `applied`.
-    pub fn applied(&self, applied: &Applied, times: usize) {
+    pub fn applied(&self, applied: &AppliedStats, times: usize) {
         let metrics = &self.metrics;
         let stages = &applied.stages;
-        aged(&metrics.propagation_latency, applied.age_ms, times);
+        record_age(&metrics.propagation_latency, applied.age_ms, times);
         metrics.outstanding_changes_removed.add((applied.changes * times) as u64);
         if applied.role != ServerRole::Standalone {
             self.committed(applied, times);
@@ -204,14 +204,14 @@ impl RequestMetrics {
     }
 
     /// Records the metrics of ZooKeeper's `CommitProcessor`, which only an ensemble member has.
-    fn committed(&self, applied: &Applied, times: usize) {
+    fn committed(&self, applied: &AppliedStats, times: usize) {
         let (metrics, stages) = (&self.metrics, &applied.stages);
         metrics.request_commit_queued.add(times as u64);
         match applied.role {
             ServerRole::Leader if !applied.reconfigures => {
-                aged(&metrics.quorum_ack_latency, applied.age_ms, times)
+                record_age(&metrics.quorum_ack_latency, applied.age_ms, times)
             }
-            ServerRole::Follower => aged(&metrics.commit_propagation_latency, applied.age_ms, times),
+            ServerRole::Follower => record_age(&metrics.commit_propagation_latency, applied.age_ms, times),
             _ => {}
         }
         let waited = stages.applying().unwrap_or(0);
@@ -227,23 +227,23 @@ impl RequestMetrics {
     }
 
     /// Starts timing a piece of work.
-    pub fn begins(&self, _work: Work) {
+    pub fn begins(&self, _work: TimedWork) {
         self.begun.store(clock::mono().0, Relaxed);
     }
 
     /// Records the time since the matching call to `begins`.
-    pub fn ends(&self, work: Work) {
+    pub fn ends(&self, work: TimedWork) {
         let nanos = clock::mono().0.saturating_sub(self.begun.load(Relaxed));
         match work {
-            Work::Round => self.round_ns.store(nanos, Relaxed),
-            Work::CloseSession => self.metrics.close_session_prep_time.record_ns(nanos),
-            Work::RelayProposal => self.metrics.om_proposal_process_time_ms.record_ns(nanos),
-            Work::RelayCommit => self.metrics.om_commit_process_time_ms.record_ns(nanos),
+            TimedWork::Round => self.round_ns.store(nanos, Relaxed),
+            TimedWork::CloseSession => self.metrics.close_session_prep_time.record_ns(nanos),
+            TimedWork::RelayProposal => self.metrics.om_proposal_process_time_ms.record_ns(nanos),
+            TimedWork::RelayCommit => self.metrics.om_commit_process_time_ms.record_ns(nanos),
         }
     }
 
     /// Records a completed round of applying committed transactions.
-    pub fn round(&self, round: &Round) {
+    pub fn round(&self, round: &RoundStats) {
         let metrics = &self.metrics;
         let nanos = self.round_ns.load(Relaxed);
         metrics.stages.apply.record_share(Duration::from_nanos(nanos), round.writes);
@@ -283,7 +283,7 @@ fn is_stale(conn: &Conn, nanos: u64) -> bool {
 }
 
 /// Returns the name of the stage in which a request spent the most time. A read has only one stage.
-fn longest(stages: &StageTimes) -> &'static str {
+fn slowest_stage(stages: &StageTimes) -> &'static str {
     let all = [
         ("queue", stages.queued()),
         ("fsync", stages.syncing()),
@@ -302,7 +302,7 @@ mod tests {
         RequestMetrics::new(Arc::new(Metrics::default()), &Settings::default())
     }
 
-    fn applied(role: ServerRole, own: bool) -> Applied {
+    fn applied(role: ServerRole, own: bool) -> AppliedStats {
         let at = Instant::from_millis;
         let stages = StageTimes {
             received: at(10),
@@ -312,7 +312,7 @@ mod tests {
             applied: at(20),
             replied: at(20),
         };
-        Applied { role, own, reconfigures: false, age_ms: 9, stages, changes: 2, queue: None }
+        AppliedStats { role, own, reconfigures: false, age_ms: 9, stages, changes: 2, queue: None }
     }
 
     #[test]
@@ -320,7 +320,7 @@ mod tests {
         let m = measures();
         for role in [ServerRole::Standalone, ServerRole::Leader, ServerRole::Follower] {
             m.applied(&applied(role, true), 1);
-            m.applied(&Applied { age_ms: -1, ..applied(role, false) }, 1);
+            m.applied(&AppliedStats { age_ms: -1, ..applied(role, false) }, 1);
         }
         let read = |s: &Summary| (s.read().count, s.read().sum);
         let metrics = &m.metrics;
@@ -338,8 +338,8 @@ mod tests {
     fn rounds_share_their_time_and_streams_are_counted_once() {
         let m = measures();
         m.round_ns.store(8_000_000, Relaxed);
-        m.round(&Round { role: ServerRole::Leader, writes: 4, reads: 3, ..Round::default() });
-        m.round(&Round { role: ServerRole::Standalone, writes: 2, ..Round::default() });
+        m.round(&RoundStats { role: ServerRole::Leader, writes: 4, reads: 3, ..RoundStats::default() });
+        m.round(&RoundStats { role: ServerRole::Standalone, writes: 2, ..RoundStats::default() });
         let read = |s: &Summary| (s.read().count, s.read().sum);
         assert_eq!(read(&m.metrics.write_final_proc_time_ms), (4, 8));
         assert_eq!(read(&m.metrics.commit_process_time), (1, 8));
@@ -354,10 +354,10 @@ mod tests {
     #[test]
     fn the_slowest_stage_is_named() {
         let stages = applied(ServerRole::Leader, true).stages;
-        assert_eq!(longest(&stages), "fsync");
-        assert_eq!(longest(&StageTimes { admitted: Instant::from_millis(16), ..stages }), "queue");
+        assert_eq!(slowest_stage(&stages), "fsync");
+        assert_eq!(slowest_stage(&StageTimes { admitted: Instant::from_millis(16), ..stages }), "queue");
         assert_eq!(
-            longest(&StageTimes { received: Instant(5), replied: Instant(9), ..Default::default() }),
+            slowest_stage(&StageTimes { received: Instant(5), replied: Instant(9), ..Default::default() }),
             "read"
         );
     }

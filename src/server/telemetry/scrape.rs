@@ -4,7 +4,7 @@
 //!
 //! * Locks on the shared state are held only briefly. The cost of a scrape grows with the number of top-level
 //!   znodes, but not with the size of the tree.
-//! * The keytab is read at most once every [`KEYTAB_LOOK_MS`], and no key material is retained.
+//! * The keytab is read at most once every [`KEYTAB_CACHE_MS`], and no key material is retained.
 
 pub mod port;
 
@@ -19,14 +19,14 @@ use crate::config::Settings;
 use crate::disk::Disk as _;
 use crate::kerberos::keytab::{self, Keytab};
 use crate::kerberos::keytab_of as keytab_of_module;
-use crate::limits::{KEYTAB_LOOK_MS, TOP_PRINTED};
-use crate::metrics::server_facts::{DiskRoom, KeytabKey, LimitFacts, Machine, ServerFacts};
-use crate::metrics::{Metrics, Window};
+use crate::limits::{KEYTAB_CACHE_MS, TOP_PRINTED};
+use crate::metrics::server_facts::{DirectorySpace, JvmAliasFigures, KeytabKey, LimitFacts, ServerFacts};
+use crate::metrics::{Metrics, QuantileWindow};
 use crate::os::disk::RealDisk;
 use crate::os::{clock, process};
 use crate::replica::Shared;
 use crate::server::clients::fair_share::FairShare;
-use crate::server::clients::fair_share::meter::Rule;
+use crate::server::clients::fair_share::meter::ActiveLimit;
 use crate::server::clients::front::Front;
 use crate::tree::UsageScan;
 use crate::types::{Instant, ServerRole, Subtree};
@@ -35,16 +35,16 @@ use crate::types::{Instant, ServerRole, Subtree};
 const DAY: i64 = 86_400;
 
 /// A principal, the version number (kvno) of its newest key, and when that key was written, in Unix seconds.
-type Newest = (String, u32, i64);
+type NewestKey = (String, u32, i64);
 
 /// Renders the metrics for each scrape.
 pub struct Scraper {
     front: Arc<Front>,
-    window: Mutex<Window>,
+    window: Mutex<QuantileWindow>,
     keytab: Option<PathBuf>,
     keytab_max_age: Option<i64>,
     /// When the keytab was last read, and the newest keys that it held.
-    looked: Mutex<Option<(Instant, Vec<Newest>)>>,
+    keytab_cache: Mutex<Option<(Instant, Vec<NewestKey>)>>,
     dirs: [(&'static str, PathBuf); 2],
     audited: bool,
     /// `Some` if the `jvm_` aliases are enabled. The inner value is the process's memory limit, if it has
@@ -57,10 +57,10 @@ impl Scraper {
     pub fn new(settings: &Settings, front: Arc<Front>) -> Scraper {
         let storage = &settings.storage;
         Scraper {
-            window: Mutex::new(Window::new(front.facts.started)),
+            window: Mutex::new(QuantileWindow::new(front.facts.started)),
             keytab: keytab_of(settings),
             keytab_max_age: settings.metrics.keytab_max_age_days.map(|days| i64::from(days) * DAY),
-            looked: Mutex::default(),
+            keytab_cache: Mutex::default(),
             dirs: [("data", storage.data_dir.clone()), ("log", storage.data_log_dir.clone())],
             audited: settings.audit.enable,
             machine: settings.metrics.jvm_aliases.then(|| process::environment().memory_limit),
@@ -75,13 +75,13 @@ impl Scraper {
 
     /// Returns all metrics in the Prometheus text format.
     pub fn text(&self) -> String {
-        let (gauges, beyond) = (gauges(&self.front), self.beyond());
+        let (gauges, beyond) = (gauges(&self.front), self.server_facts());
         self.window.lock().exposition(&self.front.metrics, &gauges, &beyond, clock::mono())
     }
 
     /// Collects the values that are exported in addition to the gauges, such as certificate expiry and disk
     /// space.
-    pub fn beyond(&self) -> ServerFacts {
+    pub fn server_facts(&self) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.front.serving();
         let mode = self
@@ -90,10 +90,10 @@ impl Scraper {
             .map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode());
         ServerFacts {
             certificates: {
-                let ends = self.front.certificates().into_iter();
+                let ends = self.front.certificate_expiries().into_iter();
                 ends.map(|(port, end)| (port, end - seconds)).collect()
             },
-            keytab: self.keys(seconds),
+            keytab: self.keytab_keys(seconds),
             disks: self.disks(),
             world_writable: serving.map(|serving| serving.shared.store().tree.world_writable()),
             subtrees: serving.map(|serving| subtrees(&serving.shared)).unwrap_or_default(),
@@ -103,25 +103,27 @@ impl Scraper {
             audit_enabled: self.audited,
             serving: serving.is_some(),
             mode: mode.as_str(),
-            machine: self.machine.map(|memory_limit| Machine { figures: process::figures(), memory_limit }),
+            jvm_aliases: self
+                .machine
+                .map(|memory_limit| JvmAliasFigures { figures: process::figures(), memory_limit }),
         }
     }
 
-    fn disks(&self) -> Vec<DiskRoom> {
+    fn disks(&self) -> Vec<DirectorySpace> {
         let room = |(dir, path): &(&'static str, PathBuf)| {
             let space = RealDisk::new().space(path).ok()??;
-            Some(DiskRoom { dir, free: space.free, total: space.total })
+            Some(DirectorySpace { dir, free: space.free, total: space.total })
         };
         self.dirs.iter().filter_map(room).collect()
     }
 
-    fn keys(&self, seconds: i64) -> Vec<KeytabKey> {
+    fn keytab_keys(&self, seconds: i64) -> Vec<KeytabKey> {
         let Some(file) = &self.keytab else { return Vec::new() };
         let now = clock::mono();
-        let mut looked = self.looked.lock();
-        if looked.as_ref().is_none_or(|(at, _)| now.since(*at).as_millis() >= u128::from(KEYTAB_LOOK_MS)) {
+        let mut looked = self.keytab_cache.lock();
+        if looked.as_ref().is_none_or(|(at, _)| now.since(*at).as_millis() >= u128::from(KEYTAB_CACHE_MS)) {
             // An unreadable keytab is reported as having no keys. Failing authentications log the reason.
-            *looked = Some((now, keytab::read(file).map(|keytab| newest(&keytab)).unwrap_or_default()));
+            *looked = Some((now, keytab::read(file).map(|keytab| newest_keys(&keytab)).unwrap_or_default()));
         }
         let keys = looked.iter().flat_map(|(_, keys)| keys);
         keys.map(|(principal, kvno, written)| KeytabKey {
@@ -136,7 +138,7 @@ impl Scraper {
 
 /// Returns the configured limits, and how often each has delayed or refused a request.
 pub fn limits(fair_share: &FairShare) -> Vec<LimitFacts> {
-    let of = |rule: &Arc<Rule>| LimitFacts {
+    let of = |rule: &Arc<ActiveLimit>| LimitFacts {
         name: rule.limit.name.clone(),
         delayed: rule.delayed.load(Relaxed),
         refused: rule.refused.load(Relaxed),
@@ -153,7 +155,7 @@ fn subtrees(shared: &Shared) -> Vec<Subtree> {
 
 /// Keeps only the samples with one of the given names, with their `HELP` and `TYPE` lines. This implements
 /// the `name[]` parameter of the Java servlet.
-fn only(text: &str, names: &[&str]) -> String {
+fn filter_samples(text: &str, names: &[&str]) -> String {
     let (mut part, mut head) = (String::new(), String::new());
     let push = |to: &mut String, line: &str| {
         to.push_str(line);
@@ -182,7 +184,7 @@ fn keytab_of(settings: &Settings) -> Option<PathBuf> {
     of_jaas.or_else(|| auth.kerberos_keytab.clone())
 }
 
-fn newest(keytab: &Keytab) -> Vec<Newest> {
+fn newest_keys(keytab: &Keytab) -> Vec<NewestKey> {
     let of = |principal: String| {
         let entries = keytab.entries.iter().filter(|entry| entry.principal() == principal);
         let entry = entries.max_by_key(|entry| (entry.kvno, entry.written))?;
@@ -204,12 +206,12 @@ mod tests {
     }
 
     #[test]
-    fn a_part_can_be_asked_for() {
+    fn samples_can_be_filtered_by_name() {
         let text =
             "# HELP a a\n# TYPE a gauge\na 1\n# HELP b b\n# TYPE b summary\nb{quantile=\"0.5\"} 2\nb_sum 3\n";
-        assert_eq!(only(text, &["a"]), "# HELP a a\n# TYPE a gauge\na 1\n");
-        assert_eq!(only(text, &["b_sum"]), "# HELP b b\n# TYPE b summary\nb_sum 3\n");
-        assert_eq!(only(text, &["c"]), "");
+        assert_eq!(filter_samples(text, &["a"]), "# HELP a a\n# TYPE a gauge\na 1\n");
+        assert_eq!(filter_samples(text, &["b_sum"]), "# HELP b b\n# TYPE b summary\nb_sum 3\n");
+        assert_eq!(filter_samples(text, &["c"]), "");
     }
 
     #[test]
@@ -220,14 +222,17 @@ mod tests {
         settings.storage.data_log_dir = home.path().join("none");
         settings.metrics.jvm_aliases = true;
         let scraper = scraper(&settings);
-        scraper.front.has_certificate("quorum", || Some(5));
+        scraper.front.register_certificate("quorum", || Some(5));
         let text = scraper.text();
         for line in ["oxkeeper_serving 0", "oxkeeper_audit_enabled 0", "oxkeeper_mode{mode=\"standalone\"} 1"]
         {
             assert!(text.lines().any(|l| l == line), "{line}");
         }
         assert!(text.contains("oxkeeper_disk_free_bytes{dir=\"data\"}"));
-        assert!(!text.contains("oxkeeper_disk_free_bytes{dir=\"log\"}"), "a directory that does not exist is omitted");
+        assert!(
+            !text.contains("oxkeeper_disk_free_bytes{dir=\"log\"}"),
+            "a directory that does not exist is omitted"
+        );
         assert!(text.contains("oxkeeper_certificate_expiry_seconds{port=\"quorum\"} -"));
         assert!(text.contains("jvm_memory_bytes_max{area=\"heap\"}"));
     }

@@ -3,15 +3,15 @@
 //! # Invariants
 //!
 //! * The report contains only names and times, never passwords, tokens or znode data.
-//! * At most [`SESSIONS_TOLD`] connections are listed.
+//! * At most [`SESSIONS_LISTED`] connections are listed.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::SESSIONS_TOLD;
+use crate::limits::SESSIONS_LISTED;
 use crate::os::clock;
-use crate::replica::Phase;
+use crate::replica::ConnPhase;
 use crate::server::clients::front::Front;
 
 /// One connection with a session.
@@ -49,8 +49,8 @@ impl Sessions {
     pub(in crate::server) fn of(front: &Front) -> Sessions {
         let serving = front.serving();
         let all = serving.map(|s| s.shared.connections()).unwrap_or_default();
-        let all: Vec<_> = all.into_iter().filter(|conn| conn.phase() == Phase::Established).collect();
-        let rows = all.iter().take(SESSIONS_TOLD).map(|conn| {
+        let all: Vec<_> = all.into_iter().filter(|conn| conn.phase() == ConnPhase::Established).collect();
+        let rows = all.iter().take(SESSIONS_LISTED).map(|conn| {
             let login = conn.login();
             SessionRow {
                 session: conn.session_id().to_string(),
@@ -58,14 +58,14 @@ impl Sessions {
                 since_ms: conn.established_ms,
                 mechanism: login.as_ref().map(|l| l.mechanism.name().to_owned()),
                 principal: login.as_ref().map(|l| l.principal.clone()),
-                ticket_ends: login.as_ref().and_then(|l| l.ends),
+                ticket_ends: login.as_ref().and_then(|l| l.expires_at),
             }
         });
         let refusals = front.metrics.logins.refusals();
         Sessions {
             now_ms: clock::wall_ms(),
             sessions: rows.collect(),
-            more: all.len().saturating_sub(SESSIONS_TOLD),
+            more: all.len().saturating_sub(SESSIONS_LISTED),
             refusals: refusals.into_iter().map(|(reason, count)| (reason.to_owned(), count)).collect(),
         }
     }

@@ -1,4 +1,4 @@
-//! Implements [`Source`] for a running server. It supplies the data for four-letter words and admin commands.
+//! Implements [`StatusSource`] for a running server. It supplies the data for four-letter words and admin commands.
 //!
 //! # Invariants
 //!
@@ -12,23 +12,23 @@ use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::admin::{
-    ConfStatus, ConnectionRow, ConnectionSession, DirSizes, ExpirySets, Item, MonitorStatus, ServerStatus,
-    SessionsStatus, Source, VisitItem, VisitRow, WatchSummary, envi,
+    ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
+    ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, ServerStatus, SessionsStatus, StatusSource, envi,
 };
 use crate::metrics::{Gauges, Metrics};
 use crate::net::{Flow, Registry, Service as _};
 use crate::os::{clock, process};
 use crate::proto::OpCode;
-use crate::replica::{Conn, Phase, Shared};
+use crate::replica::{Conn, ConnPhase, Shared};
 use crate::server::clients::front::Front;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
-use crate::watch::Listed;
+use crate::watch::ListingEntry;
 
 /// A view of the running server from one of its client ports.
 pub struct WordSource<'a> {
     pub(in crate::server) front: &'a Front,
     /// The connection that sent the command, if it came from a client port.
-    asking: Option<&'a Conn>,
+    requester: Option<&'a Conn>,
     /// Whether connections are listed for the secure port instead of the plain one.
     secure: bool,
 }
@@ -36,13 +36,13 @@ pub struct WordSource<'a> {
 impl<'a> WordSource<'a> {
     /// Creates the view for a command that was sent on the connection `asking`.
     pub fn new(front: &'a Front, asking: &'a Conn) -> WordSource<'a> {
-        WordSource { front, asking: Some(asking), secure: asking.secure }
+        WordSource { front, requester: Some(asking), secure: asking.secure }
     }
 
     /// Creates the view for a command that did not arrive on a client port. `secure` selects the port whose
     /// connections are listed.
     pub fn of_port(front: &'a Front, secure: bool) -> WordSource<'a> {
-        WordSource { front, asking: None, secure }
+        WordSource { front, requester: None, secure }
     }
 
     fn registry(&self) -> &Registry<Conn> {
@@ -69,7 +69,7 @@ impl<'a> WordSource<'a> {
     fn row(&self, conn: &Conn) -> ConnectionRow {
         let stats = &conn.stats;
         let reads =
-            self.asking.is_none_or(|asking| asking.id != conn.id) && self.front.flow(conn) == Flow::Read;
+            self.requester.is_none_or(|asking| asking.id != conn.id) && self.front.flow(conn) == Flow::Read;
         let writes = conn.outgoing_len() > 0;
         let replies = stats.replies.load(Relaxed);
         let session = conn.session().map(|session| ConnectionSession {
@@ -92,7 +92,7 @@ impl<'a> WordSource<'a> {
             outstanding: u64::from(conn.in_flight()),
             received: stats.received.load(Relaxed),
             sent: stats.sent(),
-            session: session.filter(|_| conn.phase() == Phase::Established),
+            session: session.filter(|_| conn.phase() == ConnPhase::Established),
         }
     }
 }
@@ -138,14 +138,14 @@ fn operation_name(op: i32) -> &'static str {
     }
 }
 
-impl Source for WordSource<'_> {
+impl StatusSource for WordSource<'_> {
     fn serving(&self) -> bool {
         self.shared().is_some()
     }
 
     fn server(&self) -> ServerStatus {
-        let mut status = ServerStatus::of(self.mode(), &self.front.metrics.stats);
-        status.connections = self.front.connections();
+        let mut status = ServerStatus::from_stats(self.mode(), &self.front.metrics.stats);
+        status.connections = self.front.connection_count();
         if status.mode == ServerRole::Leader {
             status.proposal_sizes = Some(self.front.metrics.stats.proposals.read());
         }
@@ -183,7 +183,7 @@ impl Source for WordSource<'_> {
         envi::environment(&process::environment())
     }
 
-    fn connections(&self, visit: VisitRow<'_>) {
+    fn connections(&self, visit: ConnectionVisitor<'_>) {
         for entry in self.registry().all() {
             if visit(&self.row(&entry.client)).is_break() {
                 return;
@@ -199,67 +199,67 @@ impl Source for WordSource<'_> {
         let wall = |ms: u64| now.wall_ms + signed(ms) - signed(now.mono.millis());
         let sets = self.shared().map(|shared| shared.with_sessions(|tracker| tracker.expiry_sets()));
         let buckets = sets.unwrap_or_default().into_iter().map(|(at, ids)| (wall(at), ids)).collect();
-        SessionsStatus::Tracker { local: None, global: ExpirySets { buckets } }
+        SessionsStatus::Tracker { local: None, global: ExpiryBuckets { buckets } }
     }
 
     fn ephemeral_owners(&self) -> usize {
         self.shared().map_or(0, |shared| shared.store().tree.ephemeral_sessions().count())
     }
 
-    fn ephemerals(&self, visit: VisitItem<'_>) {
+    fn ephemerals(&self, visit: ItemVisitor<'_>) {
         let Some(shared) = self.shared() else { return };
         let owners: Vec<i64> = shared.store().tree.ephemeral_sessions().collect();
         for owner in owners {
-            if visit(Item::Session(SessionId(owner))).is_break() {
+            if visit(ListItem::Session(SessionId(owner))).is_break() {
                 return;
             }
             let paths: Vec<String> = shared.store().tree.ephemerals(owner).collect();
-            if paths.iter().any(|path| visit(Item::Path(path)).is_break()) {
+            if paths.iter().any(|path| visit(ListItem::Path(path)).is_break()) {
                 return;
             }
         }
     }
 
-    fn connection_expiry(&self) -> ExpirySets<(SocketAddr, SessionId)> {
+    fn connection_expiry(&self) -> ExpiryBuckets<(SocketAddr, SessionId)> {
         let now = clock::now();
         let registry = self.registry();
-        ExpirySets::group(registry.all().iter().map(|entry| {
+        ExpiryBuckets::group(registry.all().iter().map(|entry| {
             let deadline = signed(registry.deadline_ms(self.front, entry));
             let at = now.wall_ms + deadline - signed(now.mono.millis());
             (at, (entry.client.peer, entry.client.session_id()))
         }))
     }
 
-    fn watch_summary(&self) -> WatchSummary {
-        let Some(shared) = self.shared() else { return WatchSummary::default() };
+    fn watch_summary(&self) -> DataWatchCounts {
+        let Some(shared) = self.shared() else { return DataWatchCounts::default() };
         let sum = shared.watch_summary();
-        WatchSummary { connections: sum.connections, paths: sum.paths, watches: sum.total }
+        DataWatchCounts { connections: sum.connections, paths: sum.paths, watches: sum.total }
     }
 
-    fn watches_by_session(&self, visit: VisitItem<'_>) {
+    fn watches_by_session(&self, visit: ItemVisitor<'_>) {
         let Some(shared) = self.shared() else { return };
         let sessions = sessions_of(shared);
         // Each connection is followed by its paths. Skip the paths of a connection that has no known session.
         let mut known = false;
         shared.watches_by_connection(&mut |entry| match entry {
-            Listed::Conn(conn) => {
+            ListingEntry::Conn(conn) => {
                 let session = sessions.get(&conn);
                 known = session.is_some();
-                session.map_or(ControlFlow::Continue(()), |session| visit(Item::Session(*session)))
+                session.map_or(ControlFlow::Continue(()), |session| visit(ListItem::Session(*session)))
             }
-            Listed::Path(path) if known => visit(Item::Path(&path)),
-            Listed::Path(_) => ControlFlow::Continue(()),
+            ListingEntry::Path(path) if known => visit(ListItem::Path(&path)),
+            ListingEntry::Path(_) => ControlFlow::Continue(()),
         });
     }
 
-    fn watches_by_path(&self, visit: VisitItem<'_>) {
+    fn watches_by_path(&self, visit: ItemVisitor<'_>) {
         let Some(shared) = self.shared() else { return };
         let sessions = sessions_of(shared);
         shared.watches_by_path(&mut |entry| match entry {
-            Listed::Path(path) => visit(Item::Path(&path)),
-            Listed::Conn(conn) => sessions
+            ListingEntry::Path(path) => visit(ListItem::Path(&path)),
+            ListingEntry::Conn(conn) => sessions
                 .get(&conn)
-                .map_or(ControlFlow::Continue(()), |session| visit(Item::Session(*session))),
+                .map_or(ControlFlow::Continue(()), |session| visit(ListItem::Session(*session))),
         });
     }
 

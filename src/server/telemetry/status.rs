@@ -64,18 +64,18 @@ impl Facts {
     }
 
     /// Records the ports that were actually bound. They differ from the settings if port 0 was configured.
-    pub fn bound(&self, plain: Option<u16>, secure: Option<u16>) {
+    pub fn set_bound_ports(&self, plain: Option<u16>, secure: Option<u16>) {
         self.client_port.store(or_minus_one(plain), Ordering::Relaxed);
         self.secure_client_port.store(or_minus_one(secure), Ordering::Relaxed);
     }
 
     /// Records a new value of `maxClientCnxns` after a reload.
-    pub fn limited(&self, max_client_cnxns: Option<u32>) {
+    pub fn set_max_client_cnxns(&self, max_client_cnxns: Option<u32>) {
         self.max_client_cnxns.store(signed(max_client_cnxns, 0), Ordering::Relaxed);
     }
 
     /// Records that a reconfiguration has moved the plain client port.
-    pub fn moved(&self, plain: u16) {
+    pub fn set_client_port(&self, plain: u16) {
         self.client_port.store(i32::from(plain), Ordering::Relaxed);
     }
 
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conf_tells_bound_ports_and_sizes_of_version_2() {
+    fn conf_reports_bound_ports_and_sizes_of_version_2() {
         let home = tempfile::tempdir().expect("a directory");
         let version = home.path().join("version-2");
         std::fs::create_dir_all(version.join("inner")).expect("made");
@@ -159,7 +159,7 @@ mod tests {
         settings.storage.data_log_dir = home.path().join("other");
         settings.client.client_port = Some(0);
         let facts = Facts::new(&settings);
-        facts.bound(Some(4711), None);
+        facts.set_bound_ports(Some(4711), None);
         let conf = facts.conf();
         assert_eq!((conf.client_port, conf.secure_client_port), (4711, -1));
         assert_eq!(conf.sizes, DirSizes { data: 111, log: 0 });

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::server::runtime::{CoreMessage, Queue};
 
 /// A batch of messages that is being held back.
-struct Waiting {
+struct GatedBatch {
     /// The sequence number of the audit record that must be on disk first.
     place: u64,
     messages: Vec<CoreMessage>,
@@ -22,22 +22,22 @@ struct Waiting {
 }
 
 #[derive(Default)]
-struct State {
+struct GateState {
     /// All records up to this sequence number are on disk.
     safe: u64,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<GatedBatch>,
 }
 
 /// A queue in front of the core loop that releases messages once their audit records are on disk.
 #[derive(Default)]
-pub struct WriteGate(Mutex<State>);
+pub struct WriteGate(Mutex<GateState>);
 
 impl WriteGate {
     /// Passes `messages` to `core` once the record numbered `place` is on disk and all earlier messages have
     /// been passed on. `place` is 0 if they need no record.
     pub fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let mut state = self.0.lock();
-        state.waiting.push_back(Waiting { place, messages, core: Arc::clone(core) });
+        state.waiting.push_back(GatedBatch { place, messages, core: Arc::clone(core) });
         state.release();
     }
 
@@ -55,7 +55,7 @@ impl WriteGate {
     }
 }
 
-impl State {
+impl GateState {
     /// Passes on every batch at the front of the queue whose record is on disk. This happens under the gate's
     /// lock, so concurrent callers cannot reorder the batches.
     fn release(&mut self) {

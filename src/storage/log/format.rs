@@ -52,20 +52,20 @@ pub fn entry_kind(entry: &[u8]) -> Option<i32> {
 
 /// The result of [`parse`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Parsed<'a> {
+pub enum ParsedRecord<'a> {
     /// A valid record, given as its checksum and its entry.
     Record(u32, &'a [u8]),
     /// The regular end of the segment: zero padding or the end of the file.
     End,
     /// The buffer is too short. It must hold at least this many bytes in total.
-    More(usize),
+    NeedMore(usize),
     /// The bytes are not a valid record.
-    Flaw(Flaw),
+    Invalid(RecordFlaw),
 }
 
 /// The reason why a record is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Flaw {
+pub enum RecordFlaw {
     /// The file ends in the middle of the record.
     Short,
     /// The length is negative, or too small for a transaction.
@@ -78,58 +78,62 @@ pub enum Flaw {
     Empty,
 }
 
-impl Flaw {
+impl RecordFlaw {
     /// Returns a description for use in error messages.
     pub fn text(self) -> &'static str {
         match self {
-            Flaw::Short => "the file ends in the middle of a record",
-            Flaw::Length => "a record has an invalid length",
-            Flaw::Checksum => "the checksum of a record does not match",
-            Flaw::Unclosed => "a record lacks its end-of-record byte",
-            Flaw::Empty => "a record has a checksum but no data",
+            RecordFlaw::Short => "the file ends in the middle of a record",
+            RecordFlaw::Length => "a record has an invalid length",
+            RecordFlaw::Checksum => "the checksum of a record does not match",
+            RecordFlaw::Unclosed => "a record lacks its end-of-record byte",
+            RecordFlaw::Empty => "a record has a checksum but no data",
         }
     }
 }
 
 /// Parses the record at the start of `bytes`. `left` is the number of bytes from that position to the end of
 /// the file.
-pub fn parse(bytes: &[u8], left: u64) -> Parsed<'_> {
+pub fn parse(bytes: &[u8], left: u64) -> ParsedRecord<'_> {
     if left == 0 {
-        return Parsed::End;
+        return ParsedRecord::End;
     }
     if left < FRAME_HEAD as u64 {
         // The padding at the end of the file can be shorter than a checksum and length. That is still a
         // regular end.
-        let Some(rest) = bytes.get(..left as usize) else { return Parsed::More(left as usize) };
-        return if rest.iter().all(|b| *b == 0) { Parsed::End } else { Parsed::Flaw(Flaw::Short) };
+        let Some(rest) = bytes.get(..left as usize) else { return ParsedRecord::NeedMore(left as usize) };
+        return if rest.iter().all(|b| *b == 0) {
+            ParsedRecord::End
+        } else {
+            ParsedRecord::Invalid(RecordFlaw::Short)
+        };
     }
     let Some((head, body)) = bytes.split_first_chunk::<FRAME_HEAD>() else {
-        return Parsed::More(FRAME_HEAD);
+        return ParsedRecord::NeedMore(FRAME_HEAD);
     };
     let [s0, s1, s2, s3, c0, c1, c2, c3, l0, l1, l2, l3] = *head;
     let length = i32::from_be_bytes([l0, l1, l2, l3]);
     let sum = u64::from_be_bytes([s0, s1, s2, s3, c0, c1, c2, c3]);
     let len = match usize::try_from(length) {
-        Ok(0) if sum == 0 => return Parsed::End,
-        Ok(0) => return Parsed::Flaw(Flaw::Empty),
-        Ok(n) if n < LOG_ENTRY_MIN_BYTES => return Parsed::Flaw(Flaw::Length),
+        Ok(0) if sum == 0 => return ParsedRecord::End,
+        Ok(0) => return ParsedRecord::Invalid(RecordFlaw::Empty),
+        Ok(n) if n < LOG_ENTRY_MIN_BYTES => return ParsedRecord::Invalid(RecordFlaw::Length),
         Ok(n) => n,
-        Err(_) => return Parsed::Flaw(Flaw::Length),
+        Err(_) => return ParsedRecord::Invalid(RecordFlaw::Length),
     };
     // Compare with the file size before asking for more bytes, so that a corrupt length cannot make the
     // reader allocate more than the file contains.
     if (len + FRAME) as u64 > left {
-        return Parsed::Flaw(Flaw::Short);
+        return ParsedRecord::Invalid(RecordFlaw::Short);
     }
     let (Some(entry), Some(end)) = (body.get(..len), body.get(len)) else {
-        return Parsed::More(len + FRAME);
+        return ParsedRecord::NeedMore(len + FRAME);
     };
     if *end != END {
-        return Parsed::Flaw(Flaw::Unclosed);
+        return ParsedRecord::Invalid(RecordFlaw::Unclosed);
     }
     let ours = simd_adler32::adler32(&entry);
     let same = sum == u64::from(ours) || mutant::on("record-sum-ignored");
-    if same { Parsed::Record(ours, entry) } else { Parsed::Flaw(Flaw::Checksum) }
+    if same { ParsedRecord::Record(ours, entry) } else { ParsedRecord::Invalid(RecordFlaw::Checksum) }
 }
 
 /// Returns the length that a file of `size` bytes should have before a write at `pos`
@@ -175,16 +179,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_record_comes_back_and_no_single_flip_goes_unseen(
+        fn a_record_round_trips_and_every_bit_flip_is_detected(
             entry in proptest::collection::vec(any::<u8>(), 32..200), at in 0usize..300, bit in 0u8..8,
         ) {
             let mut out = Vec::new();
             frame(&entry, &mut out);
             let left = out.len() as u64;
-            prop_assert!(matches!(parse(&out, left), Parsed::Record(_, e) if e == entry));
+            prop_assert!(matches!(parse(&out, left), ParsedRecord::Record(_, e) if e == entry));
             let at = at % out.len();
             out[at] ^= 1 << bit;
-            prop_assert!(!matches!(parse(&out, left), Parsed::Record(..)));
+            prop_assert!(!matches!(parse(&out, left), ParsedRecord::Record(..)));
         }
 
         #[test]

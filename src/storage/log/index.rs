@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 /// The position of a record, with the state that a reader needs in order to start there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct LogIndexEntry {
     /// The record's zxid.
     pub zxid: Zxid,
     /// Offset of the record in the file.
@@ -33,11 +33,11 @@ pub struct Place {
 
 /// The index of all segments, keyed by the zxid in each segment's file name. Clones share the same index.
 #[derive(Clone, Debug, Default)]
-pub struct LogIndex(Arc<Mutex<BTreeMap<Zxid, Vec<Place>>>>);
+pub struct LogIndex(Arc<Mutex<BTreeMap<Zxid, Vec<LogIndexEntry>>>>);
 
 impl LogIndex {
     /// Returns the last entry at or before `zxid` in the given segment.
-    pub fn find(&self, segment: Zxid, zxid: Zxid) -> Option<Place> {
+    pub fn find(&self, segment: Zxid, zxid: Zxid) -> Option<LogIndexEntry> {
         let segments = self.0.lock();
         let places = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
         let behind = places.partition_point(|p| p.zxid <= zxid);
@@ -46,10 +46,11 @@ impl LogIndex {
 
     /// Appends an entry for the given segment. It is ignored unless it has a greater zxid than the segment's
     /// last entry and lies at least [`LOG_INDEX_BYTES`] after it.
-    pub fn add(&self, segment: Zxid, place: Place) {
+    pub fn add(&self, segment: Zxid, place: LogIndexEntry) {
         let mut segments = self.0.lock();
         let places = segments.entry(segment).or_default();
-        let far = |last: &Place| place.zxid > last.zxid && place.offset >= last.offset + LOG_INDEX_BYTES;
+        let far =
+            |last: &LogIndexEntry| place.zxid > last.zxid && place.offset >= last.offset + LOG_INDEX_BYTES;
         if places.last().is_none_or(far) {
             places.push(place);
         }
@@ -66,11 +67,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_at_or_before_a_zxid_is_found_and_places_are_few() {
+    fn the_index_is_sparse_and_finds_the_entry_at_or_before_a_zxid() {
         let index = LogIndex::default();
         for n in 1..=1000i64 {
             let offset = n as u64 * LOG_INDEX_BYTES / 10;
-            index.add(Zxid(1), Place { zxid: Zxid(n), offset, sum: 0, first: 1 });
+            index.add(Zxid(1), LogIndexEntry { zxid: Zxid(n), offset, sum: 0, first: 1 });
         }
         let found = |zxid| index.find(Zxid(1), Zxid(zxid)).map(|p| p.zxid.0);
         assert_eq!(

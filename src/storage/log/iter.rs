@@ -11,7 +11,7 @@ use super::index::LogIndex;
 use super::read::SegmentReader;
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
-use crate::storage::names::{self, Dirs, LogFile};
+use crate::storage::names::{self, Dirs, SegmentFile};
 use crate::storage::set_aside;
 use crate::types::Zxid;
 
@@ -35,7 +35,7 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// Opens a segment at the closest indexed position at or before `zxid`.
-    pub(in crate::storage) fn open(&self, log: &LogFile, zxid: Zxid) -> Result<SegmentReader<D::File>> {
+    pub(in crate::storage) fn open(&self, log: &SegmentFile, zxid: Zxid) -> Result<SegmentReader<D::File>> {
         SegmentReader::near(&self.disk, log, &self.index, zxid)
     }
 
@@ -47,7 +47,7 @@ impl<D: Disk> LogReader<D> {
         todo.reverse();
         let snapshots = names::snapshots(&self.disk, &self.dirs.snap())?.iter().map(|s| s.zxid).collect();
         let log = self.clone();
-        Ok(LogIter { log, todo, reader: None, at: after, passed: None, begun: false, snapshots, until })
+        Ok(LogIter { log, todo, reader: None, at: after, skipped: None, started: false, snapshots, until })
     }
 }
 
@@ -56,14 +56,14 @@ pub struct LogIter<D: Disk> {
     log: LogReader<D>,
     /// Segments that have not been opened yet. They are stored newest first, so that `pop` returns the next
     /// one.
-    todo: Vec<LogFile>,
+    todo: Vec<SegmentFile>,
     reader: Option<SegmentReader<D::File>>,
     /// The last zxid that was yielded. Initially it is the zxid after which iteration starts.
     at: Zxid,
     /// The last zxid that was skipped while searching for the starting point.
-    passed: Option<Zxid>,
+    skipped: Option<Zxid>,
     /// Whether a transaction has been yielded yet.
-    begun: bool,
+    started: bool,
     /// The zxids of all snapshots, used to detect gaps in the log.
     snapshots: Vec<Zxid>,
     until: Zxid,
@@ -92,30 +92,30 @@ impl<D: Disk> LogIter<D> {
             if zxid <= self.at {
                 // Before the first result, this is a record on the way to the starting point. Later it can
                 // only be a duplicate that ZooKeeper logged, and is simply ignored.
-                if !self.begun {
-                    self.passed = Some(zxid);
+                if !self.started {
+                    self.skipped = Some(zxid);
                 }
                 continue;
             }
             // If records were skipped, the last of them must be the starting point itself. Otherwise the
             // caller's last transaction is not part of this history.
-            let in_place = follows(self.at, zxid) && self.passed.is_none_or(|p| p == self.at);
+            let in_place = follows(self.at, zxid) && self.skipped.is_none_or(|p| p == self.at);
             // `follows` accepts the first transaction of an epoch after any earlier zxid, so it cannot detect
             // a gap at an epoch change. A snapshot between the two zxids indicates one: the server may have
             // received the transactions up to that snapshot from a leader without ever logging them.
             let bridged = self.snapshots.iter().any(|s| *s > self.at && *s < zxid);
             if !in_place || bridged {
-                return Err(self.not_here());
+                return Err(self.gap_error());
             }
             let bytes = entry.bytes.to_vec();
             self.at = zxid;
-            (self.passed, self.begun) = (None, true);
+            (self.skipped, self.started) = (None, true);
             return Ok(Some((zxid, bytes)));
         }
-        if self.at < self.until { Err(self.not_here()) } else { Ok(None) }
+        if self.at < self.until { Err(self.gap_error()) } else { Ok(None) }
     }
 
-    fn not_here(&self) -> StorageError {
+    fn gap_error(&self) -> StorageError {
         StorageError::unavailable(format!("the logs do not contain every transaction after {}", self.at))
     }
 }

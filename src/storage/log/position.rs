@@ -18,7 +18,7 @@ use super::iter::LogReader;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::error::{Result, StorageError};
 use crate::storage::mark::SegmentMark;
-use crate::storage::names::{self, LogFile};
+use crate::storage::names::{self, SegmentFile};
 use crate::storage::snapshot::find_valid;
 use crate::types::{Zxid, mutant};
 
@@ -57,8 +57,8 @@ impl<D: Disk> LogReader<D> {
             found.bytes += self.len(marks, log)?;
         }
         match before.last() {
-            Some(log) => self.within(marks, log, zxid, until, &mut found)?,
-            None => found.floor = self.base(zxid, found.next, until)?,
+            Some(log) => self.search_segment(marks, log, zxid, until, &mut found)?,
+            None => found.floor = self.floor_before_logs(zxid, found.next, until)?,
         }
         if incomplete {
             found.floor = None;
@@ -78,10 +78,10 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// Scans `log`, the last segment that starts at or before `zxid`, and updates `found`.
-    fn within(
+    fn search_segment(
         &self,
         marks: &[SegmentMark],
-        log: &LogFile,
+        log: &SegmentFile,
         zxid: Zxid,
         until: Zxid,
         found: &mut LogPosition,
@@ -119,7 +119,7 @@ impl<D: Disk> LogReader<D> {
     ///
     /// `zxid` is still a valid starting point if it directly precedes the first logged transaction, or if it
     /// is the zxid of the snapshot from which the logs continue.
-    fn base(&self, zxid: Zxid, first: Option<Zxid>, until: Zxid) -> Result<Option<Zxid>> {
+    fn floor_before_logs(&self, zxid: Zxid, first: Option<Zxid>, until: Zxid) -> Result<Option<Zxid>> {
         let just_before = first.is_some() && zxid.next() == first;
         let snapshots = names::snapshots(&self.disk, &self.dirs.snap())?;
         let newest_before = snapshots.iter().map(|s| s.zxid).find(|z| first.is_none_or(|f| *z < f));
@@ -129,7 +129,7 @@ impl<D: Disk> LogReader<D> {
 
     /// Returns the used size of a segment according to its mark, or the file size if it has no mark. Fails if
     /// the file cannot be opened.
-    fn len(&self, marks: &[SegmentMark], log: &LogFile) -> Result<u64> {
+    fn len(&self, marks: &[SegmentMark], log: &SegmentFile) -> Result<u64> {
         let file = self.disk.open_read(&log.path).and_then(|f| f.len());
         let len = file.map_err(|e| StorageError::io("cannot read", &log.path, &e))?;
         let mark = marks.iter().find(|m| m.name == log.first).filter(|m| m.size > 0);

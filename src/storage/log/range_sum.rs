@@ -32,7 +32,7 @@ impl<'a, F: DiskFile> RangeSums<'a, F> {
     }
 
     /// Returns the checksum of the `len` bytes at `offset`.
-    pub fn of(&mut self, offset: u64, len: u64) -> io::Result<u32> {
+    pub fn checksum(&mut self, offset: u64, len: u64) -> io::Result<u32> {
         let halves = |sum: u32| (u64::from(sum & 0xffff), u64::from(sum >> 16));
         let (a_before, b_before) = halves(self.prefix(offset)?);
         let (a_after, b_after) = halves(self.prefix(offset + len)?);
@@ -92,7 +92,7 @@ mod tests {
             let (disk, path) = segment(&[], 0);
             disk.damage(&path, |file| file.clone_from(&bytes));
             let file = disk.open_read(&path).unwrap();
-            let sum = RangeSums::new(&file, start as u64).of(offset as u64, len as u64).unwrap();
+            let sum = RangeSums::new(&file, start as u64).checksum(offset as u64, len as u64).unwrap();
             prop_assert_eq!(sum, simd_adler32::adler32(&&bytes[offset..]));
         }
     }

@@ -8,19 +8,19 @@
 //! * A reader that starts at an index entry returns the same records and running checksums from there on as
 //!   one that starts at the beginning.
 
-use super::format::{self, Flaw, HEADER, Parsed, entry_zxid};
-use super::index::{LogIndex, Place};
+use super::format::{self, HEADER, ParsedRecord, RecordFlaw, entry_zxid};
+use super::index::{LogIndex, LogIndexEntry};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{LOG_INDEX_BYTES, STORAGE_READ_BUFFER};
 use crate::storage::error::{Result, StorageError};
-use crate::storage::names::LogFile;
+use crate::storage::names::SegmentFile;
 use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
 
 /// A valid record of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Entry<'a> {
+pub struct SegmentRecord<'a> {
     pub zxid: Zxid,
     /// Offset of the record in the file.
     pub offset: u64,
@@ -46,12 +46,12 @@ pub enum HeaderState {
 
 /// Where and why reading stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct End {
+pub struct SegmentEnd {
     /// Offset of the end of the last valid record.
     pub offset: u64,
     /// The problem with the next record, or `None` if reading stopped at zero padding or at the end of the
     /// file.
-    pub flaw: Option<Flaw>,
+    pub flaw: Option<RecordFlaw>,
 }
 
 /// A reader of one segment.
@@ -67,13 +67,13 @@ pub struct SegmentReader<F: DiskFile> {
     sum: Adler32,
     first: Option<u32>,
     header: HeaderState,
-    end: Option<End>,
+    end: Option<SegmentEnd>,
     /// The largest zxid read so far.
     newest: Zxid,
     /// The index that this reader adds entries to, and the zxid in this segment's file name.
     index: Option<(LogIndex, Zxid)>,
     /// The offset from which the next index entry is due.
-    place_at: u64,
+    next_index_offset: u64,
 }
 
 impl<F: DiskFile> SegmentReader<F> {
@@ -94,10 +94,10 @@ impl<F: DiskFile> SegmentReader<F> {
             end: None,
             newest: Zxid(i64::MIN),
             index: None,
-            place_at: u64::MAX,
+            next_index_offset: u64::MAX,
         };
         reader.fill(0, HEADER)?;
-        reader.header = reader.judge_header();
+        reader.header = reader.classify_header();
         if let Some(head) = reader.buf.get(..HEADER) {
             reader.sum.write(head);
         }
@@ -108,7 +108,7 @@ impl<F: DiskFile> SegmentReader<F> {
     /// such entry. The reader adds entries to `index` as it goes.
     pub fn near<D: Disk<File = F>>(
         disk: &D,
-        log: &LogFile,
+        log: &SegmentFile,
         index: &LogIndex,
         zxid: Zxid,
     ) -> Result<SegmentReader<F>> {
@@ -116,44 +116,44 @@ impl<F: DiskFile> SegmentReader<F> {
         let mut from = None;
         if let Some(place) = index.find(log.first, zxid).filter(|place| place.offset < reader.len) {
             // The index entry may be outdated, so read one record to check it, then seek back.
-            reader.go_to(&place);
+            reader.seek(&place);
             if reader.next_entry()?.is_some_and(|entry| entry.zxid == place.zxid) {
-                reader.go_to(&place);
+                reader.seek(&place);
                 from = Some(place.offset);
             } else {
                 // The file has been truncated or replaced since it was indexed. Start from the beginning.
                 reader = SegmentReader::open(disk, &log.path)?;
             }
         }
-        reader.tells(index, log, from.unwrap_or(HEADER as u64));
+        reader.attach_index(index, log, from.unwrap_or(HEADER as u64));
         Ok(reader)
     }
 
     /// Opens a segment at its first record. The reader adds entries to `index` as it goes.
     pub fn from_start<D: Disk<File = F>>(
         disk: &D,
-        log: &LogFile,
+        log: &SegmentFile,
         index: &LogIndex,
     ) -> Result<SegmentReader<F>> {
         let mut reader = SegmentReader::open(disk, &log.path)?;
-        reader.tells(index, log, HEADER as u64);
+        reader.attach_index(index, log, HEADER as u64);
         Ok(reader)
     }
 
     /// Makes the reader add entries to `index`. `known` is the offset at which reading starts, which needs no
     /// new entry.
-    fn tells(&mut self, index: &LogIndex, log: &LogFile, known: u64) {
+    fn attach_index(&mut self, index: &LogIndex, log: &SegmentFile, known: u64) {
         self.index = Some((index.clone(), log.first));
-        self.place_at = known + LOG_INDEX_BYTES;
+        self.next_index_offset = known + LOG_INDEX_BYTES;
     }
 
-    fn go_to(&mut self, place: &Place) {
+    fn seek(&mut self, place: &LogIndexEntry) {
         (self.pos, self.end) = (place.offset, None);
         (self.sum, self.first) = (Adler32::from_checksum(place.sum), Some(place.first));
         self.newest = place.zxid;
     }
 
-    fn judge_header(&self) -> HeaderState {
+    fn classify_header(&self) -> HeaderState {
         match self.buf.get(..HEADER) {
             None if self.buf.is_empty() => HeaderState::Empty,
             None => HeaderState::Torn,
@@ -200,7 +200,7 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// Returns where and why reading stopped, once [`SegmentReader::next_entry`] has returned `None`. Returns
     /// `None` for a segment with an invalid header.
-    pub fn end(&self) -> Option<End> {
+    pub fn end(&self) -> Option<SegmentEnd> {
         self.end
     }
 
@@ -220,7 +220,7 @@ impl<F: DiskFile> SegmentReader<F> {
         self.buf.resize(target, 0);
         let rest = self.buf.get_mut(have..).unwrap_or(&mut []);
         let n = self.file.read_at(rest, at + have as u64);
-        let n = n.map_err(|e| StorageError::io("cannot read", &self.path, &e).at(at))?;
+        let n = n.map_err(|e| StorageError::io("cannot read", &self.path, &e).at_offset(at))?;
         self.buf.truncate(have + n);
         Ok(())
     }
@@ -229,7 +229,7 @@ impl<F: DiskFile> SegmentReader<F> {
     ///
     /// An invalid record also ends the segment, and is not an error. Use [`SegmentReader::end`] to
     /// distinguish the two cases.
-    pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>> {
+    pub fn next_entry(&mut self) -> Result<Option<SegmentRecord<'_>>> {
         if self.end.is_some() || self.header != HeaderState::Good {
             return Ok(None);
         }
@@ -237,25 +237,25 @@ impl<F: DiskFile> SegmentReader<F> {
             let start = usize::try_from(self.pos - self.buf_at).unwrap_or(usize::MAX);
             let bytes = self.buf.get(start..).unwrap_or(&[]);
             match format::parse(bytes, self.len - self.pos) {
-                Parsed::Record(sum, entry) => break (entry.len(), sum),
-                Parsed::More(want) => {
+                ParsedRecord::Record(sum, entry) => break (entry.len(), sum),
+                ParsedRecord::NeedMore(want) => {
                     let before = bytes.len();
                     self.fill(self.pos, want)?;
                     if self.buf.len() <= before {
                         // The file has shrunk since it was opened.
-                        return self.finish(Some(Flaw::Short));
+                        return self.finish(Some(RecordFlaw::Short));
                     }
                 }
-                Parsed::End => return self.finish(None),
-                Parsed::Flaw(flaw) => return self.finish(Some(flaw)),
+                ParsedRecord::End => return self.finish(None),
+                ParsedRecord::Invalid(flaw) => return self.finish(Some(flaw)),
             }
         };
         let start = usize::try_from(self.pos - self.buf_at).unwrap_or(usize::MAX);
         let offset = self.pos;
         // Index the record before the running checksum includes it, because a reader that starts here needs
         // the checksum of the preceding bytes.
-        if offset >= self.place_at {
-            self.note_place(start + format::FRAME_HEAD);
+        if offset >= self.next_index_offset {
+            self.index_record(start + format::FRAME_HEAD);
         }
         let record = self.buf.get(start..start + len + format::FRAME).unwrap_or(&[]);
         self.sum.write(record);
@@ -264,25 +264,25 @@ impl<F: DiskFile> SegmentReader<F> {
         let bytes = record.get(format::FRAME_HEAD..format::FRAME_HEAD + len).unwrap_or(&[]);
         let zxid = entry_zxid(bytes).unwrap_or_default();
         self.newest = self.newest.max(zxid);
-        Ok(Some(Entry { zxid, offset, checksum: sum, bytes }))
+        Ok(Some(SegmentRecord { zxid, offset, checksum: sum, bytes }))
     }
 
     /// Adds the record at the current position to the index. `entry` is the offset of its transaction bytes
     /// in the buffer.
-    fn note_place(&mut self, entry: usize) {
+    fn index_record(&mut self, entry: usize) {
         let zxid = self.buf.get(entry..).and_then(entry_zxid).unwrap_or_default();
         // Never index a duplicate that ZooKeeper logged. A reader that started there would miss earlier
         // records with greater zxids.
         if let (Some((index, segment)), Some(first)) = (&self.index, self.first)
             && zxid > self.newest
         {
-            index.add(*segment, Place { zxid, offset: self.pos, sum: self.sum.finish(), first });
-            self.place_at = self.pos + LOG_INDEX_BYTES;
+            index.add(*segment, LogIndexEntry { zxid, offset: self.pos, sum: self.sum.finish(), first });
+            self.next_index_offset = self.pos + LOG_INDEX_BYTES;
         }
     }
 
-    fn finish(&mut self, flaw: Option<Flaw>) -> Result<Option<Entry<'_>>> {
-        self.end = Some(End { offset: self.pos, flaw });
+    fn finish(&mut self, flaw: Option<RecordFlaw>) -> Result<Option<SegmentRecord<'_>>> {
+        self.end = Some(SegmentEnd { offset: self.pos, flaw });
         Ok(None)
     }
 
@@ -319,7 +319,7 @@ pub(crate) mod tests {
         (disk, path)
     }
 
-    fn read_all(disk: &MemDisk, path: &Path) -> (Vec<i64>, End) {
+    fn read_all(disk: &MemDisk, path: &Path) -> (Vec<i64>, SegmentEnd) {
         let mut r = SegmentReader::open(disk, path).unwrap();
         let mut zxids = Vec::new();
         while let Some(e) = r.next_entry().unwrap() {
@@ -333,7 +333,11 @@ pub(crate) mod tests {
         for pad in [0, 1, 11, 12, 13, 5000] {
             let (disk, path) = segment(&[1, 2, 3], pad);
             let (zxids, end) = read_all(&disk, &path);
-            assert_eq!((zxids, end), (vec![1, 2, 3], End { offset: 16 + 3 * 49, flaw: None }), "pad {pad}");
+            assert_eq!(
+                (zxids, end),
+                (vec![1, 2, 3], SegmentEnd { offset: 16 + 3 * 49, flaw: None }),
+                "pad {pad}"
+            );
         }
     }
 
@@ -341,10 +345,16 @@ pub(crate) mod tests {
     fn a_torn_record_ends_reading_with_its_flaw() {
         let (disk, path) = segment(&[1, 2], 100);
         disk.damage(&path, |f| f[16 + 49 + 20] ^= 1);
-        assert_eq!(read_all(&disk, &path), (vec![1], End { offset: 65, flaw: Some(Flaw::Checksum) }));
+        assert_eq!(
+            read_all(&disk, &path),
+            (vec![1], SegmentEnd { offset: 65, flaw: Some(RecordFlaw::Checksum) })
+        );
         let (disk, path) = segment(&[1, 2], 0);
         disk.damage(&path, |f| f.truncate(100));
-        assert_eq!(read_all(&disk, &path), (vec![1], End { offset: 65, flaw: Some(Flaw::Short) }));
+        assert_eq!(
+            read_all(&disk, &path),
+            (vec![1], SegmentEnd { offset: 65, flaw: Some(RecordFlaw::Short) })
+        );
     }
 
     #[test]
@@ -363,7 +373,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_running_sum_covers_what_was_handed_out() {
+    fn the_running_checksum_covers_the_returned_records() {
         let (disk, path) = segment(&[1, 2], 50);
         let mut r = SegmentReader::open(&disk, &path).unwrap();
         assert!(r.next_entry().unwrap().is_some());

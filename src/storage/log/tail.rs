@@ -18,7 +18,7 @@ use crate::types::Zxid;
 
 /// A valid record that sequential reading cannot reach, because invalid data precedes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Hidden {
+pub struct HiddenRecord {
     /// Offset of the record in the file.
     pub offset: u64,
     pub zxid: Zxid,
@@ -26,21 +26,21 @@ pub struct Hidden {
 
 /// The result of [`scan_tail`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Behind {
+pub struct TailScan {
     /// The first valid record in the tail.
-    pub first: Option<Hidden>,
+    pub first: Option<HiddenRecord>,
     /// The first valid record that starts more than [`LOG_BATCH_BYTES`] into the tail.
     ///
     /// One group commit cannot span that distance, so this record was written only after the data at the
     /// start of the tail had been synced. That data must have been damaged later.
-    pub far: Option<Hidden>,
+    pub far: Option<HiddenRecord>,
     /// Whether the tail contains any nonzero byte.
     pub dirty: bool,
 }
 
 /// Scans the file from offset `from` for valid records with a zxid greater than `last`.
-pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid) -> Result<Behind> {
-    let mut found = Behind::default();
+pub fn scan_tail<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid) -> Result<TailScan> {
+    let mut found = TailScan::default();
     let mut at = from;
     let rest = usize::try_from(reader.len().saturating_sub(from)).unwrap_or(usize::MAX);
     let mut window = vec![0; STORAGE_READ_BUFFER.min(rest)];
@@ -71,7 +71,7 @@ pub fn look_behind<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid
 
 fn read<F: DiskFile>(reader: &SegmentReader<F>, into: &mut [u8], at: u64) -> Result<usize> {
     let n = reader.file().read_at(into, at);
-    n.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at(at))
+    n.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at_offset(at))
 }
 
 /// Tries each position in `bytes` as the start of a record. `at` is the file offset of `bytes`, and `from` is
@@ -83,7 +83,7 @@ fn search<F: DiskFile>(
     at: u64,
     from: u64,
     last: Zxid,
-    found: &mut Behind,
+    found: &mut TailScan,
 ) -> Result<()> {
     let mut skip_to = 0;
     for (i, head) in bytes.windows(FRAME_HEAD).enumerate() {
@@ -97,11 +97,11 @@ fn search<F: DiskFile>(
         if found.first.is_some() && !far {
             continue;
         }
-        let Some((zxid, len)) = whole(reader, sums, offset, head)? else { continue };
+        let Some((zxid, len)) = valid_record_at(reader, sums, offset, head)? else { continue };
         if zxid <= last {
             continue;
         }
-        let hidden = Hidden { offset, zxid };
+        let hidden = HiddenRecord { offset, zxid };
         found.first.get_or_insert(hidden);
         if far {
             found.far = Some(hidden);
@@ -124,7 +124,7 @@ fn plausible(head: &[u8]) -> bool {
 }
 
 /// Returns the zxid and the total size of the record at `offset`, or `None` if no valid record starts there.
-fn whole<F: DiskFile>(
+fn valid_record_at<F: DiskFile>(
     reader: &SegmentReader<F>,
     sums: &mut RangeSums<'_, F>,
     offset: u64,
@@ -149,8 +149,8 @@ fn whole<F: DiskFile>(
     if !entry_kind(&entry).is_some_and(|k| (-11..=21).contains(&k)) {
         return Ok(None);
     }
-    let sum = sums.of(entry_at, length as u64);
-    let sum = sum.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at(entry_at))?;
+    let sum = sums.checksum(entry_at, length as u64);
+    let sum = sum.map_err(|e| StorageError::io("cannot read", reader.path(), &e).at_offset(entry_at))?;
     let is_whole = head.starts_with(&u64::from(sum).to_be_bytes());
     Ok(entry_zxid(&entry).filter(|_| is_whole).map(|zxid| (zxid, total)))
 }
@@ -165,10 +165,10 @@ mod tests {
         let (disk, path) = segment(&[1, 2, 3], 4000);
         disk.damage(&path, |f| f[70] ^= 1);
         let r = SegmentReader::open(&disk, &path).unwrap();
-        let b = look_behind(&r, 65, Zxid(1)).unwrap();
-        assert_eq!(b.first, Some(Hidden { offset: 114, zxid: Zxid(3) }));
+        let b = scan_tail(&r, 65, Zxid(1)).unwrap();
+        assert_eq!(b.first, Some(HiddenRecord { offset: 114, zxid: Zxid(3) }));
         assert_eq!((b.far, b.dirty), (None, true));
-        assert_eq!(look_behind(&r, 163, Zxid(3)).unwrap(), Behind::default());
+        assert_eq!(scan_tail(&r, 163, Zxid(3)).unwrap(), TailScan::default());
     }
 
     #[test]
@@ -181,10 +181,10 @@ mod tests {
             f.resize(f.len() + 100, 0);
         });
         let r = SegmentReader::open(&disk, &path).unwrap();
-        let b = look_behind(&r, 65, Zxid(1)).unwrap();
+        let b = scan_tail(&r, 65, Zxid(1)).unwrap();
         assert_eq!(b.first, b.far);
-        assert_eq!(b.far, Some(Hidden { offset: 65 + gap as u64, zxid: Zxid(9) }));
-        assert_eq!(look_behind(&r, 65, Zxid(9)).unwrap().first, None, "not later than the last");
+        assert_eq!(b.far, Some(HiddenRecord { offset: 65 + gap as u64, zxid: Zxid(9) }));
+        assert_eq!(scan_tail(&r, 65, Zxid(9)).unwrap().first, None, "not later than the last");
     }
 
     #[test]
@@ -194,7 +194,7 @@ mod tests {
             f.extend((0..100_000u32).flat_map(|i| (i.wrapping_mul(2_654_435_761)).to_be_bytes()))
         });
         let r = SegmentReader::open(&disk, &path).unwrap();
-        let b = look_behind(&r, 65, Zxid(1)).unwrap();
+        let b = scan_tail(&r, 65, Zxid(1)).unwrap();
         assert_eq!((b.first, b.dirty), (None, true));
     }
 }

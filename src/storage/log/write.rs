@@ -13,15 +13,15 @@
 
 use super::follows;
 use super::format::{self, FRAME, HEADER};
-use super::index::{LogIndex, Place};
+use super::index::{LogIndex, LogIndexEntry};
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::limits::{
     DISK_SMALL_STEP, LOG_BATCH_BYTES, LOG_ENTRY_MIN_BYTES, LOG_INDEX_BYTES, MARK_LAZY_BYTES, MARK_SYNC_BYTES,
 };
 use crate::storage::error::{Result, StorageError};
-use crate::storage::mark::{MarkSet, Marks, SegmentMark};
+use crate::storage::mark::{MarkFiles, MarkSet, SegmentMark};
 use crate::storage::names::{Dirs, log_name};
-use crate::storage::space::Space;
+use crate::storage::space::SpaceMonitor;
 use crate::types::{Zxid, mutant};
 use simd_adler32::Adler32;
 use std::path::PathBuf;
@@ -67,7 +67,7 @@ pub struct Appended {
 }
 
 /// The segment that is being appended to.
-struct Live<F> {
+struct LiveSegment<F> {
     file: F,
     path: PathBuf,
     /// Describes the records written so far. Its `size` is the offset of the next write.
@@ -77,9 +77,9 @@ struct Live<F> {
     /// Length of the file, including preallocated space.
     size: u64,
     /// Whether a write has failed for lack of space, so that some of its bytes may follow the last record.
-    rest: bool,
+    has_partial_write: bool,
     /// The offset from which the next index entry is due.
-    place_at: u64,
+    next_index_offset: u64,
 }
 
 /// The writer of the transaction log.
@@ -87,9 +87,9 @@ pub struct LogWriter<D: Disk> {
     disk: D,
     dirs: Dirs,
     rules: LogRules,
-    marks: Marks<D>,
+    marks: MarkFiles<D>,
     index: LogIndex,
-    live: Option<Live<D::File>>,
+    live: Option<LiveSegment<D::File>>,
     last: Zxid,
     scratch: Vec<u8>,
     /// Bytes appended since an append last wrote the marks.
@@ -108,7 +108,7 @@ impl<D: Disk> LogWriter<D> {
         index: LogIndex,
         last: Zxid,
     ) -> LogWriter<D> {
-        let marks = Marks::new(disk.clone(), dirs.clone(), marks);
+        let marks = MarkFiles::new(disk.clone(), dirs.clone(), marks);
         LogWriter {
             disk,
             dirs,
@@ -143,13 +143,16 @@ impl<D: Disk> LogWriter<D> {
         self.marks.set()
     }
 
-    pub fn marks(&mut self) -> &mut Marks<D> {
+    pub fn marks(&mut self) -> &mut MarkFiles<D> {
         &mut self.marks
     }
 
     /// Appends as many entries from the front of `entries` as fit in one write, and always at least one.
-    pub fn append<E: LogEntry>(&mut self, entries: &[E], space: &mut Space<D>) -> Result<Appended> {
-        let first = entries.first().ok_or_else(|| StorageError::bug("attempt to append an empty batch to the log"))?.zxid();
+    pub fn append<E: LogEntry>(&mut self, entries: &[E], space: &mut SpaceMonitor<D>) -> Result<Appended> {
+        let first = entries
+            .first()
+            .ok_or_else(|| StorageError::bug("attempt to append an empty batch to the log"))?
+            .zxid();
         // Validate the batch before touching the disk, so that an invalid batch does not leave an empty
         // segment.
         let count = self.frame(entries)?;
@@ -157,11 +160,11 @@ impl<D: Disk> LogWriter<D> {
             let live = self.create(first, space)?;
             self.live = Some(live);
         }
-        self.cut_rest()?;
+        self.discard_partial_write()?;
         let bytes = self.scratch.len() as u64;
         let (synced, last) = self.write(entries, count, space)?;
         self.last = last;
-        self.note_progress(bytes)?;
+        self.update_marks(bytes)?;
         self.roll_if_long();
         Ok(Appended { upto: Durable::new(last, &synced), count, bytes })
     }
@@ -183,7 +186,9 @@ impl<D: Disk> LogWriter<D> {
                 return Err(StorageError::bug(format!("transaction {zxid} cannot follow {last} in the log")));
             }
             if entry.len() < LOG_ENTRY_MIN_BYTES || format::entry_zxid(entry) != Some(zxid) {
-                return Err(StorageError::bug(format!("the encoded transaction {zxid} is too short or contains a different zxid")));
+                return Err(StorageError::bug(format!(
+                    "the encoded transaction {zxid} is too short or contains a different zxid"
+                )));
             }
             format::frame(entry, &mut self.scratch);
             last = zxid;
@@ -198,7 +203,7 @@ impl<D: Disk> LogWriter<D> {
         &mut self,
         entries: &[E],
         count: usize,
-        space: &mut Space<D>,
+        space: &mut SpaceMonitor<D>,
     ) -> Result<(Synced, Zxid)> {
         let Some(live) = self.live.as_mut() else { return Err(StorageError::bug("no live segment")) };
         let at = live.mark.size;
@@ -209,8 +214,8 @@ impl<D: Disk> LogWriter<D> {
             // Part of the batch may have reached the file. `mark.size` has not advanced, so a retry writes at
             // the same offset after removing that part.
             if e.is_full() {
-                space.give_up_reserve();
-                live.rest = true;
+                space.release_reserve();
+                live.has_partial_write = true;
             }
             return Err(e);
         }
@@ -219,21 +224,19 @@ impl<D: Disk> LogWriter<D> {
             // unwritten pages, so a second sync could succeed without making them durable.
             match live.file.sync() {
                 Err(_) if mutant::on("sync-failure-ignored") => live.file.sync_waived(),
-                done => {
-                    done.map_err(|e| StorageError::io("cannot sync", &live.path, &e).final_even_if_full())?
-                }
+                done => done.map_err(|e| StorageError::io("cannot sync", &live.path, &e).into_fatal())?,
             }
         } else {
             live.file.sync_waived()
         };
         // Advance the index and the mark only now, so that they never describe a batch whose write or sync
         // failed.
-        if at >= live.place_at
+        if at >= live.next_index_offset
             && let Some(zxid) = entries.first().map(E::zxid)
         {
-            let place = Place { zxid, offset: at, sum: live.mark.sum, first: live.mark.first };
+            let place = LogIndexEntry { zxid, offset: at, sum: live.mark.sum, first: live.mark.first };
             self.index.add(live.mark.name, place);
-            live.place_at = at + LOG_INDEX_BYTES;
+            live.next_index_offset = at + LOG_INDEX_BYTES;
         }
         live.sum.write(&self.scratch);
         live.size = live.size.max(at + need);
@@ -251,12 +254,12 @@ impl<D: Disk> LogWriter<D> {
     ///
     /// The failed batch may be abandoned and a shorter one written in its place. Complete records of the
     /// failed batch could then remain after the new ones, where recovery would find them.
-    pub fn cut_rest(&mut self) -> Result<()> {
-        let Some(live) = self.live.as_mut().filter(|live| live.rest) else { return Ok(()) };
+    pub fn discard_partial_write(&mut self) -> Result<()> {
+        let Some(live) = self.live.as_mut().filter(|live| live.has_partial_write) else { return Ok(()) };
         let io = |doing, e: std::io::Error| StorageError::io(doing, &live.path, &e);
         live.file.set_len(live.mark.size).map_err(|e| io("cannot truncate", e))?;
-        let _cut = live.file.sync().map_err(|e| io("cannot sync", e).final_even_if_full())?;
-        (live.size, live.rest) = (live.mark.size, false);
+        let _cut = live.file.sync().map_err(|e| io("cannot sync", e).into_fatal())?;
+        (live.size, live.has_partial_write) = (live.mark.size, false);
         Ok(())
     }
 
@@ -264,7 +267,7 @@ impl<D: Disk> LogWriter<D> {
     ///
     /// Writing them after every append would double the I/O. It is safe for the marks to lag behind the log,
     /// as long as they are never ahead of it.
-    fn note_progress(&mut self, bytes: u64) -> Result<()> {
+    fn update_marks(&mut self, bytes: u64) -> Result<()> {
         let Some(mark) = self.live.as_ref().map(|l| l.mark) else { return Ok(()) };
         // With `forceSync=no`, no record is known to be durable.
         if !self.rules.force_sync {
@@ -300,7 +303,7 @@ impl<D: Disk> LogWriter<D> {
     /// A segment that may end in a partial write stays open, so that the next append can remove those bytes
     /// first.
     pub fn roll(&mut self) {
-        if let Some(live) = self.live.take_if(|live| !live.rest) {
+        if let Some(live) = self.live.take_if(|live| !live.has_partial_write) {
             release(live);
         }
     }
@@ -313,7 +316,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Creates a segment whose first record will have the zxid `first`.
-    fn create(&mut self, first: Zxid, space: &mut Space<D>) -> Result<Live<D::File>> {
+    fn create(&mut self, first: Zxid, space: &mut SpaceMonitor<D>) -> Result<LiveSegment<D::File>> {
         let path = self.dirs.log().join(log_name(first));
         let io = |doing: &str, e: std::io::Error| StorageError::io(doing, &path, &e);
         // `create_log` may choose direct I/O, where each write waits for the device. That would defeat the
@@ -333,7 +336,15 @@ impl<D: Disk> LogWriter<D> {
         let size = HEADER as u64;
         let place_at = size + LOG_INDEX_BYTES;
         let mark = SegmentMark { name: first, size, sum: sum.finish(), first: 0, last: self.last };
-        let mut live = Live { file, path: path.clone(), mark, sum, size, rest: false, place_at };
+        let mut live = LiveSegment {
+            file,
+            path: path.clone(),
+            mark,
+            sum,
+            size,
+            has_partial_write: false,
+            next_index_offset: place_at,
+        };
         live.file.write_all_at(&header, 0).map_err(|e| io("cannot write", e))?;
         grow(&mut live, size, 0, self.rules.pre_alloc_size, space)?;
         // Sync the contents, then the directory entry, then the mark. A crash before the mark is written
@@ -341,7 +352,7 @@ impl<D: Disk> LogWriter<D> {
         // first record, recovery knows that Oxkeeper wrote the segment and can treat a hole in the last batch
         // as an interrupted group commit.
         if self.rules.force_sync {
-            let _contents = live.file.sync().map_err(|e| io("cannot sync", e).final_even_if_full())?;
+            let _contents = live.file.sync().map_err(|e| io("cannot sync", e).into_fatal())?;
             let dir = self.dirs.log();
             if !mutant::on("segment-name-unsynced") {
                 let _name =
@@ -378,7 +389,7 @@ impl<D: Disk> LogWriter<D> {
 }
 
 /// Closes a segment and frees its unused preallocated space.
-fn release<F: DiskFile>(mut live: Live<F>) {
+fn release<F: DiskFile>(mut live: LiveSegment<F>) {
     live.file.release(live.mark.size);
 }
 
@@ -392,11 +403,11 @@ fn first_checksum(framed: &[u8]) -> u32 {
 /// The file normally grows by `step` (`preAllocSize`), as in ZooKeeper. If there is not enough space for
 /// that, it grows by a small step instead, and as a last resort the reserve file is released.
 fn grow<D: Disk>(
-    live: &mut Live<D::File>,
+    live: &mut LiveSegment<D::File>,
     at: u64,
     need: u64,
     step: u64,
-    space: &mut Space<D>,
+    space: &mut SpaceMonitor<D>,
 ) -> Result<()>
 where
 {
@@ -418,7 +429,7 @@ where
     if is_full(&grown) && small < target {
         grown = attempt(small);
     }
-    if is_full(&grown) && space.give_up_reserve() {
+    if is_full(&grown) && space.release_reserve() {
         grown = attempt(small);
     }
     if is_full(&grown) && end <= live.size {

@@ -3,7 +3,7 @@
 //!
 //! A missing `version-2` directory is created only if `datadir.autocreate` is set.
 
-use super::Rules;
+use super::StorageRules;
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log_witness;
@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// Checks both data directories, and creates missing ones if that is allowed (the constructor of
 /// `FileTxnSnapLog`).
-pub fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules) -> Result<()> {
+pub fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules) -> Result<()> {
     prepare(disk, &dirs.log(), "dataLogDir", rules.datadir_autocreate)?;
     prepare(disk, &dirs.snap(), "dataDir", rules.datadir_autocreate)?;
     check_contents(disk, dirs)
@@ -22,8 +22,8 @@ pub fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules) -> Result<()> {
 /// missing directory passes the check.
 fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     if dirs.are_separate() {
-        refuse(disk, &dirs.log(), "snapshot.", "snapshots", "dataLogDir")?;
-        refuse(disk, &dirs.snap(), "log.", "transaction logs", "dataDir")?;
+        reject_files_with_prefix(disk, &dirs.log(), "snapshot.", "snapshots", "dataLogDir")?;
+        reject_files_with_prefix(disk, &dirs.snap(), "log.", "transaction logs", "dataDir")?;
     }
     Ok(())
 }
@@ -32,7 +32,7 @@ fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
 ///
 /// `alone` is true for a standalone server. A member of an ensemble can fetch lost data from its leader, so
 /// missing snapshots or a lost `dataLogDir` are not errors for it.
-pub fn foresee<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, alone: bool) -> Result<()> {
+pub fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone: bool) -> Result<()> {
     let (log, snap) = (dirs.log(), dirs.snap());
     let exists = |dir: &Path| disk.exists(dir).unwrap_or(false);
     // `check_dirs` would create the missing directories, so check only the contents of those that exist.
@@ -54,7 +54,7 @@ pub fn foresee<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, alone: bool) -> Re
 
 /// Locks the data directories for this process, so that a second server cannot use them.
 pub fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
-    let own = dirs.own();
+    let own = dirs.oxkeeper();
     let io = |e: std::io::Error| StorageError::io("cannot lock", &own, &e);
     if !disk.exists(&own).map_err(io)? {
         disk.create_dir_all(&own).map_err(io)?;
@@ -73,14 +73,14 @@ pub fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
 fn prepare<D: Disk>(disk: &D, dir: &Path, key: &str, create: bool) -> Result<()> {
     let unusable = |doing: &str, e: std::io::Error| {
         let e = StorageError::io(doing, dir, &e);
-        StorageError { trouble: crate::storage::error::Trouble::Directory, ..e }
+        StorageError { kind: crate::storage::error::StorageErrorKind::Directory, ..e }
     };
     if !disk.exists(dir).map_err(|e| unusable("cannot check for", e))? {
         if !create {
             let what = format!("{} does not exist and datadir.autocreate is false", dir.display());
             return Err(StorageError::directory(what, format!("create the directory, or correct {key}")));
         }
-        make(disk, dir).map_err(|e| unusable("cannot create", e))?;
+        create_dir_durably(disk, dir).map_err(|e| unusable("cannot create", e))?;
     }
     if !disk.writable(dir).map_err(|e| unusable("cannot check the permissions of", e))? {
         let what = format!("{} is not writable", dir.display());
@@ -93,7 +93,7 @@ fn prepare<D: Disk>(disk: &D, dir: &Path, key: &str, create: bool) -> Result<()>
 }
 
 /// Creates `dir` and its missing parents, and syncs the directory entry of each.
-fn make<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<()> {
+fn create_dir_durably<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<()> {
     let mut missing = Vec::new();
     for d in dir.ancestors() {
         if disk.exists(d)? {
@@ -110,16 +110,24 @@ fn make<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<()> {
 }
 
 /// Fails if `dir` contains a file whose name starts with `prefix`.
-fn refuse<D: Disk>(disk: &D, dir: &Path, prefix: &str, what: &str, key: &str) -> Result<()> {
+fn reject_files_with_prefix<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    prefix: &str,
+    what: &str,
+    key: &str,
+) -> Result<()> {
     if !disk.exists(dir).unwrap_or(true) {
         return Ok(());
     }
-    match names::names(disk, dir)?.into_iter().find(|n| n.starts_with(prefix)) {
+    match names::file_names(disk, dir)?.into_iter().find(|n| n.starts_with(prefix)) {
         None => Ok(()),
         Some(name) => Err(StorageError::directory(
             format!("{} contains {what} ({name}), which do not belong there", dir.display()),
-            format!("check {key}: dataDir and dataLogDir may have been swapped or changed; nothing was \
-                 changed on disk"),
+            format!(
+                "check {key}: dataDir and dataLogDir may have been swapped or changed; nothing was \
+                 changed on disk"
+            ),
         )),
     }
 }

@@ -17,20 +17,20 @@ mod older;
 mod repair;
 mod replay;
 
-pub use check::{check_dirs, foresee, lock_dirs};
-pub use older::{OlderState, find_older_state, history_records};
+pub use check::{check_dirs, lock_dirs, precheck_dirs};
+pub use older::{OlderState, find_older_state, history_metadata_files};
 
-use super::error::{Notice, Result, StorageError, Trouble};
-use super::install::discard;
+use super::error::{Notice, Result, StorageError, StorageErrorKind};
+use super::install::remove_replaced_history;
 use super::log::index::LogIndex;
 use super::log::read::SegmentReader;
 use super::log::write::LogRules;
-use super::mark::{MarkSet, Marks};
-use super::names::{self, Dirs, LogFile, SnapshotFile};
+use super::mark::{MarkFiles, MarkSet};
+use super::names::{self, Dirs, SegmentFile, SnapshotFile};
 use super::snapshot::{
     SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest, looks_valid, read_snapshot,
 };
-use super::space::Room;
+use super::space::SpaceThresholds;
 use super::store::{Database, Storage};
 use super::{committed, cut, log_witness, set_aside};
 use crate::config::settings::{self, Compression};
@@ -41,7 +41,7 @@ use crate::types::{Zxid, mutant};
 
 /// The configuration settings that affect storage.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Rules {
+pub struct StorageRules {
     pub log: LogRules,
     /// `snapshot.compression.method`: how new snapshots are compressed.
     pub compression: Compression,
@@ -57,13 +57,13 @@ pub struct Rules {
     /// leader.
     pub self_repair: bool,
     /// The thresholds at which the disk counts as full.
-    pub room: Room,
+    pub room: SpaceThresholds,
 }
 
-impl Rules {
+impl StorageRules {
     /// Extracts the rules from the server's settings.
-    pub fn of(s: &settings::Storage) -> Rules {
-        Rules {
+    pub fn of(s: &settings::StorageSettings) -> StorageRules {
+        StorageRules {
             log: LogRules {
                 pre_alloc_size: s.pre_alloc_size,
                 size_limit: s.txn_log_size_limit,
@@ -75,20 +75,20 @@ impl Rules {
             datadir_autocreate: s.datadir_autocreate,
             db_autocreate: s.db_autocreate,
             self_repair: s.self_repair,
-            room: Room::default(),
+            room: SpaceThresholds::default(),
         }
     }
 }
 
-impl Default for Rules {
-    fn default() -> Rules {
-        Rules::of(&settings::Storage::default())
+impl Default for StorageRules {
+    fn default() -> StorageRules {
+        StorageRules::of(&settings::StorageSettings::default())
     }
 }
 
 /// The encoded parts of a snapshot of an empty database.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Fresh {
+pub struct EmptySnapshot {
     /// The encoded sessions and ACL table.
     pub head: Vec<u8>,
     /// The encoded nodes, followed by the end marker.
@@ -98,7 +98,7 @@ pub struct Fresh {
 }
 
 /// Builds the in-memory database from the snapshot and the transactions that recovery reads.
-pub trait Loader: SnapshotVisitor {
+pub trait DatabaseLoader: SnapshotVisitor {
     /// Called before a snapshot is read. If a snapshot turns out to be damaged, this is called again for an
     /// older one, so it must discard everything loaded so far.
     fn begin(&mut self, snapshot: &SnapshotFile);
@@ -106,13 +106,13 @@ pub trait Loader: SnapshotVisitor {
     /// the snapshot as damaged.
     fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String>;
     /// Called if there is no snapshot. Initializes an empty database and returns it in encoded form.
-    fn fresh(&mut self) -> Fresh;
+    fn fresh(&mut self) -> EmptySnapshot;
     /// Applies the next transaction after the snapshot. An error is reported as damage to the log.
     fn txn(&mut self, record: Record) -> std::result::Result<(), String>;
 }
 
 /// The result of a successful recovery.
-pub struct Recovered<D: Disk> {
+pub struct RecoveredStorage<D: Disk> {
     /// The storage, ready to append after [`RecoveredStorage::last`].
     pub storage: Storage<D>,
     /// The last zxid of the database, or zero if the database is empty or [missing](Storage::database).
@@ -134,26 +134,26 @@ pub struct Recovered<D: Disk> {
 
 /// Loads the database into `loader`, repairs the effects of a crash, and opens the storage
 /// (`FileTxnSnapLog.restore`).
-pub fn recover<D: Disk, L: Loader>(
+pub fn recover<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     loader: &mut L,
-) -> Result<Recovered<D>> {
+) -> Result<RecoveredStorage<D>> {
     check_dirs(disk, dirs, rules)?;
     lock_dirs(disk, dirs)?;
     // Finish any interrupted move of damaged files first, because a half-moved directory could look like a
     // valid but shorter history. A member that has set files aside has lost data, so it must not create an
     // empty database and vote with it.
     let relearns = set_aside::resume(disk, dirs)?;
-    let rules = Rules { db_autocreate: rules.db_autocreate && !relearns, ..rules.clone() };
+    let rules = StorageRules { db_autocreate: rules.db_autocreate && !relearns, ..rules.clone() };
     log_witness::check(disk, dirs)?;
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
-    let recovered = complete(disk, dirs, &rules, examined, index)?;
+    let recovered = finish_recovery(disk, dirs, &rules, examined, index)?;
     // The previous run installed the leader's snapshot, but crashed before it removed the marker.
     if relearns && recovered.storage.database() == Database::Present {
-        set_aside::learned(disk, dirs)?;
+        set_aside::remove_marker(disk, dirs)?;
     }
     Ok(recovered)
 }
@@ -174,36 +174,41 @@ pub struct Examined {
     /// The zxid of a snapshot whose installation was interrupted and has to be completed.
     installed: Option<Zxid>,
     /// The encoded empty database, if there is no snapshot.
-    fresh: Option<Fresh>,
+    fresh: Option<EmptySnapshot>,
 }
 
 /// Runs the first phase of recovery: loads the database and checks the files, without changing them.
-pub fn examine<D: Disk, L: Loader>(disk: &D, dirs: &Dirs, rules: &Rules, loader: &mut L) -> Result<Examined> {
+pub fn examine<D: Disk, L: DatabaseLoader>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    loader: &mut L,
+) -> Result<Examined> {
     examine_and_index(disk, dirs, rules, loader, &LogIndex::default())
 }
 
 /// Like [`examine`], but also adds the positions of the records to `index`.
-pub(super) fn examine_and_index<D: Disk, L: Loader>(
+pub(super) fn examine_and_index<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     loader: &mut L,
     index: &LogIndex,
 ) -> Result<Examined> {
-    examine_against(disk, dirs, rules, loader, index, Marks::load(disk, dirs))
+    examine_against(disk, dirs, rules, loader, index, MarkFiles::load(disk, dirs))
 }
 
 /// Like [`examine_and_index`], but checks the files against `marks` instead of the marks on disk.
-fn examine_against<D: Disk, L: Loader>(
+fn examine_against<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     loader: &mut L,
     index: &LogIndex,
     mut marks: Option<MarkSet>,
 ) -> Result<Examined> {
     let mut notices = Vec::new();
-    let installed = installed(disk, dirs, marks.as_ref())?;
+    let installed = interrupted_install(disk, dirs, marks.as_ref())?;
     let mut found = load_snapshot(disk, dirs, installed, loader, &mut notices)?;
     let mut logs = names::logs(disk, &dirs.log())?;
     // The previous run crashed after renaming a leader's snapshot into place, but before it finished removing
@@ -224,17 +229,18 @@ fn examine_against<D: Disk, L: Loader>(
         fresh = Some(loader.fresh());
     }
     let base = found.info.map(|i| i.zxid);
-    let expected = replay::Expected { marks: marks.as_ref(), room: rules.log.pre_alloc_size };
+    let expected =
+        replay::SegmentExpectations { marks: marks.as_ref(), pre_alloc_size: rules.log.pre_alloc_size };
     let replay = replay::replay(disk, dirs, base, &logs, expected, loader, index, &mut notices)?;
     // The replay has shown that the remaining records have no gaps. These checks detect data that is missing
     // without leaving a visible gap.
-    let reached = check_reach(dirs, &found, &replay, marks.as_ref());
-    let judged = reached.and_then(|()| check_passed(disk, &found, &logs, replay.last));
+    let reached = check_history_length(dirs, &found, &replay, marks.as_ref());
+    let judged = reached.and_then(|()| check_skipped_snapshots(disk, &found, &logs, replay.last));
     // If an I/O error made a snapshot unreadable, report that error instead. A failing disk has to be
     // replaced, whatever else is wrong.
-    judged.map_err(|e| found.unread.take().unwrap_or(e))?;
+    judged.map_err(|e| found.io_error.take().unwrap_or(e))?;
     let (last, replayed) = (replay.last, replay.delivered);
-    let Found { info: snapshot, file, .. } = found;
+    let SnapshotSearch { info: snapshot, file, .. } = found;
     Ok(Examined { snapshot, last, replayed, notices, file, replay, marks, installed, fresh })
 }
 
@@ -242,50 +248,52 @@ fn examine_against<D: Disk, L: Loader>(
 /// and opens the storage.
 ///
 /// A crash at any point is safe, because the next recovery repeats the remaining steps.
-fn complete<D: Disk>(
+fn finish_recovery<D: Disk>(
     disk: &D,
     dirs: &Dirs,
-    rules: &Rules,
+    rules: &StorageRules,
     x: Examined,
     index: LogIndex,
-) -> Result<Recovered<D>> {
+) -> Result<RecoveredStorage<D>> {
     let Examined { snapshot, last, replayed, mut notices, .. } = x;
     let mut known = x.marks;
     let asked_to_install = x.installed.is_some() || known.as_ref().is_some_and(|m| m.installing.is_some());
     if x.replay.doubtful {
         // Store the flag before the log is truncated below. A truncated log looks intact, so after a crash
         // between the two steps the next recovery would have no reason to set it.
-        let mut marks = Marks::new(disk.clone(), dirs.clone(), known.unwrap_or_default());
+        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), known.unwrap_or_default());
         marks.change(|m| m.doubtful = true);
-        marks.settle()?;
+        marks.sync()?;
         known = Some(marks.set().clone());
         for segment in x.replay.segments.iter().filter(|segment| segment.torn) {
-            match cut::keep_damaged(disk, dirs, &segment.path, segment.end, last) {
-                Ok(path) => {
-                    notices.push(Notice(format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())))
-                }
+            match cut::save_damaged(disk, dirs, &segment.path, segment.end, last) {
+                Ok(path) => notices.push(Notice(format!(
+                    "a copy of the bytes removed from the end of the log is saved in {}",
+                    path.display()
+                ))),
                 // The server must be able to start on a full disk, so it does without the copy.
-                Err(e) if e.is_full() => {
-                    notices.push(Notice(format!("cannot save a copy of the bytes removed from the end of the log: {e}")))
-                }
+                Err(e) if e.is_full() => notices.push(Notice(format!(
+                    "cannot save a copy of the bytes removed from the end of the log: {e}"
+                ))),
                 Err(e) => return Err(e),
             }
         }
     }
     let doubtful = known.as_ref().is_some_and(|m| m.doubtful);
-    let (mut set, synced) = repair::settle(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
+    let (mut set, synced) =
+        repair::repair_files(disk, dirs, &x.replay, x.file.as_ref(), known, &mut notices)?;
     set.doubtful = doubtful;
     // Remove the old history while the marks on disk still record the installation, so that a crash here
     // leads back to this point.
     if let Some(z) = x.installed {
-        discard(disk, dirs, z)?;
+        remove_replaced_history(disk, dirs, z)?;
     }
     if asked_to_install {
         // Clear `installing` in both copies of the marks, even if the installation never reached its rename.
         // This server may later write a snapshot of its own with the same zxid, and the next recovery would
         // then discard valid logs.
-        let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
-        marks.settle()?;
+        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), set);
+        marks.sync()?;
         set = marks.set().clone();
     }
     let mut database = Database::Present;
@@ -300,16 +308,16 @@ fn complete<D: Disk>(
     // neither.
     repair::remove_initialize(disk, dirs)?;
     // A recorded commit point beyond the end of the log refers to files that have since been replaced.
-    committed::forget_after(disk, dirs, last)?;
+    committed::remove_if_after(disk, dirs, last)?;
     if database == Database::Present {
-        let mut marks = Marks::new(disk.clone(), dirs.clone(), set);
+        let mut marks = MarkFiles::new(disk.clone(), dirs.clone(), set);
         log_witness::record(disk, dirs, &mut marks)?;
         set = marks.set().clone();
     }
     let log_bytes = x.replay.segments.iter().map(|s| s.len).sum();
     let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
     let durable = Durable::new(last, &synced);
-    Ok(Recovered { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
+    Ok(RecoveredStorage { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
 }
 
 /// Returns the zxid of a snapshot whose installation was interrupted after its commit point, which is the
@@ -317,7 +325,7 @@ fn complete<D: Disk>(
 ///
 /// If the marks record an installation but no such snapshot exists, the old history is still valid and the
 /// result is `None`.
-fn installed<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) -> Result<Option<Zxid>> {
+fn interrupted_install<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) -> Result<Option<Zxid>> {
     let Some(zxid) = marks.and_then(|m| m.installing) else { return Ok(None) };
     let there = names::snapshots(disk, &dirs.snap())?.iter().any(|s| s.zxid == zxid);
     Ok(there.then_some(zxid))
@@ -325,62 +333,61 @@ fn installed<D: Disk>(disk: &D, dirs: &Dirs, marks: Option<&MarkSet>) -> Result<
 
 fn no_snapshot(dirs: &Dirs) -> StorageError {
     StorageError {
-        trouble: Trouble::Damage,
-        what: format!(
+        kind: StorageErrorKind::Damage,
+        message: format!(
             "{} has transaction logs, but {} has no valid snapshot",
             dirs.log().display(),
             dirs.snap().display()
         ),
-        cure: "check dataDir and dataLogDir, or restore a snapshot; if you are upgrading from ZooKeeper \
+        remedy: "check dataDir and dataLogDir, or restore a snapshot; if you are upgrading from ZooKeeper \
              3.4 (and only then), set snapshot.trust.empty=true for one start; nothing was changed"
             .into(),
-        place: None,
+        location: None,
     }
 }
 
 /// The result of searching for a usable snapshot.
 #[derive(Default)]
-struct Found {
+struct SnapshotSearch {
     info: Option<SnapshotInfo>,
     file: Option<SnapshotFile>,
     /// Newer snapshots that were skipped because they are damaged or unreadable, newest first. Snapshots that
     /// were never completely written are not included.
     damaged: Vec<SnapshotFile>,
     /// The first I/O error that made one of those snapshots unreadable.
-    unread: Option<StorageError>,
+    io_error: Option<StorageError>,
 }
 
 /// Loads the newest usable snapshot into `loader`. If `newest` is set, snapshots with a greater zxid are
 /// ignored.
-fn load_snapshot<D: Disk, L: Loader>(
+fn load_snapshot<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
     newest: Option<Zxid>,
     loader: &mut L,
     notices: &mut Vec<Notice>,
-) -> Result<Found> {
-    let mut found = Found::default();
+) -> Result<SnapshotSearch> {
+    let mut found = SnapshotSearch::default();
     let mut first_error = None;
     let candidates = names::snapshots(disk, &dirs.snap())?;
     let candidates = candidates.into_iter().filter(|s| newest.is_none_or(|n| s.zxid <= n));
     for snapshot in candidates.take(SNAPSHOT_CANDIDATES) {
         match load_one(disk, &snapshot, loader) {
             Ok(None) => {
-                notices
-                    .push(Notice(format!("skipping the incomplete snapshot {}", snapshot.path.display())));
+                notices.push(Notice(format!("skipping the incomplete snapshot {}", snapshot.path.display())));
             }
             Ok(Some(info)) => {
                 found.info = Some(info);
                 found.file = Some(snapshot);
                 return Ok(found);
             }
-            Err(e) if e.trouble == Trouble::Bug => return Err(e),
+            Err(e) if e.kind == StorageErrorKind::Bug => return Err(e),
             // An older snapshot can take its place if the logs cover the difference. The caller checks that
             // after the replay.
             Err(e) => {
                 notices.push(Notice(format!("a snapshot cannot be used, trying an older one: {e}")));
-                if e.trouble == Trouble::Failed {
-                    found.unread.get_or_insert_with(|| e.clone());
+                if e.kind == StorageErrorKind::Failed {
+                    found.io_error.get_or_insert_with(|| e.clone());
                 }
                 first_error.get_or_insert(e);
                 found.damaged.push(snapshot);
@@ -389,14 +396,14 @@ fn load_snapshot<D: Disk, L: Loader>(
     }
     // No snapshot could be loaded. If any was damaged, the server had data and must not be treated as a new,
     // empty one.
-    match found.unread.take().or(first_error) {
+    match found.io_error.take().or(first_error) {
         Some(e) => Err(e),
         None => Ok(found),
     }
 }
 
 /// Loads one snapshot. Returns `None` if the file was never completely written.
-fn load_one<D: Disk, L: Loader>(
+fn load_one<D: Disk, L: DatabaseLoader>(
     disk: &D,
     snapshot: &SnapshotFile,
     loader: &mut L,
@@ -413,7 +420,12 @@ fn load_one<D: Disk, L: Loader>(
 
 /// Checks that the recovered history is not shorter than the history that the server is known to have had,
 /// according to a damaged snapshot or to the marks.
-fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Option<&MarkSet>) -> Result<()> {
+fn check_history_length(
+    dirs: &Dirs,
+    found: &SnapshotSearch,
+    replay: &replay::Replay,
+    marks: Option<&MarkSet>,
+) -> Result<()> {
     let last = replay.last;
     if let Some(s) = found.damaged.first().filter(|s| s.zxid > last) {
         let what =
@@ -422,7 +434,7 @@ fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Optio
     }
     // The marks do not apply if ZooKeeper has used the directory since they were written, because it may have
     // truncated the history legitimately.
-    let counts = replay.marks_count && !mutant::on("damage-cut");
+    let counts = replay.marks_apply && !mutant::on("damage-cut");
     if let Some(m) = marks.filter(|m| counts && m.floor > last) {
         let mut what =
             format!("history was durable up to {}, but the snapshots and logs only reach {last}", m.floor);
@@ -432,7 +444,9 @@ fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Optio
                  a restore with a ZooKeeper tool",
             );
         }
-        return Err(StorageError::damage(&dirs.log(), 0, last.next(), what).cured_by(marked_cure(dirs)));
+        return Err(
+            StorageError::damage(&dirs.log(), 0, last.next(), what).with_remedy(lost_history_remedy(dirs))
+        );
     }
     Ok(())
 }
@@ -442,11 +456,17 @@ fn check_reach(dirs: &Dirs, found: &Found, replay: &replay::Replay, marks: Optio
 /// A snapshot can include transactions that the local log never had: it may have come from a leader, or it
 /// may include transactions that were applied before they reached the local disk. The replay does not notice
 /// such a gap if the next record starts a new epoch, because that record may follow any earlier zxid.
-fn check_passed<D: Disk>(disk: &D, found: &Found, logs: &[LogFile], last: Zxid) -> Result<()> {
+fn check_skipped_snapshots<D: Disk>(
+    disk: &D,
+    found: &SnapshotSearch,
+    logs: &[SegmentFile],
+    last: Zxid,
+) -> Result<()> {
     let behind = found.damaged.iter().filter(|s| s.zxid <= last && !mutant::on("damaged-snapshot-skipped"));
     for s in behind {
-        if !stands(disk, logs, s.zxid)? {
-            let what = "the snapshot is damaged, and the logs do not contain the transactions needed to rebuild it";
+        if !logs_contain(disk, logs, s.zxid)? {
+            let what =
+                "the snapshot is damaged, and the logs do not contain the transactions needed to rebuild it";
             return Err(StorageError::damage(&s.path, 0, Some(s.zxid), what));
         }
     }
@@ -457,7 +477,7 @@ fn check_passed<D: Disk>(disk: &D, found: &Found, logs: &[LogFile], last: Zxid) 
 ///
 /// A zxid with counter 0 marks the start of an epoch and is never logged. For such a zxid it is enough that
 /// an earlier segment exists, which shows that no installed snapshot has replaced the logs.
-fn stands<D: Disk>(disk: &D, logs: &[LogFile], zxid: Zxid) -> Result<bool> {
+fn logs_contain<D: Disk>(disk: &D, logs: &[SegmentFile], zxid: Zxid) -> Result<bool> {
     let Some(log) = names::logs_after(logs, zxid).first().filter(|l| l.first <= zxid) else {
         return Ok(false);
     };
@@ -474,7 +494,7 @@ fn stands<D: Disk>(disk: &D, logs: &[LogFile], zxid: Zxid) -> Result<bool> {
 }
 
 /// Returns the remedy for files that contain less history than the marks record.
-pub(crate) fn marked_cure(dirs: &Dirs) -> String {
+pub(crate) fn lost_history_remedy(dirs: &Dirs) -> String {
     let log_dir = if dirs.are_separate() {
         format!(" --data-log-dir {}", dirs.data_log().display())
     } else {
@@ -490,7 +510,12 @@ pub(crate) fn marked_cure(dirs: &Dirs) -> String {
 
 /// Handles a server that has neither snapshots nor logs. Writes `snapshot.0` if `db.autocreate` or the file
 /// `initialize` allows an empty database, and otherwise reports the database as missing.
-fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<Database> {
+fn start_fresh<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    rules: &StorageRules,
+    fresh: &EmptySnapshot,
+) -> Result<Database> {
     let path = dirs.initialize();
     let asked = disk.exists(&path).map_err(|e| StorageError::io("cannot check for", &path, &e))?;
     if !asked && !rules.db_autocreate && !mutant::on("emptied-disk-trusted") {
@@ -501,7 +526,7 @@ fn start_fresh<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> 
 }
 
 /// Writes `snapshot.0`, the snapshot of the empty database from which the first log starts.
-fn write_empty<D: Disk>(disk: &D, dirs: &Dirs, rules: &Rules, fresh: &Fresh) -> Result<()> {
+fn write_empty<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, fresh: &EmptySnapshot) -> Result<()> {
     let mut writer = SnapshotWriter::begin(disk, &dirs.snap(), Zxid::ZERO, &fresh.head, rules.compression)?;
     writer.chunk(&fresh.nodes)?;
     writer.finish(fresh.digest, rules.serialize_last_zxid.then_some(Zxid::ZERO)).map(drop)

@@ -5,11 +5,11 @@
 //! as damaged. It has to, because a member that lost its logs by accident looks exactly the same. Only an
 //! operator can distinguish the two cases, and confirms a restore with `oxkeeper restore --accept-older`.
 
-use super::{Fresh, Loader, Rules, examine_against};
+use super::{DatabaseLoader, EmptySnapshot, StorageRules, examine_against};
 use crate::disk::Disk;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::log::index::LogIndex;
-use crate::storage::mark::Marks;
+use crate::storage::mark::MarkFiles;
 use crate::storage::names::{Dirs, SnapshotFile};
 use crate::storage::snapshot::{SnapshotInfo, SnapshotVisitor};
 use crate::storage::{committed, set_aside};
@@ -24,7 +24,7 @@ pub struct OlderState {
     /// The last zxid in the snapshots and logs.
     pub last: Zxid,
     /// The highest zxid that the server is known to have had.
-    pub had: Zxid,
+    pub previous_last: Zxid,
 }
 
 /// Checks whether the files hold an older state than the marks record, without changing anything.
@@ -35,8 +35,9 @@ pub struct OlderState {
 ///
 /// Fails if there is no snapshot, or if the files are damaged even when the marks are ignored.
 pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderState>> {
-    let examine =
-        |marks| examine_against(disk, dirs, &Rules::default(), &mut Discard, &LogIndex::default(), marks);
+    let examine = |marks| {
+        examine_against(disk, dirs, &StorageRules::default(), &mut NullLoader, &LogIndex::default(), marks)
+    };
     // Examine the files twice, without and with the marks. If only the second pass finds damage, the files
     // are consistent and merely contradict the marks.
     let unmarked = examine(None)?;
@@ -47,12 +48,12 @@ pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderSt
             "copy the snapshot into that directory first, and name it snapshot.<zxid in hex>",
         ));
     }
-    let Some(marks) = Marks::load(disk, dirs) else { return Ok(None) };
+    let Some(marks) = MarkFiles::load(disk, dirs) else { return Ok(None) };
     let marked = marks.segments.iter().map(|segment| segment.last);
     let had = marked.chain(committed::read(disk, dirs)).fold(marks.floor, Zxid::max);
     match examine(Some(marks)) {
         Ok(_) => Ok(None),
-        Err(e) if e.is_damage() => Ok(Some(OlderState { last: unmarked.last, had })),
+        Err(e) if e.is_damage() => Ok(Some(OlderState { last: unmarked.last, previous_last: had })),
         Err(e) => Err(e),
     }
 }
@@ -62,16 +63,16 @@ pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderSt
 ///
 /// The marks come last in the list, so that the server still refuses the older state if the removal is
 /// interrupted.
-pub fn history_records(dirs: &Dirs) -> Vec<PathBuf> {
-    let own = [set_aside::MARKER].into_iter().chain(set_aside::OURS.into_iter().rev());
-    own.map(|name| dirs.own().join(name)).collect()
+pub fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
+    let own = [set_aside::MARKER].into_iter().chain(set_aside::HISTORY_METADATA.into_iter().rev());
+    own.map(|name| dirs.oxkeeper().join(name)).collect()
 }
 
 /// A loader that drops all data, used to verify checksums and the order of transactions without building a
 /// tree.
-struct Discard;
+struct NullLoader;
 
-impl SnapshotVisitor for Discard {
+impl SnapshotVisitor for NullLoader {
     fn head(&mut self, _: SnapshotHead) -> std::result::Result<(), String> {
         Ok(())
     }
@@ -81,15 +82,15 @@ impl SnapshotVisitor for Discard {
     }
 }
 
-impl Loader for Discard {
+impl DatabaseLoader for NullLoader {
     fn begin(&mut self, _: &SnapshotFile) {}
 
     fn loaded(&mut self, _: &SnapshotInfo) -> std::result::Result<(), String> {
         Ok(())
     }
 
-    fn fresh(&mut self) -> Fresh {
-        Fresh::default()
+    fn fresh(&mut self) -> EmptySnapshot {
+        EmptySnapshot::default()
     }
 
     fn txn(&mut self, _: Record) -> std::result::Result<(), String> {

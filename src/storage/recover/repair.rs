@@ -8,13 +8,13 @@
 //! * Every file that the database was loaded from is synced, and so is its directory entry.
 //! * Records that may not have been synced are rewritten before they are synced (see `make_durable`).
 
-use super::replay::{Replay, Segment};
+use super::replay::{Replay, ReplayedSegment};
 use crate::disk::{Disk, DiskFile, Synced};
 use crate::limits::REWRITE_STEP;
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::format::HEADER;
 use crate::storage::mark::{MarkSet, SegmentMark};
-use crate::storage::names::{self, Dirs, SnapshotFile, UNDER_CONSTRUCTION};
+use crate::storage::names::{self, Dirs, SnapshotFile, TEMP_PREFIX};
 use crate::types::mutant;
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use std::path::Path;
 ///
 /// Returns marks that describe the resulting log, and the proof of the final sync. The marks are not written
 /// to disk here.
-pub(super) fn settle<D: Disk>(
+pub(super) fn repair_files<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     replay: &Replay,
@@ -41,7 +41,7 @@ pub(super) fn settle<D: Disk>(
             continue;
         };
         // Each segment is synced before its mark is raised, so the marks never cover unsynced data.
-        keep(disk, s, newest == Some(s.name))?;
+        make_durable(disk, s, newest == Some(s.name))?;
         let mark = SegmentMark { name: s.name, size: s.end, sum: s.sum, first: s.first.unwrap_or(0), last };
         set.segments.retain(|m| m.name != s.name);
         set.put(mark);
@@ -53,7 +53,7 @@ pub(super) fn settle<D: Disk>(
         disk.remove(&s.path).map_err(|e| StorageError::io("cannot remove", &s.path, &e))?;
         notices.push(Notice(format!("removed {}, which contained no transactions", s.path.display())));
     }
-    sweep(disk, &dirs.snap())?;
+    remove_temp_files(disk, &dirs.snap())?;
     // The previous process may have been killed before it synced the snapshot or the directories, so sync
     // them all before reporting the history as durable.
     if let Some(snapshot) = snapshot {
@@ -71,7 +71,7 @@ pub(super) fn settle<D: Disk>(
 /// its preallocated space, because nothing will be appended to it again.
 ///
 /// `newest` is true for the last segment that contains records.
-fn keep<D: Disk>(disk: &D, s: &Segment, newest: bool) -> Result<()> {
+fn make_durable<D: Disk>(disk: &D, s: &ReplayedSegment, newest: bool) -> Result<()> {
     // Records after the mark may be ones whose sync failed in the previous run. The kernel can keep such
     // pages in its cache and flag them as clean, so they are readable but a new sync would skip them. Writing
     // them again makes the sync cover them. This is unnecessary for an older segment without a mark: another
@@ -80,7 +80,7 @@ fn keep<D: Disk>(disk: &D, s: &Segment, newest: bool) -> Result<()> {
     if s.torn || unsure {
         let mut file = disk.open_write(&s.path).map_err(|e| StorageError::io("cannot open", &s.path, &e))?;
         if unsure && !mutant::on("failed-sync-forgotten") {
-            write_again(&mut file, s)?;
+            rewrite_unmarked(&mut file, s)?;
         }
         match s.torn {
             true => file.set_len(s.end).map_err(|e| StorageError::io("cannot truncate", &s.path, &e))?,
@@ -98,7 +98,7 @@ fn keep<D: Disk>(disk: &D, s: &Segment, newest: bool) -> Result<()> {
 
 /// Rewrites the bytes between the mark and the end of the last valid record in place, so that the next sync
 /// covers them.
-fn write_again<F: DiskFile>(file: &mut F, s: &Segment) -> Result<()> {
+fn rewrite_unmarked<F: DiskFile>(file: &mut F, s: &ReplayedSegment) -> Result<()> {
     let io = |e: std::io::Error| StorageError::io("cannot rewrite", &s.path, &e);
     // If there is no mark, the header may not be durable either.
     let mut at = if s.marked >= HEADER as u64 { s.marked } else { 0 };
@@ -121,8 +121,8 @@ fn sync<D: Disk>(disk: &D, path: &Path) -> Result<()> {
 }
 
 /// Removes the temporary files that an interrupted run left in `dir`.
-fn sweep<D: Disk>(disk: &D, dir: &Path) -> Result<()> {
-    for name in names::names(disk, dir)?.iter().filter(|n| n.starts_with(UNDER_CONSTRUCTION)) {
+fn remove_temp_files<D: Disk>(disk: &D, dir: &Path) -> Result<()> {
+    for name in names::file_names(disk, dir)?.iter().filter(|n| n.starts_with(TEMP_PREFIX)) {
         let path = dir.join(name);
         disk.remove(&path).map_err(|e| StorageError::io("cannot remove", &path, &e))?;
     }

@@ -12,17 +12,17 @@
 //! * Any other gap, and any invalid record that cannot be explained by an interrupted final write, is
 //!   reported as damage together with its location.
 
-use super::marked_cure;
+use super::lost_history_remedy;
 use crate::disk::Disk;
 use crate::limits::LOG_REPEATS;
 use crate::storage::error::{Notice, Result, StorageError};
 use crate::storage::log::follows;
-use crate::storage::log::format::{Flaw, HEADER, entry_kind};
+use crate::storage::log::format::{HEADER, RecordFlaw, entry_kind};
 use crate::storage::log::index::LogIndex;
-use crate::storage::log::read::{End, Entry, HeaderState, SegmentReader};
-use crate::storage::log::tail::look_behind;
-use crate::storage::mark::{Judgement, MarkSet, Reading, SegmentMark};
-use crate::storage::names::{Dirs, LogFile, logs_after};
+use crate::storage::log::read::{HeaderState, SegmentEnd, SegmentReader, SegmentRecord};
+use crate::storage::log::tail::scan_tail;
+use crate::storage::mark::{MarkSet, MarkVerdict, SegmentMark, SegmentScan};
+use crate::storage::names::{Dirs, SegmentFile, logs_after};
 use crate::txn;
 use crate::types::{Zxid, mutant};
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ use std::path::PathBuf;
 
 /// What the replay found in one segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Segment {
+pub(super) struct ReplayedSegment {
     /// The zxid in the file name.
     pub(super) name: Zxid,
     pub(super) path: PathBuf,
@@ -58,10 +58,10 @@ pub(super) struct Replay {
     pub(super) last: Zxid,
     /// Number of transactions passed to the loader.
     pub(super) delivered: u64,
-    pub(super) segments: Vec<Segment>,
+    pub(super) segments: Vec<ReplayedSegment>,
     /// Whether the `floor` of the marks still applies. It does not if another server has changed the logs, or
     /// if the directory has been emptied.
-    pub(super) marks_count: bool,
+    pub(super) marks_apply: bool,
     /// Whether the end of the log could be either a torn write or damage, so that acknowledged transactions
     /// may be missing.
     pub(super) doubtful: bool,
@@ -69,36 +69,36 @@ pub(super) struct Replay {
 
 /// What is known about the segments before they are read.
 #[derive(Clone, Copy)]
-pub(super) struct Expected<'a> {
+pub(super) struct SegmentExpectations<'a> {
     pub(super) marks: Option<&'a MarkSet>,
     /// The length to which Oxkeeper preallocates a new segment (`preAllocSize`).
-    pub(super) room: u64,
+    pub(super) pre_alloc_size: u64,
 }
 
 /// The state of a replay in progress.
-struct Pass<'a, L> {
+struct Replayer<'a, L> {
     dirs: &'a Dirs,
     /// The zxid of the snapshot, or zero if there is none. Transactions up to this one are not applied.
     base: Zxid,
     has_snapshot: bool,
-    expected: Expected<'a>,
+    expected: SegmentExpectations<'a>,
     loader: &'a mut L,
     notices: &'a mut Vec<Notice>,
     /// The zxid of the last transaction that was applied. Initially it is `base`.
     last: Zxid,
     /// The zxids and checksums of the most recent records in ascending order, used to recognize duplicates.
-    known: VecDeque<(Zxid, u32)>,
+    recent: VecDeque<(Zxid, u32)>,
     delivered: u64,
     doubtful: bool,
 }
 
 /// Passes every transaction after `snapshot` to `loader`, in order. Does not change any file.
-pub(super) fn replay<D: Disk, L: super::Loader>(
+pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
     snapshot: Option<Zxid>,
-    logs: &[LogFile],
-    expected: Expected<'_>,
+    logs: &[SegmentFile],
+    expected: SegmentExpectations<'_>,
     loader: &mut L,
     index: &LogIndex,
     notices: &mut Vec<Notice>,
@@ -106,7 +106,7 @@ pub(super) fn replay<D: Disk, L: super::Loader>(
     let base = snapshot.unwrap_or(Zxid::ZERO);
     let plan = logs_after(logs, base);
     let newest = newest_with_records(disk, plan)?;
-    let mut pass = Pass {
+    let mut pass = Replayer {
         dirs,
         base,
         has_snapshot: snapshot.is_some(),
@@ -114,7 +114,7 @@ pub(super) fn replay<D: Disk, L: super::Loader>(
         loader,
         notices,
         last: base,
-        known: VecDeque::new(),
+        recent: VecDeque::new(),
         delivered: 0,
         doubtful: false,
     };
@@ -123,15 +123,15 @@ pub(super) fn replay<D: Disk, L: super::Loader>(
         // A crash can leave segments without records at the end of the log. The last segment that has records
         // is still the one that may end in a torn write, so it is treated as having no successor.
         let next = plan.get(i + 1).filter(|_| newest.is_some_and(|n| i < n)).map(|l| l.first);
-        segments.push(pass.segment(disk, log, index, next)?);
+        segments.push(pass.replay_segment(disk, log, index, next)?);
     }
-    let marks_count = expected.marks.is_some_and(|m| pass.nobody_else_wrote(m, logs, &segments));
+    let marks_count = expected.marks.is_some_and(|m| pass.marks_still_apply(m, logs, &segments));
     let (last, delivered, doubtful) = (pass.last, pass.delivered, pass.doubtful);
-    Ok(Replay { last, delivered, segments, marks_count, doubtful })
+    Ok(Replay { last, delivered, segments, marks_apply: marks_count, doubtful })
 }
 
 /// Returns the position in `plan` of the last segment that has at least one valid record.
-fn newest_with_records<D: Disk>(disk: &D, plan: &[LogFile]) -> Result<Option<usize>> {
+fn newest_with_records<D: Disk>(disk: &D, plan: &[SegmentFile]) -> Result<Option<usize>> {
     for (i, log) in plan.iter().enumerate().rev() {
         if SegmentReader::open(disk, &log.path)?.next_entry()?.is_some() {
             return Ok(Some(i));
@@ -140,25 +140,25 @@ fn newest_with_records<D: Disk>(disk: &D, plan: &[LogFile]) -> Result<Option<usi
     Ok(None)
 }
 
-impl<L: super::Loader> Pass<'_, L> {
+impl<L: super::DatabaseLoader> Replayer<'_, L> {
     /// Replays one segment. `next` is the first zxid of the following segment, or `None` if no later segment
     /// has records.
-    fn segment<D: Disk>(
+    fn replay_segment<D: Disk>(
         &mut self,
         disk: &D,
-        log: &LogFile,
+        log: &SegmentFile,
         index: &LogIndex,
         next: Option<Zxid>,
-    ) -> Result<Segment> {
+    ) -> Result<ReplayedSegment> {
         let mut reader = SegmentReader::from_start(disk, log, index)?;
-        let mark = self.expected.marks.and_then(|m| m.of(log.first)).copied();
+        let mark = self.expected.marks.and_then(|m| m.get(log.first)).copied();
         // Capture the running checksum at the marked offset. The mark of a newly created segment covers only
         // the header.
         let mut sum_at_mark = mark.filter(|m| m.size == HEADER as u64).map(|_| reader.sum());
         let (mut before, mut last) = (None, None);
         while let Some(entry) = reader.next_entry()? {
             let zxid = entry.zxid;
-            self.record(&log.path, &entry, before)?;
+            self.replay_record(&log.path, &entry, before)?;
             before = Some(zxid);
             last = last.max(before);
             if mark.is_some_and(|m| m.size == reader.position()) {
@@ -166,16 +166,16 @@ impl<L: super::Loader> Pass<'_, L> {
             }
         }
         let good = reader.header() == HeaderState::Good;
-        let end = reader.end().unwrap_or(End { offset: 0, flaw: None });
-        let reading = Reading {
+        let end = reader.end().unwrap_or(SegmentEnd { offset: 0, flaw: None });
+        let reading = SegmentScan {
             len: reader.len(),
             end: end.offset,
-            regular: good && end.flaw.is_none(),
+            clean_end: good && end.flaw.is_none(),
             first: reader.first_checksum(),
             sum_at_mark,
         };
-        let foreign = self.judge_mark(log, mark, &reading)?;
-        let mut segment = Segment {
+        let foreign = self.check_mark(log, mark, &reading)?;
+        let mut segment = ReplayedSegment {
             name: log.first,
             path: log.path.clone(),
             len: reader.len(),
@@ -190,21 +190,26 @@ impl<L: super::Loader> Pass<'_, L> {
         match next {
             None => {
                 let ours = mark.is_some() && !foreign;
-                segment.torn = self.judge_tail(&reader, end, last, ours)?;
+                segment.torn = self.check_newest_tail(&reader, end, last, ours)?;
             }
             // The next segment starts with the very next zxid, so no transaction is missing, however this
             // segment ends.
             Some(next) if last.is_some_and(|l| l.next() == Some(next)) => {}
-            Some(_) => self.older_tail(&reader, end, last)?,
+            Some(_) => self.check_older_tail(&reader, end, last)?,
         }
         Ok(segment)
     }
 
     /// Checks that a record is in sequence, and passes it to the loader if it comes after the snapshot.
     /// `before` is the zxid of the previous record in the same segment.
-    fn record(&mut self, path: &std::path::Path, entry: &Entry<'_>, before: Option<Zxid>) -> Result<()> {
+    fn replay_record(
+        &mut self,
+        path: &std::path::Path,
+        entry: &SegmentRecord<'_>,
+        before: Option<Zxid>,
+    ) -> Result<()> {
         let zxid = entry.zxid;
-        let newest = self.known.back().map(|(newest, _)| *newest);
+        let newest = self.recent.back().map(|(newest, _)| *newest);
         // A record is in sequence if the snapshot covers it, or if it follows the last applied transaction.
         // Within a run of duplicates it may instead follow the previous record, and directly after such a run
         // it may follow the highest zxid read so far.
@@ -212,9 +217,12 @@ impl<L: super::Loader> Pass<'_, L> {
             || follows(self.last, zxid)
             || before.is_some_and(|b| follows(b, zxid) || newest.is_some_and(|n| follows(n, zxid)));
         // Skip duplicates. Only the first of a run is out of sequence, so each run is reported once.
-        if newest.is_some_and(|n| zxid <= n) && self.written_again(entry, before) {
+        if newest.is_some_and(|n| zxid <= n) && self.is_duplicate(entry, before) {
             if !in_place {
-                self.notices.push(Notice(format!("{}: transaction {zxid} appears twice; ignoring the duplicate", path.display())));
+                self.notices.push(Notice(format!(
+                    "{}: transaction {zxid} appears twice; ignoring the duplicate",
+                    path.display()
+                )));
             }
             return Ok(());
         }
@@ -223,10 +231,10 @@ impl<L: super::Loader> Pass<'_, L> {
             let what = format!("{what}: {zxid} follows {known}");
             return Err(StorageError::damage(path, entry.offset, Some(zxid), what));
         }
-        if self.known.len() == LOG_REPEATS {
-            self.known.pop_front();
+        if self.recent.len() == LOG_REPEATS {
+            self.recent.pop_front();
         }
-        self.known.push_back((zxid, entry.checksum));
+        self.recent.push_back((zxid, entry.checksum));
         if zxid <= self.base {
             return Ok(());
         }
@@ -242,30 +250,40 @@ impl<L: super::Loader> Pass<'_, L> {
     ///
     /// A ZooKeeper follower that rejoins a leader logs the transactions that it is sent again, with identical
     /// bytes. ZooKeeper may also log a failed request under the zxid of the preceding request.
-    fn written_again(&self, entry: &Entry<'_>, before: Option<Zxid>) -> bool {
+    fn is_duplicate(&self, entry: &SegmentRecord<'_>, before: Option<Zxid>) -> bool {
         let failed = entry_kind(entry.bytes) == Some(txn::kind::ERROR) && before == Some(entry.zxid);
-        let place = self.known.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
-        let first = place.ok().and_then(|i| self.known.get(i));
+        let place = self.recent.binary_search_by_key(&entry.zxid, |(zxid, _)| *zxid);
+        let first = place.ok().and_then(|i| self.recent.get(i));
         failed || first.is_some_and(|(_, checksum)| *checksum == entry.checksum)
     }
 
     /// Compares a segment with its mark. Returns whether another server has changed the segment, and fails if
     /// marked data is missing.
-    fn judge_mark(&mut self, log: &LogFile, mark: Option<SegmentMark>, reading: &Reading) -> Result<bool> {
+    fn check_mark(
+        &mut self,
+        log: &SegmentFile,
+        mark: Option<SegmentMark>,
+        reading: &SegmentScan,
+    ) -> Result<bool> {
         let Some(mark) = mark else { return Ok(false) };
-        match mark.judge(reading) {
-            Judgement::Holds => Ok(false),
-            Judgement::Foreign => {
-                let text = format!("{} was rewritten or truncated by another server, such as ZooKeeper", log.path.display());
+        match mark.check(reading) {
+            MarkVerdict::Intact => Ok(false),
+            MarkVerdict::Foreign => {
+                let text = format!(
+                    "{} was rewritten or truncated by another server, such as ZooKeeper",
+                    log.path.display()
+                );
                 self.notices.push(Notice(text));
                 Ok(true)
             }
-            Judgement::Broken if mutant::on("damage-cut") => Ok(true),
-            Judgement::Broken => {
-                let what =
-                    format!("part of the log is missing or corrupt: it had been synced up to offset {} (zxid {})", mark.size, mark.last);
+            MarkVerdict::Damaged if mutant::on("damage-cut") => Ok(true),
+            MarkVerdict::Damaged => {
+                let what = format!(
+                    "part of the log is missing or corrupt: it had been synced up to offset {} (zxid {})",
+                    mark.size, mark.last
+                );
                 Err(StorageError::damage(&log.path, reading.end, self.last.next(), what)
-                    .cured_by(marked_cure(self.dirs)))
+                    .with_remedy(lost_history_remedy(self.dirs)))
             }
         }
     }
@@ -274,15 +292,15 @@ impl<L: super::Loader> Pass<'_, L> {
     ///
     /// Returns `true` if they are the remains of a torn write and `false` if they are only padding. Fails if
     /// they show damage. `ours` is true if the segment has a valid mark, which means that Oxkeeper wrote it.
-    fn judge_tail<F: crate::disk::DiskFile>(
+    fn check_newest_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
-        end: End,
+        end: SegmentEnd,
         last: Option<Zxid>,
         ours: bool,
     ) -> Result<bool> {
         let from = end.offset.max(HEADER as u64);
-        let behind = look_behind(reader, from, last.unwrap_or(Zxid::ZERO))?;
+        let behind = scan_tail(reader, from, last.unwrap_or(Zxid::ZERO))?;
         let foreign = reader.header() == HeaderState::Foreign;
         // The sectors of a group commit can reach the disk in any order, so a crash can leave valid records
         // after a hole, but only within one batch. A valid record further away proves that the invalid data
@@ -291,7 +309,10 @@ impl<L: super::Loader> Pass<'_, L> {
         let hidden = behind.far.or(behind.first.filter(|_| !ours || foreign));
         if let Some(hidden) = hidden.filter(|_| !mutant::on("damage-cut")) {
             let why = end.flaw.map_or("found zeros instead of a record", |f| f.text());
-            let what = format!("{why}, but the valid transaction {} follows at offset {}", hidden.zxid, hidden.offset);
+            let what = format!(
+                "{why}, but the valid transaction {} follows at offset {}",
+                hidden.zxid, hidden.offset
+            );
             return Err(StorageError::damage(reader.path(), end.offset, self.last.next(), what));
         }
         if foreign && last.is_none() && !reader.is_empty() {
@@ -326,15 +347,17 @@ impl<L: super::Loader> Pass<'_, L> {
         // normally leave a shorter file that ends in the middle of a record. That can happen only if the disk
         // was too full to preallocate, or if `preAllocSize` was smaller at the time. In those cases the flag
         // is a false alarm, which only makes the member wait for a leader.
-        if ours && end.flaw == Some(Flaw::Short) && reader.len() < self.expected.room {
+        if ours && end.flaw == Some(RecordFlaw::Short) && reader.len() < self.expected.pre_alloc_size {
             self.doubtful = true;
             let text = "is shorter than preAllocSize and ends in the middle of a record, so it may be damaged; \
                  if this server is in an ensemble, it will synchronize with the leader before it votes";
             self.notices.push(Notice(format!("{} {text}", reader.path().display())));
         }
         if torn {
-            let text =
-                format!("{}: discarding the remains of an interrupted write after offset {from}", reader.path().display());
+            let text = format!(
+                "{}: discarding the remains of an interrupted write after offset {from}",
+                reader.path().display()
+            );
             self.notices.push(Notice(text));
         }
         Ok(torn)
@@ -345,17 +368,20 @@ impl<L: super::Loader> Pass<'_, L> {
     ///
     /// Such a record would be lost unnoticed if the next segment starts a new epoch. Whether the next segment
     /// continues without a gap is checked when that segment is read.
-    fn older_tail<F: crate::disk::DiskFile>(
+    fn check_older_tail<F: crate::disk::DiskFile>(
         &mut self,
         reader: &SegmentReader<F>,
-        end: End,
+        end: SegmentEnd,
         last: Option<Zxid>,
     ) -> Result<()> {
         let known = last.unwrap_or(Zxid::ZERO).max(self.base);
-        let behind = look_behind(reader, end.offset.max(HEADER as u64), known)?;
+        let behind = scan_tail(reader, end.offset.max(HEADER as u64), known)?;
         if let Some(hidden) = behind.first {
             let why = end.flaw.map_or("found zeros instead of a record", |f| f.text());
-            let what = format!("{why}, but the valid transaction {} follows at offset {}", hidden.zxid, hidden.offset);
+            let what = format!(
+                "{why}, but the valid transaction {} follows at offset {}",
+                hidden.zxid, hidden.offset
+            );
             return Err(StorageError::damage(reader.path(), end.offset, known.next(), what));
         }
         Ok(())
@@ -363,10 +389,15 @@ impl<L: super::Loader> Pass<'_, L> {
 
     /// Returns whether the marks still apply, which is the case unless the files show signs of a deliberate
     /// change by another server or by an operator.
-    fn nobody_else_wrote(&mut self, marks: &MarkSet, logs: &[LogFile], segments: &[Segment]) -> bool {
+    fn marks_still_apply(
+        &mut self,
+        marks: &MarkSet,
+        logs: &[SegmentFile],
+        segments: &[ReplayedSegment],
+    ) -> bool {
         // Oxkeeper marks a segment before writing records to it, so a segment with records but no mark comes
         // from another server.
-        let foreign = segments.iter().any(|s| s.foreign || (s.last.is_some() && marks.of(s.name).is_none()));
+        let foreign = segments.iter().any(|s| s.foreign || (s.last.is_some() && marks.get(s.name).is_none()));
         let live = marks.segments.iter().rev().find(|m| m.size > HEADER as u64);
         let Some(live) = live.filter(|m| !logs.iter().any(|l| l.first == m.name)) else { return !foreign };
         // The newest marked segment with records is gone. That is data loss, with two exceptions. A

@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use std::io::{self, Write};
 
 /// Compresses snapshot data into an in-memory buffer, which the caller writes to the file.
-pub enum Packer {
+pub enum SnapshotCompressor {
     /// No compression.
     Plain(Vec<u8>),
     Gzip(Box<GzEncoder<Vec<u8>>>),
@@ -26,25 +26,25 @@ pub struct Snappy {
     out: Vec<u8>,
 }
 
-impl Packer {
+impl SnapshotCompressor {
     /// Creates a compressor for the given method.
-    pub fn new(compression: Compression) -> Packer {
+    pub fn new(compression: Compression) -> SnapshotCompressor {
         match compression {
-            Compression::None => Packer::Plain(Vec::new()),
+            Compression::None => SnapshotCompressor::Plain(Vec::new()),
             // Use the default compression level, as Java does. The level also shows in the gzip header.
             Compression::Gzip => {
-                Packer::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::default())))
+                SnapshotCompressor::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::default())))
             }
-            Compression::Snappy => Packer::Snappy(Box::new(Snappy::new())),
+            Compression::Snappy => SnapshotCompressor::Snappy(Box::new(Snappy::new())),
         }
     }
 
     /// Adds uncompressed bytes to the stream.
     pub fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
-            Packer::Plain(out) => out.extend_from_slice(bytes),
-            Packer::Gzip(g) => g.write_all(bytes)?,
-            Packer::Snappy(s) => s.put(bytes)?,
+            SnapshotCompressor::Plain(out) => out.extend_from_slice(bytes),
+            SnapshotCompressor::Gzip(g) => g.write_all(bytes)?,
+            SnapshotCompressor::Snappy(s) => s.put(bytes)?,
         }
         Ok(())
     }
@@ -52,18 +52,18 @@ impl Packer {
     /// Returns the output that is ready to be written. The caller clears the buffer after writing it.
     pub fn ready(&mut self) -> &mut Vec<u8> {
         match self {
-            Packer::Plain(out) => out,
-            Packer::Gzip(g) => g.get_mut(),
-            Packer::Snappy(s) => &mut s.out,
+            SnapshotCompressor::Plain(out) => out,
+            SnapshotCompressor::Gzip(g) => g.get_mut(),
+            SnapshotCompressor::Snappy(s) => &mut s.out,
         }
     }
 
     /// Ends the stream, and moves all remaining output to the buffer that [`Self::ready`] returns.
     pub fn finish(&mut self) -> io::Result<()> {
         match self {
-            Packer::Plain(_) => Ok(()),
-            Packer::Gzip(g) => g.try_finish(),
-            Packer::Snappy(s) => s.close_block(),
+            SnapshotCompressor::Plain(_) => Ok(()),
+            SnapshotCompressor::Gzip(g) => g.try_finish(),
+            SnapshotCompressor::Snappy(s) => s.close_block(),
         }
     }
 }

@@ -9,7 +9,7 @@
 //!   loaded.
 //! * Every checksum in the file is verified, and any bytes after the last seal are reported as damage.
 
-use super::unpack::Unpacker;
+use super::unpack::SnapshotDecompressor;
 use super::{MAGIC, SEAL, VERSION, ZxidDigest};
 use crate::disk::{Disk, DiskFile};
 use crate::jute::Reader;
@@ -62,12 +62,12 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     snapshot: &SnapshotFile,
     visitor: &mut V,
 ) -> Result<SnapshotInfo> {
-    let verify = || skim(disk, snapshot);
+    let verify = || verify_structure(disk, snapshot);
     let mut w = open(disk, snapshot, Some(&verify))?;
     header(&mut w)?;
     let sessions = sessions(&mut w)?;
     let acls = acls(&mut w)?;
-    let told = |w: &Window<'_, _>, e: String| w.damage(e);
+    let told = |w: &SnapshotReadBuffer<'_, _>, e: String| w.damage(e);
     visitor.head(SnapshotHead { sessions, acls }).map_err(|e| told(&w, e))?;
     let mut nodes = 0;
     while let Some(len) = w.node_len()? {
@@ -89,13 +89,13 @@ fn open<'a, D: Disk>(
     disk: &D,
     snapshot: &SnapshotFile,
     verify: Option<&'a dyn Fn() -> Result<()>>,
-) -> Result<Window<'a, Unpacker<D::File>>> {
+) -> Result<SnapshotReadBuffer<'a, SnapshotDecompressor<D::File>>> {
     let path = &snapshot.path;
     let io = |e: std::io::Error| StorageError::io("cannot read", path, &e);
     let file = disk.open_read(path).map_err(io)?;
     let len = file.len().map_err(io)?;
-    Ok(Window {
-        source: Unpacker::new(file, snapshot.compression).map_err(io)?,
+    Ok(SnapshotReadBuffer {
+        source: SnapshotDecompressor::new(file, snapshot.compression).map_err(io)?,
         path: path.clone(),
         // Use a smaller read size for a small file, to avoid allocating the full buffer.
         step: usize::try_from(len).unwrap_or(usize::MAX).clamp(4096, STORAGE_READ_BUFFER),
@@ -111,7 +111,7 @@ fn open<'a, D: Disk>(
 }
 
 /// Verifies the structure of a snapshot up to and including its first checksum, in constant memory.
-fn skim<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
+fn verify_structure<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
     let mut w = open(disk, snapshot, None)?;
     header(&mut w)?;
     let sessions = w.count()?;
@@ -133,7 +133,7 @@ fn skim<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<()> {
     w.seal()
 }
 
-fn header<R: Read>(w: &mut Window<'_, R>) -> Result<()> {
+fn header<R: Read>(w: &mut SnapshotReadBuffer<'_, R>) -> Result<()> {
     let head = *w.array::<16>()?;
     if !head.starts_with(&MAGIC) {
         return Err(w.damage("the file is not a snapshot: wrong magic number"));
@@ -141,15 +141,19 @@ fn header<R: Read>(w: &mut Window<'_, R>) -> Result<()> {
     let [.., v0, v1, v2, v3, _, _, _, _, _, _, _, _] = head;
     let version = i32::from_be_bytes([v0, v1, v2, v3]);
     if version > VERSION {
-        let what = format!("the snapshot has format version {version}, but this server only supports versions up to \
-             {VERSION}");
-        return Err(w.damage(what).cured_by("run the newer server version that wrote the snapshot, or remove the file"));
+        let what = format!(
+            "the snapshot has format version {version}, but this server only supports versions up to \
+             {VERSION}"
+        );
+        return Err(w
+            .damage(what)
+            .with_remedy("run the newer server version that wrote the snapshot, or remove the file"));
     }
     w.advance(head.len());
     Ok(())
 }
 
-fn sessions<R: Read>(w: &mut Window<'_, R>) -> Result<Vec<(i64, i32)>> {
+fn sessions<R: Read>(w: &mut SnapshotReadBuffer<'_, R>) -> Result<Vec<(i64, i32)>> {
     let mut all = Vec::new();
     let mut ids = BTreeSet::new();
     for _ in 0..w.count()? {
@@ -168,7 +172,7 @@ fn sessions<R: Read>(w: &mut Window<'_, R>) -> Result<Vec<(i64, i32)>> {
 
 type Acls = Vec<(i64, Vec<crate::types::Acl>)>;
 
-fn acls<R: Read>(w: &mut Window<'_, R>) -> Result<Acls> {
+fn acls<R: Read>(w: &mut SnapshotReadBuffer<'_, R>) -> Result<Acls> {
     let mut all = Vec::new();
     let mut ids = BTreeSet::new();
     for _ in 0..w.count()? {
@@ -185,7 +189,7 @@ fn acls<R: Read>(w: &mut Window<'_, R>) -> Result<Acls> {
 
 /// Reads the optional trailers. Nothing in the file says which ones are present, so that is inferred from the
 /// number of remaining bytes.
-fn trailers<R: Read>(w: &mut Window<'_, R>) -> Result<(Option<ZxidDigest>, Option<Zxid>)> {
+fn trailers<R: Read>(w: &mut SnapshotReadBuffer<'_, R>) -> Result<(Option<ZxidDigest>, Option<Zxid>)> {
     const DIGEST: usize = 20 + 8 + SEAL.len();
     const ZXID: usize = 8 + 8 + SEAL.len();
     // Ask for one byte more than both trailers need, so that extra data at the end is noticed.
@@ -206,7 +210,7 @@ fn trailers<R: Read>(w: &mut Window<'_, R>) -> Result<(Option<ZxidDigest>, Optio
     Ok((digest, zxid))
 }
 
-fn digest<R: Read>(w: &mut Window<'_, R>) -> Result<ZxidDigest> {
+fn digest<R: Read>(w: &mut SnapshotReadBuffer<'_, R>) -> Result<ZxidDigest> {
     let bytes = *w.array::<20>()?;
     let mut r = Reader::new(&bytes);
     let fields = r.i64().and_then(|zxid| Ok((zxid, r.i32()?, r.i64()?)));
@@ -217,7 +221,7 @@ fn digest<R: Read>(w: &mut Window<'_, R>) -> Result<ZxidDigest> {
 }
 
 /// A sliding buffer over the uncompressed bytes of a snapshot, with a running checksum of the bytes consumed.
-struct Window<'a, R> {
+struct SnapshotReadBuffer<'a, R> {
     source: R,
     path: PathBuf,
     /// Number of bytes to request from `source` per read.
@@ -238,7 +242,7 @@ struct Window<'a, R> {
     verify_at: u64,
 }
 
-impl<R: Read> Window<'_, R> {
+impl<R: Read> SnapshotReadBuffer<'_, R> {
     fn damage(&self, what: impl Into<String>) -> StorageError {
         StorageError::damage(&self.path, self.before + self.at as u64, None, what)
     }
@@ -342,9 +346,9 @@ impl<R: Read> Window<'_, R> {
     fn acl_len(&mut self) -> Result<usize> {
         let entries = self.length_at(8)?;
         if entries > SNAPSHOT_ACL_ENTRIES {
-            return Err(
-                self.damage(format!("an ACL has {entries} entries, which exceeds the limit of {SNAPSHOT_ACL_ENTRIES}"))
-            );
+            return Err(self.damage(format!(
+                "an ACL has {entries} entries, which exceeds the limit of {SNAPSHOT_ACL_ENTRIES}"
+            )));
         }
         // The ACL id and the count take 12 bytes. Each element then has its permissions, a scheme and an id.
         let mut len = 12;

@@ -13,44 +13,44 @@ use flate2::read::MultiGzDecoder;
 use std::io::{self, Read};
 
 /// A reader that yields the uncompressed bytes of a snapshot file.
-pub enum Unpacker<F: DiskFile> {
+pub enum SnapshotDecompressor<F: DiskFile> {
     /// No compression.
-    Plain(Source<F>),
+    Plain(DiskFileReader<F>),
     /// Gzip. Concatenated gzip members are read as one stream, as in Java.
-    Gzip(Box<MultiGzDecoder<Source<F>>>),
+    Gzip(Box<MultiGzDecoder<DiskFileReader<F>>>),
     /// Snappy, in the framing format of snappy-java.
     Snappy(SnappyBlocks<F>),
 }
 
-impl<F: DiskFile> Unpacker<F> {
+impl<F: DiskFile> SnapshotDecompressor<F> {
     /// Creates a reader that starts at the beginning of `file`.
-    pub fn new(file: F, compression: Compression) -> io::Result<Unpacker<F>> {
-        let source = Source { file, at: 0 };
+    pub fn new(file: F, compression: Compression) -> io::Result<SnapshotDecompressor<F>> {
+        let source = DiskFileReader { file, at: 0 };
         Ok(match compression {
-            Compression::None => Unpacker::Plain(source),
-            Compression::Gzip => Unpacker::Gzip(Box::new(MultiGzDecoder::new(source))),
-            Compression::Snappy => Unpacker::Snappy(SnappyBlocks::new(source)?),
+            Compression::None => SnapshotDecompressor::Plain(source),
+            Compression::Gzip => SnapshotDecompressor::Gzip(Box::new(MultiGzDecoder::new(source))),
+            Compression::Snappy => SnapshotDecompressor::Snappy(SnappyBlocks::new(source)?),
         })
     }
 }
 
-impl<F: DiskFile> Read for Unpacker<F> {
+impl<F: DiskFile> Read for SnapshotDecompressor<F> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         match self {
-            Unpacker::Plain(s) => s.read(buf),
-            Unpacker::Gzip(g) => g.read(buf),
-            Unpacker::Snappy(s) => s.read(buf),
+            SnapshotDecompressor::Plain(s) => s.read(buf),
+            SnapshotDecompressor::Gzip(g) => g.read(buf),
+            SnapshotDecompressor::Snappy(s) => s.read(buf),
         }
     }
 }
 
 /// Adapts the positional reads of a [`DiskFile`] to [`Read`].
-pub struct Source<F: DiskFile> {
+pub struct DiskFileReader<F: DiskFile> {
     file: F,
     at: u64,
 }
 
-impl<F: DiskFile> Read for Source<F> {
+impl<F: DiskFile> Read for DiskFileReader<F> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let n = self.file.read_at(buf, self.at)?;
         self.at += n as u64;
@@ -63,7 +63,7 @@ impl<F: DiskFile> Read for Source<F> {
 ///
 /// Streams may be concatenated, in which case another header appears in place of a block length.
 pub struct SnappyBlocks<F: DiskFile> {
-    source: io::BufReader<Source<F>>,
+    source: io::BufReader<DiskFileReader<F>>,
     packed: Vec<u8>,
     block: Vec<u8>,
     at: usize,
@@ -74,7 +74,7 @@ fn bad(what: &str) -> io::Error {
 }
 
 impl<F: DiskFile> SnappyBlocks<F> {
-    fn new(source: Source<F>) -> io::Result<SnappyBlocks<F>> {
+    fn new(source: DiskFileReader<F>) -> io::Result<SnappyBlocks<F>> {
         let mut source = io::BufReader::with_capacity(STORAGE_READ_BUFFER, source);
         let mut head = [0; 16];
         source.read_exact(&mut head)?;

@@ -8,13 +8,13 @@
 //! * A [`Durable`] is returned only after the rename has been synced as well.
 //! * Dropping an unfinished writer removes the temporary file.
 
-use super::pack::Packer;
+use super::pack::SnapshotCompressor;
 use super::{SEAL, ZxidDigest, header};
 use crate::config::settings::Compression;
 use crate::disk::{Disk, DiskFile, Durable};
 use crate::limits::{SNAPSHOT_SYNC_BYTES, SNAPSHOT_WRITE_BUFFER};
 use crate::storage::error::{Result, StorageError};
-use crate::storage::names::{SnapshotFile, UNDER_CONSTRUCTION, snapshot_name};
+use crate::storage::names::{SnapshotFile, TEMP_PREFIX, snapshot_name};
 use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ pub struct SnapshotWriter<D: Disk> {
     compression: Compression,
     tmp: PathBuf,
     file: D::File,
-    packer: Packer,
+    packer: SnapshotCompressor,
     /// Running checksum of the uncompressed bytes.
     sum: Adler32,
     /// Number of bytes written to the file.
@@ -47,7 +47,7 @@ impl<D: Disk> SnapshotWriter<D> {
         head: &[u8],
         compression: Compression,
     ) -> Result<SnapshotWriter<D>> {
-        let mut writer = SnapshotWriter::beside(disk, dir, zxid, "", compression)?;
+        let mut writer = SnapshotWriter::begin_tagged(disk, dir, zxid, "", compression)?;
         writer.chunk(head)?;
         Ok(writer)
     }
@@ -56,14 +56,14 @@ impl<D: Disk> SnapshotWriter<D> {
     ///
     /// `tag` becomes part of the temporary file name. It keeps concurrent writers of the same snapshot apart,
     /// for example when snapshots arrive over several connections.
-    pub fn beside(
+    pub fn begin_tagged(
         disk: &D,
         dir: &Path,
         zxid: Zxid,
         tag: &str,
         compression: Compression,
     ) -> Result<SnapshotWriter<D>> {
-        let tmp = dir.join(format!("{UNDER_CONSTRUCTION}{tag}{}", snapshot_name(zxid, compression)));
+        let tmp = dir.join(format!("{TEMP_PREFIX}{tag}{}", snapshot_name(zxid, compression)));
         let io = |e: std::io::Error| StorageError::io("cannot create the snapshot file", &tmp, &e);
         if disk.exists(&tmp).map_err(io)? {
             disk.remove(&tmp).map_err(io)?;
@@ -76,7 +76,7 @@ impl<D: Disk> SnapshotWriter<D> {
             compression,
             tmp,
             file,
-            packer: Packer::new(compression),
+            packer: SnapshotCompressor::new(compression),
             sum: Adler32::new(),
             at: 0,
             synced_to: 0,
@@ -166,7 +166,9 @@ impl<D: Disk> SnapshotWriter<D> {
         // recovery removes.
         let _contents = self.file.sync().map_err(|e| StorageError::io("cannot sync", &self.tmp, &e))?;
         let path = self.dir.join(snapshot_name(self.zxid, self.compression));
-        self.disk.rename(&self.tmp, &path).map_err(|e| StorageError::io("cannot rename the finished snapshot to", &path, &e))?;
+        self.disk
+            .rename(&self.tmp, &path)
+            .map_err(|e| StorageError::io("cannot rename the finished snapshot to", &path, &e))?;
         self.complete = true;
         // Until the directory is synced, a crash can still undo the rename. The caller must not rely on the
         // snapshot before then.

@@ -2,27 +2,27 @@
 //! with another process or with ZooKeeper.
 
 use super::*;
-use crate::disk::media::Op;
+use crate::disk::media::FsOp;
 use crate::limits::SNAPSHOT_WRITE_BUFFER;
 use crate::storage::log::format;
-use crate::storage::mark::Marks;
+use crate::storage::mark::MarkFiles;
 use crate::storage::purge;
 
 #[test]
-fn a_standalone_server_counts_on_behind_the_last_counter() {
+fn a_standalone_server_continues_after_the_zxid_counter_overflows() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     let last = i64::from(u32::MAX);
     let mut w = r.storage.begin_snapshot(Zxid(last - 1), &head()).unwrap();
     w.chunk(&nodes(&[last - 1])).unwrap();
-    r.storage.install(w, Tail::default()).unwrap();
+    r.storage.install(w, SnapshotTrailers::default()).unwrap();
     append(&mut r.storage, last..=last + 2);
     let (list, _) = open(&disk.crash_losing_all()).unwrap();
     assert_eq!(list.zxids, [last - 1, last, last + 1, last + 2]);
 }
 
 #[test]
-fn without_force_sync_records_that_a_power_cut_took_were_never_promised() {
+fn without_force_sync_records_lost_in_a_power_failure_are_not_damage() {
     let disk = MemDisk::new();
     let mut rules = rules();
     rules.log.force_sync = false;
@@ -39,18 +39,18 @@ fn without_force_sync_records_that_a_power_cut_took_were_never_promised() {
 }
 
 #[test]
-fn what_a_full_disk_took_of_a_write_is_not_read_behind_what_came_instead() {
+fn a_partial_write_to_a_full_disk_is_never_recovered() {
     for rolls in [false, true] {
         let disk = MemDisk::new();
         let (_, mut r) = open(&disk).unwrap();
         append(&mut r.storage, 1..=2);
         // The failing write stores half of its bytes, which are two complete records.
-        disk.fail_at(disk.ops() + 1, Fault::NoSpace, false);
+        disk.fail_at(disk.ops() + 1, InjectedIoError::NoSpace, false);
         assert!(r.storage.append(&batch(3..=6)).unwrap_err().is_full());
         if rolls {
             r.storage.roll();
         } else {
-            r.storage.give_up().unwrap();
+            r.storage.discard_partial_write().unwrap();
             assert_eq!(open(&disk.crash(&mut |_| 0)).unwrap().0.zxids, [1, 2]);
         }
         // The failed batch is abandoned, and the next leader's history continues without it.
@@ -61,22 +61,22 @@ fn what_a_full_disk_took_of_a_write_is_not_read_behind_what_came_instead() {
 }
 
 #[test]
-fn an_installation_that_did_not_happen_is_asked_for_by_no_mark_any_more() {
+fn recovery_clears_an_aborted_installation_from_both_marks() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=2);
-    r.storage.settle().unwrap();
+    r.storage.sync_marks().unwrap();
     // Simulate a crash after the installation was recorded in the marks, but before the snapshot was renamed.
-    let mut marks = Marks::new(disk.clone(), dirs(), Marks::load(&disk, &dirs()).unwrap());
+    let mut marks = MarkFiles::new(disk.clone(), dirs(), MarkFiles::load(&disk, &dirs()).unwrap());
     marks.change(|m| m.installing = Some(Zxid(5)));
-    marks.settle().unwrap();
+    marks.sync().unwrap();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 3..=5);
     snapshot(&r.storage, 5);
     append(&mut r.storage, 6..=7);
     for mark in ["mark.0", "mark.1"] {
         let one_left = MemDisk::with(disk.state());
-        one_left.damage(&dirs().own().join(mark), |f| f[20] ^= 0xff);
+        one_left.damage(&dirs().oxkeeper().join(mark), |f| f[20] ^= 0xff);
         assert_eq!(open(&one_left).unwrap().1.last, Zxid(7), "without {mark}");
     }
 }
@@ -99,13 +99,13 @@ fn two_purges_at_once_do_not_disturb_each_other() {
 /// A ZooKeeper learner that receives a snapshot keeps appending to its old segment, which leaves a gap in the
 /// log.
 #[test]
-fn whoever_ends_where_a_snapshot_bridges_the_log_is_not_cut() {
+fn a_learner_that_ends_in_a_gap_of_the_log_is_not_truncated() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=3);
     snapshot(&r.storage, 7);
     for mark in ["mark.0", "mark.1"] {
-        disk.remove(&dirs().own().join(mark)).unwrap();
+        disk.remove(&dirs().oxkeeper().join(mark)).unwrap();
     }
     disk.damage(&at("log.1"), |f| {
         f.truncate(16 + 3 * 49);
@@ -121,7 +121,7 @@ fn whoever_ends_where_a_snapshot_bridges_the_log_is_not_cut() {
 }
 
 #[test]
-fn an_epoch_that_only_a_snapshot_holds_is_not_left_out_for_a_learner() {
+fn reading_the_log_fails_at_an_epoch_that_only_a_snapshot_contains() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=3);
@@ -134,7 +134,7 @@ fn an_epoch_that_only_a_snapshot_holds_is_not_left_out_for_a_learner() {
     append(&mut r.storage, [next.0]);
     let mut behind = r.storage.read_after(Zxid(2)).unwrap();
     assert_eq!(behind.next_entry().unwrap().map(|(zxid, _)| zxid), Some(Zxid(3)));
-    assert_eq!(behind.next_entry().unwrap_err().trouble, Trouble::Unavailable);
+    assert_eq!(behind.next_entry().unwrap_err().kind, StorageErrorKind::Unavailable);
 }
 
 #[test]
@@ -145,8 +145,8 @@ fn a_long_chunk_of_a_snapshot_is_synced_in_pieces() {
     let mut writer = recovered.storage.begin_snapshot(Zxid(1), &head()).unwrap();
     writer.chunk(&vec![7; 10 * SNAPSHOT_WRITE_BUFFER]).unwrap();
     let history = disk.history();
-    let unsynced = history.split(|op| matches!(op, Op::SyncFile(_))).map(|ops| {
-        ops.iter().map(|op| if let Op::Write(_, _, bytes) = op { bytes.len() } else { 0 }).sum::<usize>()
+    let unsynced = history.split(|op| matches!(op, FsOp::SyncFile(_))).map(|ops| {
+        ops.iter().map(|op| if let FsOp::Write(_, _, bytes) = op { bytes.len() } else { 0 }).sum::<usize>()
     });
     assert!(unsynced.clone().sum::<usize>() >= 9 * SNAPSHOT_WRITE_BUFFER);
     assert!(unsynced.max().unwrap() <= 2 * SNAPSHOT_WRITE_BUFFER);

@@ -1,8 +1,8 @@
 //! Tests that recovery does not fall back from a damaged snapshot to an older one when that would lose
 //! transactions.
 
-use super::super::error::Trouble;
-use super::super::install::Tail;
+use super::super::error::StorageErrorKind;
+use super::super::install::SnapshotTrailers;
 use super::{append, at, head, nodes, open, snapshot};
 use crate::disk::mem::MemDisk;
 use crate::types::Zxid;
@@ -20,13 +20,13 @@ fn installed() -> MemDisk {
     snapshot(&r.storage, 5);
     let mut w = r.storage.begin_snapshot(Zxid(9), &head()).unwrap();
     w.chunk(&nodes(&(1..=9).collect::<Vec<_>>())).unwrap();
-    assert_eq!(*r.storage.install(w, Tail::default()).unwrap().get(), Zxid(9));
+    assert_eq!(*r.storage.install(w, SnapshotTrailers::default()).unwrap().get(), Zxid(9));
     append(&mut r.storage, [NEXT, NEXT + 1]);
     disk.crash_losing_all()
 }
 
 #[test]
-fn no_older_snapshot_stands_in_for_a_damaged_one_that_a_leader_sent() {
+fn recovery_fails_if_an_installed_snapshot_is_damaged() {
     let disk = installed();
     let mut all: Vec<i64> = (1..=9).collect();
     all.extend([NEXT, NEXT + 1]);
@@ -34,7 +34,7 @@ fn no_older_snapshot_stands_in_for_a_damaged_one_that_a_leader_sent() {
     disk.damage(&at("snapshot.9"), |f| f[300] ^= 4);
     let before = disk.state();
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert_eq!(e.trouble, Trouble::Damage, "{e}");
+    assert_eq!(e.kind, StorageErrorKind::Damage, "{e}");
     assert!(e.to_string().contains("snapshot.9"), "{e}");
     assert_eq!(disk.state().read(&at("snapshot.9")), before.read(&at("snapshot.9")));
 }
@@ -42,7 +42,7 @@ fn no_older_snapshot_stands_in_for_a_damaged_one_that_a_leader_sent() {
 /// The snapshot includes transactions that were applied before they reached the local log, and a crash then
 /// lost them from the log. This member never acknowledged them, but later transactions depend on them.
 #[test]
-fn no_older_snapshot_stands_in_where_the_log_lacks_what_led_to_a_damaged_one() {
+fn recovery_fails_if_the_log_cannot_rebuild_a_damaged_snapshot() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=7);
@@ -52,5 +52,5 @@ fn no_older_snapshot_stands_in_where_the_log_lacks_what_led_to_a_damaged_one() {
     append(&mut r.storage, [NEXT]);
     disk.damage(&at("snapshot.9"), |f| f[300] ^= 4);
     let e = open(&disk).map(|_| ()).unwrap_err();
-    assert_eq!(e.trouble, Trouble::Damage, "{e}");
+    assert_eq!(e.kind, StorageErrorKind::Damage, "{e}");
 }

@@ -18,14 +18,14 @@ fn flip_a_bit_at_the_start(disk: &MemDisk) {
 
 /// Returns `floor` and `next` for a learner whose last zxid is 80, and the first transaction that it would be
 /// sent.
-fn place_of_80(storage: &Storage<MemDisk>) -> (Option<Zxid>, Option<Zxid>, Option<Zxid>) {
+fn look_up_80(storage: &Storage<MemDisk>) -> (Option<Zxid>, Option<Zxid>, Option<Zxid>) {
     let found = storage.position(Zxid(80)).unwrap();
     let sent = storage.read_after(Zxid(80)).unwrap().next_entry();
     (found.floor, found.next, sent.ok().flatten().map(|(zxid, _)| zxid))
 }
 
 #[test]
-fn a_place_is_found_without_reading_the_log_up_to_it() {
+fn the_index_finds_a_zxid_without_scanning_the_segment() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append_long(&mut r.storage, 1, 100);
@@ -33,22 +33,26 @@ fn a_place_is_found_without_reading_the_log_up_to_it() {
     // Corrupt the first record, so that a lookup can succeed only through the index. Flipping the bit again
     // repairs it.
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(place_of_80(&r.storage), found, "the writer indexed the segment");
+    assert_eq!(look_up_80(&r.storage), found, "the writer indexed the segment");
     flip_a_bit_at_the_start(&disk);
     drop(r);
     let (_, r) = open(&disk).unwrap();
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(place_of_80(&r.storage), found, "recovery indexed the segment");
+    assert_eq!(look_up_80(&r.storage), found, "recovery indexed the segment");
     flip_a_bit_at_the_start(&disk);
     let log = LogReader::new(disk.clone(), dirs());
     let first = log.position(&[], Zxid(80), Zxid(100)).unwrap();
     flip_a_bit_at_the_start(&disk);
-    assert_eq!(log.position(&[], Zxid(80), Zxid(100)).unwrap(), first, "the first lookup indexed the segment");
+    assert_eq!(
+        log.position(&[], Zxid(80), Zxid(100)).unwrap(),
+        first,
+        "the first lookup indexed the segment"
+    );
     assert_eq!(first.floor, Some(Zxid(80)));
 }
 
 #[test]
-fn what_was_known_of_a_log_that_was_cut_leads_nowhere() {
+fn stale_index_entries_are_ignored_after_a_truncation() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append_long(&mut r.storage, 1, 100);
@@ -58,7 +62,7 @@ fn what_was_known_of_a_log_that_was_cut_leads_nowhere() {
     assert_eq!(r.storage.position(Zxid(80)).unwrap().floor, Some(Zxid(50)));
     assert_eq!(other.position(&[], Zxid(80), Zxid(50)).unwrap().floor, Some(Zxid(50)));
     append_long(&mut r.storage, 51, 100);
-    assert_eq!(place_of_80(&r.storage), (Some(Zxid(80)), Some(Zxid(81)), Some(Zxid(81))));
+    assert_eq!(look_up_80(&r.storage), (Some(Zxid(80)), Some(Zxid(81)), Some(Zxid(81))));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::super::log::format::{frame, header};
 use super::super::log::read::tests::entry;
 use super::super::names::log_name;
-use super::super::verify::{Finding, verify_log};
+use super::super::verify::{FileCondition, verify_log};
 use super::{at, dirs, open};
 use crate::disk::mem::MemDisk;
 use crate::disk::{Disk, DiskFile};
@@ -34,7 +34,7 @@ fn written(files: &[&[i64]], entries: &[Vec<Vec<u8>>]) -> MemDisk {
 }
 
 #[test]
-fn what_was_logged_again_counts_once() {
+fn duplicate_records_are_applied_once() {
     for (files, last) in [
         (&[&[1, 2, 3, 1][..]][..], 3),
         (&[&[1, 2, 3, 2, 3, 4]], 4),
@@ -54,7 +54,7 @@ fn what_was_logged_again_counts_once() {
         assert_eq!(read, list.zxids, "{files:?}: a learner is sent each once");
         for file in files {
             let report = verify_log(&disk, &at(&log_name(Zxid(file[0]))), &[], &mut |_| {}).unwrap();
-            assert!(matches!(report.finding, Finding::Whole), "{files:?}");
+            assert!(matches!(report.finding, FileCondition::Intact), "{files:?}");
         }
     }
 }
@@ -91,10 +91,10 @@ fn what_a_snapshot_covers_need_not_be_in_the_log() {
         let known: Vec<Zxid> = known.iter().map(|z| Zxid(*z)).collect();
         verify_log(&disk, &at("log.1"), &known, &mut |_| {}).unwrap()
     };
-    assert!(matches!(report(&[0, 6]).finding, Finding::Whole));
+    assert!(matches!(report(&[0, 6]).finding, FileCondition::Intact));
     assert_eq!(report(&[0, 6]).bridged, Some((Zxid(2), Zxid(7))));
     for known in [&[][..], &[0], &[0, 1], &[5]] {
-        assert!(matches!(report(known).finding, Finding::Damaged(_)), "{known:?}");
+        assert!(matches!(report(known).finding, FileCondition::Damaged(_)), "{known:?}");
     }
     // Reading across the gap fails, so a lagging learner is never sent an incomplete history.
     let mut behind = recovered.storage.read_after(Zxid(2)).unwrap();

@@ -41,7 +41,7 @@ const TRUSTED_ENTRY: u32 = 2;
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let (body, hash) =
         bytes.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("is too short to be a JKS file"))?;
-    let password = in_utf16(password);
+    let password = utf16_password(password);
     let mut hasher = Sha1::new();
     hasher.update(&*password);
     hasher.update(WHITENER);
@@ -49,7 +49,7 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     if hasher.finalize().as_slice() != hash {
         return Err(BadStore::Password);
     }
-    entries(body, &password)
+    parse_entries(body, &password)
 }
 
 /// Parses a JKS file without its trailing hash. This exists for fuzzing, because generated input would never
@@ -58,13 +58,13 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
 /// # Errors
 ///
 /// The same as for [`parse`], except that the trailing hash is not checked.
-pub fn unsealed(body: &[u8], password: &Secret) -> Result<Entries, BadStore> {
-    entries(body, &in_utf16(password))
+pub fn parse_without_hash(body: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+    parse_entries(body, &utf16_password(password))
 }
 
 /// Parses the part of the file that precedes the trailing hash. `password` is encoded as UTF-16.
-fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
-    let mut reader = Reader(body);
+fn parse_entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
+    let mut reader = JksReader(body);
     if reader.take(4)? != MAGIC {
         return Err(BadStore::Malformed("is not a JKS file"));
     }
@@ -74,7 +74,7 @@ fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
     }
     // Entries and the certificates in their chains count towards the same limit.
     let mut budget = TLS_STORE_ENTRIES;
-    let count = bounded(reader.u32()?, &mut budget)?;
+    let count = charge_entries(reader.u32()?, &mut budget)?;
     let mut found = Entries::default();
     for _ in 0..count {
         let kind = reader.u32()?;
@@ -82,8 +82,8 @@ fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
         reader.take(8)?; // Skip the creation date.
         match kind {
             KEY_ENTRY => {
-                let key = unlock(reader.block()?, password)?;
-                let length = bounded(reader.u32()?, &mut budget)?;
+                let key = decrypt_key(reader.block()?, password)?;
+                let length = charge_entries(reader.u32()?, &mut budget)?;
                 let mut certificates = Vec::new();
                 for _ in 0..length {
                     certificates.push(reader.certificate(version)?.to_vec());
@@ -105,14 +105,14 @@ fn entries(body: &[u8], password: &[u8]) -> Result<Entries, BadStore> {
 }
 
 /// Subtracts `n` from the number of entries that are still allowed, and returns `n`.
-fn bounded(n: u32, budget: &mut usize) -> Result<usize, BadStore> {
+fn charge_entries(n: u32, budget: &mut usize) -> Result<usize, BadStore> {
     let n = usize::try_from(n).map_err(|_| BadStore::TooLarge)?;
     *budget = budget.checked_sub(n).ok_or(BadStore::TooLarge)?;
     Ok(n)
 }
 
 /// Encodes the password as big-endian UTF-16, which is the form that Java hashes.
-fn in_utf16(password: &Secret) -> Zeroizing<Vec<u8>> {
+fn utf16_password(password: &Secret) -> Zeroizing<Vec<u8>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(password.reveal().len() * 2));
     bytes.extend(password.reveal().encode_utf16().flat_map(u16::to_be_bytes));
     bytes
@@ -120,9 +120,9 @@ fn in_utf16(password: &Secret) -> Zeroizing<Vec<u8>> {
 
 /// Decrypts a private key. The encrypted data consists of a salt, the key XORed with a key stream, and a hash
 /// of the password and the plaintext key.
-fn unlock(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+fn decrypt_key(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let bad = |_| BadStore::Malformed("has a private key that is not a valid EncryptedPrivateKeyInfo");
-    let mut outer = Der(sealed).expect(SEQUENCE).map_err(bad)?.inside();
+    let mut outer = Der(sealed).expect(SEQUENCE).map_err(bad)?.children();
     // Skip the algorithm identifier.
     outer.expect(SEQUENCE).map_err(bad)?;
     let sealed = outer.expect(OCTET_STRING).map_err(bad)?.value;
@@ -149,9 +149,9 @@ fn unlock(sealed: &[u8], password: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore
 }
 
 /// A cursor over the remaining bytes of the file. Integers are big-endian.
-struct Reader<'a>(&'a [u8]);
+struct JksReader<'a>(&'a [u8]);
 
-impl<'a> Reader<'a> {
+impl<'a> JksReader<'a> {
     fn take(&mut self, n: usize) -> Result<&'a [u8], BadStore> {
         let (taken, rest) =
             self.0.split_at_checked(n).ok_or(BadStore::Malformed("is a truncated JKS file"))?;
@@ -190,9 +190,9 @@ mod tests {
     use proptest::prelude::*;
 
     /// Appends the trailing hash to `body`, as Java does.
-    fn sealed(body: &[u8], password: &str) -> Vec<u8> {
+    fn with_trailing_hash(body: &[u8], password: &str) -> Vec<u8> {
         let mut hasher = Sha1::new();
-        hasher.update(&*in_utf16(&Secret::new(password)));
+        hasher.update(&*utf16_password(&Secret::new(password)));
         hasher.update(WHITENER);
         hasher.update(body);
         [body, hasher.finalize().as_slice()].concat()
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn trusted_entries_are_read_with_the_right_password() {
-        let file = sealed(&[header(1), trusted(b"der")].concat(), "p\u{e4}ss");
+        let file = with_trailing_hash(&[header(1), trusted(b"der")].concat(), "p\u{e4}ss");
         let entries = parse(&file, &Secret::new("p\u{e4}ss")).unwrap();
         assert_eq!((entries.trusted, entries.keys.len()), (vec![b"der".to_vec()], 0));
         assert_eq!(parse(&file, &Secret::new("pass")).unwrap_err(), BadStore::Password);
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn counts_and_lengths_are_bounded() {
-        let with = |body: Vec<u8>| parse(&sealed(&body, ""), &Secret::default()).unwrap_err();
+        let with = |body: Vec<u8>| parse(&with_trailing_hash(&body, ""), &Secret::default()).unwrap_err();
         assert_eq!(with(header(u32::MAX)), BadStore::TooLarge);
         assert!(matches!(with(header(1)), BadStore::Malformed(_)));
         assert!(matches!(with([header(0), vec![0]].concat()), BadStore::Malformed(_)));
@@ -235,8 +235,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_body_is_judged(body in proptest::collection::vec(any::<u8>(), 0..120), n in 0u32..3) {
-            let _ = parse(&sealed(&[header(n), body].concat(), ""), &Secret::default());
+        fn arbitrary_contents_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..120), n in 0u32..3) {
+            let _ = parse(&with_trailing_hash(&[header(n), body].concat(), ""), &Secret::default());
         }
     }
 }

@@ -28,7 +28,7 @@ use super::certificate::Certificate;
 use super::error::TlsError;
 use super::fips::FIPS;
 use crate::config::Secret;
-use crate::config::settings::{Store, StoreKind};
+use crate::config::settings::{StoreKind, TlsStoreSettings};
 use crate::limits::{TLS_PASSWORD_BYTES, TLS_STORE_BYTES};
 
 /// A private key with its certificate chain.
@@ -70,7 +70,7 @@ pub enum BadStore {
 
 impl BadStore {
     /// Converts this into an error that names `file`.
-    pub fn at(self, file: &Path) -> TlsError {
+    pub fn with_file(self, file: &Path) -> TlsError {
         match self {
             BadStore::Password => TlsError::file(
                 file,
@@ -78,9 +78,11 @@ impl BadStore {
                 "check this store's password and passwordPath settings; if both are set, passwordPath \
                  is used",
             ),
-            BadStore::Malformed(what) => {
-                TlsError::file(file, what, "check that the file is complete and matches the configured store type")
-            }
+            BadStore::Malformed(what) => TlsError::file(
+                file,
+                what,
+                "check that the file is complete and matches the configured store type",
+            ),
             BadStore::TooLarge => TlsError::file(
                 file,
                 "has too many entries, or its key derivation uses too many iterations",
@@ -121,7 +123,7 @@ pub fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsE
 /// # Errors
 ///
 /// Returns an error if the password file cannot be read or is not valid UTF-8.
-pub fn password_of(store: &Store) -> Result<Secret, TlsError> {
+pub fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> {
     let Some(path) = &store.password_path else { return Ok(store.password.clone()) };
     let bytes = read_bounded(path, TLS_PASSWORD_BYTES)?;
     let text = std::str::from_utf8(&bytes)
@@ -137,7 +139,7 @@ pub fn password_of(store: &Store) -> Result<Secret, TlsError> {
 /// # Errors
 ///
 /// Returns an error if the format cannot be determined or is BCFKS.
-pub fn kind_of(store: &Store, file: &Path) -> Result<StoreKind, TlsError> {
+pub fn kind_of(store: &TlsStoreSettings, file: &Path) -> Result<StoreKind, TlsError> {
     let name = file.to_string_lossy().to_ascii_lowercase();
     let by_name = [
         (".jks", StoreKind::Jks),
@@ -167,13 +169,14 @@ pub fn kind_of(store: &Store, file: &Path) -> Result<StoreKind, TlsError> {
 /// # Errors
 ///
 /// Returns an error if the store or its password file cannot be read, or if the store cannot be parsed.
-pub fn load(store: &Store, file: &Path) -> Result<Entries, TlsError> {
+pub fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, TlsError> {
     let kind = kind_of(store, file)?;
     let bytes = read_bounded(file, TLS_STORE_BYTES)?;
     let password = password_of(store)?;
     parse(kind, &bytes, &password).map_err(|bad| {
         let from = store.password_path.as_deref().filter(|_| bad == BadStore::Password);
-        from.and_then(|from| stray_text(from, &password, file)).unwrap_or_else(|| bad.at(file))
+        from.and_then(|from| diagnose_password_file(from, &password, file))
+            .unwrap_or_else(|| bad.with_file(file))
     })
 }
 
@@ -182,7 +185,7 @@ pub fn load(store: &Store, file: &Path) -> Result<Entries, TlsError> {
 ///
 /// Like ZooKeeper, the server removes only one trailing line ending, because a password may really end in a
 /// space. Whitespace is therefore reported only after the password has failed to open the store.
-fn stray_text(from: &Path, password: &Secret, store: &Path) -> Option<TlsError> {
+fn diagnose_password_file(from: &Path, password: &Secret, store: &Path) -> Option<TlsError> {
     let text = password.reveal();
     let what = match text.trim().len() {
         0 => "contains no password",
@@ -258,8 +261,8 @@ mod tests {
     use std::path::PathBuf;
 
     #[test]
-    fn the_type_is_told_by_the_key_or_by_the_extension() {
-        let store = |kind| Store { kind, ..Store::default() };
+    fn the_type_comes_from_the_setting_or_the_extension() {
+        let store = |kind| TlsStoreSettings { kind, ..TlsStoreSettings::default() };
         let kind = |given, name: &str| kind_of(&store(given), Path::new(name)).ok();
         assert_eq!(kind(None, "/x/a.JKS"), Some(StoreKind::Jks));
         assert_eq!(kind(None, "a.pem"), Some(StoreKind::Pem));
@@ -271,14 +274,14 @@ mod tests {
     }
 
     #[test]
-    fn what_editors_leave_around_a_password_is_named() {
+    fn whitespace_around_a_password_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let (path, file) = (dir.path().join("password"), dir.path().join("own.p12"));
         let key = openssl::pkey::PKey::from_rsa(openssl::rsa::Rsa::generate(2048).unwrap()).unwrap();
         let sealed =
             openssl::pkcs12::Pkcs12::builder().pkey(&key).build2("secret").unwrap().to_der().unwrap();
         std::fs::write(&file, &sealed).unwrap();
-        let store = Store { password_path: Some(path.clone()), ..Store::default() };
+        let store = TlsStoreSettings { password_path: Some(path.clone()), ..TlsStoreSettings::default() };
         for (text, at, what) in [
             ("secret\n\n", &path, "around the password"),
             ("secret \n", &path, "around the password"),
@@ -287,7 +290,7 @@ mod tests {
         ] {
             std::fs::write(&path, text).unwrap();
             let told = load(&store, &file).unwrap_err();
-            assert!(told.file.as_ref() == Some(at) && told.what.contains(what), "{told}");
+            assert!(told.file.as_ref() == Some(at) && told.problem.contains(what), "{told}");
         }
         std::fs::write(&path, "secret\n").unwrap();
         assert!(load(&store, &file).is_ok());
@@ -297,11 +300,11 @@ mod tests {
     }
 
     #[test]
-    fn a_password_file_wins_and_loses_one_line_end() {
+    fn a_password_file_takes_precedence_and_one_line_ending_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("password");
         std::fs::write(&path, "from file\n\n").unwrap();
-        let mut store = Store { password: Secret::new("from key"), ..Store::default() };
+        let mut store = TlsStoreSettings { password: Secret::new("from key"), ..TlsStoreSettings::default() };
         assert_eq!(password_of(&store).unwrap().reveal(), "from key");
         store.password_path = Some(path.clone());
         assert_eq!(password_of(&store).unwrap().reveal(), "from file\n");

@@ -16,14 +16,14 @@ use base64::engine::general_purpose::STANDARD;
 use openssl::pkey::PKey;
 use zeroize::Zeroizing;
 
-use super::pkcs12::bearable;
+use super::pkcs12::check_iteration_counts;
 use super::{BadStore, Entries, KeyEntry, chain_from, jks};
 use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OID, SEQUENCE};
 
 /// The longest line of Base64 that all PEM parsers accept.
-const LINE: usize = 64;
+const MAX_LINE_LENGTH: usize = 64;
 /// The labels of certificate sections: the standard one from RFC 7468, a legacy variant, and OpenSSL's label
 /// for a certificate followed by trust settings.
 const LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", TRUSTED];
@@ -41,13 +41,13 @@ const REJECTED: u8 = 0xa0;
 ///
 /// Returns an error if the file is malformed or too large, or if `password` does not decrypt its key.
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
-    let text = plain(bytes)?;
+    let text = normalize(bytes)?;
     let certificates = certificates(&text)?;
     if !has_key(&text) {
         return Ok(Entries { keys: Vec::new(), trusted: certificates });
     }
-    sealed(&text).try_for_each(|der| bearable(&der))?;
-    let key = key(&text, password)?;
+    encrypted_keys(&text).try_for_each(|der| check_iteration_counts(&der))?;
+    let key = parse_private_key(&text, password)?;
     let (own, others) =
         certificates.split_first().ok_or(BadStore::Malformed("has a private key but no certificate"))?;
     let chain = chain_from(own.clone(), others);
@@ -60,10 +60,10 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
 /// # Errors
 ///
 /// Returns an error if there is no PEM section. The error describes what the file contains instead.
-pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+pub fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let lossy = Zeroizing::new(String::from_utf8_lossy(bytes).into_owned());
     if !lossy.contains("-----BEGIN ") {
-        return Err(no_pem(bytes));
+        return Err(diagnose_non_pem(bytes));
     }
     // Reserve an upper bound on the output size. A reallocation would leave a copy of the key in freed
     // memory.
@@ -83,7 +83,7 @@ pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
         };
         for line in [Some(Zeroizing::new(line)), next.map(Zeroizing::new)].into_iter().flatten() {
             let is_base64 = |b: &u8| b.is_ascii_alphanumeric() || b"+/=".contains(b);
-            let length = if line.as_bytes().iter().all(is_base64) { LINE } else { usize::MAX };
+            let length = if line.as_bytes().iter().all(is_base64) { MAX_LINE_LENGTH } else { usize::MAX };
             for part in line.as_bytes().chunks(length.min(line.len().max(1))) {
                 plain.extend_from_slice(part);
                 plain.push(b'\n');
@@ -99,25 +99,26 @@ pub fn plain(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
 }
 
 /// Returns an error that describes a file with no PEM section.
-fn no_pem(bytes: &[u8]) -> BadStore {
+fn diagnose_non_pem(bytes: &[u8]) -> BadStore {
     match bytes {
-        _ if bytes.starts_with(&jks::MAGIC) => {
-            BadStore::Unsupported("is a JKS store, not PEM", "rename it to end in .jks, or set the store's type setting to JKS")
-        }
+        _ if bytes.starts_with(&jks::MAGIC) => BadStore::Unsupported(
+            "is a JKS store, not PEM",
+            "rename it to end in .jks, or set the store's type setting to JKS",
+        ),
         // A DER sequence with a long-form length is how certificates and PKCS#12 stores begin.
         [SEQUENCE, 0x80..=0xff, ..] => BadStore::Unsupported(
             "is binary (DER or PKCS#12), not PEM",
             "if it is a PKCS#12 store, set the store's type setting to PKCS12; if it is a certificate, \
              convert it with openssl x509 -inform DER -in FILE",
         ),
-        _ => no_text(bytes).unwrap_or(BadStore::Malformed(
+        _ => diagnose_empty_or_utf16(bytes).unwrap_or(BadStore::Malformed(
             "has no -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- line",
         )),
     }
 }
 
 /// Returns an error if the file is empty or encoded as UTF-16. Either explains why no PEM section was found.
-pub fn no_text(bytes: &[u8]) -> Option<BadStore> {
+pub fn diagnose_empty_or_utf16(bytes: &[u8]) -> Option<BadStore> {
     match bytes {
         _ if bytes.trim_ascii().is_empty() => Some(BadStore::Malformed("is empty")),
         // UTF-16 starts with a byte-order mark, or with an ASCII character that is padded with a zero byte.
@@ -155,7 +156,7 @@ fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
             return Err(BadStore::TooLarge);
         }
         if label == TRUSTED {
-            found.extend(marked(&der).ok_or(BROKEN)?);
+            found.extend(parse_trusted_certificate(&der).ok_or(BROKEN)?);
         } else {
             found.push(der);
         }
@@ -168,18 +169,18 @@ fn certificates(text: &[u8]) -> Result<Vec<Vec<u8>>, BadStore> {
 ///
 /// Returns `None` if the section is malformed, and `Some(None)` if the settings do not allow the certificate
 /// to be used for TLS.
-fn marked(der: &[u8]) -> Option<Option<Vec<u8>>> {
+fn parse_trusted_certificate(der: &[u8]) -> Option<Option<Vec<u8>>> {
     let mut parts = Der(der);
     let certificate = parts.expect(SEQUENCE).ok()?.whole.to_vec();
     let Some(marks) = parts.optional(SEQUENCE) else { return Some(Some(certificate)) };
-    let mut marks = marks.inside();
+    let mut marks = marks.children();
     let names_tls = |mut purposes: Der<'_>| {
         std::iter::from_fn(|| purposes.optional(OID)).any(|purpose| PURPOSES.contains(&purpose.value))
     };
     // The settings have optional lists of trusted and rejected usages. If the first list is absent, all
     // usages are trusted.
-    let trusted = marks.optional(SEQUENCE).is_none_or(|list| names_tls(list.inside()));
-    let rejected = marks.optional(REJECTED).is_some_and(|list| names_tls(list.inside()));
+    let trusted = marks.optional(SEQUENCE).is_none_or(|list| names_tls(list.children()));
+    let rejected = marks.optional(REJECTED).is_some_and(|list| names_tls(list.children()));
     Some((trusted && !rejected).then_some(certificate))
 }
 
@@ -190,7 +191,7 @@ fn has_key(bytes: &[u8]) -> bool {
 
 /// Returns the decoded contents of all `ENCRYPTED PRIVATE KEY` sections, skipping those that are not valid
 /// Base64.
-fn sealed(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+fn encrypted_keys(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     const BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
     let text = String::from_utf8_lossy(bytes).into_owned();
     let sections: Vec<Vec<u8>> = text
@@ -205,7 +206,7 @@ fn sealed(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 }
 
 /// Returns the first private key in PKCS#8 format, decrypting it if necessary.
-fn key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+fn parse_private_key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     // OpenSSL calls the callback only for an encrypted key, so a failure after that call is attributed to the
     // password. Providing a callback also stops OpenSSL from prompting on the terminal.
     let mut asked = false;
@@ -221,7 +222,9 @@ fn key(bytes: &[u8], password: &Secret) -> Result<Zeroizing<Vec<u8>>, BadStore> 
     let key = opened.map_err(|_| {
         if asked { BadStore::Password } else { BadStore::Malformed("has a private key that cannot be read") }
     })?;
-    let der = key.private_key_to_pkcs8().map_err(|_| BadStore::Malformed("has a private key of an unknown type"))?;
+    let der = key
+        .private_key_to_pkcs8()
+        .map_err(|_| BadStore::Malformed("has a private key of an unknown type"))?;
     Ok(Zeroizing::new(der))
 }
 
@@ -230,7 +233,7 @@ mod tests {
     use super::*;
     use openssl::symm::Cipher;
 
-    fn made() -> (String, PKey<openssl::pkey::Private>, Vec<u8>) {
+    fn generate_certificate() -> (String, PKey<openssl::pkey::Private>, Vec<u8>) {
         let key = rcgen::KeyPair::generate().unwrap();
         let made = rcgen::CertificateParams::new(vec!["a".to_owned()]).unwrap().self_signed(&key).unwrap();
         let own = PKey::private_key_from_pkcs8(&key.serialize_der()).unwrap();
@@ -239,7 +242,7 @@ mod tests {
 
     #[test]
     fn plain_and_encrypted_keys_are_read() {
-        let (pem, key, der) = made();
+        let (pem, key, der) = generate_certificate();
         let plain = String::from_utf8(key.private_key_to_pem_pkcs8().unwrap()).unwrap();
         let sealed = key.private_key_to_pem_pkcs8_passphrase(Cipher::aes_256_cbc(), b"pw").unwrap();
         let sealed = String::from_utf8(sealed).unwrap();
@@ -259,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_broken_section_is_refused() {
-        let (pem, ..) = made();
+        let (pem, ..) = generate_certificate();
         for broken in [pem.replace("-----END CERTIFICATE-----", ""), pem.replacen("MII", "M!I", 1)] {
             assert!(parse(broken.as_bytes(), &Secret::default()).is_err());
         }
@@ -267,7 +270,7 @@ mod tests {
 
     #[test]
     fn files_are_read_as_other_tools_and_editors_save_them() {
-        let (pem, key, der) = made();
+        let (pem, key, der) = generate_certificate();
         let sealed = key.private_key_to_pem_pkcs8_passphrase(Cipher::aes_256_cbc(), b"pw").unwrap();
         let store = pem.clone() + std::str::from_utf8(&sealed).unwrap();
         let body: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
@@ -289,8 +292,8 @@ mod tests {
     }
 
     #[test]
-    fn openssls_marks_are_heeded() {
-        let (.., der) = made();
+    fn openssl_trust_settings_are_respected() {
+        let (.., der) = generate_certificate();
         let with = |marks: &[u8]| {
             let text = STANDARD.encode([&der, marks].concat());
             format!("-----BEGIN TRUSTED CERTIFICATE-----\n{text}\n-----END TRUSTED CERTIFICATE-----\n")
@@ -319,8 +322,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pem_is_named() {
-        let (pem, _, der) = made();
+    fn the_error_describes_a_file_that_is_not_pem() {
+        let (pem, _, der) = generate_certificate();
         let utf16 = |to: fn(u16) -> [u8; 2]| pem.encode_utf16().flat_map(to).collect::<Vec<u8>>();
         for (bytes, told) in [
             (Vec::new(), "is empty"),
@@ -332,7 +335,8 @@ mod tests {
             (jks::MAGIC.to_vec(), "JKS"),
             (b"MIIB".to_vec(), "-----BEGIN"),
         ] {
-            let why = parse(&bytes, &Secret::default()).unwrap_err().at(std::path::Path::new("ca.pem"));
+            let why =
+                parse(&bytes, &Secret::default()).unwrap_err().with_file(std::path::Path::new("ca.pem"));
             assert!(why.to_string().contains(told), "{why}");
         }
     }

@@ -35,7 +35,7 @@ use crate::types::der::{Der, Element, INTEGER, Malformed, OCTET_STRING, OID, SEQ
 /// Returns an error if the password is wrong, if the file is malformed or too large, or if it needs the
 /// legacy provider and that is not available.
 pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
-    look(bytes)?;
+    check_structure(bytes)?;
     // The password is passed to OpenSSL as a C string, which cannot contain a NUL.
     if password.reveal().contains('\0') {
         return Err(BadStore::Password);
@@ -46,21 +46,21 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
         Pkcs12::from_der(sealed.as_ref().map_or(bytes, |sealed| sealed.as_slice())).map_err(no_store)?;
     match store.parse2(password.reveal()) {
         Ok(parsed) => entries(parsed),
-        Err(e) if is_password(&e) => Err(BadStore::Password),
+        Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
         Err(_) if FIPS => Err(BadStore::Unsupported(
             "is encrypted with legacy algorithms, which the FIPS build does not support",
             "recreate the store with keytool from Java 17 or later, or with `openssl pkcs12 -export`",
         )),
         // Any other failure may be caused by a legacy cipher. The guard loads the legacy provider, and the
         // next arm retries with it.
-        Err(_) if !legacy() => Err(BadStore::Unsupported(
+        Err(_) if !load_legacy_provider() => Err(BadStore::Unsupported(
             "is encrypted with legacy algorithms, and OpenSSL's legacy provider is not installed",
             "install the package that contains legacy.so, or recreate the store with keytool from Java \
              17 or later, or with `openssl pkcs12 -export`",
         )),
         Err(_) => match store.parse2(password.reveal()) {
             Ok(parsed) => entries(parsed),
-            Err(e) if is_password(&e) => Err(BadStore::Password),
+            Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
             // A MAC that was added above matches any password, so a wrong password shows up as a decryption
             // failure.
             Err(_) if sealed.is_some() => Err(BadStore::Password),
@@ -73,12 +73,12 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
 /// MAC or cannot be parsed, or if the password is empty.
 fn with_mac(bytes: &[u8], password: &Secret) -> Result<Option<Zeroizing<Vec<u8>>>, ErrorStack> {
     let parts = || -> Result<_, Malformed> {
-        let mut store = Der(bytes).expect(SEQUENCE)?.inside();
+        let mut store = Der(bytes).expect(SEQUENCE)?.children();
         let version = store.expect(INTEGER)?;
         let safe = store.expect(SEQUENCE)?;
-        let mut content = safe.inside();
+        let mut content = safe.children();
         content.expect(OID)?;
-        let content = content.expect(0xa0)?.inside().expect(OCTET_STRING)?.value;
+        let content = content.expect(0xa0)?.children().expect(OCTET_STRING)?.value;
         Ok((version.whole, safe.whole, content, store.is_empty()))
     };
     let Ok((version, safe, content, true)) = parts() else { return Ok(None) };
@@ -138,13 +138,13 @@ fn mac_key(password: &Secret) -> Result<Zeroizing<Vec<u8>>, ErrorStack> {
 }
 
 /// Returns whether OpenSSL failed to verify the MAC, which indicates a wrong password.
-fn is_password(errors: &openssl::error::ErrorStack) -> bool {
+fn is_mac_failure(errors: &openssl::error::ErrorStack) -> bool {
     errors.errors().iter().any(|e| e.reason().is_some_and(|r| r.contains("mac verify failure")))
 }
 
 /// Loads OpenSSL's legacy provider on the first call, and returns whether it is available. It stays loaded
 /// until the process exits.
-fn legacy() -> bool {
+fn load_legacy_provider() -> bool {
     static LEGACY: OnceLock<Option<Provider>> = OnceLock::new();
     LEGACY.get_or_init(|| Provider::try_load(None, "legacy", true).ok()).is_some()
 }
@@ -163,7 +163,7 @@ fn entries(parsed: ParsedPkcs12_2) -> Result<Entries, BadStore> {
         let key = Zeroizing::new(key.private_key_to_pkcs8().map_err(unreadable)?);
         let own = own.to_der().map_err(unreadable)?;
         let chain = chain_from(own, &others);
-        take_off(&mut others, &chain);
+        remove_chain(&mut others, &chain);
         found.keys.push(KeyEntry { key, chain });
     }
     found.trusted = others;
@@ -172,7 +172,7 @@ fn entries(parsed: ParsedPkcs12_2) -> Result<Entries, BadStore> {
 
 /// Removes one occurrence of each certificate in `chain` from `others`. A second occurrence is kept, because
 /// it was added to the store as a trusted certificate.
-fn take_off(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
+fn remove_chain(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
     for der in chain {
         if let Some(at) = others.iter().position(|other| other == der) {
             others.swap_remove(at);
@@ -187,13 +187,13 @@ fn take_off(others: &mut Vec<Vec<u8>>, chain: &[Vec<u8>]) {
 ///
 /// Returns [`BadStore::TooLarge`] if an iteration count is too high, and [`BadStore::Malformed`] if the file
 /// is not PKCS#12.
-pub fn look(bytes: &[u8]) -> Result<(), BadStore> {
+pub fn check_structure(bytes: &[u8]) -> Result<(), BadStore> {
     let mut outer = Der(bytes);
     let store = outer.expect(SEQUENCE).map_err(|_| BadStore::Malformed("is not a PKCS#12 file"))?;
-    if !outer.is_empty() || store.inside().expect(INTEGER).is_err() {
+    if !outer.is_empty() || store.children().expect(INTEGER).is_err() {
         return Err(BadStore::Malformed("is not a PKCS#12 file"));
     }
-    walk(store.inside(), TLS_DER_DEPTH)
+    walk(store.children(), TLS_DER_DEPTH)
 }
 
 /// Checks that all iteration counts in the DER-encoded `bytes` are within the limit.
@@ -201,7 +201,7 @@ pub fn look(bytes: &[u8]) -> Result<(), BadStore> {
 /// # Errors
 ///
 /// Returns [`BadStore::TooLarge`] if a count is too high.
-pub(super) fn bearable(bytes: &[u8]) -> Result<(), BadStore> {
+pub(super) fn check_iteration_counts(bytes: &[u8]) -> Result<(), BadStore> {
     walk(Der(bytes), TLS_DER_DEPTH)
 }
 
@@ -211,13 +211,13 @@ fn walk(mut elements: Der<'_>, depth: usize) -> Result<(), BadStore> {
     // directly follows the salt, which is an `OCTET STRING`.
     let mut salt = false;
     while let Ok(element) = elements.element() {
-        if salt && element.tag == INTEGER && rounds(&element) > TLS_KEY_ITERATIONS {
+        if salt && element.tag == INTEGER && iteration_count(&element) > TLS_KEY_ITERATIONS {
             return Err(BadStore::TooLarge);
         }
         salt = element.tag == OCTET_STRING;
         let inside = element.is_constructed() || holds_der(&element);
         if inside && depth > 0 {
-            walk(element.inside(), depth - 1)?;
+            walk(element.children(), depth - 1)?;
         }
     }
     Ok(())
@@ -226,10 +226,10 @@ fn walk(mut elements: Der<'_>, depth: usize) -> Result<(), BadStore> {
 /// Returns whether the element is an `OCTET STRING` that contains a DER `SEQUENCE`. PKCS#12 nests its
 /// structures this way.
 fn holds_der(element: &Element<'_>) -> bool {
-    element.tag == OCTET_STRING && element.inside().expect(SEQUENCE).is_ok()
+    element.tag == OCTET_STRING && element.children().expect(SEQUENCE).is_ok()
 }
 
-fn rounds(number: &Element<'_>) -> u64 {
+fn iteration_count(number: &Element<'_>) -> u64 {
     number.value.iter().fold(0u64, |n, b| n.saturating_mul(256).saturating_add(u64::from(*b)))
 }
 
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_opens_with_its_password_alone() {
+    fn a_store_opens_only_with_its_password() {
         let (file, der) = store("pw");
         let entries = parse(&file, &Secret::new("pw")).unwrap();
         assert_eq!((entries.keys[0].chain.clone(), entries.trusted.len()), (vec![der], 0));
@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn a_store_without_a_mac_opens_with_a_password_too() {
         let (file, der) = store("pw");
-        let mut inside = Der(&file).expect(SEQUENCE).unwrap().inside();
+        let mut inside = Der(&file).expect(SEQUENCE).unwrap().children();
         let parts = [inside.expect(INTEGER).unwrap().whole, inside.expect(SEQUENCE).unwrap().whole].concat();
         let length = u16::try_from(parts.len()).unwrap().to_be_bytes();
         let bare = [&[SEQUENCE, 0x82][..], &length, &parts].concat();
@@ -274,11 +274,11 @@ mod tests {
     }
 
     #[test]
-    fn long_stretching_is_refused_before_it_is_done() {
+    fn a_high_iteration_count_is_rejected_before_key_derivation() {
         let (mut file, _) = store("pw");
         let mac = file.len() - 2;
         assert_eq!(file[mac..], [8, 0], "the file ends with the iteration count of the MAC");
-        assert_eq!(look(&file), Ok(()));
+        assert_eq!(check_structure(&file), Ok(()));
         // Replace the two-byte iteration count with a four-byte one, and increase the enclosing lengths by
         // two.
         file.truncate(mac - 2);
@@ -290,13 +290,13 @@ mod tests {
         let sequence =
             (0..mac_data).rev().find(|i| file[*i] == 0x30 && usize::from(file[i + 1]) + i + 4 == file.len());
         grow(&mut file, sequence.unwrap() + 1, 2);
-        assert_eq!(look(&file), Err(BadStore::TooLarge));
+        assert_eq!(check_structure(&file), Err(BadStore::TooLarge));
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_looked_at(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _ = look(&bytes);
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+            let _ = check_structure(&bytes);
         }
     }
 }

@@ -45,7 +45,7 @@ pub enum Incoming {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Connection {
+enum ConnectionState {
     Down,
     /// Connected, but nothing has been sent yet.
     Fresh,
@@ -62,12 +62,12 @@ enum Dial {
     /// Waiting for a TCP connection.
     Connecting {
         redials: u32,
-        request: Request,
+        request: CallBackRequest,
     },
     /// TLS, introduction and SASL are in progress.
     Greeting {
         redials: u32,
-        request: Request,
+        request: CallBackRequest,
     },
     Pausing {
         redials: u32,
@@ -77,7 +77,7 @@ enum Dial {
 
 /// Whether the peer has asked for a call-back since the current dial began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Request {
+enum CallBackRequest {
     None,
     /// The peer has asked, and no attempt has been started in response yet.
     New,
@@ -94,7 +94,7 @@ enum Request {
 pub struct Channel {
     has_larger_id: bool,
     first_pause: Duration,
-    connection: Connection,
+    connection: ConnectionState,
     dial: Dial,
     /// The notification that has not been sent yet, and the state that it announces.
     unsent: Option<(Bytes, PeerState)>,
@@ -109,7 +109,7 @@ impl Channel {
         Channel {
             has_larger_id: me > peer,
             first_pause,
-            connection: Connection::Down,
+            connection: ConnectionState::Down,
             dial: Dial::Idle,
             unsent: None,
             last_vote: None,
@@ -146,17 +146,18 @@ impl Channel {
     }
 
     fn dial_if_needed(&mut self) {
-        if self.connection == Connection::Down && self.dial == Dial::Idle {
+        if self.connection == ConnectionState::Down && self.dial == Dial::Idle {
             self.dial = Dial::Due;
         }
     }
 
     /// Takes the next message for the connection in use.
     pub fn next_frame(&mut self) -> Option<Bytes> {
-        if self.connection == Connection::Down {
+        if self.connection == ConnectionState::Down {
             return None;
         }
-        let is_fresh = std::mem::replace(&mut self.connection, Connection::InUse) == Connection::Fresh;
+        let is_fresh =
+            std::mem::replace(&mut self.connection, ConnectionState::InUse) == ConnectionState::Fresh;
         match self.unsent.take() {
             Some((frame, state)) => {
                 // A vote may be lost when its connection breaks, so it is resent on the next connection. The
@@ -174,12 +175,12 @@ impl Channel {
         if !self.has_larger_id {
             return Incoming::Keep;
         }
-        self.connection = Connection::Down;
+        self.connection = ConnectionState::Down;
         match &mut self.dial {
             Dial::Connecting { .. } | Dial::Pausing { .. } if mutant::on("call-back-waits") => {}
             Dial::Connecting { request, .. } | Dial::Greeting { request, .. } => {
-                if *request == Request::None {
-                    *request = Request::New;
+                if *request == CallBackRequest::None {
+                    *request = CallBackRequest::New;
                 }
             }
             Dial::Idle | Dial::Due | Dial::Pausing { .. } => self.dial = Dial::Due,
@@ -189,7 +190,7 @@ impl Channel {
 
     /// Reports that a new connection is in use, replacing any earlier one.
     pub fn connected(&mut self) {
-        self.connection = Connection::Fresh;
+        self.connection = ConnectionState::Fresh;
         // A greeting in progress is not cancelled, so the driver will still report its outcome.
         if !matches!(self.dial, Dial::Greeting { .. }) {
             self.dial = Dial::Idle;
@@ -198,7 +199,7 @@ impl Channel {
 
     /// Reports that the connection in use has closed. The next queued message triggers a new dial.
     pub fn disconnected(&mut self) {
-        self.connection = Connection::Down;
+        self.connection = ConnectionState::Down;
     }
 
     /// Reports that an attempt has opened a TCP connection. Returns `true` if the driver should greet the
@@ -214,7 +215,7 @@ impl Channel {
     pub fn greeted(&mut self) {
         let Dial::Greeting { request, .. } = self.dial else { return };
         // A request that arrived meanwhile may have closed the very connection that this dial made.
-        let is_awaited = request != Request::None && self.connection == Connection::Down;
+        let is_awaited = request != CallBackRequest::None && self.connection == ConnectionState::Down;
         self.dial = if is_awaited { Dial::Due } else { Dial::Idle };
     }
 
@@ -224,9 +225,9 @@ impl Channel {
         let (Dial::Connecting { redials, request } | Dial::Greeting { redials, request }) = self.dial else {
             return false;
         };
-        self.dial = if self.connection != Connection::Down {
+        self.dial = if self.connection != ConnectionState::Down {
             Dial::Idle
-        } else if request != Request::None {
+        } else if request != CallBackRequest::None {
             // The peer has asked for a call-back in the meantime, so it is up. Retry without a backoff.
             Dial::Due
         } else {
@@ -239,11 +240,11 @@ impl Channel {
     pub fn poll(&mut self, now: Instant) -> DialStep {
         match self.dial {
             Dial::Due => self.connect(0),
-            Dial::Connecting { redials, request: Request::New } => {
+            Dial::Connecting { redials, request: CallBackRequest::New } => {
                 // If the peer's machine was off, the first attempt is waiting to retransmit its SYN, so a
                 // second attempt is started. The first one is kept, because on a slow network repeated
                 // requests would otherwise cancel every attempt.
-                self.dial = Dial::Connecting { redials, request: Request::Attempted };
+                self.dial = Dial::Connecting { redials, request: CallBackRequest::Attempted };
                 DialStep::ConnectAlso
             }
             Dial::Connecting { .. } | Dial::Greeting { .. } => DialStep::Wait(None),
@@ -259,7 +260,7 @@ impl Channel {
     }
 
     fn connect(&mut self, redials: u32) -> DialStep {
-        self.dial = Dial::Connecting { redials, request: Request::None };
+        self.dial = Dial::Connecting { redials, request: CallBackRequest::None };
         DialStep::Connect
     }
 }

@@ -38,7 +38,7 @@ enum Attempt {
 
 /// A target that has not used up its attempts.
 #[derive(Debug)]
-struct Runner<T> {
+struct RaceTarget<T> {
     target: T,
     attempt: Attempt,
     failures: usize,
@@ -50,7 +50,7 @@ struct Runner<T> {
 /// with its other attempts.
 #[derive(Debug)]
 pub struct AddressRace<T> {
-    runners: Vec<Runner<T>>,
+    targets: Vec<RaceTarget<T>>,
     pauses: Vec<Duration>,
     deadline: Instant,
 }
@@ -58,7 +58,7 @@ pub struct AddressRace<T> {
 impl<T: Clone + PartialEq> AddressRace<T> {
     /// Creates a race without targets. A target that fails is retried once after each of `pauses`.
     pub fn new(deadline: Instant, pauses: Vec<Duration>) -> AddressRace<T> {
-        AddressRace { runners: Vec::new(), pauses, deadline }
+        AddressRace { targets: Vec::new(), pauses, deadline }
     }
 
     /// Adds targets in order of preference. Each gets a head start over the next, which avoids a second
@@ -67,7 +67,7 @@ impl<T: Clone + PartialEq> AddressRace<T> {
         let mut due = now;
         for target in targets {
             if self.position(&target).is_none() {
-                self.runners.push(Runner { target, attempt: Attempt::DueAt(due), failures: 0 });
+                self.targets.push(RaceTarget { target, attempt: Attempt::DueAt(due), failures: 0 });
                 due = due + Duration::from_millis(ADDRESS_HEAD_START_MS);
             }
         }
@@ -75,7 +75,7 @@ impl<T: Clone + PartialEq> AddressRace<T> {
 
     /// Replaces a name by its addresses.
     pub fn resolved(&mut self, name: &T, addresses: impl IntoIterator<Item = T>, now: Instant) {
-        self.runners.retain(|runner| runner.target != *name);
+        self.targets.retain(|runner| runner.target != *name);
         self.add(addresses, now);
     }
 
@@ -83,13 +83,13 @@ impl<T: Clone + PartialEq> AddressRace<T> {
     /// on the port.
     pub fn failed(&mut self, target: &T, refused: bool, now: Instant) {
         let Some(position) = self.position(target) else { return };
-        let runner = &mut self.runners[position];
+        let runner = &mut self.targets[position];
         if let Some(pause) = self.pauses.get(runner.failures) {
             runner.failures += 1;
             runner.attempt = Attempt::DueAt(now + *pause);
             return;
         }
-        self.runners.remove(position);
+        self.targets.remove(position);
         // The member is most likely down. Shorten the deadline, so that a silent address does not delay
         // reporting that.
         if refused {
@@ -99,12 +99,12 @@ impl<T: Clone + PartialEq> AddressRace<T> {
 
     /// Returns what the driver has to do next.
     pub fn poll(&mut self, now: Instant) -> RaceStep<T> {
-        if self.runners.is_empty() || now >= self.deadline {
+        if self.targets.is_empty() || now >= self.deadline {
             return RaceStep::GiveUp;
         }
-        let is_busy = self.runners.iter().any(|runner| runner.attempt == Attempt::InFlight);
+        let is_busy = self.targets.iter().any(|runner| runner.attempt == Attempt::InFlight);
         let mut wake = self.deadline;
-        for runner in &mut self.runners {
+        for runner in &mut self.targets {
             let is_retry = runner.failures > 0;
             match runner.attempt {
                 Attempt::InFlight => {}
@@ -121,7 +121,7 @@ impl<T: Clone + PartialEq> AddressRace<T> {
     }
 
     fn position(&self, target: &T) -> Option<usize> {
-        self.runners.iter().position(|runner| runner.target == *target)
+        self.targets.iter().position(|runner| runner.target == *target)
     }
 }
 

@@ -40,7 +40,7 @@ impl Candidate {
 
 /// A vote, together with the state of its sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Heard {
+pub(super) struct ReceivedVote {
     pub vote: Vote,
     pub state: PeerState,
     /// Whether the notification had the format of ZooKeeper 3.5 or later. If the sender is settled,
@@ -48,18 +48,18 @@ pub(super) struct Heard {
     pub versioned: bool,
 }
 
-impl Heard {
-    pub fn of(note: &Notification) -> Heard {
+impl ReceivedVote {
+    pub fn of(note: &Notification) -> ReceivedVote {
         let vote = Candidate::of(note).vote(note.election_epoch);
-        Heard { vote, state: note.state, versioned: note.config.is_some() }
+        ReceivedVote { vote, state: note.state, versioned: note.config.is_some() }
     }
 
-    pub fn looking(vote: Vote) -> Heard {
-        Heard { vote, state: PeerState::Looking, versioned: false }
+    pub fn looking(vote: Vote) -> ReceivedVote {
+        ReceivedVote { vote, state: PeerState::Looking, versioned: false }
     }
 
     /// Whether two votes support the same leader.
-    fn same(&self, other: &Heard) -> bool {
+    fn same(&self, other: &ReceivedVote) -> bool {
         // If either sender is LOOKING, the candidate, zxid, round and epoch must all match.
         if self.state == PeerState::Looking || other.state == PeerState::Looking {
             return self.vote == other.vote;
@@ -74,10 +74,10 @@ impl Heard {
 
 /// The latest vote of each member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Ballot(BTreeMap<ServerId, Heard>);
+pub(super) struct VoteSet(BTreeMap<ServerId, ReceivedVote>);
 
-impl Ballot {
-    pub fn put(&mut self, from: ServerId, heard: Heard) {
+impl VoteSet {
+    pub fn put(&mut self, from: ServerId, heard: ReceivedVote) {
         self.0.insert(from, heard);
     }
 
@@ -86,12 +86,12 @@ impl Ballot {
     }
 
     /// The members whose vote equals `heard`.
-    pub fn agreeing(&self, heard: &Heard) -> BTreeSet<ServerId> {
+    pub fn agreeing(&self, heard: &ReceivedVote) -> BTreeSet<ServerId> {
         self.0.iter().filter(|(_, other)| heard.same(other)).map(|(&id, _)| id).collect()
     }
 
     /// Whether member `id` has itself reported that it is LEADING.
-    pub fn leads(&self, id: ServerId) -> bool {
+    pub fn is_leading(&self, id: ServerId) -> bool {
         self.0.get(&id).is_some_and(|heard| heard.state == PeerState::Leading)
     }
 }

@@ -9,14 +9,14 @@
 use super::ballot::Candidate;
 use crate::peer::Notification;
 use crate::types::{ServerId, Zxid};
-use crate::zab::{Promises, Vote};
+use crate::zab::{DurableState, Vote};
 
 /// The zxid in the notifications of a member that abstains.
 pub(super) const ABSTAINS: Zxid = Zxid(-1);
 
 /// The vote with which a member enters a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Claim {
+pub enum ElectionClaim {
     /// The member votes for itself, with the history that it has on disk.
     Own,
     /// The member votes for this candidate until it hears of a better one.
@@ -27,25 +27,27 @@ pub enum Claim {
     Withheld,
 }
 
-impl Claim {
+impl ElectionClaim {
     /// Returns what a notification reveals about the data in the ensemble. The result is never
     /// [`ElectionClaim::Own`].
-    pub fn of(note: &Notification) -> Claim {
+    pub fn of(note: &Notification) -> ElectionClaim {
         match (note.zxid, note.peer_epoch) {
-            (ABSTAINS | Zxid::ZERO, 0) => Claim::Empty,
-            (ABSTAINS, _) => Claim::Withheld,
-            _ => Claim::For(Candidate::of(note).vote(note.election_epoch)),
+            (ABSTAINS | Zxid::ZERO, 0) => ElectionClaim::Empty,
+            (ABSTAINS, _) => ElectionClaim::Withheld,
+            _ => ElectionClaim::For(Candidate::of(note).vote(note.election_epoch)),
         }
     }
 
     /// The candidate that member `me` names in its first notification.
-    pub(super) fn candidate(self, me: ServerId, promises: &Promises) -> Candidate {
-        let current = i64::from(*promises.current.get());
+    pub(super) fn candidate(self, me: ServerId, promises: &DurableState) -> Candidate {
+        let current = i64::from(*promises.current_epoch.get());
         match self {
-            Claim::Own => Candidate { leader: me, zxid: *promises.last.get(), epoch: current },
-            Claim::For(vote) => Candidate { leader: vote.leader, zxid: vote.zxid, epoch: vote.peer_epoch },
-            Claim::Empty => Candidate { leader: me, zxid: ABSTAINS, epoch: 0 },
-            Claim::Withheld => {
+            ElectionClaim::Own => Candidate { leader: me, zxid: *promises.last_zxid.get(), epoch: current },
+            ElectionClaim::For(vote) => {
+                Candidate { leader: vote.leader, zxid: vote.zxid, epoch: vote.peer_epoch }
+            }
+            ElectionClaim::Empty => Candidate { leader: me, zxid: ABSTAINS, epoch: 0 },
+            ElectionClaim::Withheld => {
                 // Epoch 0 would be read as `Empty`, so it is replaced with -1.
                 Candidate { leader: me, zxid: ABSTAINS, epoch: if current == 0 { -1 } else { current } }
             }

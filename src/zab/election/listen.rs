@@ -11,54 +11,54 @@
 
 use super::ballot::Candidate;
 use super::claim::ABSTAINS;
-use super::{Election, ElectionOutput, State};
+use super::{Election, ElectionOutput, ElectionState};
 use crate::config::quorum::Ensemble;
-use crate::limits::ELECTION_STRANGERS;
+use crate::limits::ELECTION_NON_VOTERS_REMEMBERED;
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::Vote;
 
 impl Election {
     /// Handles a notification from a voter.
-    pub(super) fn hear(&mut self, from: ServerId, note: &Notification, now: Instant) {
+    pub(super) fn handle_voter(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let theirs_looks = note.state == PeerState::Looking;
         match &mut self.state {
             // Keep the vote until this member starts its own round.
-            State::Idle(heard) if theirs_looks => drop(heard.insert(from, (note.clone(), now))),
-            State::Idle(_) => {}
-            State::Looking(round) => {
+            ElectionState::Idle(heard) if theirs_looks => drop(heard.insert(from, (note.clone(), now))),
+            ElectionState::Idle(_) => {}
+            ElectionState::Looking(round) => {
                 let theirs = (note.election_epoch, Candidate::of(note));
                 // A sender in an earlier round needs a reply to learn the current round.
-                let behind = theirs.0 < self.clock;
+                let behind = theirs.0 < self.logical_clock;
                 // A sender with a worse vote in this round has probably missed this member's notification,
                 // because it started its election later. ZooKeeper leaves that to the next resend, which adds
                 // 200 ms to every failover in which the followers notice the loss at different times. Only
                 // one of two members can have the worse vote, so this cannot cause a loop.
-                let missed = theirs.0 == self.clock && round.proposed.beats(&theirs.1);
+                let missed = theirs.0 == self.logical_clock && round.proposed.beats(&theirs.1);
                 // A member without data waits to hear from every voter. It is answered only once for each of
                 // its rounds, because two such members would otherwise answer each other forever.
                 let asks = (note.zxid, note.peer_epoch) == (ABSTAINS, 0)
                     && round.answered_empty.insert(from, theirs.0) != Some(theirs.0);
                 if theirs_looks && (behind || missed || asks) {
-                    let vote = round.proposed.vote(self.clock);
-                    self.tell(from, PeerState::Looking, vote);
+                    let vote = round.proposed.vote(self.logical_clock);
+                    self.notify(from, PeerState::Looking, vote);
                 }
-                self.count(from, note, now);
+                self.count_vote(from, note, now);
             }
-            State::Settled { state, vote } => {
+            ElectionState::Settled { state, vote } => {
                 let (state, vote) = (*state, *vote);
                 // Report the existing leader, so that the sender can join it.
                 if theirs_looks && !mutant::on("settled-silent") {
-                    self.tell(from, state, vote);
+                    self.notify(from, state, vote);
                 }
             }
         }
     }
 
     /// Replies to an observer, or to a server that is not a voter in any known configuration.
-    pub(super) fn answer_stranger(&mut self, from: ServerId, note: &Notification, now: Instant) {
+    pub(super) fn answer_non_voter(&mut self, from: ServerId, note: &Notification, now: Instant) {
         let word = (Candidate::of(note), note.election_epoch);
-        let answered = self.strangers.get(&from);
+        let answered = self.non_voters.get(&from);
         // Answer the same vote only once per interval. Two members that are missing from each other's
         // configuration would otherwise exchange replies forever.
         if answered.is_some_and(|&(candidate, round, at)| {
@@ -67,21 +67,23 @@ impl Election {
             return;
         }
         let (state, vote) = match &self.state {
-            State::Idle(_) => return,
+            ElectionState::Idle(_) => return,
             // The current vote is more useful to the sender than the leader from before this election.
-            State::Looking(round) => (PeerState::Looking, round.proposed.vote(self.clock)),
-            State::Settled { state, vote } => (*state, Vote { election_epoch: self.clock, ..*vote }),
+            ElectionState::Looking(round) => (PeerState::Looking, round.proposed.vote(self.logical_clock)),
+            ElectionState::Settled { state, vote } => {
+                (*state, Vote { election_epoch: self.logical_clock, ..*vote })
+            }
         };
-        if self.strangers.len() >= ELECTION_STRANGERS {
-            self.strangers.clear();
+        if self.non_voters.len() >= ELECTION_NON_VOTERS_REMEMBERED {
+            self.non_voters.clear();
         }
-        self.strangers.insert(from, (word.0, word.1, now));
-        self.tell(from, state, vote);
+        self.non_voters.insert(from, (word.0, word.1, now));
+        self.notify(from, state, vote);
     }
 
     /// Returns the configuration in a notification, if this member should activate it and start a new round.
     pub(super) fn newer_config(&self, note: &Notification) -> Option<Ensemble> {
-        if !self.config.reconfig || !matches!(self.state, State::Looking(_)) {
+        if !self.config.reconfig || !matches!(self.state, ElectionState::Looking(_)) {
             return None;
         }
         let text = note.config.as_deref()?;
@@ -95,7 +97,7 @@ impl Election {
         newer.then_some(theirs)
     }
 
-    fn tell(&mut self, to: ServerId, state: PeerState, vote: Vote) {
+    fn notify(&mut self, to: ServerId, state: PeerState, vote: Vote) {
         let note = Notification {
             state,
             leader: vote.leader,

@@ -11,26 +11,26 @@
 //! * Votes of LOOKING members count only in the round in which they were cast.
 //! * Within a round, this member changes its vote only to a better candidate.
 
-use super::ballot::{Ballot, Candidate, Heard};
+use super::ballot::{Candidate, ReceivedVote, VoteSet};
 use super::claim::ABSTAINS;
-use super::{Claim, Election, ElectionOutput, State};
+use super::{Election, ElectionClaim, ElectionOutput, ElectionState};
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid, invariant, mutant};
-use crate::zab::Promises;
+use crate::zab::DurableState;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The state of one election round.
 #[derive(Clone, Debug)]
-pub(super) struct Round {
+pub(super) struct ElectionRound {
     /// The vote with which this member entered the round.
     initial: Candidate,
     /// This member's current vote, which is the best candidate that it has seen in this round.
     pub proposed: Candidate,
     /// The votes cast in this round (ZooKeeper's `recvset`).
-    votes: Ballot,
+    votes: VoteSet,
     /// The votes of leaders and followers, from any round (ZooKeeper's `outofelection`).
-    settled: Ballot,
+    settled: VoteSet,
     /// How long to wait without receiving a notification before resending the vote.
     pub interval: Duration,
     pub repeat_at: Instant,
@@ -40,13 +40,13 @@ pub(super) struct Round {
     pub answered_empty: BTreeMap<ServerId, i64>,
 }
 
-impl Round {
-    pub fn new(initial: Candidate, interval: Duration, now: Instant) -> Round {
-        Round {
+impl ElectionRound {
+    pub fn new(initial: Candidate, interval: Duration, now: Instant) -> ElectionRound {
+        ElectionRound {
             initial,
             proposed: initial,
-            votes: Ballot::default(),
-            settled: Ballot::default(),
+            votes: VoteSet::default(),
+            settled: VoteSet::default(),
             interval,
             repeat_at: now + interval,
             finalize_at: None,
@@ -62,22 +62,22 @@ impl Round {
 impl Election {
     /// The candidate with which this member enters a round. A non-voter names `ServerId::NOBODY` instead of
     /// itself.
-    pub(super) fn initial(&self, claim: Claim, promises: &Promises) -> Candidate {
-        let voter = self.quorums.active().votes(self.config.me);
+    pub(super) fn initial_candidate(&self, claim: ElectionClaim, promises: &DurableState) -> Candidate {
+        let voter = self.quorums.active().is_voter(self.config.me);
         let leader = if voter { self.config.me } else { ServerId::NOBODY };
         // As in ZooKeeper, an observer reports the lowest possible history, so every real candidate beats it.
-        if self.observes() {
+        if self.is_observer() {
             return Candidate { leader, zxid: Zxid(i64::MIN), epoch: i64::MIN };
         }
         claim.candidate(leader, promises)
     }
 
     /// Counts a voter's notification while this member is LOOKING.
-    pub(super) fn count(&mut self, from: ServerId, note: &Notification, now: Instant) {
-        let State::Looking(round) = &mut self.state else { return };
+    pub(super) fn count_vote(&mut self, from: ServerId, note: &Notification, now: Instant) {
+        let ElectionState::Looking(round) = &mut self.state else { return };
         round.repeat_at = now + round.interval;
         // Only a voter can be elected.
-        if !self.quorums.votes(note.leader) {
+        if !self.quorums.is_voter(note.leader) {
             return;
         }
         match note.state {
@@ -89,7 +89,7 @@ impl Election {
 
     /// Counts the vote of another LOOKING member.
     fn count_looking(&mut self, from: ServerId, note: &Notification, now: Instant) {
-        let State::Looking(round) = &mut self.state else { return };
+        let ElectionState::Looking(round) = &mut self.state else { return };
         // An abstention supports no candidate. A member that abstains does not take over other votes either:
         // it may have lost transactions that it once acknowledged, so it could help to elect a leader that
         // lacks them.
@@ -99,8 +99,8 @@ impl Election {
         let candidate = Candidate::of(note);
         let may_lead = self.quorums.active().weight(note.leader) > 0;
         let better = may_lead && candidate.beats(&round.proposed);
-        let newer = note.election_epoch > self.clock;
-        if note.election_epoch < self.clock || (newer && !better && round.finalize_at.is_some()) {
+        let newer = note.election_epoch > self.logical_clock;
+        if note.election_epoch < self.logical_clock || (newer && !better && round.finalize_at.is_some()) {
             // A vote from an earlier round is out of date. A vote from a later round normally restarts the
             // count, but it is not allowed to break up a quorum that already agrees unless its candidate is
             // better.
@@ -110,49 +110,49 @@ impl Election {
             // Join the later round. The votes of the old round no longer count, so the sender's candidate is
             // compared with this member's initial vote, and not with a vote that it took over in the old
             // round.
-            self.clock = note.election_epoch;
+            self.logical_clock = note.election_epoch;
             round.votes.clear();
             let beaten = may_lead && candidate.beats(&round.initial);
             round.proposed = if beaten { candidate } else { round.initial };
         } else if better {
             round.proposed = candidate;
         }
-        round.votes.put(from, Heard::looking(candidate.vote(self.clock)));
+        round.votes.put(from, ReceivedVote::looking(candidate.vote(self.logical_clock)));
         // This member's round or vote has changed. Any quorum for its previous vote is void, and all voters
         // need the new one.
         if newer || better {
             round.finalize_at = None;
-            self.tell_all();
+            self.notify_voters();
         }
-        self.conclude(now);
+        self.try_conclude(now);
     }
 
     /// Counts the notification of a leader or follower. If a quorum reports the same leader, and that leader
     /// confirms it, this member joins it without further voting.
     fn count_settled(&mut self, from: ServerId, note: &Notification) {
-        let State::Looking(round) = &mut self.state else { return };
+        let ElectionState::Looking(round) = &mut self.state else { return };
         if mutant::on("settled-unheard") {
             return;
         }
-        let heard = Heard::of(note);
+        let heard = ReceivedVote::of(note);
         round.settled.put(from, heard);
-        if note.election_epoch == self.clock {
+        if note.election_epoch == self.logical_clock {
             // The sender finished its election in this member's current round, so members that are still
             // LOOKING and cast the same vote count towards its quorum too. As in ZooKeeper, the votes of
             // settled members are compared only by candidate here. Clearing `versioned` has that effect.
-            round.votes.put(from, Heard { versioned: false, ..heard });
-            if self.supported(|r| &r.votes, note, &heard) {
+            round.votes.put(from, ReceivedVote { versioned: false, ..heard });
+            if self.is_leader_confirmed(|r| &r.votes, note, &heard) {
                 return self.elect(Candidate::of(note), note.election_epoch);
             }
         }
         // Otherwise, look for a quorum among the settled members alone, whichever round each of them finished
         // in.
-        if self.supported(|r| &r.settled, note, &heard) {
+        if self.is_leader_confirmed(|r| &r.settled, note, &heard) {
             return self.elect(Candidate::of(note), note.election_epoch);
         }
         // The sender has a leader that ranks above this member's candidate, so do not finish with that
         // candidate yet. The wait starts again with the next vote of this round or the next resend.
-        if let State::Looking(round) = &mut self.state
+        if let ElectionState::Looking(round) = &mut self.state
             && Candidate::of(note).beats(&round.proposed)
             && self.quorums.active().weight(note.leader) > 0
         {
@@ -162,8 +162,13 @@ impl Election {
 
     /// Whether, in the set of votes selected by `ballot`, a quorum supports the leader named in `note` and
     /// that leader confirms its role.
-    fn supported(&self, ballot: fn(&Round) -> &Ballot, note: &Notification, heard: &Heard) -> bool {
-        let State::Looking(round) = &self.state else { return false };
+    fn is_leader_confirmed(
+        &self,
+        ballot: fn(&ElectionRound) -> &VoteSet,
+        note: &Notification,
+        heard: &ReceivedVote,
+    ) -> bool {
+        let ElectionState::Looking(round) = &self.state else { return false };
         let ballot = ballot(round);
         // A leader that has crashed is still reported by followers that have not noticed yet, so the leader
         // itself must report LEADING (ZooKeeper's `checkLeader`).
@@ -172,43 +177,43 @@ impl Election {
         // round and still trusts its database. Otherwise the followers will notice that their leader is gone.
         let trusted = !round.abstains() || mutant::on("doubtful-leads");
         let says_so = match note.leader == self.config.me {
-            true => trusted && self.clock == note.election_epoch,
-            false => ballot.leads(note.leader),
+            true => trusted && self.logical_clock == note.election_epoch,
+            false => ballot.is_leading(note.leader),
         };
-        says_so && self.quorums.holds(&ballot.agreeing(heard))
+        says_so && self.quorums.contains_quorum(&ballot.agreeing(heard))
     }
 
     /// Sends this member's current vote to all other voters, and counts it locally.
-    pub(super) fn tell_all(&mut self) {
-        let State::Looking(round) = &mut self.state else { return };
+    pub(super) fn notify_voters(&mut self) {
+        let ElectionState::Looking(round) = &mut self.state else { return };
         let proposed = round.proposed;
         let note = Notification {
             state: PeerState::Looking,
             leader: proposed.leader,
             zxid: proposed.zxid,
-            election_epoch: self.clock,
+            election_epoch: self.logical_clock,
             peer_epoch: proposed.epoch,
             config: Some(self.quorums.active().text().to_string()),
         };
         for to in self.quorums.voters() {
             if to != self.config.me {
                 self.out.push_back(ElectionOutput::Send { to, note: note.clone() });
-            } else if !round.abstains() && self.quorums.votes(proposed.leader) {
-                round.votes.put(to, Heard::looking(proposed.vote(self.clock)));
+            } else if !round.abstains() && self.quorums.is_voter(proposed.leader) {
+                round.votes.put(to, ReceivedVote::looking(proposed.vote(self.logical_clock)));
             }
         }
     }
 
     /// Checks whether a quorum has cast the same vote as this member in this round. If so, ends the election,
     /// either at once or after a wait for better votes.
-    pub(super) fn conclude(&mut self, now: Instant) {
-        let State::Looking(round) = &self.state else { return };
+    pub(super) fn try_conclude(&mut self, now: Instant) {
+        let ElectionState::Looking(round) = &self.state else { return };
         if round.abstains() {
             // A member that abstains can only join an existing leader. See `count_settled`.
             return;
         }
-        let agreeing = round.votes.agreeing(&Heard::looking(round.proposed.vote(self.clock)));
-        if !self.quorums.holds(&agreeing) {
+        let agreeing = round.votes.agreeing(&ReceivedVote::looking(round.proposed.vote(self.logical_clock)));
+        if !self.quorums.contains_quorum(&agreeing) {
             return;
         }
         // The quorum's candidate has the most recent history within that quorum, which is enough for safety.
@@ -219,37 +224,37 @@ impl Election {
         let mut others = voters.iter().filter(|id| !agreeing.contains(id));
         if others.all(|&id| self.recently_lost(id, now)) {
             self.elect_proposed();
-        } else if let State::Looking(round) = &mut self.state {
+        } else if let ElectionState::Looking(round) = &mut self.state {
             round.finalize_at.get_or_insert(now + self.config.finalize_wait);
         }
     }
 
     pub(super) fn elect_proposed(&mut self) {
-        if let State::Looking(round) = &self.state {
-            let (proposed, clock) = (round.proposed, self.clock);
+        if let ElectionState::Looking(round) = &self.state {
+            let (proposed, clock) = (round.proposed, self.logical_clock);
             self.elect(proposed, clock);
         }
     }
 
     /// Ends the election with `winner` as the prospective leader.
     fn elect(&mut self, winner: Candidate, election_epoch: i64) {
-        if let State::Looking(round) = &self.state {
+        if let ElectionState::Looking(round) = &self.state {
             let trusted = winner.leader != self.config.me || !round.abstains();
             invariant!(trusted, "this member was elected leader although it does not trust its database");
         }
-        self.clock = election_epoch;
+        self.logical_clock = election_epoch;
         let state = if winner.leader == self.config.me {
             PeerState::Leading
-        } else if self.observes() {
+        } else if self.is_observer() {
             PeerState::Observing
         } else {
             PeerState::Following
         };
         let vote = winner.vote(election_epoch);
-        if let State::Looking(round) = &self.state {
-            self.supporters = round.votes.agreeing(&Heard::looking(vote));
+        if let ElectionState::Looking(round) = &self.state {
+            self.supporters = round.votes.agreeing(&ReceivedVote::looking(vote));
         }
-        self.state = State::Settled { state, vote };
+        self.state = ElectionState::Settled { state, vote };
         self.out.push_back(ElectionOutput::Elected { state, vote });
     }
 }

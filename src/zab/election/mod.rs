@@ -26,16 +26,16 @@ mod claim;
 mod listen;
 mod look;
 
-pub use claim::Claim;
+pub use claim::ElectionClaim;
 
 use super::quorum::Quorums;
-use super::types::{Promises, Vote};
+use super::types::{DurableState, Vote};
 use crate::config::quorum::Ensemble;
-use crate::limits::{FINALIZE_WAIT_MS, LOSS_IS_NEWS_MS, NON_VOTER_INTERVAL_MS};
+use crate::limits::{FINALIZE_WAIT_MS, NON_VOTER_INTERVAL_MS, RECENTLY_LOST_MS};
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId};
 use ballot::Candidate;
-use look::Round;
+use look::ElectionRound;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ pub struct ElectionConfig {
     pub me: ServerId,
     /// Whether `peerType` is `participant`. This matters only while the active configuration does not list
     /// the member.
-    pub votes: bool,
+    pub is_participant: bool,
     /// `reconfigEnabled`: whether a newer configuration in a notification is adopted.
     pub reconfig: bool,
     /// `multiAddress.enabled`: whether such a configuration may list several addresses per member.
@@ -65,7 +65,7 @@ impl ElectionConfig {
     pub fn new(me: ServerId) -> ElectionConfig {
         ElectionConfig {
             me,
-            votes: true,
+            is_participant: true,
             reconfig: false,
             multi_address: false,
             finalize_wait: Duration::from_millis(FINALIZE_WAIT_MS),
@@ -105,8 +105,8 @@ pub struct Election {
     config: ElectionConfig,
     quorums: Quorums,
     /// The number of the current round (ZooKeeper's `logicalclock`). It is not persisted.
-    clock: i64,
-    state: State,
+    logical_clock: i64,
+    state: ElectionState,
     out: VecDeque<ElectionOutput>,
     /// Voters whose connection was lost or refused and that have sent nothing since, with the time of the
     /// loss.
@@ -115,22 +115,19 @@ pub struct Election {
     supporters: BTreeSet<ServerId>,
     /// For each non-voter, the candidate and round of its last answered notification, and the time of the
     /// answer.
-    strangers: BTreeMap<ServerId, (Candidate, i64, Instant)>,
+    non_voters: BTreeMap<ServerId, (Candidate, i64, Instant)>,
 }
 
 #[derive(Clone, Debug)]
-enum State {
+enum ElectionState {
     /// The member has no role and has not started a round yet, so it sends nothing. It keeps the latest vote
     /// of each voter. Those votes are counted when the round starts, unless they are older than the resend
     /// interval.
     Idle(BTreeMap<ServerId, (Notification, Instant)>),
     /// The member is taking part in a round.
-    Looking(Round),
+    Looking(ElectionRound),
     /// The member leads, follows or observes.
-    Settled {
-        state: PeerState,
-        vote: Vote,
-    },
+    Settled { state: PeerState, vote: Vote },
 }
 
 impl Election {
@@ -139,35 +136,35 @@ impl Election {
         Election {
             config,
             quorums,
-            clock: 0,
-            state: State::Idle(BTreeMap::new()),
+            logical_clock: 0,
+            state: ElectionState::Idle(BTreeMap::new()),
             out: VecDeque::new(),
             lost: BTreeMap::new(),
             supporters: BTreeSet::new(),
-            strangers: BTreeMap::new(),
+            non_voters: BTreeMap::new(),
         }
     }
 
     /// Starts a new round in which this member votes for itself. A non-voter names no candidate. Outputs of
     /// earlier rounds that have not been polled are dropped.
-    pub fn look(&mut self, promises: Promises, now: Instant) {
-        self.look_with(Claim::Own, promises, now);
+    pub fn start_round(&mut self, promises: DurableState, now: Instant) {
+        self.start_round_with(ElectionClaim::Own, promises, now);
     }
 
     /// Like [`Election::start_round`], but `claim` lets the member abstain or begin with a vote for another
     /// member.
-    pub fn look_with(&mut self, claim: Claim, promises: Promises, now: Instant) {
+    pub fn start_round_with(&mut self, claim: ElectionClaim, promises: DurableState, now: Instant) {
         self.out.clear();
-        self.clock = self.clock.saturating_add(1);
-        let initial = self.initial(claim, &promises);
-        let round = State::Looking(Round::new(initial, self.config.min_interval, now));
+        self.logical_clock = self.logical_clock.saturating_add(1);
+        let initial = self.initial_candidate(claim, &promises);
+        let round = ElectionState::Looking(ElectionRound::new(initial, self.config.min_interval, now));
         let before = std::mem::replace(&mut self.state, round);
-        self.tell_all();
+        self.notify_voters();
         // This member may be a quorum by itself.
-        self.conclude(now);
+        self.try_conclude(now);
         // Other members may have noticed the loss of the leader earlier. Counting the votes that they have
         // already sent avoids waiting for them to be resent.
-        if let State::Idle(heard) = before {
+        if let ElectionState::Idle(heard) = before {
             let fresh = heard.into_iter().filter(|(_, (_, at))| now.since(*at) < self.config.min_interval);
             fresh.collect::<Vec<_>>().iter().for_each(|(from, (note, _))| self.handle(*from, note, now));
         }
@@ -178,9 +175,9 @@ impl Election {
     /// Queued notifications are dropped. They may still announce the old role, and would make their
     /// recipients follow a leader that no longer leads.
     pub fn resign(&mut self) {
-        if !matches!(self.state, State::Idle(_)) {
+        if !matches!(self.state, ElectionState::Idle(_)) {
             self.out.clear();
-            self.state = State::Idle(BTreeMap::new());
+            self.state = ElectionState::Idle(BTreeMap::new());
         }
     }
 
@@ -189,7 +186,7 @@ impl Election {
     /// As in ZooKeeper, the caller replaces the vote's `peer_epoch` with the new leader's epoch once that is
     /// known.
     pub fn settle(&mut self, state: PeerState, vote: Vote) {
-        self.state = State::Settled { state, vote };
+        self.state = ElectionState::Settled { state, vote };
     }
 
     /// Replaces the configurations that define a quorum. A round in progress continues with the new ones.
@@ -200,7 +197,7 @@ impl Election {
     /// Sets whether this member is an observer while the active configuration does not list it. Initially
     /// `peerType` decides.
     pub fn set_observer(&mut self, observer: bool) {
-        self.config.votes = !observer;
+        self.config.is_participant = !observer;
     }
 
     /// Handles a notification. `from` is the id with which the sender introduced itself on the connection.
@@ -211,23 +208,23 @@ impl Election {
             self.out.push_back(ElectionOutput::NewerConfig(Box::new(newer)));
             return;
         }
-        if self.quorums.votes(from) {
-            self.hear(from, note, now);
+        if self.quorums.is_voter(from) {
+            self.handle_voter(from, note, now);
         } else {
-            self.answer_stranger(from, note, now);
+            self.answer_non_voter(from, note, now);
         }
     }
 
-    /// Reports that the connection to `peer` was lost or refused. For `LOSS_IS_NEWS_MS`, the election does
+    /// Reports that the connection to `peer` was lost or refused. For `RECENTLY_LOST_MS`, the election does
     /// not wait for a better vote from that peer.
     pub fn lost(&mut self, peer: ServerId, now: Instant) {
-        if self.quorums.votes(peer) {
+        if self.quorums.is_voter(peer) {
             self.lost.insert(peer, now);
-            if let State::Looking(round) = &mut self.state {
+            if let ElectionState::Looking(round) = &mut self.state {
                 // The peer may have missed the reply or restarted, so it has to be answered again.
                 round.answered_empty.remove(&peer);
             }
-            self.conclude(now);
+            self.try_conclude(now);
         }
     }
 
@@ -237,7 +234,7 @@ impl Election {
     /// leader only by asking.
     fn longest_interval(&self) -> Duration {
         let ElectionConfig { me, min_interval, max_interval, .. } = self.config;
-        if self.quorums.active().votes(me) {
+        if self.quorums.active().is_voter(me) {
             return max_interval;
         }
         max_interval.min(Duration::from_millis(NON_VOTER_INTERVAL_MS).max(min_interval))
@@ -247,15 +244,15 @@ impl Election {
     /// vote.
     pub fn timeout(&mut self, now: Instant) {
         let longest = self.longest_interval();
-        let State::Looking(round) = &mut self.state else { return };
+        let ElectionState::Looking(round) = &mut self.state else { return };
         match round.finalize_at {
             Some(at) if at <= now => self.elect_proposed(),
             Some(_) => {}
             None if round.repeat_at <= now => {
                 round.interval = round.interval.saturating_mul(2).min(longest);
                 round.repeat_at = now + round.interval;
-                self.tell_all();
-                self.conclude(now);
+                self.notify_voters();
+                self.try_conclude(now);
             }
             None => {}
         }
@@ -264,8 +261,8 @@ impl Election {
     /// When [`Election::timeout`] has to be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match &self.state {
-            State::Looking(round) => Some(round.finalize_at.unwrap_or(round.repeat_at)),
-            State::Idle(_) | State::Settled { .. } => None,
+            ElectionState::Looking(round) => Some(round.finalize_at.unwrap_or(round.repeat_at)),
+            ElectionState::Idle(_) | ElectionState::Settled { .. } => None,
         }
     }
 
@@ -277,8 +274,8 @@ impl Election {
     /// The state that this member reports to others.
     pub fn state(&self) -> PeerState {
         match &self.state {
-            State::Settled { state, .. } => *state,
-            State::Idle(_) | State::Looking(_) => PeerState::Looking,
+            ElectionState::Settled { state, .. } => *state,
+            ElectionState::Idle(_) | ElectionState::Looking(_) => PeerState::Looking,
         }
     }
 
@@ -289,23 +286,24 @@ impl Election {
 
     /// Whether a quorum agrees, so that the election is only waiting for a possible better vote.
     pub fn is_concluding(&self) -> bool {
-        matches!(&self.state, State::Looking(round) if round.finalize_at.is_some())
+        matches!(&self.state, ElectionState::Looking(round) if round.finalize_at.is_some())
     }
 
     /// The number of the current round (ZooKeeper's `logicalclock`).
     pub fn round(&self) -> i64 {
-        self.clock
+        self.logical_clock
     }
 
     /// Whether this member is an observer, according to the configuration or, if that does not list it, to
     /// `peerType`.
-    fn observes(&self) -> bool {
+    fn is_observer(&self) -> bool {
         let active = self.quorums.active();
-        active.observes(self.config.me) || (!self.config.votes && !active.votes(self.config.me))
+        active.is_observer(self.config.me)
+            || (!self.config.is_participant && !active.is_voter(self.config.me))
     }
 
     fn recently_lost(&self, peer: ServerId, now: Instant) -> bool {
-        let window = Duration::from_millis(LOSS_IS_NEWS_MS);
+        let window = Duration::from_millis(RECENTLY_LOST_MS);
         self.lost.get(&peer).is_some_and(|&at| now.since(at) <= window)
     }
 }

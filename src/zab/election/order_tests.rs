@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 struct Net {
     members: BTreeMap<ServerId, Election>,
-    promises: BTreeMap<ServerId, Promises>,
-    on_the_way: BTreeMap<(ServerId, ServerId), VecDeque<Notification>>,
+    promises: BTreeMap<ServerId, DurableState>,
+    in_flight: BTreeMap<(ServerId, ServerId), VecDeque<Notification>>,
     elected: BTreeMap<ServerId, (PeerState, Vote)>,
     asleep: BTreeSet<ServerId>,
     /// Crashes that have not been noticed yet, as pairs of the surviving member and the crashed member.
@@ -34,17 +34,17 @@ impl Net {
         };
         let text: String = (0..logs.len()).map(line).collect();
         let quorum = Arc::new(Quorum::new(&Ensemble::parse(&text, false).expect("a configuration")));
-        let durable = |(epoch, counter): (u32, u32)| Promises {
-            last: Durable::new(Zxid::new(epoch, counter), &Synced::by_disk()),
-            current: Durable::new(epoch, &Synced::by_disk()),
-            accepted: Durable::new(epoch, &Synced::by_disk()),
+        let durable = |(epoch, counter): (u32, u32)| DurableState {
+            last_zxid: Durable::new(Zxid::new(epoch, counter), &Synced::by_disk()),
+            current_epoch: Durable::new(epoch, &Synced::by_disk()),
+            accepted_epoch: Durable::new(epoch, &Synced::by_disk()),
         };
         let ids = || (1..).map(ServerId);
         let member = |id| Election::new(ElectionConfig::new(id), quorum.clone().into());
         Net {
             members: ids().take(logs.len()).map(|id| (id, member(id))).collect(),
             promises: ids().zip(logs.iter().map(|&log| durable(log))).collect(),
-            on_the_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             elected: BTreeMap::new(),
             asleep: ids().take(logs.len()).collect(),
             losses: Vec::new(),
@@ -63,7 +63,7 @@ impl Net {
         self.elected.remove(&id);
         let promises = self.promises[&id];
         if let Some(member) = self.members.get_mut(&id) {
-            member.look(promises, self.now);
+            member.start_round(promises, self.now);
         }
         self.collect(id);
     }
@@ -73,7 +73,7 @@ impl Net {
         while let Some(output) = member.poll_output() {
             match output {
                 ElectionOutput::Send { to, note } => {
-                    self.on_the_way.entry((id, to)).or_default().push_back(note);
+                    self.in_flight.entry((id, to)).or_default().push_back(note);
                 }
                 ElectionOutput::Elected { state, vote } => {
                     assert!(self.elected.insert(id, (state, vote)).is_none(), "elected twice");
@@ -89,7 +89,7 @@ impl Net {
         for (&id, (state, vote)) in &self.elected {
             let leader = vote.leader;
             let leads = self.elected.get(&leader).is_some_and(|(state, _)| *state == PeerState::Leading);
-            if leads && self.members[&id].quorums.holds(&self.followers(leader)) {
+            if leads && self.members[&id].quorums.contains_quorum(&self.followers(leader)) {
                 let peer_epoch = self.elected[&leader].1.peer_epoch + 1;
                 self.members.get_mut(&id).expect("a member").settle(*state, Vote { peer_epoch, ..*vote });
             }
@@ -102,8 +102,8 @@ impl Net {
 
     /// Performs one randomly chosen step. Returns `false` if there is nothing left to do.
     fn step(&mut self) -> bool {
-        self.on_the_way.retain(|_, words| !words.is_empty());
-        let (sleepers, words, losses) = (self.asleep.len(), self.on_the_way.len(), self.losses.len());
+        self.in_flight.retain(|_, words| !words.is_empty());
+        let (sleepers, words, losses) = (self.asleep.len(), self.in_flight.len(), self.losses.len());
         let events = sleepers + words + losses;
         // Time may pass before a member starts, so the others may be waiting or may have elected a leader
         // already.
@@ -123,7 +123,7 @@ impl Net {
             self.members.get_mut(&who).expect("a survivor").lost(whose, now);
             self.look(who);
         } else {
-            let link = *self.on_the_way.keys().nth(event - sleepers - losses).expect("a link");
+            let link = *self.in_flight.keys().nth(event - sleepers - losses).expect("a link");
             self.deliver(link);
         }
         true
@@ -131,7 +131,7 @@ impl Net {
 
     fn deliver(&mut self, link: (ServerId, ServerId)) {
         let replace = self.below(4) == 0;
-        let Some(words) = self.on_the_way.get_mut(&link) else { return };
+        let Some(words) = self.in_flight.get_mut(&link) else { return };
         if replace && words.len() > 1 {
             words.pop_front();
         }
@@ -156,7 +156,7 @@ impl Net {
         for step in 1..20_000 {
             let content = !self.step();
             if content || step % 500 == 0 {
-                let astray = self.astray();
+                let astray = self.misled_members();
                 if content && astray.is_empty() {
                     return;
                 }
@@ -168,11 +168,11 @@ impl Net {
 
     /// The members that follow a non-leader, or lead without a quorum. A real member would soon give up such
     /// a role.
-    fn astray(&self) -> Vec<ServerId> {
+    fn misled_members(&self) -> Vec<ServerId> {
         let leads =
             |id: ServerId| self.elected.get(&id).is_some_and(|(state, _)| *state == PeerState::Leading);
         let content = |id: ServerId, leader: ServerId| {
-            leads(leader) && (leader != id || self.members[&id].quorums.holds(&self.followers(id)))
+            leads(leader) && (leader != id || self.members[&id].quorums.contains_quorum(&self.followers(id)))
         };
         self.elected.iter().filter(|&(&id, (_, vote))| !content(id, vote.leader)).map(|(&id, _)| id).collect()
     }
@@ -192,13 +192,13 @@ impl Net {
     fn crash(&mut self, id: ServerId) {
         self.members.remove(&id);
         self.elected.remove(&id);
-        self.on_the_way.retain(|(from, to), _| *from != id && *to != id);
+        self.in_flight.retain(|(from, to), _| *from != id && *to != id);
         self.losses.extend(self.members.keys().map(|&other| (other, id)));
     }
 
     fn best(&self) -> ServerId {
-        let claim = |id: &ServerId| (*self.promises[id].last.get(), *id);
-        let voters = self.members.keys().filter(|id| self.members[id].quorums.votes(**id));
+        let claim = |id: &ServerId| (*self.promises[id].last_zxid.get(), *id);
+        let voters = self.members.keys().filter(|id| self.members[id].quorums.is_voter(**id));
         *voters.max_by_key(|id| claim(id)).expect("a voter")
     }
 }
@@ -232,7 +232,7 @@ proptest! {
     }
 
     #[test]
-    fn after_the_fall_of_a_leader_the_best_survivor_leads((logs, observers) in logs(), seed: u64) {
+    fn after_a_leader_crashes_the_best_survivor_leads((logs, observers) in logs(), seed: u64) {
         let mut net = Net::new(&logs, observers, seed);
         net.run();
         let fallen = net.leader();

@@ -10,8 +10,12 @@ fn durable<T>(value: T) -> Durable<T> {
     Durable::new(value, &Synced::by_disk())
 }
 
-fn promises() -> Promises {
-    Promises { last: durable(Zxid::new(1, 5)), current: durable(1), accepted: durable(1) }
+fn promises() -> DurableState {
+    DurableState {
+        last_zxid: durable(Zxid::new(1, 5)),
+        current_epoch: durable(1),
+        accepted_epoch: durable(1),
+    }
 }
 
 fn election() -> Election {
@@ -36,7 +40,7 @@ fn drain(election: &mut Election) -> Vec<ElectionOutput> {
 }
 
 #[test]
-fn before_the_first_round_nothing_is_said() {
+fn nothing_is_sent_before_the_first_round() {
     let mut election = election();
     election.handle(ServerId(2), &note(2, 1), Instant(0));
     election.handle(ServerId(9), &note(2, 1), Instant(0));
@@ -45,7 +49,7 @@ fn before_the_first_round_nothing_is_said() {
 }
 
 #[test]
-fn who_gave_its_role_up_claims_none_and_counts_what_it_heard_meanwhile() {
+fn a_resigned_member_reports_no_role_and_later_counts_the_votes_it_received() {
     let mut election = election();
     let vote = Vote { leader: ServerId(1), zxid: Zxid::new(1, 5), peer_epoch: 1, election_epoch: 1 };
     election.settle(PeerState::Leading, vote);
@@ -56,7 +60,7 @@ fn who_gave_its_role_up_claims_none_and_counts_what_it_heard_meanwhile() {
     election.handle(ServerId(3), &note(3, 1), Instant(0));
     election.handle(ServerId(9), &note(3, 1), Instant(0));
     assert_eq!((drain(&mut election), election.state()), (Vec::new(), PeerState::Looking));
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     election.timeout(Instant::from_millis(200));
     let elected =
         ElectionOutput::Elected { state: PeerState::Following, vote: Vote { leader: ServerId(3), ..vote } };
@@ -64,11 +68,11 @@ fn who_gave_its_role_up_claims_none_and_counts_what_it_heard_meanwhile() {
 }
 
 #[test]
-fn a_new_round_drops_what_the_old_one_wanted_to_say() {
+fn a_new_round_drops_the_unsent_notifications_of_the_old_one() {
     let mut election = election();
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     election.handle(ServerId(2), &note(2, 1), Instant(0));
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     let out = drain(&mut election);
     assert_eq!((out.len(), election.round(), election.state()), (2, 2, PeerState::Looking));
     for output in out {
@@ -79,9 +83,9 @@ fn a_new_round_drops_what_the_old_one_wanted_to_say() {
 
 /// A member that abstains must not become leader, even if the others report that they follow it.
 #[test]
-fn who_is_not_to_be_trusted_leads_nobody_who_says_that_he_follows() {
+fn an_abstaining_member_does_not_lead_even_if_others_follow_it() {
     let mut election = election();
-    election.look(Promises { last: durable(Zxid(-1)), ..promises() }, Instant(0));
+    election.start_round(DurableState { last_zxid: durable(Zxid(-1)), ..promises() }, Instant(0));
     for from in [2, 3] {
         let follows = Notification { state: PeerState::Following, zxid: Zxid(-1), ..note(1, 1) };
         election.handle(ServerId(from), &follows, Instant(0));
@@ -92,18 +96,18 @@ fn who_is_not_to_be_trusted_leads_nobody_who_says_that_he_follows() {
 }
 
 #[test]
-fn the_round_number_has_an_end_and_stays_there() {
+fn the_round_number_saturates() {
     let mut election = election();
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     election.handle(ServerId(2), &note(2, i64::MAX), Instant(0));
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     assert_eq!(election.round(), i64::MAX);
 }
 
 #[test]
-fn the_interval_stops_growing_at_its_largest() {
+fn the_resend_interval_stops_growing_at_its_maximum() {
     let mut election = election();
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     drain(&mut election);
     let mut last = Instant(0);
     let mut waited = Vec::new();
@@ -122,9 +126,9 @@ fn the_interval_stops_growing_at_its_largest() {
 fn an_observer_asks_every_ten_seconds_however_long_nobody_leads() {
     let text = "server.1=a:1:2:observer\nserver.2=b:1:2\nserver.3=c:1:2";
     let quorum = Quorum::new(&Ensemble::parse(text, false).expect("a configuration"));
-    let config = ElectionConfig { votes: false, ..ElectionConfig::new(ServerId(1)) };
+    let config = ElectionConfig { is_participant: false, ..ElectionConfig::new(ServerId(1)) };
     let mut election = Election::new(config, Arc::new(quorum).into());
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     let (mut last, mut longest) = (Instant(0), 0);
     for _ in 0..12 {
         let at = election.poll_timeout().expect("a repetition");
@@ -135,22 +139,22 @@ fn an_observer_asks_every_ten_seconds_however_long_nobody_leads() {
 }
 
 #[test]
-fn strangers_cost_no_memory_without_bound() {
+fn the_memory_used_for_non_voters_is_bounded() {
     let mut election = election();
-    election.look(promises(), Instant(0));
+    election.start_round(promises(), Instant(0));
     for id in 10..10_000 {
         election.handle(ServerId(id), &note(id, 1), Instant(0));
-        assert!(election.strangers.len() <= crate::limits::ELECTION_STRANGERS);
+        assert!(election.non_voters.len() <= crate::limits::ELECTION_NON_VOTERS_REMEMBERED);
     }
 }
 
 /// A leader has restarted and does not trust its log. The others still follow it, and its new round has the
 /// same number as theirs.
 #[test]
-fn who_doubts_its_log_does_not_lead_because_others_follow_it_still() {
+fn a_restarted_leader_resumes_only_if_it_trusts_its_log() {
     for (last, leads) in [(Zxid::new(1, 5), true), (Zxid(-1), false)] {
         let mut election = election();
-        election.look(Promises { last: durable(last), ..promises() }, Instant(0));
+        election.start_round(DurableState { last_zxid: durable(last), ..promises() }, Instant(0));
         drain(&mut election);
         for other in [2, 3] {
             let follows = Notification { state: PeerState::Following, ..note(1, 1) };

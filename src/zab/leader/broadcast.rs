@@ -10,13 +10,13 @@
 //!   another member's, and then waits for its commit forever.
 //! * A learner that acknowledges a transaction that was never proposed is disconnected.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, LeaderOutput, Outstanding, Stage};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderOutput, LeaderStage, Outstanding};
 use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, Forwarded, Packet, PacketKind, Pong, Touch};
+use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
-use crate::zab::membership::designated;
+use crate::zab::membership::designated_leader;
 use crate::zab::quorum::{Quorum, Quorums};
 use crate::zab::types::Proposal;
 use crate::zab::window::follows;
@@ -29,7 +29,7 @@ impl Leader {
     /// If this returns `true`, the caller appends the transaction to the local log. If it returns `false`,
     /// this member is not, or no longer, an established leader, and the caller must drop the transaction.
     pub fn propose(&mut self, proposal: &Proposal, now: Instant) -> bool {
-        if self.stage != Stage::Serving || self.has_passed_baton() {
+        if self.stage != LeaderStage::Serving || self.has_sent_extra_txn() {
             return false;
         }
         let zxid = proposal.zxid;
@@ -41,13 +41,16 @@ impl Leader {
         }
         // Followers reject a gap, and the commit rule relies on consecutive zxids.
         if self.proposed.next() != Some(zxid) && !mutant::on("counter-overflows") {
-            self.step_down(format!("cannot propose {zxid}: it does not directly follow the last proposal, {}", self.proposed));
+            self.step_down(format!(
+                "cannot propose {zxid}: it does not directly follow the last proposal, {}",
+                self.proposed
+            ));
             return false;
         }
         self.proposed = zxid;
         self.now = now;
         let bytes = proposal.bytes.len();
-        self.written += bytes as u64;
+        self.proposed_bytes += bytes as u64;
         let configuration = proposal.configuration();
         // A new configuration applies as soon as it is proposed. This proposal and all later ones need a
         // quorum of both the old and the new configuration, until the reconfiguration is committed.
@@ -57,30 +60,35 @@ impl Leader {
             let ensemble = Box::new(ensemble.clone());
             self.out.push_back(LeaderOutput::NewConfig { ensemble, active: false, designated: None });
         }
-        let (written, most) = (self.written, self.pace.queue);
+        let (written, most) = (self.proposed_bytes, self.lag_limits.queue);
         // Followers that are still synchronizing get the proposal too, queued after their sync stream.
         // Otherwise they would miss everything that is proposed before their ACK of NEWLEADER arrives.
         // Observers get a transaction only when it is committed.
-        let told = |p: &Peer| is_told(p.stage) && p.is_live() && !p.observer;
+        let told = |p: &LearnerPeer| receives_broadcast(p.stage) && p.is_live() && !p.observer;
         for (link, peer) in self.peers.iter_mut().filter(|(_, p)| told(p)) {
-            peer.fed(zxid, bytes, most, written);
+            peer.record_queued(zxid, bytes, most, written);
             let packet = Packet::with(PacketKind::Proposal, zxid, proposal.bytes.clone());
             self.out.push_back(LeaderOutput::Send { link, item: super::ToLearner::Packet(packet) });
             // `syncLimit` applies to an ACK only once the follower has finished synchronizing.
             if peer.stage >= At::Synced {
-                peer.proposed(zxid, now);
+                peer.record_proposal(zxid, now);
             }
         }
         let quorums = self.quorums.clone();
         let (proposal, activates) = (proposal.clone(), configuration.is_some());
         self.outstanding.push_back(Outstanding { proposal, proposed_at: now, quorums, activates });
-        self.stale = true;
+        self.recheck_commits = true;
         true
     }
 
     /// Handles a packet from a learner that has acknowledged NEWLEADER.
-    pub(super) fn hear_learner(&mut self, link: LinkId, packet: Packet, now: Instant) -> Result<(), String> {
-        let Some(&Peer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
+    pub(super) fn handle_broadcast_packet(
+        &mut self,
+        link: LinkId,
+        packet: Packet,
+        now: Instant,
+    ) -> Result<(), String> {
+        let Some(&LearnerPeer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
         let data = packet.data.unwrap_or_default();
         let bad = |e: crate::peer::BadPacket| e.to_string();
         match packet.kind {
@@ -89,14 +97,14 @@ impl Leader {
             PacketKind::Ack if packet.zxid.counter() == 0 || observer => {}
             // ACKs are cumulative, so an ACK beyond the last proposal would count for future proposals that
             // the follower has not logged.
-            PacketKind::Ack if packet.zxid > self.proposed && !self.is_baton(link, packet.zxid) => {
+            PacketKind::Ack if packet.zxid > self.proposed && !self.is_extra_txn(link, packet.zxid) => {
                 return Err(format!("the learner acknowledged {}, which was never proposed", packet.zxid));
             }
             PacketKind::Ack => {
                 if let Some(peer) = self.peers.get_mut(link) {
-                    peer.holds(packet.zxid, now);
+                    peer.record_ack(packet.zxid, now);
                 }
-                self.stale = true;
+                self.recheck_commits = true;
                 self.hand_over_acked(link, packet.zxid);
             }
             // The answer to a ping lists the sessions that were active on the learner, which keeps them from
@@ -113,20 +121,22 @@ impl Leader {
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(bad)?;
-                self.pass_on(LeaderOutput::Revalidate { link, server, touch });
+                self.forward_request(LeaderOutput::Revalidate { link, server, touch });
             }
-            PacketKind::Request if self.stage == Stage::Serving => {
-                let request = Forwarded::decode(&data).map_err(bad)?;
-                self.pass_on(LeaderOutput::Request { link, server, request, auth: packet.auth });
+            PacketKind::Request if self.stage == LeaderStage::Serving => {
+                let request = ForwardedRequest::decode(&data).map_err(bad)?;
+                self.forward_request(LeaderOutput::Request { link, server, request, auth: packet.auth });
             }
-            PacketKind::Request => return Err("the learner forwarded a request before the leader was established".into()),
+            PacketKind::Request => {
+                return Err("the learner forwarded a request before the leader was established".into());
+            }
             other => return Err(format!("the learner sent an unexpected {other:?} packet")),
         }
         Ok(())
     }
 
     /// Outputs a learner's request that may lead to a proposal, or holds it back while writes are paused.
-    fn pass_on(&mut self, request: LeaderOutput) {
+    fn forward_request(&mut self, request: LeaderOutput) {
         match &mut self.paused {
             Some(held) => held.push(request),
             None => self.out.push_back(request),
@@ -149,13 +159,15 @@ impl Leader {
             // A proposal needs a quorum of each configuration that applied when it was made. While a
             // reconfiguration is pending there are two, because the next leader may be elected by either.
             let quorums = head.quorums.clone();
-            let Some(upto) = self.agreed(&quorums).filter(|upto| *upto >= head.proposal.zxid) else { break };
+            let Some(upto) = self.quorum_acked(&quorums).filter(|upto| *upto >= head.proposal.zxid) else {
+                break;
+            };
             // `upto` is valid only for proposals with the same configurations. Only the oldest proposal is
             // ever committed, so there are no gaps, even if a later one reaches its quorum first.
             while leads_on
                 && let Some(next) = self.outstanding.front()
                 && next.proposal.zxid <= upto
-                && same(&next.quorums, &quorums)
+                && same_quorums(&next.quorums, &quorums)
                 && self.held_until(next).is_none()
                 && let Some(next) = self.outstanding.pop_front()
             {
@@ -182,7 +194,7 @@ impl Leader {
             return self.step_down("the new configuration designates another member as leader");
         }
         // Lagging learners and a hand-over may have been waiting for these commits.
-        for link in self.peers.behind() {
+        for link in self.peers.lagging() {
             self.catch_up(link);
         }
         self.hand_over_advance();
@@ -193,14 +205,14 @@ impl Leader {
     /// A member logs proposals in order, so its ACK of one proposal covers all earlier ones. Members are
     /// added from the most advanced downwards. When a member completes a quorum, everything that it has
     /// acknowledged is durable on the whole quorum.
-    fn agreed(&self, quorums: &Quorums) -> Option<Zxid> {
+    fn quorum_acked(&self, quorums: &Quorums) -> Option<Zxid> {
         // A follower counts only after it has acknowledged NEWLEADER. Until then its `currentEpoch` is an old
         // one, so in an election it could lose against a member that lacks the transaction.
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         let mut marks: Vec<(Zxid, ServerId)> = learners.map(|(_, p)| (p.acked, p.server)).collect();
         // The leader counts like any other member, up to the point where its own log is synced. A quorum need
         // not include it.
-        let own = if mutant::on("own-ack-early") { self.proposed } else { *self.own_end().get() };
+        let own = if mutant::on("own-ack-early") { self.proposed } else { *self.durable_end().get() };
         marks.push((own, self.config.me));
         marks.sort_unstable_by(|a, b| b.cmp(a));
         let mut have = BTreeSet::new();
@@ -209,7 +221,7 @@ impl Leader {
         }
         marks.into_iter().find_map(|(zxid, server)| {
             have.insert(server);
-            quorums.holds(&have).then_some(zxid)
+            quorums.contains_quorum(&have).then_some(zxid)
         })
     }
 
@@ -218,15 +230,20 @@ impl Leader {
     fn commit(&mut self, entry: Outstanding) -> bool {
         let Outstanding { proposal, activates, .. } = entry;
         let (zxid, last) = (proposal.zxid, self.window.end());
-        invariant!(follows(last, zxid), "cannot commit {zxid}: it does not directly follow the last commit, {last}");
+        invariant!(
+            follows(last, zxid),
+            "cannot commit {zxid}: it does not directly follow the last commit, {last}"
+        );
         let designated = activates.then(|| self.activate(zxid));
         if activates {
-            self.turn_back_lagging(zxid);
+            self.disconnect_lagging(zxid);
         }
-        let (written, most) = (self.written, self.pace.queue);
-        for (link, peer) in self.peers.iter_mut().filter(|(_, p)| is_told(p.stage) && p.gets_commit(zxid)) {
+        let (written, most) = (self.proposed_bytes, self.lag_limits.queue);
+        for (link, peer) in
+            self.peers.iter_mut().filter(|(_, p)| receives_broadcast(p.stage) && p.gets_commit(zxid))
+        {
             if peer.observer {
-                peer.fed(zxid, proposal.bytes.len(), most, written);
+                peer.record_queued(zxid, proposal.bytes.len(), most, written);
             }
             // A follower already has the transaction, so it needs only the zxid. An observer never saw the
             // proposal, so INFORM carries the whole transaction. For a reconfiguration, both packets also
@@ -250,7 +267,7 @@ impl Leader {
             };
             self.out.push_back(LeaderOutput::Send { link, item: super::ToLearner::Packet(packet) });
         }
-        self.flow.committed(&proposal, &self.pace);
+        self.flow.committed(&proposal, &self.lag_limits);
         self.window.push(proposal);
         designated.is_none_or(|leader| leader == self.config.me)
     }
@@ -258,8 +275,8 @@ impl Leader {
     /// Activates the configuration of a committed reconfiguration, and returns its leader.
     fn activate(&mut self, zxid: Zxid) -> ServerId {
         let Some(next) = self.quorums.next().cloned() else { return self.config.me };
-        let later: Vec<_> = self.outstanding.iter().map(|o| self.holders(o.proposal.zxid)).collect();
-        let leader = designated(self.config.me, &self.quorums, &self.holders(zxid), later.iter());
+        let later: Vec<_> = self.outstanding.iter().map(|o| self.acked_by(o.proposal.zxid)).collect();
+        let leader = designated_leader(self.config.me, &self.quorums, &self.acked_by(zxid), later.iter());
         let ensemble = Box::new(next.ensemble().clone());
         self.out.push_back(LeaderOutput::NewConfig { ensemble, active: true, designated: leader });
         self.set_quorums(Quorums::from(next));
@@ -272,20 +289,20 @@ impl Leader {
     }
 
     /// The followers that have acknowledged `zxid`.
-    fn holders(&self, zxid: Zxid) -> BTreeSet<ServerId> {
+    fn acked_by(&self, zxid: Zxid) -> BTreeSet<ServerId> {
         let learners = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         learners.filter(|(_, p)| p.acked >= zxid).map(|(_, p)| p.server).collect()
     }
 }
 
 /// Whether a learner in this stage is sent new proposals and commits.
-fn is_told(stage: At) -> bool {
+fn receives_broadcast(stage: At) -> bool {
     if mutant::on("proposals-to-synced-only") { stage >= At::Synced } else { stage >= At::Syncing }
 }
 
 /// Whether both refer to the same configurations. Pointers are compared because this runs for every commit. A
 /// false negative only makes the caller compute the quorum again.
-fn same(a: &Quorums, b: &Quorums) -> bool {
+fn same_quorums(a: &Quorums, b: &Quorums) -> bool {
     let next = match (a.next(), b.next()) {
         (None, None) => true,
         (Some(a), Some(b)) => Arc::ptr_eq(a, b),

@@ -18,7 +18,7 @@
 //!   on the leader's disk are read from the log.
 //! * NEWLEADER is sent when the backlog is small, and UPTODATE only when there is none.
 
-use super::peers::{Feed, Stage as At};
+use super::peers::{Feed, PeerStage as At};
 use super::{Leader, LeaderOutput, ToLearner};
 use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
 use crate::peer::{Packet, PacketKind};
@@ -26,7 +26,7 @@ use crate::types::{Instant, LinkId, Zxid, mutant};
 
 /// Limits on how far a learner may lag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Pace {
+pub struct LagLimits {
     /// How many bytes may be queued for a synchronizing learner. Later transactions are read from the log
     /// instead.
     pub queue: usize,
@@ -38,9 +38,9 @@ pub struct Pace {
     pub lag: usize,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace {
+impl Default for LagLimits {
+    fn default() -> LagLimits {
+        LagLimits {
             queue: LEARNER_QUEUE_BYTES,
             gap: LEARNER_GAP_BYTES,
             large: LARGE_REQUEST,
@@ -51,10 +51,10 @@ impl Default for Pace {
 
 impl Leader {
     /// Handles the completed transfer of a snapshot or of a range of the log.
-    pub(super) fn sent(&mut self, link: LinkId, now: Instant) {
-        self.peers.heard(link, now);
+    pub(super) fn handle_transfer_done(&mut self, link: LinkId, now: Instant) {
+        self.peers.record_activity(link, now);
         if let Some(peer) = self.peers.get_mut(link) {
-            peer.streams = peer.streams.saturating_sub(1);
+            peer.pending_transfers = peer.pending_transfers.saturating_sub(1);
         }
         self.catch_up(link);
     }
@@ -62,24 +62,25 @@ impl Leader {
     /// Sends a lagging learner the next range of the log, or switches it to the live stream if its backlog is
     /// small.
     pub(super) fn catch_up(&mut self, link: LinkId) {
-        let (end, durable) = (self.window.end(), *self.own_end().get());
+        let (end, durable) = (self.window.end(), *self.durable_end().get());
         let Some(peer) = self.peers.get_mut(link).filter(|p| p.stage == At::Syncing) else { return };
-        let Feed::Behind { upto, asked, mark } = peer.feed else { return };
+        let Feed::FromLog { upto, transfer_started: asked, proposed_bytes: mark } = peer.feed else { return };
         // Wait while a transfer is in progress. Also wait if the learner has been sent proposals that are not
         // committed yet, because their commits must arrive before those of later transactions.
-        if peer.streams > 0 || upto > end {
+        if peer.pending_transfers > 0 || upto > end {
             return;
         }
         // A quorum need not include the leader, so a committed transaction may not be in the local log yet.
         let readable = durable.min(end);
-        let little = asked && self.written - mark <= self.pace.gap;
+        let little = asked && self.proposed_bytes - mark <= self.lag_limits.gap;
         // Going live requires evidence that the learner is reading its connection. That is either a completed
         // transfer during which little was written, or an ACK of NEWLEADER from a learner that lacks no
         // commits.
-        if little || peer.adopted && upto == end {
+        if little || peer.has_deferred_ack && upto == end {
             self.go_live(link, upto);
         } else if readable > upto {
-            peer.feed = Feed::Behind { upto: readable, asked: true, mark: self.written };
+            peer.feed =
+                Feed::FromLog { upto: readable, transfer_started: true, proposed_bytes: self.proposed_bytes };
             self.send_log(link, upto, readable);
         }
     }
@@ -91,7 +92,7 @@ impl Leader {
         let from = upto.max(start);
         // Transactions that have already left the window must come from the log.
         if upto < start {
-            if *self.own_end().get() < start {
+            if *self.durable_end().get() < start {
                 return; // This is retried when the local log has caught up.
             }
             self.send_log(link, upto, start);
@@ -104,8 +105,8 @@ impl Leader {
         let end = self.window.end();
         let Some(peer) = self.peers.get_mut(link) else { return };
         peer.feed = Feed::Live { bytes: 0 };
-        let adopted = std::mem::take(&mut peer.adopted);
-        if !std::mem::replace(&mut peer.newleader, true) {
+        let adopted = std::mem::take(&mut peer.has_deferred_ack);
+        if !std::mem::replace(&mut peer.newleader_sent, true) {
             peer.synced_to = end;
             self.finish_stream(link);
         } else {
@@ -113,7 +114,7 @@ impl Leader {
         }
         // The learner's ACK of NEWLEADER was deferred while it lagged, and takes effect now.
         if adopted {
-            self.has_joined(link, self.now);
+            self.complete_join(link, self.now);
         }
     }
 
@@ -139,7 +140,7 @@ impl Leader {
     fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         assert!(after < upto && upto <= self.window.end(), "only what is committed is read from the log");
         if let Some(peer) = self.peers.get_mut(link) {
-            peer.streams += 1;
+            peer.pending_transfers += 1;
         }
         self.out.push_back(LeaderOutput::Send { link, item: ToLearner::Log { after, upto } });
     }
@@ -149,8 +150,8 @@ impl Leader {
     ///
     /// They would receive it from the log, as a plain COMMIT that does not name the designated leader. They
     /// have to synchronize again instead.
-    pub(super) fn turn_back_lagging(&mut self, zxid: Zxid) {
-        let misses = self.peers.iter().filter(|(_, p)| p.newleader && !p.gets_commit(zxid));
+    pub(super) fn disconnect_lagging(&mut self, zxid: Zxid) {
+        let misses = self.peers.iter().filter(|(_, p)| p.newleader_sent && !p.gets_commit(zxid));
         let links: Vec<LinkId> = misses.map(|(link, _)| link).collect();
         for link in links {
             self.hang_up(link, "the configuration changed while the learner was catching up");

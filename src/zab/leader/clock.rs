@@ -11,8 +11,8 @@
 //! * A pause of the leader's own process does not count as silence of its learners. They only answer pings,
 //!   and the leader sent none during the pause.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, Stage};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderStage};
 use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,37 +21,39 @@ impl Leader {
     /// When [`Leader::timeout`] has to be called next.
     pub fn poll_timeout(&self) -> Instant {
         let next = match self.stage {
-            Stage::Serving => self.next_half_tick.min(self.rounds.next_regular),
-            _ => self.next_half_tick.min(self.stage_ends),
+            LeaderStage::Serving => self.next_half_tick.min(self.rounds.next_regular),
+            _ => self.next_half_tick.min(self.stage_deadline),
         };
         let next = self.quorum_silence_due().map_or(next, |due| next.min(due));
         let next = self.flow.held_until.map_or(next, |until| next.min(until));
-        self.hand_over.as_ref().map_or(next, |h| next.min(h.ends))
+        self.hand_over.as_ref().map_or(next, |h| next.min(h.deadline))
     }
 
     /// Handles all timers that have expired.
     pub fn timeout(&mut self, now: Instant) {
         self.now = now;
-        self.stale |= self.flow.held_until.take_if(|until| now >= *until).is_some();
+        self.recheck_commits |= self.flow.held_until.take_if(|until| now >= *until).is_some();
         // This has to come before the checks that judge learners by their silence.
-        self.excuse_learners(now);
+        self.discount_own_pause(now);
         self.hand_over_timeout(now);
-        if !matches!(self.stage, Stage::Serving | Stage::Over) && now >= self.stage_ends {
+        if !matches!(self.stage, LeaderStage::Serving | LeaderStage::SteppedDown)
+            && now >= self.stage_deadline
+        {
             self.stage_timeout(now);
         }
-        if now >= self.next_half_tick && self.stage != Stage::Over {
+        if now >= self.next_half_tick && self.stage != LeaderStage::SteppedDown {
             self.half_tick(now);
         }
         self.check_quorum_silence(now);
-        if now >= self.rounds.next_regular && self.stage == Stage::Serving {
+        if now >= self.rounds.next_regular && self.stage == LeaderStage::Serving {
             self.begin_regular_round(now);
         }
     }
 
     fn half_tick(&mut self, now: Instant) {
         self.next_half_tick = now + self.config.tick / 2;
-        self.cut_off_silent(now);
-        if self.stage == Stage::Serving && self.whole_tick {
+        self.disconnect_silent(now);
+        if self.stage == LeaderStage::Serving && self.whole_tick {
             self.check_quorum(now);
         }
         self.whole_tick = !self.whole_tick;
@@ -59,13 +61,13 @@ impl Leader {
 
     /// If the leader's own timer is at least half a tick late, credits the delay to every learner. The leader
     /// was busy or its machine was suspended, so it sent no pings that they could have answered.
-    fn excuse_learners(&mut self, now: Instant) {
+    fn discount_own_pause(&mut self, now: Instant) {
         let late = now.since(self.next_half_tick);
-        if late < self.config.tick / 2 || self.stage == Stage::Over {
+        if late < self.config.tick / 2 || self.stage == LeaderStage::SteppedDown {
             return;
         }
         for (_, peer) in self.peers.iter_mut() {
-            peer.heard = (peer.heard + late).min(now);
+            peer.last_heard = (peer.last_heard + late).min(now);
             peer.unacked = peer.unacked.map(|(zxid, since)| (zxid, (since + late).min(now)));
         }
     }
@@ -75,19 +77,21 @@ impl Leader {
         // A large snapshot can take longer than `initLimit`. As long as a follower's stream is making
         // progress, stepping down would only restart the transfer.
         let moves = self.peers.iter().filter(|(_, p)| p.stage == At::Syncing && !p.observer);
-        let last = moves.map(|(_, p)| p.heard + self.limit(p)).max();
-        match last.filter(|end| self.stage == Stage::Synchronising && *end > now) {
-            Some(end) => self.stage_ends = end,
+        let last = moves.map(|(_, p)| p.last_heard + self.learner_timeout(p)).max();
+        match last.filter(|end| self.stage == LeaderStage::Synchronising && *end > now) {
+            Some(end) => self.stage_deadline = end,
             None => self.give_up_on_quorum(match self.stage {
-                Stage::Gathering => "no quorum of voters connected within initLimit",
-                Stage::Accepting | Stage::Proposing => "no quorum accepted the new epoch within initLimit",
+                LeaderStage::CollectingEpochs => "no quorum of voters connected within initLimit",
+                LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => {
+                    "no quorum accepted the new epoch within initLimit"
+                }
                 _ => "no quorum finished synchronizing within initLimit",
             }),
         }
     }
 
     /// Records which members voted for this leader. [`Leader::report_looking_voter`] uses them.
-    pub fn supported_by(&mut self, voters: BTreeSet<ServerId>) {
+    pub fn set_supporters(&mut self, voters: BTreeSet<ServerId>) {
         self.supporters = voters;
     }
 
@@ -96,12 +100,15 @@ impl Leader {
     ///
     /// The leader steps down if that member voted for it and no quorum has connected within
     /// `leader.maxTimeToWaitForEpoch`, because a quorum is then unlikely to form.
-    pub fn voter_looks(&mut self, voter: ServerId, now: Instant) -> bool {
-        let waited = self.config.disloyal_after.is_some_and(|limit| now.since(self.begun) > limit);
-        let gives_up = waited && self.stage == Stage::Gathering && self.supporters.contains(&voter);
+    pub fn report_looking_voter(&mut self, voter: ServerId, now: Instant) -> bool {
+        let waited = self.config.max_epoch_wait.is_some_and(|limit| now.since(self.elected_at) > limit);
+        let gives_up =
+            waited && self.stage == LeaderStage::CollectingEpochs && self.supporters.contains(&voter);
         if gives_up {
-            self.step_down(format!("{voter} voted for this member but has started a new election, and no quorum connected \
-                 within maxTimeToWaitForEpoch"));
+            self.step_down(format!(
+                "{voter} voted for this member but has started a new election, and no quorum connected \
+                 within maxTimeToWaitForEpoch"
+            ));
         }
         gives_up
     }
@@ -110,27 +117,29 @@ impl Leader {
     ///
     /// A learner sends nothing while it installs a snapshot, which takes about as long as the transfer did,
     /// so that time is added.
-    fn limit(&self, peer: &Peer) -> Duration {
+    fn learner_timeout(&self, peer: &LearnerPeer) -> Duration {
         match peer.stage {
             At::Synced | At::Active => self.config.tick * self.config.sync_limit,
             At::Syncing if peer.snapshot => {
-                self.config.tick * self.config.init_limit + peer.heard.since(peer.begun)
+                self.config.tick * self.config.init_limit + peer.last_heard.since(peer.sync_started)
             }
             _ => self.config.tick * self.config.init_limit,
         }
     }
 
     /// Disconnects the learners that are silent or have left a proposal unacknowledged for too long.
-    fn cut_off_silent(&mut self, now: Instant) {
+    fn disconnect_silent(&mut self, now: Instant) {
         let sync_limit = self.config.tick * self.config.sync_limit;
-        let late = |p: &Peer| match p.unacked {
+        let late = |p: &LearnerPeer| match p.unacked {
             Some((zxid, since)) if now.since(since) >= sync_limit => {
                 Some(format!("the learner did not acknowledge {zxid} within syncLimit"))
             }
             // A learner that is waiting for the leader's next step has no reason to send anything.
-            _ if matches!(p.stage, At::Introduced | At::Waiting | At::Finding) => None,
-            _ if self.stage != Stage::Serving && p.stage == At::Synced => None,
-            _ if now.since(p.heard) >= self.limit(p) => Some("the learner was silent for too long (see initLimit and syncLimit)".to_owned()),
+            _ if matches!(p.stage, At::Identified | At::EpochAcked | At::SearchingLog) => None,
+            _ if self.stage != LeaderStage::Serving && p.stage == At::Synced => None,
+            _ if now.since(p.last_heard) >= self.learner_timeout(p) => {
+                Some("the learner was silent for too long (see initLimit and syncLimit)".to_owned())
+            }
             _ => None,
         };
         let gone: Vec<(LinkId, String)> =
@@ -143,14 +152,15 @@ impl Leader {
     /// Steps down unless a quorum is still in contact. In the paper, too, a leader that stops receiving
     /// heartbeats from a quorum gives up and starts a new election.
     fn check_quorum(&mut self, now: Instant) {
-        let near = |p: &Peer| {
+        let near = |p: &LearnerPeer| {
             // A follower that is still synchronizing is not pinged, so it gets `initLimit` in addition.
             let grace = if p.stage >= At::Synced { 0 } else { self.config.init_limit };
-            p.stage > At::Fresh && now.since(p.heard) < self.config.tick * (self.config.sync_limit + grace)
+            p.stage > At::Connected
+                && now.since(p.last_heard) < self.config.tick * (self.config.sync_limit + grace)
         };
         let heard = self.peers.iter().filter(|(_, p)| !p.observer && near(p)).map(|(_, p)| p.server);
         let have: BTreeSet<_> = heard.chain([self.config.me]).collect();
-        if !self.quorums.holds(&have) && !mutant::on("leads-without-quorum") {
+        if !self.quorums.contains_quorum(&have) && !mutant::on("leads-without-quorum") {
             self.give_up_on_quorum("no quorum of voters responded within syncLimit");
         }
     }

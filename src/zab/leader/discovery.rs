@@ -16,8 +16,8 @@
 //! * The leader's history is at least as recent as that of every member of the quorum that accepts the epoch.
 //! * An ACKEPOCH with an epoch of -1 or a zxid of -1 does not count towards that quorum.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, LeaderOutput, Stage};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
 use crate::limits::LEADER_LINKS;
 use crate::peer::payload::{PROTOCOL, decode_number, encode_number};
@@ -27,27 +27,39 @@ use crate::zab::quorum::{Quorum, Quorums};
 use std::sync::Arc;
 
 impl Leader {
-    pub(super) fn linked(&mut self, link: LinkId, now: Instant) {
+    pub(super) fn handle_connected(&mut self, link: LinkId, now: Instant) {
         if self.peers.len() >= LEADER_LINKS {
             let why = "the leader already has the maximum number of learner connections".to_owned();
             self.out.push_back(LeaderOutput::Hangup { link, why });
             return;
         }
-        self.peers.insert(link, Peer::fresh(now));
+        self.peers.insert(link, LearnerPeer::new(now));
     }
 
     /// Handles a learner's first packet, FOLLOWERINFO or OBSERVERINFO (CEPOCH in the paper), which carries
     /// its id and its accepted epoch.
-    pub(super) fn introduced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
+    pub(super) fn handle_learner_info(
+        &mut self,
+        link: LinkId,
+        packet: &Packet,
+        now: Instant,
+    ) -> Result<(), String> {
         let observer = match packet.kind {
             PacketKind::FollowerInfo => false,
             PacketKind::ObserverInfo => true,
-            other => return Err(format!("expected FOLLOWERINFO or OBSERVERINFO as the first packet, but received {other:?}")),
+            other => {
+                return Err(format!(
+                    "expected FOLLOWERINFO or OBSERVERINFO as the first packet, but received {other:?}"
+                ));
+            }
         };
         let data = packet.data.clone().unwrap_or_default();
         let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
         if info.protocol < PROTOCOL {
-            return Err(format!("the learner uses protocol version {:#x}, which is older than ZooKeeper 3.4", info.protocol));
+            return Err(format!(
+                "the learner uses protocol version {:#x}, which is older than ZooKeeper 3.4",
+                info.protocol
+            ));
         }
         // A learner with a newer configuration shows that this leader is out of date, and may be counting the
         // wrong quorum. ZooKeeper rejects such a learner too.
@@ -61,87 +73,93 @@ impl Leader {
                 "the learner has accepted epoch {accepted:#x}, and this leader cannot use a higher one"
             ));
         }
-        let server = info.server.unwrap_or_else(|| self.peers.number());
+        let server = info.server.unwrap_or_else(|| self.peers.assign_id());
         if server == self.config.me {
             return Err(format!("the learner identifies itself as {server}, which is the id of this member"));
         }
         // A learner that reconnects has abandoned its old connection, even if the leader has not noticed yet.
-        for older in self.peers.others_of(server, link) {
+        for older in self.peers.other_links_of(server, link) {
             self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
         }
         if let Some(peer) = self.peer(link) {
-            (peer.server, peer.observer, peer.stage) = (server, observer, At::Introduced);
+            (peer.server, peer.observer, peer.stage) = (server, observer, At::Identified);
         }
-        if self.stage == Stage::Gathering {
+        if self.stage == LeaderStage::CollectingEpochs {
             // The new epoch must be higher than every accepted epoch reported so far. Every established epoch
             // was accepted by a quorum, and any two quorums overlap, so the new epoch is higher than all of
             // those. An observer's epoch is taken into account, but the observer does not count towards the
             // quorum.
             self.epoch = self.epoch.max(accepted + 1);
-            if self.quorums.active().votes(server) {
-                self.known.insert(server);
+            if self.quorums.active().is_voter(server) {
+                self.reported_by.insert(server);
             }
-            self.gather(now);
-        } else if self.stage != Stage::Accepting {
+            self.try_choose_epoch(now);
+        } else if self.stage != LeaderStage::PersistingEpoch {
             // The epoch is already fixed and on disk, so a late learner gets it immediately. If the learner
             // has accepted a higher one, it will reject this leader.
-            self.tell_epoch(link);
+            self.send_leader_info(link);
         }
         Ok(())
     }
 
     /// Once a quorum has reported its accepted epochs, fixes the new epoch and writes it to `acceptedEpoch`.
-    pub(super) fn gather(&mut self, now: Instant) {
-        if self.stage == Stage::Gathering && self.quorums.active().holds(&self.known) {
-            let accepted = *self.promises.accepted.get();
+    pub(super) fn try_choose_epoch(&mut self, now: Instant) {
+        if self.stage == LeaderStage::CollectingEpochs
+            && self.quorums.active().contains_quorum(&self.reported_by)
+        {
+            let accepted = *self.durable.accepted_epoch.get();
             invariant!(
                 self.epoch > accepted,
                 "the new epoch {} is not higher than the accepted epoch {accepted}",
                 self.epoch
             );
-            self.stage = Stage::Accepting;
-            self.stage_ends = now + self.config.tick * self.config.init_limit;
+            self.stage = LeaderStage::PersistingEpoch;
+            self.stage_deadline = now + self.config.tick * self.config.init_limit;
             // The leader is a member of the quorum that accepts the epoch, so it has to persist the epoch
             // like any follower. If it sent LEADERINFO first and then crashed, it could use the same epoch
             // again.
             self.out.push_back(LeaderOutput::PersistAccepted(self.epoch));
             if mutant::on("epoch-told-unwritten") {
-                self.own_accepted(self.promises.accepted.map(|_| self.epoch), now);
+                self.handle_accepted_epoch_written(self.durable.accepted_epoch.map(|_| self.epoch), now);
             }
         }
     }
 
     /// Continues once the leader's `acceptedEpoch` is on disk, by proposing the epoch to the learners that
     /// are waiting for it.
-    pub(super) fn own_accepted(&mut self, epoch: Durable<u32>, now: Instant) {
-        self.promises.accepted = epoch;
-        if self.stage != Stage::Accepting || *epoch.get() != self.epoch {
+    pub(super) fn handle_accepted_epoch_written(&mut self, epoch: Durable<u32>, now: Instant) {
+        self.durable.accepted_epoch = epoch;
+        if self.stage != LeaderStage::PersistingEpoch || *epoch.get() != self.epoch {
             return;
         }
-        self.stage = Stage::Proposing;
-        self.stage_ends = now + self.config.tick * self.config.init_limit;
+        self.stage = LeaderStage::ProposingEpoch;
+        self.stage_deadline = now + self.config.tick * self.config.init_limit;
         self.accepted_by.insert(self.config.me);
-        for link in self.peers.at(At::Introduced) {
-            self.tell_epoch(link);
+        for link in self.peers.links_in_stage(At::Identified) {
+            self.send_leader_info(link);
         }
         // The leader may be a quorum by itself.
-        self.epoch_agreed(now);
+        self.try_begin_synchronization(now);
     }
 
     /// Sends LEADERINFO (NEWEPOCH in the paper). The new epoch is the high half of the packet's zxid.
-    fn tell_epoch(&mut self, link: LinkId) {
-        let written = *self.promises.accepted.get();
-        invariant!(written >= self.epoch, "epoch {} is about to be sent, but acceptedEpoch on disk is {written}", self.epoch);
+    fn send_leader_info(&mut self, link: LinkId) {
+        let written = *self.durable.accepted_epoch.get();
+        invariant!(
+            written >= self.epoch,
+            "epoch {} is about to be sent, but acceptedEpoch on disk is {written}",
+            self.epoch
+        );
         let zxid = Zxid::new(self.epoch, 0);
         if let Some(peer) = self.peer(link) {
-            peer.stage = At::Asked;
+            peer.stage = At::EpochSent;
         }
         self.send(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
     }
 
     /// Handles ACKEPOCH (ACK-E in the paper). The packet's zxid is the learner's last zxid. Its payload is
     /// the learner's `currentEpoch`, or -1 if the learner had accepted this epoch before.
-    pub(super) fn epoch_accepted(
+    pub(super) fn handle_ack_epoch(
         &mut self,
         link: LinkId,
         packet: &Packet,
@@ -152,11 +170,11 @@ impl Leader {
         }
         let current = decode_number(packet.data.as_deref().unwrap_or_default()).map_err(|e| e.to_string())?;
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
-        (peer.stage, peer.last) = (At::Waiting, packet.zxid);
+        (peer.stage, peer.last_zxid) = (At::EpochAcked, packet.zxid);
         let server = peer.server;
         // A quorum has already accepted the epoch, so the leader's history is final for it. Anything that a
         // late learner has beyond that history was never committed, and synchronization removes it.
-        if self.stage != Stage::Proposing {
+        if self.stage != LeaderStage::ProposingEpoch {
             self.begin_sync(link, now);
             return Ok(());
         }
@@ -168,7 +186,7 @@ impl Leader {
             // history, comparing `f.a` first and the last zxid second. Here the leader keeps its own history,
             // so it may count only learners that are not ahead of it in that order. A learner that is ahead
             // may have committed transactions that the leader lacks.
-            let own = (i64::from(*self.promises.current.get()), *self.promises.last.get());
+            let own = (i64::from(*self.durable.current_epoch.get()), *self.durable.last_zxid.get());
             let its = (i64::from(current), packet.zxid);
             if its > own && !mutant::on("leads-against-newer") {
                 return Err(format!(
@@ -179,33 +197,35 @@ impl Leader {
             }
             // A zxid of -1 means that the learner does not trust its data. It may have lost transactions that
             // it acknowledged, so it is no evidence that the leader's history is complete.
-            if packet.zxid.0 != -1 && self.quorums.active().votes(server) {
+            if packet.zxid.0 != -1 && self.quorums.active().is_voter(server) {
                 self.accepted_by.insert(server);
             }
         }
-        self.epoch_agreed(now);
+        self.try_begin_synchronization(now);
         Ok(())
     }
 
     /// Once a quorum has accepted the epoch, ends discovery and starts to synchronize the learners.
-    fn epoch_agreed(&mut self, now: Instant) {
-        if self.stage != Stage::Proposing || !self.quorums.active().holds(&self.accepted_by) {
+    fn try_begin_synchronization(&mut self, now: Instant) {
+        if self.stage != LeaderStage::ProposingEpoch
+            || !self.quorums.active().contains_quorum(&self.accepted_by)
+        {
             return;
         }
-        self.stage = Stage::Synchronising;
-        self.stage_ends = now + self.config.tick * self.config.init_limit;
-        self.number_configuration();
+        self.stage = LeaderStage::Synchronising;
+        self.stage_deadline = now + self.config.tick * self.config.init_limit;
+        self.assign_config_version();
         // The leader's history is already on its disk, so it can adopt the epoch at once. This write takes
         // the place of its own ACK of NEWLEADER.
         self.out.push_back(LeaderOutput::PersistCurrent(self.epoch));
-        for link in self.peers.at(At::Waiting) {
+        for link in self.peers.links_in_stage(At::EpochAcked) {
             self.begin_sync(link, now);
         }
     }
 
     /// Gives a static configuration (version 0) the first zxid of the new epoch as its version, so that it
     /// takes precedence over initial configurations that were never established (ZOOKEEPER-1783).
-    fn number_configuration(&mut self) {
+    fn assign_config_version(&mut self) {
         let active = self.quorums.active().clone();
         if !self.config.reconfig || active.version() != 0 || self.quorums.next().is_some() {
             return;

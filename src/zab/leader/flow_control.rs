@@ -13,8 +13,8 @@
 //! * No commit waits for an observer, for a follower that is synchronizing, or for one that has stopped
 //!   acknowledging.
 
-use super::peers::Peer;
-use super::{Leader, Outstanding, Pace};
+use super::peers::LearnerPeer;
+use super::{LagLimits, Leader, Outstanding};
 use crate::limits::FLOW_CONTROL_MS;
 use crate::types::{Instant, Zxid};
 use crate::zab::types::Proposal;
@@ -39,7 +39,7 @@ pub(super) struct FlowControl {
 
 impl FlowControl {
     /// Records a committed transaction.
-    pub fn committed(&mut self, proposal: &Proposal, pace: &Pace) {
+    pub fn committed(&mut self, proposal: &Proposal, pace: &LagLimits) {
         if proposal.bytes.len() < pace.large {
             return;
         }
@@ -59,10 +59,11 @@ impl Leader {
     /// at the latest.
     #[inline]
     pub(super) fn held_until(&self, entry: &Outstanding) -> Option<Instant> {
-        let expected = self.flow.expected.filter(|_| entry.proposal.bytes.len() >= self.pace.large)?;
+        let expected = self.flow.expected.filter(|_| entry.proposal.bytes.len() >= self.lag_limits.large)?;
         // A follower counts as working only while its ACKs keep arriving. Waiting for a stuck one would not
         // help it.
-        let works = |peer: &Peer| peer.unacked.is_some_and(|(_, since)| self.now.since(since) < LONGEST_HOLD);
+        let works =
+            |peer: &LearnerPeer| peer.unacked.is_some_and(|(_, since)| self.now.since(since) < LONGEST_HOLD);
         let lags =
             self.peers.active().any(|(_, peer)| !peer.observer && peer.acked < expected && works(peer));
         let until = entry.proposed_at + LONGEST_HOLD;

@@ -13,8 +13,8 @@
 //! * Once the extra transaction has been sent, the leader steps down whatever happens, because that zxid
 //!   cannot be used again.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, LeaderOutput, Stage, ToLearner};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderOutput, LeaderStage, ToLearner};
 use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
@@ -28,11 +28,11 @@ pub(super) struct HandOver {
     /// The timestamp for the extra transaction, in milliseconds since the Unix epoch.
     wall_ms: i64,
     /// The zxid of the extra transaction, once it has been sent.
-    baton: Option<Zxid>,
+    extra_zxid: Option<Zxid>,
     /// When the hand-over began or, once the extra transaction has been sent, when that was sent.
     waits_since: Instant,
     /// When the hand-over times out.
-    pub ends: Instant,
+    pub deadline: Instant,
 }
 
 /// The error code of the extra transaction. Zero means that nothing happened, whereas a code such as
@@ -50,7 +50,7 @@ impl Leader {
     /// Returns a message for the operator if the leader is not established, writes are already paused, or no
     /// suitable follower is connected.
     pub fn hand_over(&mut self, to: Option<ServerId>, wall_ms: i64, now: Instant) -> Result<(), String> {
-        if self.stage != Stage::Serving {
+        if self.stage != LeaderStage::Serving {
             return Err("this member is not an established leader yet".into());
         }
         if self.is_paused() {
@@ -59,13 +59,13 @@ impl Leader {
         let active = self.quorums.active();
         let able = self.peers.active().filter(|(_, p)| {
             !p.observer
-                && active.votes(p.server)
+                && active.is_voter(p.server)
                 && active.weight(p.server) > 0
                 && to.is_none_or(|t| t == p.server)
         });
         // Prefer a follower that has answered recently. In an idle ensemble, one that has gone silent has
         // acknowledged just as much as the others.
-        let answers = |p: &Peer| now.since(p.heard) <= 3 * self.config.ping_interval;
+        let answers = |p: &LearnerPeer| now.since(p.last_heard) <= 3 * self.config.ping_interval;
         let Some((to, server)) =
             able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
         else {
@@ -75,9 +75,10 @@ impl Leader {
             });
         };
         let ends = now + self.config.tick * self.config.sync_limit;
-        self.hand_over = Some(HandOver { to, server, wall_ms, baton: None, waits_since: now, ends });
+        self.hand_over =
+            Some(HandOver { to, server, wall_ms, extra_zxid: None, waits_since: now, deadline: ends });
         self.pause();
-        self.stale = true;
+        self.recheck_commits = true;
         Ok(())
     }
 
@@ -108,14 +109,15 @@ impl Leader {
     pub(super) fn hand_over_advance(&mut self) {
         let Some(h) = &mut self.hand_over else { return };
         let (link, end) = (h.to, self.window.end());
-        let idle = self.outstanding.is_empty() && h.baton.is_none();
+        let idle = self.outstanding.is_empty() && h.extra_zxid.is_none();
         if !idle || !self.peers.get(link).is_some_and(|p| p.stage == At::Active && p.acked >= end) {
             return;
         }
         let Some(zxid) = self.proposed.next().filter(|z| z.counter() < self.config.epoch_end) else {
-            return self.step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
+            return self
+                .step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
         };
-        h.baton = Some(zxid);
+        h.extra_zxid = Some(zxid);
         h.waits_since = self.now;
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: h.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: NO_EFFECT }, digest: None };
@@ -123,17 +125,17 @@ impl Leader {
         self.out.push_back(LeaderOutput::Send { link, item: ToLearner::Packet(packet) });
     }
 
-    pub(super) fn has_passed_baton(&self) -> bool {
-        self.hand_over.as_ref().is_some_and(|h| h.baton.is_some())
+    pub(super) fn has_sent_extra_txn(&self) -> bool {
+        self.hand_over.as_ref().is_some_and(|h| h.extra_zxid.is_some())
     }
 
-    pub(super) fn is_baton(&self, link: LinkId, zxid: Zxid) -> bool {
-        self.hand_over.as_ref().is_some_and(|h| h.to == link && h.baton == Some(zxid))
+    pub(super) fn is_extra_txn(&self, link: LinkId, zxid: Zxid) -> bool {
+        self.hand_over.as_ref().is_some_and(|h| h.to == link && h.extra_zxid == Some(zxid))
     }
 
     /// Completes the hand-over if this ACK is the chosen follower's ACK of the extra transaction.
     pub(super) fn hand_over_acked(&mut self, link: LinkId, zxid: Zxid) {
-        if self.is_baton(link, zxid)
+        if self.is_extra_txn(link, zxid)
             && let Some(h) = &self.hand_over
         {
             let why = format!("the leadership was handed over to {}", h.server);
@@ -151,7 +153,7 @@ impl Leader {
     /// Abandons a hand-over that takes too long. This is called at least once per round of pings.
     pub(super) fn hand_over_timeout(&mut self, now: Instant) {
         let Some(h) = &self.hand_over else { return };
-        if now >= h.ends {
+        if now >= h.deadline {
             self.hand_over_failed("it did not catch up within syncLimit");
         } else if self.is_successor_stuck(h, now) && !mutant::on("frozen-successor-awaited") {
             self.hand_over_failed("it acknowledged nothing for twice the time set in peerSilenceMs");
@@ -162,7 +164,7 @@ impl Leader {
     /// leader does not wait the full `syncLimit` for a follower that is silent or whose disk has stalled.
     fn is_successor_stuck(&self, h: &HandOver, now: Instant) -> bool {
         let (Some(limit), Some(peer)) = (self.silence_limit(), self.peers.get(h.to)) else { return false };
-        let awaited_since = match h.baton {
+        let awaited_since = match h.extra_zxid {
             Some(_) => Some(h.waits_since),
             None => peer.unacked.map(|(_, since)| since.max(h.waits_since)),
         };
@@ -176,11 +178,11 @@ impl Leader {
         let why = format!("{} could not take over: {why}", h.server);
         // The follower may have logged the extra transaction. If this leader continued, it would propose a
         // different transaction with the same zxid.
-        if h.baton.is_some() {
+        if h.extra_zxid.is_some() {
             self.step_down(why);
         } else {
             self.resume();
-            self.out.push_back(LeaderOutput::Kept(why));
+            self.out.push_back(LeaderOutput::HandOverFailed(why));
         }
     }
 }

@@ -8,7 +8,7 @@
 
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{Forwarded, Packet, Touch};
+use crate::peer::{ForwardedRequest, Packet, Touch};
 use crate::types::{Id, LinkId, ServerId, Zxid};
 use crate::zab::types::LogView;
 
@@ -50,7 +50,7 @@ pub enum LeaderInput {
     /// The local log is on disk up to this zxid.
     Logged(Durable<Zxid>),
     /// The result of a [`LeaderOutput::FindInLog`].
-    Found {
+    LogSearched {
         /// The learner for which the log was searched.
         link: LinkId,
         /// What the log contains around that learner's last zxid.
@@ -120,7 +120,7 @@ pub enum LeaderOutput {
         link: LinkId,
         /// The learner's id.
         server: ServerId,
-        request: Forwarded,
+        request: ForwardedRequest,
         /// The identities with which the client has authenticated.
         auth: Vec<Id>,
     },
@@ -155,7 +155,7 @@ pub enum LeaderOutput {
         to: ServerId,
     },
     /// A hand-over has failed for the given reason, and this member remains the leader.
-    Kept(String),
+    HandOverFailed(String),
     /// Stop leading, for the given reason.
     StepDown(String),
 }

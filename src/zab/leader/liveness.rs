@@ -5,8 +5,8 @@
 //! others form a quorum, that would only force the learner to synchronize again. `syncLimit` still applies to
 //! it.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, Stage};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderStage};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::silence::peer_limit;
 use std::collections::BTreeSet;
@@ -43,18 +43,18 @@ impl Leader {
     fn quorum_heard(&self, now: Instant) -> Option<Instant> {
         // A ZooKeeper server may pause for garbage collection, and a follower that is synchronizing is not
         // pinged. Both count as present for as long as `syncLimit` and `initLimit` let them stay connected.
-        let heard = |peer: &Peer| if peer.answers.is_native() { peer.heard } else { now };
+        let heard = |peer: &LearnerPeer| if peer.answers.is_native() { peer.last_heard } else { now };
         let mut voters: Vec<(Instant, ServerId)> =
             self.connected_followers().map(|peer| (heard(peer), peer.server)).collect();
         voters.push((now, self.config.me));
         if mutant::on("one-silent-follower-deposes") {
             return voters.iter().map(|(heard, _)| *heard).min();
         }
-        self.quorums.reached(voters)
+        self.quorums.highest_reached(voters)
     }
 
-    fn connected_followers(&self) -> impl Iterator<Item = &Peer> {
-        self.peers.iter().map(|(_, peer)| peer).filter(|peer| peer.stage > At::Fresh && !peer.observer)
+    fn connected_followers(&self) -> impl Iterator<Item = &LearnerPeer> {
+        self.peers.iter().map(|(_, peer)| peer).filter(|peer| peer.stage > At::Connected && !peer.observer)
     }
 
     /// Whether the followers would form a working quorum without this leader, whose disk has stalled.
@@ -63,13 +63,13 @@ impl Leader {
     /// proposals that the leader has not logged, and must not have kept the leader waiting for `patience`.
     /// Before broadcast nothing is known about a follower's disk, so being connected is enough.
     pub fn is_dispensable(&self, patience: Duration, now: Instant) -> bool {
-        let keeps_up = |peer: &Peer| {
+        let keeps_up = |peer: &LearnerPeer| {
             peer.stage == At::Active
-                && peer.acked > *self.own_end().get()
+                && peer.acked > *self.durable_end().get()
                 && peer.unacked.is_none_or(|(_, since)| now.since(since) < patience)
         };
-        let needs_proof = self.stage == Stage::Serving && !mutant::on("gives-way-to-slow-disks");
+        let needs_proof = self.stage == LeaderStage::Serving && !mutant::on("gives-way-to-slow-disks");
         let able = self.connected_followers().filter(|peer| !needs_proof || keeps_up(peer));
-        self.quorums.holds(&able.map(|peer| peer.server).collect::<BTreeSet<_>>())
+        self.quorums.contains_quorum(&able.map(|peer| peer.server).collect::<BTreeSet<_>>())
     }
 }

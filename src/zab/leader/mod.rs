@@ -38,17 +38,17 @@ mod syncs;
 #[cfg(test)]
 mod tests;
 
-pub use catch_up::Pace;
+pub use catch_up::LagLimits;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
 pub use rounds::ConfirmedRound;
 pub use syncs::SyncOrigin;
 
-use super::peers::{self, Peer, Peers};
+use super::peers::{self, LearnerPeer, LearnerPeers};
 use super::quorum::Quorums;
 use super::responses::Responses;
 use super::silence::SilenceTimer;
-use super::types::{Promises, Proposal};
-use super::window::Window;
+use super::types::{DurableState, Proposal};
+use super::window::CommitWindow;
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind, Revalidation};
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
@@ -92,24 +92,24 @@ pub struct LeaderConfig {
     pub reconfig: bool,
     /// `leader.maxTimeToWaitForEpoch`: if the leader still has no quorum after this time, it steps down as
     /// soon as one of its supporters starts a new election.
-    pub disloyal_after: Option<Duration>,
+    pub max_epoch_wait: Option<Duration>,
 }
 
 /// The leader's progress through the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
+enum LeaderStage {
     /// Discovery: waiting for a quorum to report its accepted epochs (FOLLOWERINFO).
-    Gathering,
+    CollectingEpochs,
     /// Discovery: writing the new epoch to `acceptedEpoch`.
-    Accepting,
+    PersistingEpoch,
     /// Discovery: waiting for a quorum to accept the new epoch (ACKEPOCH).
-    Proposing,
+    ProposingEpoch,
     /// Synchronization: waiting for a quorum to acknowledge NEWLEADER.
     Synchronising,
     /// Broadcast: the leader is established.
     Serving,
     /// The leader has stepped down, and ignores all further input.
-    Over,
+    SteppedDown,
 }
 
 /// A proposal that has not been committed yet.
@@ -131,13 +131,13 @@ struct Outstanding {
 pub struct Leader {
     config: LeaderConfig,
     quorums: Quorums,
-    promises: Promises,
-    stage: Stage,
+    durable: DurableState,
+    stage: LeaderStage,
     /// The new epoch. It may still increase while the leader collects accepted epochs.
     epoch: u32,
-    peers: Peers,
+    peers: LearnerPeers,
     /// The latest committed transactions. The leader's initial history counts as committed.
-    window: Window,
+    window: CommitWindow,
     /// The uncommitted proposals, in zxid order.
     outstanding: VecDeque<Outstanding>,
     /// The zxid of the last proposal, or the start of the epoch if an established leader has not proposed
@@ -150,15 +150,15 @@ pub struct Leader {
     /// zxid stored with it.
     revalidations: VecDeque<(Zxid, LinkId, Revalidation)>,
     /// The voters whose accepted epoch is known, including the leader.
-    known: BTreeSet<ServerId>,
+    reported_by: BTreeSet<ServerId>,
     /// The voters that have accepted the new epoch, including the leader.
     accepted_by: BTreeSet<ServerId>,
     /// The members that voted for this leader in the election.
     supporters: BTreeSet<ServerId>,
     /// When this member was elected.
-    begun: Instant,
+    elected_at: Instant,
     /// Deadline for reaching a quorum in the current stage.
-    stage_ends: Instant,
+    stage_deadline: Instant,
     next_half_tick: Instant,
     /// Alternates with every half tick, so that the quorum is checked once per tick.
     whole_tick: bool,
@@ -168,7 +168,7 @@ pub struct Leader {
     /// follower that is an Oxkeeper server.
     quorum_silence: Option<SilenceTimer>,
     /// Set when something has changed that may allow a commit. `poll_output` then applies the commit rule.
-    stale: bool,
+    recheck_commits: bool,
     hand_over: Option<HandOver>,
     /// While writes are paused, holds the requests that learners have sent in the meantime.
     paused: Option<Vec<LeaderOutput>>,
@@ -177,11 +177,11 @@ pub struct Leader {
     /// The time of the latest input.
     now: Instant,
     /// The total size of all proposals so far, in bytes.
-    written: u64,
-    pace: Pace,
+    proposed_bytes: u64,
+    lag_limits: LagLimits,
     flow: FlowControl,
     /// Incremented whenever the set of synchronized voters or the configurations may have changed.
-    electorate: u64,
+    electorate_version: u64,
     out: VecDeque<LeaderOutput>,
 }
 
@@ -191,76 +191,76 @@ impl Leader {
     pub fn new(
         config: LeaderConfig,
         quorums: Quorums,
-        promises: Promises,
-        window: Window,
+        promises: DurableState,
+        window: CommitWindow,
         now: Instant,
     ) -> Leader {
         let limit = config.tick * config.init_limit;
         let half = config.tick / 2;
         let mut leader = Leader {
             quorums,
-            stage: Stage::Gathering,
-            epoch: promises.accepted.get().saturating_add(1),
-            promises,
-            peers: Peers::default(),
+            stage: LeaderStage::CollectingEpochs,
+            epoch: promises.accepted_epoch.get().saturating_add(1),
+            durable: promises,
+            peers: LearnerPeers::default(),
             proposed: window.end(),
             window,
             outstanding: VecDeque::new(),
             syncs: VecDeque::new(),
             revalidations: VecDeque::new(),
             responses: Responses::default(),
-            known: BTreeSet::from([config.me]),
+            reported_by: BTreeSet::from([config.me]),
             accepted_by: BTreeSet::new(),
             supporters: BTreeSet::new(),
-            begun: now,
-            stage_ends: now + limit,
+            elected_at: now,
+            stage_deadline: now + limit,
             next_half_tick: now + half,
             whole_tick: false,
             missed_quorum: false,
             rounds: Rounds::default(),
             quorum_silence: None,
-            stale: false,
+            recheck_commits: false,
             hand_over: None,
             paused: None,
             last_epoch: LAST_EPOCH,
             now,
-            written: 0,
-            pace: Pace::default(),
+            proposed_bytes: 0,
+            lag_limits: LagLimits::default(),
             flow: FlowControl::default(),
-            electorate: 0,
+            electorate_version: 0,
             out: VecDeque::new(),
             config,
         };
         // The leader may be a quorum by itself.
-        leader.gather(now);
+        leader.try_choose_epoch(now);
         leader
     }
 
     /// Handles one input.
     pub fn handle(&mut self, input: LeaderInput, now: Instant) {
-        if self.stage == Stage::Over {
+        if self.stage == LeaderStage::SteppedDown {
             return;
         }
         self.now = now;
         match input {
-            LeaderInput::Linked { link } => self.linked(link, now),
-            LeaderInput::Packet { link, packet } => self.packet(link, packet, now),
-            LeaderInput::Progress { link } => self.peers.heard(link, now),
-            LeaderInput::Sent { link } => self.sent(link, now),
-            LeaderInput::LinkLost { link } => self.lost(link),
-            LeaderInput::Accepted(epoch) => self.own_accepted(epoch, now),
-            LeaderInput::Current(epoch) => self.own_current(epoch, now),
+            LeaderInput::Linked { link } => self.handle_connected(link, now),
+            LeaderInput::Packet { link, packet } => self.handle_packet(link, packet, now),
+            LeaderInput::Progress { link } => self.peers.record_activity(link, now),
+            LeaderInput::Sent { link } => self.handle_transfer_done(link, now),
+            LeaderInput::LinkLost { link } => self.handle_link_lost(link),
+            LeaderInput::Accepted(epoch) => self.handle_accepted_epoch_written(epoch, now),
+            LeaderInput::Current(epoch) => self.handle_current_epoch_written(epoch, now),
             LeaderInput::Logged(upto) => {
-                self.promises.last = upto;
-                self.stale = true;
+                self.durable.last_zxid = upto;
+                self.recheck_commits = true;
             }
-            LeaderInput::Found { link, view } => self.found(link, &view, now),
+            LeaderInput::LogSearched { link, view } => self.handle_log_searched(link, &view, now),
         }
     }
 
     /// Sets how far learners may lag.
-    pub fn set_pace(&mut self, pace: Pace) {
-        self.pace = pace;
+    pub fn set_lag_limits(&mut self, pace: LagLimits) {
+        self.lag_limits = pace;
     }
 
     /// Sets the highest epoch that this leader may choose. With two sites, higher epochs belong to the other
@@ -274,7 +274,7 @@ impl Leader {
     pub fn poll_output(&mut self) -> Option<LeaderOutput> {
         // The commit rule runs only when the output queue is empty, so a whole batch of acknowledgements is
         // evaluated in one pass.
-        if self.out.is_empty() && std::mem::take(&mut self.stale) {
+        if self.out.is_empty() && std::mem::take(&mut self.recheck_commits) {
             self.commit_ready();
         }
         self.out.pop_front()
@@ -287,7 +287,7 @@ impl Leader {
 
     /// Whether the leader is established.
     pub fn is_serving(&self) -> bool {
-        self.stage == Stage::Serving
+        self.stage == LeaderStage::Serving
     }
 
     /// The configurations in each of which a new proposal needs a quorum.
@@ -308,20 +308,20 @@ impl Leader {
 
     /// If the learner on `link` is synchronizing, returns whether it gets a snapshot, and how many learners
     /// are synchronizing in the same way.
-    pub fn sync_of(&self, link: LinkId) -> Option<(bool, usize)> {
-        let peer = self.peers.get(link).filter(|p| p.stage == peers::Stage::Syncing)?;
+    pub fn sync_status(&self, link: LinkId) -> Option<(bool, usize)> {
+        let peer = self.peers.get(link).filter(|p| p.stage == peers::PeerStage::Syncing)?;
         Some((peer.snapshot, self.peers.syncing(peer.snapshot)))
     }
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
-    pub fn syncs(&self, snapshot: bool) -> usize {
+    pub fn syncing_count(&self, snapshot: bool) -> usize {
         self.peers.syncing(snapshot)
     }
 
     /// If `link` belongs to a follower that has acknowledged NEWLEADER, returns its id and the last zxid that
     /// it has acknowledged.
     pub fn acked(&self, link: LinkId) -> Option<(ServerId, Zxid)> {
-        let peer = self.peers.get(link).filter(|p| p.stage >= peers::Stage::Synced && !p.observer)?;
+        let peer = self.peers.get(link).filter(|p| p.stage >= peers::PeerStage::Synced && !p.observer)?;
         Some((peer.server, peer.acked))
     }
 
@@ -333,16 +333,18 @@ impl Leader {
 
     /// Consumes the leader. Returns the recently committed transactions and the uncommitted proposals that
     /// follow them.
-    pub fn into_history(self) -> (Window, VecDeque<Proposal>) {
+    pub fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
         (self.window, self.outstanding.into_iter().map(|o| o.proposal).collect())
     }
 
     /// The name of the current phase, as ZooKeeper reports it.
     pub fn phase_name(&self) -> &'static str {
         match self.stage {
-            Stage::Gathering | Stage::Accepting | Stage::Proposing => "discovery",
-            Stage::Synchronising => "synchronization",
-            Stage::Serving | Stage::Over => "broadcast",
+            LeaderStage::CollectingEpochs | LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => {
+                "discovery"
+            }
+            LeaderStage::Synchronising => "synchronization",
+            LeaderStage::Serving | LeaderStage::SteppedDown => "broadcast",
         }
     }
 
@@ -365,13 +367,13 @@ impl Leader {
     /// Replaces the configurations that apply to future proposals. Outstanding proposals keep theirs.
     pub fn set_quorums(&mut self, quorums: Quorums) {
         self.quorums = quorums;
-        self.electorate += 1;
-        self.stale = true;
+        self.electorate_version += 1;
+        self.recheck_commits = true;
     }
 
     /// A counter that is incremented whenever [`Leader::synced`] or [`Leader::quorums`] may have changed.
-    pub fn electorate(&self) -> u64 {
-        self.electorate
+    pub fn electorate_version(&self) -> u64 {
+        self.electorate_version
     }
 
     /// Sends the reply to a learner's session revalidation directly after the commit of `after`. The rules of
@@ -397,16 +399,21 @@ impl Leader {
 
     /// Dispatches a packet according to the stage of its sender. A protocol violation closes only that
     /// learner's connection.
-    fn packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
-        self.peers.heard(link, now);
+    fn handle_packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
+        self.peers.record_activity(link, now);
         let Some(stage) = self.peers.stage(link) else { return };
         let done = match stage {
-            peers::Stage::Fresh => self.introduced(link, &packet, now),
-            peers::Stage::Asked => self.epoch_accepted(link, &packet, now),
-            peers::Stage::Syncing => self.newleader_acked(link, &packet, now),
-            peers::Stage::Synced | peers::Stage::Active => self.hear_learner(link, packet, now),
-            peers::Stage::Introduced | peers::Stage::Waiting | peers::Stage::Finding => {
-                Err(format!("the learner sent {:?} while it should have been waiting for the leader", packet.kind))
+            peers::PeerStage::Connected => self.handle_learner_info(link, &packet, now),
+            peers::PeerStage::EpochSent => self.handle_ack_epoch(link, &packet, now),
+            peers::PeerStage::Syncing => self.handle_sync_ack(link, &packet, now),
+            peers::PeerStage::Synced | peers::PeerStage::Active => {
+                self.handle_broadcast_packet(link, packet, now)
+            }
+            peers::PeerStage::Identified | peers::PeerStage::EpochAcked | peers::PeerStage::SearchingLog => {
+                Err(format!(
+                    "the learner sent {:?} while it should have been waiting for the leader",
+                    packet.kind
+                ))
             }
         };
         if let Err(why) = done {
@@ -422,31 +429,31 @@ impl Leader {
         if self.peers.remove(link).is_some() {
             self.out.push_back(LeaderOutput::Hangup { link, why: why.into() });
         }
-        self.forget(link);
+        self.forget_link(link);
     }
 
-    fn lost(&mut self, link: LinkId) {
+    fn handle_link_lost(&mut self, link: LinkId) {
         self.peers.remove(link);
-        self.forget(link);
+        self.forget_link(link);
     }
 
     /// Drops everything that was waiting for a closed link.
-    fn forget(&mut self, link: LinkId) {
-        self.electorate += 1;
+    fn forget_link(&mut self, link: LinkId) {
+        self.electorate_version += 1;
         self.syncs.retain(|sync| sync.origin != SyncOrigin::Learner(link));
         self.revalidations.retain(|(_, waiting, _)| *waiting != link);
         self.hand_over_lost(link);
     }
 
     fn step_down(&mut self, why: impl Into<String>) {
-        if self.stage != Stage::Over {
-            self.stage = Stage::Over;
+        if self.stage != LeaderStage::SteppedDown {
+            self.stage = LeaderStage::SteppedDown;
             self.out.push_back(LeaderOutput::StepDown(why.into()));
         }
     }
 
     fn give_up_on_quorum(&mut self, why: &str) {
-        self.missed_quorum |= self.stage != Stage::Over;
+        self.missed_quorum |= self.stage != LeaderStage::SteppedDown;
         self.step_down(why);
     }
 
@@ -455,12 +462,12 @@ impl Leader {
         self.missed_quorum
     }
 
-    fn peer(&mut self, link: LinkId) -> Option<&mut Peer> {
+    fn peer(&mut self, link: LinkId) -> Option<&mut LearnerPeer> {
         self.peers.get_mut(link)
     }
 
     /// The last zxid that is on disk in the leader's own log.
-    fn own_end(&self) -> Durable<Zxid> {
-        self.promises.last
+    fn durable_end(&self) -> Durable<Zxid> {
+        self.durable.last_zxid
     }
 }

@@ -7,9 +7,9 @@
 //! Rounds begin at regular intervals, and on request. `zab/answers.rs` explains how learners are informed of
 //! the result.
 
-use super::peers::{Peer, Stage as At};
-use super::{Leader, Stage};
-use crate::peer::{Ping, Pong, Round};
+use super::peers::{LearnerPeer, PeerStage as At};
+use super::{Leader, LeaderStage};
+use crate::peer::{Ping, PingRound, Pong};
 use crate::types::{Instant, LinkId, ServerId};
 use crate::zab::SilenceTimer;
 use std::collections::VecDeque;
@@ -17,37 +17,37 @@ use std::collections::VecDeque;
 /// A round that a quorum has answered. During a reconfiguration, that is a quorum of both configurations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConfirmedRound {
-    pub round: Round,
+    pub round: PingRound,
     /// When the round began. Its pings were sent at this time or later.
     pub sent: Instant,
 }
 
 /// The state of the rounds that were requested. At most one of them is in flight.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Extra {
+enum RequestedRound {
     #[default]
     Idle,
-    InFlight(Round),
+    InFlight(PingRound),
     /// This round is in flight, and another one begins as soon as it is confirmed.
-    Queued(Round),
+    Queued(PingRound),
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rounds {
     /// The last round that has begun.
-    last: Round,
+    last: PingRound,
     /// The rounds after the confirmed one, with their start times. The list is bounded, because a leader
     /// without a quorum steps down.
-    unconfirmed: VecDeque<(Round, Instant)>,
+    unconfirmed: VecDeque<(PingRound, Instant)>,
     confirmed: Option<ConfirmedRound>,
-    extra: Extra,
+    requested: RequestedRound,
     /// When the next regular round is due.
     pub next_regular: Instant,
 }
 
 impl Rounds {
     /// The first round that has not begun yet.
-    pub fn upcoming(&self) -> Round {
+    pub fn upcoming(&self) -> PingRound {
         self.last.next()
     }
 }
@@ -57,16 +57,18 @@ impl Leader {
     ///
     /// The round begins immediately, unless a requested round is already in flight. In that case all callers
     /// share the next one.
-    pub fn request_round(&mut self, now: Instant) -> Round {
+    pub fn request_round(&mut self, now: Instant) -> PingRound {
         let round = self.rounds.upcoming();
-        match self.rounds.extra {
-            _ if self.stage != Stage::Serving => {}
-            Extra::Idle => {
-                self.rounds.extra = Extra::InFlight(round);
+        match self.rounds.requested {
+            _ if self.stage != LeaderStage::Serving => {}
+            RequestedRound::Idle => {
+                self.rounds.requested = RequestedRound::InFlight(round);
                 // Observers do not count towards a quorum, so a requested round skips them.
                 self.begin_round(now, |peer| !peer.observer);
             }
-            Extra::InFlight(current) | Extra::Queued(current) => self.rounds.extra = Extra::Queued(current),
+            RequestedRound::InFlight(current) | RequestedRound::Queued(current) => {
+                self.rounds.requested = RequestedRound::Queued(current)
+            }
         }
         round
     }
@@ -87,8 +89,8 @@ impl Leader {
     /// sync stream began, so the earliest of those start times is a safe lower bound.
     pub(super) fn confirm_establishment(&mut self, now: Instant) {
         let followers = self.peers.iter().filter(|(_, peer)| peer.stage >= At::Synced && !peer.observer);
-        let sent = followers.map(|(_, peer)| peer.begun).min().unwrap_or(now);
-        self.rounds.confirmed = Some(ConfirmedRound { round: Round::NEWLEADER, sent });
+        let sent = followers.map(|(_, peer)| peer.sync_started).min().unwrap_or(now);
+        self.rounds.confirmed = Some(ConfirmedRound { round: PingRound::NEWLEADER, sent });
     }
 
     /// Pings all learners that have been sent UPTODATE.
@@ -97,13 +99,13 @@ impl Leader {
         self.begin_round(now, |_| true);
     }
 
-    fn begin_round(&mut self, now: Instant, includes: fn(&Peer) -> bool) {
+    fn begin_round(&mut self, now: Instant, includes: fn(&LearnerPeer) -> bool) {
         let round = self.rounds.upcoming();
         self.rounds.last = round;
         self.rounds.unconfirmed.push_back((round, now));
-        if let Extra::Queued(_) = self.rounds.extra {
+        if let RequestedRound::Queued(_) = self.rounds.requested {
             // This is the round whose number `request_round` returned to the waiting callers.
-            self.rounds.extra = Extra::InFlight(round);
+            self.rounds.requested = RequestedRound::InFlight(round);
         }
         let links: Vec<LinkId> =
             self.peers.active().filter(|(_, peer)| includes(peer)).map(|(link, _)| link).collect();
@@ -143,7 +145,7 @@ impl Leader {
         let Some((round, sent)) = self.rounds.unconfirmed.drain(..count).next_back() else { return };
         self.rounds.confirmed = Some(ConfirmedRound { round, sent });
         // Pending syncs may be waiting for this confirmation.
-        self.stale = true;
+        self.recheck_commits = true;
 
         // A learner that has just joined cannot reply to clients before its first confirmation, so it is sent
         // one right away.
@@ -157,19 +159,19 @@ impl Leader {
             self.ping(link);
         }
 
-        match self.rounds.extra {
-            Extra::InFlight(extra) if extra <= round => self.rounds.extra = Extra::Idle,
-            Extra::Queued(extra) if extra <= round => self.begin_round(now, |peer| !peer.observer),
+        match self.rounds.requested {
+            RequestedRound::InFlight(extra) if extra <= round => self.rounds.requested = RequestedRound::Idle,
+            RequestedRound::Queued(extra) if extra <= round => self.begin_round(now, |peer| !peer.observer),
             _ => {}
         }
     }
 
     /// The highest round that a quorum has answered. An answer to a round also counts for all earlier ones.
-    fn answered_by_quorum(&self) -> Option<Round> {
+    fn answered_by_quorum(&self) -> Option<PingRound> {
         let followers = self.peers.active().filter(|(_, peer)| !peer.observer);
-        let mut answers: Vec<(Round, ServerId)> =
+        let mut answers: Vec<(PingRound, ServerId)> =
             followers.map(|(_, peer)| (peer.answers.round(), peer.server)).collect();
         answers.push((self.rounds.last, self.config.me));
-        self.quorums.reached(answers)
+        self.quorums.highest_reached(answers)
     }
 }

@@ -19,12 +19,12 @@
 //! * UPTODATE is sent only after a quorum has acknowledged NEWLEADER. During a reconfiguration, that is a
 //!   quorum of both configurations.
 
-use super::peers::{Feed, Stage as At};
-use super::{Leader, LeaderOutput, Stage};
+use super::peers::{Feed, PeerStage as At};
+use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
-use crate::zab::choice::{Choice, choose, choose_by_log, stream};
+use crate::zab::choice::{SyncMode, choose, choose_by_log, sync_stream};
 use crate::zab::quorum::Quorums;
 use crate::zab::types::LogView;
 use bytes::Bytes;
@@ -34,50 +34,50 @@ impl Leader {
     /// Starts to synchronize a learner. If the in-memory window is not enough to choose the mode, the log on
     /// disk is searched first.
     pub(super) fn begin_sync(&mut self, link: LinkId, now: Instant) {
-        let from_log = self.peers.trusts_log(link) && self.config.from_log;
+        let from_log = self.peers.try_use_log(link) && self.config.from_log;
         let Some(peer) = self.peers.get_mut(link) else { return };
-        let last = peer.last;
+        let last = peer.last_zxid;
         let choice = match self.config.force_snapshot {
-            true => Choice::Snapshot,
+            true => SyncMode::Snapshot,
             false => choose(&self.window, last, from_log),
         };
-        if choice == Choice::Look {
-            peer.stage = At::Finding;
+        if choice == SyncMode::SearchLog {
+            peer.stage = At::SearchingLog;
             self.out.push_back(LeaderOutput::FindInLog { link, zxid: last });
         } else {
-            self.stream(link, choice, None, now);
+            self.start_stream(link, choice, None, now);
         }
     }
 
     /// Continues `begin_sync` with the result of the search in the log.
-    pub(super) fn found(&mut self, link: LinkId, view: &LogView, now: Instant) {
-        let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::Finding) else { return };
-        self.stream(link, choose_by_log(peer.last, view), view.floor, now);
+    pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
+        let Some(peer) = self.peers.get(link).filter(|p| p.stage == At::SearchingLog) else { return };
+        self.start_stream(link, choose_by_log(peer.last_zxid, view), view.floor, now);
     }
 
     /// Queues a learner's sync stream. NEWLEADER follows immediately, unless the learner has to catch up
     /// after a long transfer.
     ///
     /// If the log on disk was searched, `floor` is the zxid after which it has to be read.
-    fn stream(&mut self, link: LinkId, mut choice: Choice, floor: Option<Zxid>, now: Instant) {
+    fn start_stream(&mut self, link: LinkId, mut choice: SyncMode, floor: Option<Zxid>, now: Instant) {
         // The log has to supply everything up to the start of the window. If the leader's disk has not got
         // that far, only a snapshot is possible.
-        if floor.is_some() && *self.own_end().get() < self.window.start() {
-            choice = Choice::Snapshot;
+        if floor.is_some() && *self.durable_end().get() < self.window.start() {
+            choice = SyncMode::Snapshot;
         }
-        let snapshot = matches!(choice, Choice::Snapshot | Choice::Look);
+        let snapshot = matches!(choice, SyncMode::Snapshot | SyncMode::SearchLog);
         if let Err(why) = self.throttle(link, snapshot) {
             return self.hang_up(link, why);
         }
         if mutant::on("diff-starts-late")
-            && let Choice::Diff { after } = choice
+            && let SyncMode::Diff { after } = choice
             && let Some(first) = self.window.after(after).next()
         {
-            choice = Choice::Diff { after: first.zxid };
+            choice = SyncMode::Diff { after: first.zxid };
         }
-        let early = matches!(choice, Choice::Diff { .. }) && mutant::on("newleader-first");
+        let early = matches!(choice, SyncMode::Diff { .. }) && mutant::on("newleader-first");
         let from_log = floor.is_some_and(|floor| floor < self.window.start()) && !snapshot;
-        for (n, item) in stream(&self.window, choice, floor).into_iter().enumerate() {
+        for (n, item) in sync_stream(&self.window, choice, floor).into_iter().enumerate() {
             self.out.push_back(LeaderOutput::Send { link, item });
             if early && n == 0 {
                 let newleader = self.newleader();
@@ -87,17 +87,18 @@ impl Leader {
         // Transactions that are committed during a long transfer are not queued, but are sent from the log
         // afterwards. A leader that is not established accepts no writes, so in that case there is nothing to
         // catch up with.
-        let long = (snapshot || from_log) && self.stage == Stage::Serving;
+        let long = (snapshot || from_log) && self.stage == LeaderStage::Serving;
         let end = self.window.end();
         let Some(peer) = self.peers.get_mut(link) else { return };
-        (peer.stage, peer.snapshot, peer.heard, peer.begun) = (At::Syncing, snapshot, now, now);
+        (peer.stage, peer.snapshot, peer.last_heard, peer.sync_started) = (At::Syncing, snapshot, now, now);
         peer.from_log = floor.is_some() && !snapshot;
-        (peer.synced_to, peer.streams) = (end, u32::from(snapshot || from_log));
+        (peer.synced_to, peer.pending_transfers) = (end, u32::from(snapshot || from_log));
         if long {
-            peer.feed = Feed::Behind { upto: end, asked: true, mark: self.written };
+            peer.feed =
+                Feed::FromLog { upto: end, transfer_started: true, proposed_bytes: self.proposed_bytes };
             return;
         }
-        peer.newleader = true;
+        peer.newleader_sent = true;
         match early {
             true => self.send_outstanding(link),
             false => self.finish_stream(link),
@@ -117,7 +118,9 @@ impl Leader {
         let limit = if snapshot { self.config.max_snap_syncs } else { self.config.max_diff_syncs };
         let observer = self.peers.get(link).is_some_and(|p| p.observer);
         if observer && self.peers.syncing(snapshot) >= limit {
-            return Err(format!("too many learners are synchronizing at the same time (the limit is {limit})"));
+            return Err(format!(
+                "too many learners are synchronizing at the same time (the limit is {limit})"
+            ));
         }
         Ok(())
     }
@@ -127,7 +130,7 @@ impl Leader {
     ///
     /// Followers that run ZooKeeper 3.5.10 to 3.9.0 may acknowledge outstanding proposals first
     /// (ZOOKEEPER-4685).
-    pub(super) fn newleader_acked(
+    pub(super) fn handle_sync_ack(
         &mut self,
         link: LinkId,
         packet: &Packet,
@@ -135,21 +138,24 @@ impl Leader {
     ) -> Result<(), String> {
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         let proposed = packet.zxid.counter() != 0 && packet.zxid <= self.proposed;
-        if packet.kind == PacketKind::Ack && peer.newleader && proposed {
+        if packet.kind == PacketKind::Ack && peer.newleader_sent && proposed {
             // The proposal is on the follower's disk, so record the ACK. The commit rule ignores it until the
             // follower has acknowledged NEWLEADER.
-            peer.holds(packet.zxid, now);
+            peer.record_ack(packet.zxid, now);
             return Ok(());
         }
-        if packet.kind != PacketKind::Ack || !peer.newleader || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("expected the ACK of NEWLEADER, but received {:?} {}", packet.kind, packet.zxid));
+        if packet.kind != PacketKind::Ack || !peer.newleader_sent || packet.zxid != Zxid::new(self.epoch, 0) {
+            return Err(format!(
+                "expected the ACK of NEWLEADER, but received {:?} {}",
+                packet.kind, packet.zxid
+            ));
         }
         if peer.is_live() {
-            self.has_joined(link, now);
+            self.complete_join(link, now);
         } else {
             // The learner has fallen behind since NEWLEADER. UPTODATE would let it serve clients, so it has
             // to catch up first.
-            peer.adopted = true;
+            peer.has_deferred_ack = true;
             self.catch_up(link);
         }
         Ok(())
@@ -157,37 +163,37 @@ impl Leader {
 
     /// Marks a learner as synchronized. It has the leader's history and the new `currentEpoch` on disk, so a
     /// follower's ACKs count from now on.
-    pub(super) fn has_joined(&mut self, link: LinkId, now: Instant) {
+    pub(super) fn complete_join(&mut self, link: LinkId, now: Instant) {
         let Some(peer) = self.peers.get_mut(link) else { return };
         let end = peer.synced_to;
         peer.stage = At::Synced;
         peer.answers.record_newleader(self.rounds.upcoming());
         self.responses.record_join(peer.server);
         // The ACK of NEWLEADER covers all committed transactions in the sync stream.
-        peer.holds(end, now);
+        peer.record_ack(end, now);
         let acked = peer.acked;
         // The follower has been sent the outstanding proposals. Start the `syncLimit` timer for the first one
         // that it has not acknowledged.
         let first = self.outstanding.iter().find(|o| o.proposal.zxid > acked);
         if let (Some(first), false) = (first, peer.observer) {
-            peer.proposed(first.proposal.zxid, now);
+            peer.record_proposal(first.proposal.zxid, now);
             peer.sent = self.proposed;
         }
-        if self.stage == Stage::Serving {
+        if self.stage == LeaderStage::Serving {
             // The leader is already established, so a late learner gets UPTODATE at once. ACKs that it sent
             // earlier may complete a quorum now.
-            self.up_to_date(link);
+            self.send_up_to_date(link);
             self.begin_regular_round(now);
-            self.stale = true;
+            self.recheck_commits = true;
         } else {
-            self.establish(now);
+            self.try_establish(now);
         }
     }
 
     /// Continues once the leader's own `currentEpoch` is on disk.
-    pub(super) fn own_current(&mut self, epoch: Durable<u32>, now: Instant) {
-        self.promises.current = epoch;
-        self.establish(now);
+    pub(super) fn handle_current_epoch_written(&mut self, epoch: Durable<u32>, now: Instant) {
+        self.durable.current_epoch = epoch;
+        self.try_establish(now);
     }
 
     /// Establishes the leader and starts the broadcast phase, once a quorum has acknowledged NEWLEADER.
@@ -195,32 +201,32 @@ impl Leader {
     /// This commits the leader's whole initial history, including proposals of earlier epochs that were never
     /// committed there. A quorum now has that history on disk with the new `currentEpoch`. Every later
     /// discovery quorum contains one of these members, so every later leader's history starts with this one.
-    fn establish(&mut self, now: Instant) {
-        if self.stage != Stage::Synchronising {
+    fn try_establish(&mut self, now: Instant) {
+        if self.stage != LeaderStage::Synchronising {
             return;
         }
         let synced = self.peers.iter().filter(|(_, p)| p.stage >= At::Synced && !p.observer);
         let mut have: BTreeSet<_> = synced.map(|(_, p)| p.server).collect();
         // The leader counts only once its own `currentEpoch` is on disk. It has to be part of the quorum,
         // because it is about to log transactions of the new epoch.
-        if *self.promises.current.get() == self.epoch {
+        if *self.durable.current_epoch.get() == self.epoch {
             have.insert(self.config.me);
         }
         let enough = have.contains(&self.config.me)
-            && (self.quorums.holds(&have) || mutant::on("leads-while-establishing"));
+            && (self.quorums.contains_quorum(&have) || mutant::on("leads-while-establishing"));
         if !enough {
             return;
         }
-        self.stage = Stage::Serving;
+        self.stage = LeaderStage::Serving;
         // The first proposal of the epoch has counter 1.
         self.proposed = Zxid::new(self.epoch, 0);
         self.whole_tick = false;
         self.next_half_tick = now + self.config.tick / 2;
         self.out.push_back(LeaderOutput::Established { epoch: self.epoch });
         self.confirm_establishment(now);
-        let leads_on = self.activate_seen();
-        for link in self.peers.at(At::Synced) {
-            self.up_to_date(link);
+        let leads_on = self.activate_proposed_config();
+        for link in self.peers.links_in_stage(At::Synced) {
+            self.send_up_to_date(link);
         }
         if leads_on {
             self.begin_regular_round(now);
@@ -231,20 +237,23 @@ impl Leader {
 
     /// Activates the proposed configuration, if there is one, because establishing the leader has committed
     /// it. Returns whether this member can remain the leader, which requires it to be a voter.
-    fn activate_seen(&mut self) -> bool {
+    fn activate_proposed_config(&mut self) -> bool {
         let Some(next) = self.quorums.next().cloned() else { return true };
         let ensemble = Box::new(next.ensemble().clone());
         self.out.push_back(LeaderOutput::NewConfig { ensemble, active: true, designated: None });
         self.set_quorums(Quorums::from(next));
-        self.quorums.votes(self.config.me)
+        self.quorums.is_voter(self.config.me)
     }
 
     /// Sends UPTODATE (COMMIT-LD in the paper), which allows the learner to serve clients.
-    fn up_to_date(&mut self, link: LinkId) {
-        invariant!(self.stage == Stage::Serving, "UPTODATE is about to be sent on {link} before the leader is established");
+    fn send_up_to_date(&mut self, link: LinkId) {
+        invariant!(
+            self.stage == LeaderStage::Serving,
+            "UPTODATE is about to be sent on {link} before the leader is established"
+        );
         if let Some(peer) = self.peers.get_mut(link) {
             peer.stage = At::Active;
-            self.electorate += 1;
+            self.electorate_version += 1;
             self.send(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
         }
     }

@@ -14,7 +14,7 @@
 //! link in order.
 
 use super::{Leader, LeaderOutput};
-use crate::peer::{Packet, PacketKind, Round};
+use crate::peer::{Packet, PacketKind, PingRound};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
 
 /// Where the client that sent a `sync` is connected.
@@ -32,7 +32,7 @@ pub(super) struct PendingSync {
     /// The last transaction that was admitted before the sync.
     after: Zxid,
     /// The round that a quorum has to answer, or `None` if `linearizableSync` is off.
-    round: Option<Round>,
+    round: Option<PingRound>,
 }
 
 impl Leader {

@@ -6,7 +6,7 @@
 
 use super::relay::Relay;
 use super::sync::proposal;
-use super::{Learner, LearnerOutput, Stage};
+use super::{Learner, LearnerOutput, LearnerStage};
 use crate::peer::payload::decode_designated;
 use crate::peer::{Activation, Packet, PacketKind, Revalidation};
 use crate::types::{ServerId, Zxid, invariant, mutant};
@@ -15,7 +15,7 @@ use crate::zab::window::follows;
 
 impl Learner {
     /// Handles a packet from the leader after UPTODATE.
-    pub(super) fn in_service(&mut self, packet: Packet) -> Result<(), String> {
+    pub(super) fn handle_broadcast_packet(&mut self, packet: Packet) -> Result<(), String> {
         match packet.kind {
             // Observers take no part in the vote on a proposal, and ignore these packets as they do in
             // ZooKeeper.
@@ -32,10 +32,10 @@ impl Learner {
             PacketKind::Revalidate => {
                 let data = packet.data.clone().unwrap_or_default();
                 let word = Revalidation::decode(&data).map_err(|e| e.to_string())?;
-                match self.relay.as_mut().and_then(|relay| relay.renewal_answered(word)) {
+                match self.relay.as_mut().and_then(|relay| relay.revalidation_answered(word)) {
                     Some(link) => self.answer_observer(link, Packet { data: Some(data), ..packet }),
                     None => {
-                        self.tell_committed();
+                        self.report_commits();
                         self.out.push_back(LearnerOutput::Revalidated(word));
                     }
                 }
@@ -47,7 +47,7 @@ impl Learner {
                     None => {
                         // The client must see everything that was committed before the leader answered, so
                         // those commits have to be output first.
-                        self.tell_committed();
+                        self.report_commits();
                         self.out.push_back(LearnerOutput::Synced);
                     }
                 }
@@ -62,14 +62,20 @@ impl Learner {
     pub(super) fn append(&mut self, proposal: Proposal) -> Result<(), String> {
         let zxid = proposal.zxid;
         if zxid.epoch() > self.epoch {
-            return Err(format!("the leader sent {zxid}, which belongs to a later epoch than its own epoch {}", self.epoch));
+            return Err(format!(
+                "the leader sent {zxid}, which belongs to a later epoch than its own epoch {}",
+                self.epoch
+            ));
         }
         // ZAB relies on every history being a gapless prefix of a leader's history. Only then does an ACK, or
         // a zxid in a vote, cover all earlier transactions too.
-        if !follows(self.last, zxid) && !mutant::on("hole-logged") {
-            return Err(format!("the leader sent {zxid}, which does not directly follow the last local transaction, {}", self.last));
+        if !follows(self.last_appended, zxid) && !mutant::on("hole-logged") {
+            return Err(format!(
+                "the leader sent {zxid}, which does not directly follow the last local transaction, {}",
+                self.last_appended
+            ));
         }
-        self.last = zxid;
+        self.last_appended = zxid;
         // A configuration applies from the moment it is proposed, because the leader may commit it and fail
         // before this member learns of the commit. The next election then needs both quorums.
         if self.config.reconfig
@@ -81,11 +87,13 @@ impl Learner {
             self.to_ack.push_back(zxid);
         }
         self.uncommitted.push_back(proposal.clone());
-        if mutant::on("unlogged-before-uptodate") && self.stage == Stage::Waiting {
+        if mutant::on("unlogged-before-uptodate") && self.stage == LearnerStage::AwaitingUpToDate {
             return Ok(());
         }
         self.out.push_back(LearnerOutput::Append(proposal));
-        if mutant::on("ack-before-sync") && matches!(self.stage, Stage::Waiting | Stage::Serving) {
+        if mutant::on("ack-before-sync")
+            && matches!(self.stage, LearnerStage::AwaitingUpToDate | LearnerStage::Serving)
+        {
             self.acknowledge_upto(zxid);
         }
         Ok(())
@@ -94,16 +102,19 @@ impl Learner {
     /// Sends one ACK for each proposal that has reached the disk (ACK in the paper).
     pub(super) fn acknowledge(&mut self) {
         // The leader expects the ACK of NEWLEADER first, so ACKs of proposals are held back until then.
-        if matches!(self.stage, Stage::Waiting | Stage::Serving) {
-            self.acknowledge_upto(*self.promises.last.get());
+        if matches!(self.stage, LearnerStage::AwaitingUpToDate | LearnerStage::Serving) {
+            self.acknowledge_upto(*self.durable.last_zxid.get());
         }
     }
 
     fn acknowledge_upto(&mut self, durable: Zxid) {
         while let Some(zxid) = self.to_ack.front().copied().filter(|z| *z <= durable) {
             self.to_ack.pop_front();
-            let synced = *self.promises.last.get();
-            invariant!(zxid <= synced, "{zxid} is about to be acknowledged, but the log is synced only up to {synced}");
+            let synced = *self.durable.last_zxid.get();
+            invariant!(
+                zxid <= synced,
+                "{zxid} is about to be acknowledged, but the log is synced only up to {synced}"
+            );
             self.send(Packet::bare(PacketKind::Ack, zxid));
         }
     }
@@ -117,7 +128,7 @@ impl Learner {
     fn commit_as(&mut self, zxid: Zxid, designated: Option<ServerId>) -> Result<(), String> {
         // During synchronization the leader may repeat commits that the learner already has, for example from
         // a snapshot.
-        if zxid <= self.window.end() && self.stage != Stage::Serving {
+        if zxid <= self.window.end() && self.stage != LearnerStage::Serving {
             return Ok(());
         }
         // Transactions are delivered strictly in zxid order. The proposal need not be on the local disk yet,
@@ -128,10 +139,12 @@ impl Learner {
                 self.uncommitted.pop_front();
             }
         } else if next != zxid {
-            return Err(format!("the leader committed {zxid}, but the next uncommitted transaction here is {next}"));
+            return Err(format!(
+                "the leader committed {zxid}, but the next uncommitted transaction here is {next}"
+            ));
         }
         if let Some(proposal) = self.uncommitted.pop_front()
-            && !(mutant::on("window-hole") && self.stage != Stage::Serving)
+            && !(mutant::on("window-hole") && self.stage != LearnerStage::Serving)
         {
             self.inform_observers(&proposal, designated);
             self.window.push(proposal);
@@ -153,7 +166,7 @@ impl Learner {
     fn activate(&mut self, proposal: Option<&Proposal>, designated: ServerId) {
         if let Some(ensemble) = proposal.and_then(Proposal::configuration).filter(|_| self.config.reconfig) {
             // Activating may end this role, so the commits up to here have to be output first.
-            self.tell_committed();
+            self.report_commits();
             let (ensemble, designated) = (Box::new(ensemble), Some(designated));
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated });
         }
@@ -173,7 +186,7 @@ impl Learner {
         };
         let proposal = proposal(&packet)?;
         // As with proposals, a duplicate is tolerated only during synchronization.
-        if proposal.zxid <= self.last && self.stage != Stage::Serving {
+        if proposal.zxid <= self.last_appended && self.stage != LearnerStage::Serving {
             return Ok(());
         }
         self.append(proposal.clone())?;
@@ -186,10 +199,10 @@ impl Learner {
 
     /// Reports all new commits to the driver in a single output. This is called before any output that must
     /// not overtake them.
-    pub(super) fn tell_committed(&mut self) {
+    pub(super) fn report_commits(&mut self) {
         let end = self.window.end();
-        if end > self.told {
-            self.told = end;
+        if end > self.reported_commit {
+            self.reported_commit = end;
             self.out.push_back(LearnerOutput::Commit(end));
         }
     }

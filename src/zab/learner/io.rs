@@ -51,7 +51,7 @@ pub enum LearnerInput {
         packet: Packet,
     },
     /// Part of a sync stream has been sent to an observer, which shows that it is busy and not silent.
-    ObserverMoves {
+    ObserverProgress {
         /// The observer's connection.
         link: LinkId,
     },
@@ -61,7 +61,7 @@ pub enum LearnerInput {
         link: LinkId,
     },
     /// The result of a [`LearnerOutput::FindInLog`].
-    Found {
+    LogSearched {
         /// The observer for which the log was searched.
         link: LinkId,
         /// What the log contains around that observer's last zxid.

@@ -42,11 +42,11 @@ pub use io::{LearnerInput, LearnerOutput};
 pub use relay::RelayConfig;
 
 use super::silence::SilenceTimer;
-use super::types::{Promises, Proposal};
-use super::window::Window;
+use super::types::{DurableState, Proposal};
+use super::window::CommitWindow;
 use crate::config::quorum::Ensemble;
 use crate::limits::LEARNER_HELD_BYTES;
-use crate::peer::{Forwarded, Packet, PacketKind, Touch};
+use crate::peer::{ForwardedRequest, Packet, PacketKind, Touch};
 use crate::types::{Id, Instant, ServerId, Zxid};
 use pings::Pings;
 use relay::Relay;
@@ -74,23 +74,23 @@ pub struct LearnerConfig {
     pub reconfig: bool,
     /// Set if the local history cannot be trusted. The learner then reports a last zxid of -1, which makes
     /// the leader send a snapshot.
-    pub relearn: bool,
+    pub request_snapshot: bool,
     /// Set if this learner serves observers on behalf of the leader (`observerMasterPort`).
     pub relay: Option<RelayConfig>,
 }
 
 /// The learner's progress through the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
+enum LearnerStage {
     /// Connecting, or waiting for LEADERINFO.
     Registering,
     /// Writing `acceptedEpoch`. `counts` is true if the epoch is new to this member, so that its ACKEPOCH
     /// counts towards the leader's quorum.
-    Accepting { counts: bool },
+    PersistingEpoch { counts: bool },
     /// ACKEPOCH has been sent. Waiting for DIFF, TRUNC or SNAP.
     Registered,
     /// Receiving the body of a snapshot.
-    Receiving,
+    ReceivingSnapshot,
     /// Truncating the log to the zxid `to` or, if that is `None`, installing a snapshot. The database is then
     /// reloaded.
     Reloading { to: Option<Zxid> },
@@ -102,11 +102,11 @@ enum Stage {
         end: Zxid,
     },
     /// NEWLEADER has been acknowledged. Waiting for UPTODATE.
-    Waiting,
+    AwaitingUpToDate,
     /// In the broadcast phase, and serving clients.
     Serving,
     /// The learner has left its leader, and ignores all further input.
-    Over,
+    Left,
 }
 
 /// The state machine of a follower or observer, for the duration of one connection to a leader.
@@ -116,17 +116,17 @@ enum Stage {
 #[derive(Clone, Debug)]
 pub struct Learner {
     config: LearnerConfig,
-    promises: Promises,
-    stage: Stage,
+    durable: DurableState,
+    stage: LearnerStage,
     epoch: u32,
     /// The time from which the leader's silence is measured for `initLimit` and `syncLimit`.
-    heard: Instant,
+    last_heard: Instant,
     silence: SilenceTimer,
     pings: Pings,
     /// The last transaction that was appended to the log, whether or not it has reached the disk.
-    last: Zxid,
+    last_appended: Zxid,
     /// The latest committed transactions.
-    window: Window,
+    window: CommitWindow,
     /// The proposals that have been appended but not committed, in zxid order.
     uncommitted: VecDeque<Proposal>,
     /// The proposals that have not been acknowledged yet, in zxid order.
@@ -135,9 +135,9 @@ pub struct Learner {
     held: VecDeque<Packet>,
     held_bytes: usize,
     /// The configuration that came with NEWLEADER. UPTODATE activates it.
-    seen: Option<Box<Ensemble>>,
+    newleader_config: Option<Box<Ensemble>>,
     /// The last zxid that was reported to the driver as committed.
-    told: Zxid,
+    reported_commit: Zxid,
     /// The observers that this learner serves, if it is a relay.
     relay: Option<Relay>,
     out: VecDeque<LearnerOutput>,
@@ -146,31 +146,31 @@ pub struct Learner {
 impl Learner {
     /// Creates a learner that is waiting for its connection to the leader. Its history is the whole durable
     /// log, so `window` must end where the log ends.
-    pub fn new(config: LearnerConfig, promises: Promises, window: Window, now: Instant) -> Learner {
+    pub fn new(config: LearnerConfig, promises: DurableState, window: CommitWindow, now: Instant) -> Learner {
         Learner {
             relay: config.relay.clone().map(|relay| Relay::new(relay, now)),
             config,
-            stage: Stage::Registering,
+            stage: LearnerStage::Registering,
             epoch: 0,
-            heard: now,
+            last_heard: now,
             silence: SilenceTimer::new(now),
             pings: Pings::default(),
-            last: *promises.last.get(),
-            told: window.end(),
-            promises,
+            last_appended: *promises.last_zxid.get(),
+            reported_commit: window.end(),
+            durable: promises,
             window,
             uncommitted: VecDeque::new(),
             to_ack: VecDeque::new(),
             held: VecDeque::new(),
             held_bytes: 0,
-            seen: None,
+            newleader_config: None,
             out: VecDeque::new(),
         }
     }
 
     /// Handles one input.
     pub fn handle(&mut self, input: LearnerInput, now: Instant) {
-        if self.stage == Stage::Over {
+        if self.stage == LearnerStage::Left {
             return;
         }
         let done = match input {
@@ -179,37 +179,37 @@ impl Learner {
                 Ok(())
             }
             LearnerInput::Packet(packet) => {
-                self.heard = now;
+                self.last_heard = now;
                 self.silence.heard(now);
-                self.arrived(packet)
+                self.receive_packet(packet)
             }
             LearnerInput::Progress => {
-                self.heard = now;
+                self.last_heard = now;
                 self.handle_progress(now);
                 Ok(())
             }
             LearnerInput::SnapshotReceived(zxid) => self.snapshot_received(zxid),
             LearnerInput::Accepted(epoch) => {
-                self.promises.accepted = epoch;
-                self.epoch_written(now)
+                self.durable.accepted_epoch = epoch;
+                self.handle_accepted_epoch_written(now)
             }
             LearnerInput::Current(epoch) => {
-                self.promises.current = epoch;
-                self.adopted(now);
+                self.durable.current_epoch = epoch;
+                self.try_ack_newleader(now);
                 Ok(())
             }
             LearnerInput::Logged(upto) => {
-                self.promises.last = upto;
+                self.durable.last_zxid = upto;
                 // NEWLEADER may have been waiting for this write, and its ACK has to precede those of
                 // proposals.
-                self.adopted(now);
+                self.try_ack_newleader(now);
                 self.acknowledge();
                 Ok(())
             }
             LearnerInput::Reloaded { last, window } => self.reloaded(last, window, now),
             LearnerInput::NotTruncated(why) => Err(format!("cannot truncate the log: {why}")),
             of_an_observer => {
-                self.of_an_observer(of_an_observer, now);
+                self.handle_observer_input(of_an_observer, now);
                 Ok(())
             }
         };
@@ -218,21 +218,21 @@ impl Learner {
         }
     }
 
-    fn of_an_observer(&mut self, input: LearnerInput, now: Instant) {
+    fn handle_observer_input(&mut self, input: LearnerInput, now: Instant) {
         match input {
             LearnerInput::ObserverLinked { link } => self.observer_linked(link, now),
             LearnerInput::Observer { link, packet } => self.observer_packet(link, packet, now),
-            LearnerInput::ObserverMoves { link } => self.observer_moves(link, now),
+            LearnerInput::ObserverProgress { link } => self.observer_progress(link, now),
             LearnerInput::ObserverLost { link } => self.observer_lost(link),
-            LearnerInput::Found { link, view } => self.found(link, &view, now),
+            LearnerInput::LogSearched { link, view } => self.handle_log_searched(link, &view, now),
             _ => {}
         }
     }
 
     /// Processes a packet from the leader, or holds it until the current disk operation has finished.
-    fn arrived(&mut self, packet: Packet) -> Result<(), String> {
-        if !self.is_held() {
-            return self.packet(packet);
+    fn receive_packet(&mut self, packet: Packet) -> Result<(), String> {
+        if !self.must_hold_packets() {
+            return self.handle_packet(packet);
         }
         self.held_bytes += packet.data.as_ref().map_or(0, bytes::Bytes::len) + size_of::<Packet>();
         self.held.push_back(packet);
@@ -244,30 +244,40 @@ impl Learner {
 
     /// Whether incoming packets have to wait, because an epoch, a snapshot or a truncation has not reached
     /// the disk yet.
-    fn is_held(&self) -> bool {
-        matches!(self.stage, Stage::Accepting { .. } | Stage::Receiving | Stage::Reloading { .. })
+    fn must_hold_packets(&self) -> bool {
+        matches!(
+            self.stage,
+            LearnerStage::PersistingEpoch { .. }
+                | LearnerStage::ReceivingSnapshot
+                | LearnerStage::Reloading { .. }
+        )
     }
 
     /// Processes the held packets in order, until none are left or one of them starts another disk operation
     /// that has to be awaited.
-    fn release(&mut self) -> Result<(), String> {
-        while !self.is_held() && self.stage != Stage::Over {
+    fn process_held_packets(&mut self) -> Result<(), String> {
+        while !self.must_hold_packets() && self.stage != LearnerStage::Left {
             let Some(packet) = self.held.pop_front() else {
                 self.held_bytes = 0;
                 return Ok(());
             };
-            self.packet(packet)?;
+            self.handle_packet(packet)?;
         }
         Ok(())
     }
 
-    fn packet(&mut self, packet: Packet) -> Result<(), String> {
+    fn handle_packet(&mut self, packet: Packet) -> Result<(), String> {
         match self.stage {
-            Stage::Registering => self.leader_info(&packet),
-            Stage::Registered => self.sync_begins(&packet),
-            Stage::Syncing | Stage::Adopting { .. } | Stage::Waiting => self.before_service(packet),
-            Stage::Serving => self.in_service(packet),
-            Stage::Accepting { .. } | Stage::Receiving | Stage::Reloading { .. } | Stage::Over => Ok(()),
+            LearnerStage::Registering => self.handle_leader_info(&packet),
+            LearnerStage::Registered => self.handle_sync_mode(&packet),
+            LearnerStage::Syncing | LearnerStage::Adopting { .. } | LearnerStage::AwaitingUpToDate => {
+                self.handle_sync_packet(packet)
+            }
+            LearnerStage::Serving => self.handle_broadcast_packet(packet),
+            LearnerStage::PersistingEpoch { .. }
+            | LearnerStage::ReceivingSnapshot
+            | LearnerStage::Reloading { .. }
+            | LearnerStage::Left => Ok(()),
         }
     }
 
@@ -276,34 +286,38 @@ impl Learner {
         match self.stage {
             // The learner is waiting for its own disk and not for the leader. If that takes too long, the
             // leader closes the connection.
-            Stage::Accepting { .. } | Stage::Reloading { .. } | Stage::Over => None,
-            Stage::Serving => {
-                let silent = self.heard + self.config.tick * self.config.sync_limit;
+            LearnerStage::PersistingEpoch { .. } | LearnerStage::Reloading { .. } | LearnerStage::Left => {
+                None
+            }
+            LearnerStage::Serving => {
+                let silent = self.last_heard + self.config.tick * self.config.sync_limit;
                 let relay = self.relay.as_ref().and_then(Relay::poll_timeout);
                 let check = self.silence_limit().map(|limit| self.silence.due(limit));
                 [Some(silent), relay, check].into_iter().flatten().min()
             }
-            _ => Some(self.heard + self.config.tick * self.config.init_limit),
+            _ => Some(self.last_heard + self.config.tick * self.config.init_limit),
         }
     }
 
     /// Handles expired timers: leaves a silent leader, and pings the observers of a relay.
     pub fn timeout(&mut self, now: Instant) {
         let (limit, name) = match self.stage {
-            Stage::Accepting { .. } | Stage::Reloading { .. } | Stage::Over => return,
-            Stage::Serving => (self.config.sync_limit, "syncLimit"),
+            LearnerStage::PersistingEpoch { .. } | LearnerStage::Reloading { .. } | LearnerStage::Left => {
+                return;
+            }
+            LearnerStage::Serving => (self.config.sync_limit, "syncLimit"),
             _ => (self.config.init_limit, "initLimit"),
         };
-        let due = self.heard + self.config.tick * limit;
+        let due = self.last_heard + self.config.tick * limit;
         if now.since(due) > self.config.tick {
             // The timer is more than a tick late, so this process was paused and may have unread packets from
             // the leader. Allow one more tick to read them.
-            self.heard = self.heard + now.since(due) + self.config.tick;
+            self.last_heard = self.last_heard + now.since(due) + self.config.tick;
         } else if now >= due {
             return self.leave(format!("the leader sent nothing within {name}"));
         }
         self.check_silence(now);
-        if self.stage == Stage::Serving {
+        if self.stage == LearnerStage::Serving {
             self.relay_timeout(now);
         }
     }
@@ -311,15 +325,15 @@ impl Learner {
     /// Takes the next output.
     pub fn poll_output(&mut self) -> Option<LearnerOutput> {
         if self.out.is_empty() {
-            self.tell_committed();
+            self.report_commits();
         }
         self.out.pop_front()
     }
 
     /// Forwards a client's request to the leader.
-    pub fn request(&mut self, request: &Forwarded, auth: Vec<Id>) {
+    pub fn request(&mut self, request: &ForwardedRequest, auth: Vec<Id>) {
         if let Some(relay) = self.relay.as_mut().filter(|_| request.is_sync()) {
-            relay.own_sync();
+            relay.record_own_sync();
         }
         let data = Some(request.encode());
         self.send(Packet { kind: PacketKind::Request, zxid: Zxid(-1), data, auth });
@@ -328,7 +342,7 @@ impl Learner {
     /// Asks the leader whether a session is still valid.
     pub fn revalidate(&mut self, touch: Touch) {
         if let Some(relay) = &mut self.relay {
-            relay.own_renewal(touch.session);
+            relay.record_own_revalidation(touch.session);
         }
         self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
     }
@@ -336,7 +350,7 @@ impl Learner {
     /// Whether the disk is installing a snapshot or truncating the log. No packets from the leader can be
     /// processed until it has finished.
     pub fn is_installing(&self) -> bool {
-        matches!(self.stage, Stage::Reloading { .. })
+        matches!(self.stage, LearnerStage::Reloading { .. })
     }
 
     /// The leader's epoch, or 0 before LEADERINFO has arrived.
@@ -346,34 +360,36 @@ impl Learner {
 
     /// Whether the learner has received UPTODATE and serves clients.
     pub fn is_serving(&self) -> bool {
-        self.stage == Stage::Serving
+        self.stage == LearnerStage::Serving
     }
 
     /// The name of the current phase, as ZooKeeper reports it.
     pub fn phase_name(&self) -> &'static str {
         match self.stage {
-            Stage::Registering | Stage::Accepting { .. } | Stage::Registered => "discovery",
-            Stage::Serving | Stage::Over => "broadcast",
+            LearnerStage::Registering | LearnerStage::PersistingEpoch { .. } | LearnerStage::Registered => {
+                "discovery"
+            }
+            LearnerStage::Serving | LearnerStage::Left => "broadcast",
             _ => "synchronization",
         }
     }
 
     /// Consumes the learner. Returns the recently committed transactions, and the proposals after them that
     /// were appended but are not known to be committed.
-    pub fn into_history(self) -> (Window, VecDeque<Proposal>) {
+    pub fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
         (self.window, self.uncommitted)
     }
 
     fn send(&mut self, packet: Packet) {
-        if self.stage != Stage::Over {
-            self.tell_committed();
+        if self.stage != LearnerStage::Left {
+            self.report_commits();
             self.out.push_back(LearnerOutput::Send(packet));
         }
     }
 
     fn leave(&mut self, why: String) {
-        if self.stage != Stage::Over {
-            self.stage = Stage::Over;
+        if self.stage != LearnerStage::Left {
+            self.stage = LearnerStage::Left;
             self.out.push_back(LearnerOutput::Leave(why));
         }
     }

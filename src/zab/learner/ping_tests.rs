@@ -3,8 +3,8 @@
 use super::relay_tests::{A, rig};
 use super::tests::{Rig, z};
 use super::*;
-use crate::limits::TOUCHES_A_STEP;
-use crate::peer::{Ping, Pong, Round};
+use crate::limits::TOUCHES_PER_STEP;
+use crate::peer::{Ping, PingRound, Pong};
 use crate::types::SessionId;
 use crate::zab::leader::ToLearner;
 
@@ -14,13 +14,13 @@ impl Rig {
     /// Advances time by one interval, delivers a ping, and returns the outputs.
     fn ping(&mut self, round: u64, vouched: Option<u64>) -> Vec<LearnerOutput> {
         self.now = self.now + INTERVAL;
-        let ping = Ping { round: Round(round), interval: INTERVAL, vouched: vouched.map(Round) };
+        let ping = Ping { round: PingRound(round), interval: INTERVAL, vouched: vouched.map(PingRound) };
         self.learner.handle(LearnerInput::Packet(ping.to_packet()), self.now);
         std::iter::from_fn(|| self.learner.poll_output()).collect()
     }
 
     /// Fires timeouts until the learner leaves. Returns how long that took.
-    fn patience(&mut self) -> Duration {
+    fn time_until_leaving(&mut self) -> Duration {
         let start = self.now;
         while self.learner.is_serving() {
             self.now = self.learner.poll_timeout().unwrap();
@@ -56,20 +56,20 @@ fn sessions_are_collected_twice_a_tick_and_only_a_complete_report_names_the_roun
     assert_eq!(outputs.filter(|output| matches!(output, LearnerOutput::WantTouches { .. })).count(), 4);
 
     let touches: Vec<Touch> =
-        (0..=TOUCHES_A_STEP as i64).map(|id| Touch { session: SessionId(id), timeout: 1 }).collect();
-    rig.learner.pong(Pong { round: Round(20), is_native: true }.to_zxid(), &touches);
+        (0..=TOUCHES_PER_STEP as i64).map(|id| Touch { session: SessionId(id), timeout: 1 }).collect();
+    rig.learner.pong(Pong { round: PingRound(20), is_native: true }.to_zxid(), &touches);
     assert_eq!(rig.out(), ["> Ping 0x4000000000000000", "> Ping 0x4000000000000014"]);
 }
 
 #[test]
-fn only_an_oxkeeper_leader_is_left_early_and_never_before_four_pings() {
+fn the_silence_limit_applies_only_to_oxkeeper_leaders_and_is_at_least_four_pings() {
     for (silence, is_native, expected) in [(1000, true, 1000), (1, true, 400), (1000, false, 5000)] {
         let mut rig = rig();
         rig.learner.config.silence = Some(Duration::from_millis(silence));
         if is_native {
             rig.ping(1, None);
         }
-        assert_eq!(rig.patience(), Duration::from_millis(expected));
+        assert_eq!(rig.time_until_leaving(), Duration::from_millis(expected));
     }
 }
 
@@ -77,11 +77,11 @@ fn only_an_oxkeeper_leader_is_left_early_and_never_before_four_pings() {
 fn part_of_a_packet_is_a_sign_of_life_in_both_directions() {
     let mut rig = rig();
     rig.learner.config.silence = Some(Duration::from_secs(1));
-    assert_eq!(rig.say(LearnerInput::Progress), [""; 0], "a ZooKeeper leader gets no unsolicited pings");
+    assert_eq!(rig.feed(LearnerInput::Progress), [""; 0], "a ZooKeeper leader gets no unsolicited pings");
     rig.ping(1, None);
     rig.now = rig.now + 2 * INTERVAL;
-    assert_eq!(rig.say(LearnerInput::Progress), ["> Ping 0x4000000000000000"]);
-    assert_eq!(rig.patience(), Duration::from_secs(1));
+    assert_eq!(rig.feed(LearnerInput::Progress), ["> Ping 0x4000000000000000"]);
+    assert_eq!(rig.time_until_leaving(), Duration::from_secs(1));
 }
 
 #[test]
@@ -94,11 +94,11 @@ fn a_relay_vouches_only_for_answers_that_precede_its_own_vouched_one() {
         outputs.into_iter().find_map(ping).unwrap()
     };
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     let first = relayed(rig.ping(1, None)).round;
     let zxid = Pong { round: first, is_native: true }.to_zxid();
-    rig.say(LearnerInput::Observer { link: A, packet: Packet::bare(PacketKind::Ping, zxid) });
+    rig.feed(LearnerInput::Observer { link: A, packet: Packet::bare(PacketKind::Ping, zxid) });
     assert_eq!(relayed(rig.ping(2, Some(0))).vouched, None);
-    assert_eq!(relayed(rig.ping(3, Some(1))).vouched, Some(Round::NEWLEADER));
+    assert_eq!(relayed(rig.ping(3, Some(1))).vouched, Some(PingRound::NEWLEADER));
     assert_eq!(relayed(rig.ping(4, Some(2))).vouched, Some(first));
 }

@@ -2,9 +2,9 @@
 //!
 //! `zab/answers.rs` describes the leader's side, and what it means to *vouch* for an answer.
 
-use super::{Learner, LearnerOutput, Stage};
-use crate::limits::{PENDING_ANSWERS, TOUCHES_A_STEP};
-use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, Pong, Round, Touch};
+use super::{Learner, LearnerOutput, LearnerStage};
+use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
+use crate::peer::{KEEP_ALIVE, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::{Instant, Zxid, mutant};
 use crate::zab::silence::peer_limit;
 use std::collections::VecDeque;
@@ -20,7 +20,7 @@ pub(super) struct Pings {
     pub last: Option<Ping>,
     /// The rounds that the leader has not vouched for yet, each with the time of the answer. Both are in
     /// ascending order.
-    answered: VecDeque<(Round, Instant)>,
+    answered: VecDeque<(PingRound, Instant)>,
     /// When the latest answer that the leader has vouched for was sent.
     confirmed: Option<Instant>,
     /// When the active sessions of this member are next reported to the leader.
@@ -29,7 +29,7 @@ pub(super) struct Pings {
 
 impl Pings {
     /// Records that the answer to `round` is sent at `now` or later.
-    pub fn record_answer(&mut self, round: Round, now: Instant) {
+    pub fn record_answer(&mut self, round: PingRound, now: Instant) {
         if self.answered.back().is_some_and(|(last, at)| *last >= round || now.since(*at) < RESOLUTION) {
             return;
         }
@@ -91,7 +91,7 @@ impl Learner {
         let Some(limit) = self.silence_limit() else { return };
         self.silence.check(limit, now);
         if self.silence.has_lasted(1) && !mutant::on("silent-leader-awaited") {
-            self.stage = Stage::Over;
+            self.stage = LearnerStage::Left;
             self.out.push_back(LearnerOutput::MasterSilent);
         }
     }
@@ -106,13 +106,13 @@ impl Learner {
     }
 
     pub(super) fn handle_ping(&mut self, packet: &Packet) {
-        self.tell_committed();
+        self.report_commits();
         // A ZooKeeper leader does not number its pings. Each of them is answered with the active sessions.
         let Some(ping) = Ping::from_packet(packet) else {
             self.out.push_back(LearnerOutput::WantTouches { zxid: packet.zxid });
             return;
         };
-        let now = self.heard;
+        let now = self.last_heard;
         self.pings.receive(ping, now);
         let zxid = Pong { round: ping.round, is_native: true }.to_zxid();
         // Collecting the active sessions visits every connection, which is too expensive to do for each of
@@ -134,15 +134,15 @@ impl Learner {
         // answered.
         let all = self.relay.as_mut().map(|relay| {
             let mut all = relay.add_touches(touches);
-            all.extend(relay.take_responses(self.heard).filter(|_| is_native));
+            all.extend(relay.take_responses(self.last_heard).filter(|_| is_native));
             all
         });
         let mut rest = all.as_deref().unwrap_or(touches);
         // Only the last packet names the round, so that the leader vouches only for complete reports.
-        let partial = Pong { round: Round::NEWLEADER, is_native: true }.to_zxid();
+        let partial = Pong { round: PingRound::NEWLEADER, is_native: true }.to_zxid();
         let partial = if self.has_native_leader() { partial } else { zxid };
-        while rest.len() > TOUCHES_A_STEP {
-            let (chunk, later) = rest.split_at(TOUCHES_A_STEP);
+        while rest.len() > TOUCHES_PER_STEP {
+            let (chunk, later) = rest.split_at(TOUCHES_PER_STEP);
             self.send(Packet::with(PacketKind::Ping, partial, Touch::encode_list(chunk)));
             rest = later;
         }

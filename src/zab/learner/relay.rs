@@ -14,16 +14,16 @@
 //! * A reply from the leader goes to the sender of the oldest matching request. If that observer has
 //!   disconnected, the reply is dropped.
 
-use super::{Learner, LearnerOutput, Stage};
+use super::{Learner, LearnerOutput, LearnerStage};
 use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
 use crate::peer::payload::{PROTOCOL, encode_number};
 use crate::peer::{
-    Activation, Forwarded, LearnerInfo, Packet, PacketKind, Ping, Pong, Revalidation, Round, Touch,
+    Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Ping, PingRound, Pong, Revalidation, Touch,
 };
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};
-use crate::zab::choice::{Choice, choose, choose_by_log, stream};
+use crate::zab::choice::{SyncMode, choose, choose_by_log, sync_stream};
 use crate::zab::leader::ToLearner;
-use crate::zab::peers::{Peer, Peers, Stage as At};
+use crate::zab::peers::{LearnerPeer, LearnerPeers, PeerStage as At};
 use crate::zab::responses::Responses;
 use crate::zab::types::{LogView, Proposal};
 use bytes::Bytes;
@@ -49,12 +49,12 @@ pub struct RelayConfig {
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     config: RelayConfig,
-    peers: Peers,
+    peers: LearnerPeers,
     /// The sender of each `sync` that the leader has not answered, oldest first. `None` is the relay itself.
     syncs: VecDeque<Option<LinkId>>,
     /// For each session, the senders of its pending revalidations, oldest first. An entry is an observer's
     /// link and the session timeout, or `None` for the relay itself.
-    renewals: BTreeMap<SessionId, VecDeque<Option<(LinkId, i32)>>>,
+    revalidations: BTreeMap<SessionId, VecDeque<Option<(LinkId, i32)>>>,
     /// The sessions that observers have reported as active since the last report to the leader, with their
     /// timeouts.
     touches: BTreeMap<SessionId, i32>,
@@ -62,31 +62,31 @@ pub(super) struct Relay {
     responses: Responses,
     next_ping: Instant,
     /// The last round of this relay's own pings.
-    round: Round,
+    round: PingRound,
 }
 
 impl Relay {
     pub fn new(config: RelayConfig, now: Instant) -> Relay {
         Relay {
             config,
-            peers: Peers::default(),
+            peers: LearnerPeers::default(),
             syncs: VecDeque::new(),
-            renewals: BTreeMap::new(),
+            revalidations: BTreeMap::new(),
             touches: BTreeMap::new(),
             responses: Responses::default(),
             next_ping: now,
-            round: Round::NEWLEADER,
+            round: PingRound::NEWLEADER,
         }
     }
 
     /// Records a `sync` of one of the relay's own clients.
-    pub fn own_sync(&mut self) {
+    pub fn record_own_sync(&mut self) {
         self.syncs.push_back(None);
     }
 
     /// Records a revalidation that the relay requested for one of its own clients.
-    pub fn own_renewal(&mut self, session: SessionId) {
-        self.renewals.entry(session).or_default().push_back(None);
+    pub fn record_own_revalidation(&mut self, session: SessionId) {
+        self.revalidations.entry(session).or_default().push_back(None);
     }
 
     /// Removes the oldest pending `sync`, which the leader has just answered. Returns the observer that sent
@@ -99,21 +99,21 @@ impl Relay {
     /// the observer that sent it, or `None` if it was the relay's own.
     ///
     /// If an observer asked and the session is valid, the session is also recorded as active.
-    pub fn renewal_answered(&mut self, word: Revalidation) -> Option<LinkId> {
-        let waiting = self.renewals.get_mut(&word.session)?;
+    pub fn revalidation_answered(&mut self, word: Revalidation) -> Option<LinkId> {
+        let waiting = self.revalidations.get_mut(&word.session)?;
         let first = waiting.pop_front().flatten();
         if waiting.is_empty() {
-            self.renewals.remove(&word.session);
+            self.revalidations.remove(&word.session);
         }
         let (link, timeout) = first?;
         if word.valid {
-            self.heard_of(&[Touch { session: word.session, timeout }]);
+            self.record_touches(&[Touch { session: word.session, timeout }]);
         }
         Some(link)
     }
 
     /// Records sessions as active, for the next report to the leader.
-    fn heard_of(&mut self, touches: &[Touch]) {
+    fn record_touches(&mut self, touches: &[Touch]) {
         for touch in touches {
             if self.touches.len() < RELAY_TOUCHES || self.touches.contains_key(&touch.session) {
                 self.touches.insert(touch.session, touch.timeout);
@@ -144,7 +144,7 @@ impl Relay {
 impl Learner {
     /// Whether this learner currently accepts observers.
     pub fn serves_observers(&self) -> bool {
-        self.relay.is_some() && self.stage == Stage::Serving
+        self.relay.is_some() && self.stage == LearnerStage::Serving
     }
 
     /// The links of all connected observers.
@@ -168,8 +168,8 @@ impl Learner {
 
     pub(super) fn observer_linked(&mut self, link: LinkId, now: Instant) {
         match &mut self.relay {
-            Some(relay) if self.stage == Stage::Serving && relay.peers.len() < LEADER_LINKS => {
-                relay.peers.insert(link, Peer::fresh(now));
+            Some(relay) if self.stage == LearnerStage::Serving && relay.peers.len() < LEADER_LINKS => {
+                relay.peers.insert(link, LearnerPeer::new(now));
             }
             _ => self.hang_up(link, "this member is not accepting observers at the moment"),
         }
@@ -181,25 +181,26 @@ impl Learner {
         }
     }
 
-    pub(super) fn observer_moves(&mut self, link: LinkId, now: Instant) {
+    pub(super) fn observer_progress(&mut self, link: LinkId, now: Instant) {
         if let Some(relay) = &mut self.relay {
-            relay.peers.heard(link, now);
+            relay.peers.record_activity(link, now);
         }
     }
 
     /// Dispatches a packet according to the stage of the observer. A protocol violation closes only that
     /// observer's connection.
     pub(super) fn observer_packet(&mut self, link: LinkId, packet: Packet, now: Instant) {
-        self.observer_moves(link, now);
+        self.observer_progress(link, now);
         let Some(stage) = self.relay.as_ref().and_then(|relay| relay.peers.stage(link)) else { return };
         let done = match stage {
-            At::Fresh => self.observer_introduced(link, &packet),
-            At::Asked => self.observer_registered(link, &packet, now),
+            At::Connected => self.handle_observer_info(link, &packet),
+            At::EpochSent => self.handle_observer_ack_epoch(link, &packet, now),
             At::Syncing => self.observer_synced(link, &packet, now),
-            At::Active => self.observer_asks(link, packet),
-            At::Introduced | At::Waiting | At::Finding | At::Synced => {
-                Err(format!("the observer sent {:?} while it should have been waiting for this member", packet.kind))
-            }
+            At::Active => self.handle_observer_broadcast_packet(link, packet),
+            At::Identified | At::EpochAcked | At::SearchingLog | At::Synced => Err(format!(
+                "the observer sent {:?} while it should have been waiting for this member",
+                packet.kind
+            )),
         };
         if let Err(why) = done {
             self.hang_up(link, why);
@@ -207,38 +208,51 @@ impl Learner {
     }
 
     /// Handles OBSERVERINFO. The epoch is already established, so LEADERINFO is sent immediately.
-    fn observer_introduced(&mut self, link: LinkId, packet: &Packet) -> Result<(), String> {
+    fn handle_observer_info(&mut self, link: LinkId, packet: &Packet) -> Result<(), String> {
         if packet.kind != PacketKind::ObserverInfo {
-            return Err(format!("expected OBSERVERINFO as the first packet, but received {:?}: this port serves only \
-                 observers", packet.kind));
+            return Err(format!(
+                "expected OBSERVERINFO as the first packet, but received {:?}: this port serves only \
+                 observers",
+                packet.kind
+            ));
         }
         let data = packet.data.clone().unwrap_or_default();
         let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
         if info.protocol < PROTOCOL {
-            return Err(format!("the observer uses protocol version {:#x}, which is older than ZooKeeper 3.4", info.protocol));
+            return Err(format!(
+                "the observer uses protocol version {:#x}, which is older than ZooKeeper 3.4",
+                info.protocol
+            ));
         }
         if info.config_version.is_some_and(|version| version > self.config.config_version) {
             return Err("the observer has a newer configuration than this member".into());
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
-        let server = info.server.unwrap_or_else(|| relay.peers.number());
+        let server = info.server.unwrap_or_else(|| relay.peers.assign_id());
         if server == self.config.me {
-            return Err(format!("the observer identifies itself as {server}, which is the id of this member"));
+            return Err(format!(
+                "the observer identifies itself as {server}, which is the id of this member"
+            ));
         }
-        let older = relay.peers.others_of(server, link);
+        let older = relay.peers.other_links_of(server, link);
         if let Some(peer) = relay.peers.get_mut(link) {
-            (peer.server, peer.observer, peer.stage) = (server, true, At::Asked);
+            (peer.server, peer.observer, peer.stage) = (server, true, At::EpochSent);
         }
         for older in older {
             self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
         }
         let zxid = Zxid::new(self.epoch, 0);
-        self.tell(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
+        self.send_to_observer(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
         Ok(())
     }
 
     /// Handles an observer's ACKEPOCH, and chooses how to synchronize it.
-    fn observer_registered(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
+    fn handle_observer_ack_epoch(
+        &mut self,
+        link: LinkId,
+        packet: &Packet,
+        now: Instant,
+    ) -> Result<(), String> {
         if packet.kind != PacketKind::AckEpoch {
             return Err(format!("expected ACKEPOCH, but received {:?}", packet.kind));
         }
@@ -246,19 +260,21 @@ impl Learner {
         // An observer logs only committed transactions. If it is ahead in the current epoch, it got them from
         // a faster member, and TRUNC would remove committed data.
         if last > end && last.epoch() == self.epoch {
-            return Err(format!("the observer has zxid {last} and is ahead of this member, which has committed only up \
-                 to {end}"));
+            return Err(format!(
+                "the observer has zxid {last} and is ahead of this member, which has committed only up \
+                 to {end}"
+            ));
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
-        let from_log = relay.peers.trusts_log(link) && relay.config.from_log;
+        let from_log = relay.peers.try_use_log(link) && relay.config.from_log;
         let choice = match relay.config.force_snapshot {
-            true => Choice::Snapshot,
+            true => SyncMode::Snapshot,
             false => choose(&self.window, last, from_log),
         };
         let Some(peer) = relay.peers.get_mut(link) else { return Ok(()) };
-        peer.last = last;
-        if choice == Choice::Look {
-            peer.stage = At::Finding;
+        peer.last_zxid = last;
+        if choice == SyncMode::SearchLog {
+            peer.stage = At::SearchingLog;
             self.out.push_back(LearnerOutput::FindInLog { link, zxid: last });
             return Ok(());
         }
@@ -266,9 +282,9 @@ impl Learner {
     }
 
     /// Starts an observer's sync stream once the log on disk has been searched.
-    pub(super) fn found(&mut self, link: LinkId, view: &LogView, now: Instant) {
+    pub(super) fn handle_log_searched(&mut self, link: LinkId, view: &LogView, now: Instant) {
         let peer = self.relay.as_ref().and_then(|relay| relay.peers.get(link));
-        let Some(last) = peer.filter(|p| p.stage == At::Finding).map(|p| p.last) else { return };
+        let Some(last) = peer.filter(|p| p.stage == At::SearchingLog).map(|p| p.last_zxid) else { return };
         if let Err(why) = self.observer_stream(link, choose_by_log(last, view), view.floor, now) {
             self.hang_up(link, why);
         }
@@ -278,38 +294,43 @@ impl Learner {
     fn observer_stream(
         &mut self,
         link: LinkId,
-        choice: Choice,
+        choice: SyncMode,
         floor: Option<Zxid>,
         now: Instant,
     ) -> Result<(), String> {
         // The log has to supply everything up to the start of the window. If the local disk has not got that
         // far, only a snapshot is possible.
-        let unreadable = floor.is_some() && *self.promises.last.get() < self.window.start();
-        let choice = if unreadable { Choice::Snapshot } else { choice };
-        let snapshot = matches!(choice, Choice::Snapshot | Choice::Look);
+        let unreadable = floor.is_some() && *self.durable.last_zxid.get() < self.window.start();
+        let choice = if unreadable { SyncMode::Snapshot } else { choice };
+        let snapshot = matches!(choice, SyncMode::Snapshot | SyncMode::SearchLog);
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let limit = if snapshot { relay.config.max_snap_syncs } else { relay.config.max_diff_syncs };
         if relay.peers.syncing(snapshot) >= limit {
-            return Err(format!("too many observers are synchronizing at the same time (the limit is {limit})"));
+            return Err(format!(
+                "too many observers are synchronizing at the same time (the limit is {limit})"
+            ));
         }
         if let Some(peer) = relay.peers.get_mut(link) {
-            (peer.stage, peer.snapshot, peer.heard) = (At::Syncing, snapshot, now);
+            (peer.stage, peer.snapshot, peer.last_heard) = (At::Syncing, snapshot, now);
             peer.from_log = floor.is_some() && !snapshot;
         }
         let text = Bytes::copy_from_slice(relay.config.text.as_bytes());
         // A snapshot is taken of the applied state, so all commits have to be output before it.
-        self.tell_committed();
-        for item in stream(&self.window, choice, floor) {
+        self.report_commits();
+        for item in sync_stream(&self.window, choice, floor) {
             self.out.push_back(LearnerOutput::ToObserver { link, item });
         }
-        self.tell(link, Packet::with(PacketKind::NewLeader, Zxid::new(self.epoch, 0), text));
+        self.send_to_observer(link, Packet::with(PacketKind::NewLeader, Zxid::new(self.epoch, 0), text));
         Ok(())
     }
 
     /// Handles an observer's ACK of NEWLEADER, and replies with UPTODATE.
     fn observer_synced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
         if packet.kind != PacketKind::Ack || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("expected the ACK of NEWLEADER, but received {:?} {}", packet.kind, packet.zxid));
+            return Err(format!(
+                "expected the ACK of NEWLEADER, but received {:?} {}",
+                packet.kind, packet.zxid
+            ));
         }
         let needs = self.next_answer();
         if let Some(relay) = &mut self.relay
@@ -319,7 +340,7 @@ impl Learner {
             peer.stage = At::Active;
             peer.answers.record_newleader(needs);
         }
-        self.tell(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
+        self.send_to_observer(link, Packet::bare(PacketKind::UpToDate, Zxid(-1)));
         // Like an Oxkeeper leader, the relay pings directly after UPTODATE, so that the observer learns that
         // pings are numbered.
         if self.has_native_leader() {
@@ -330,7 +351,7 @@ impl Learner {
 
     /// Handles a packet from an observer after UPTODATE. Requests and revalidations are forwarded to the
     /// leader.
-    fn observer_asks(&mut self, link: LinkId, packet: Packet) -> Result<(), String> {
+    fn handle_observer_broadcast_packet(&mut self, link: LinkId, packet: Packet) -> Result<(), String> {
         let needs = self.next_answer();
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let data = packet.data.clone().unwrap_or_default();
@@ -343,20 +364,20 @@ impl Learner {
                 if let Some(peer) = relay.peers.get_mut(link) {
                     relay.responses.record(peer.server, peer.ping_timer.answered(pong.round), &mut touches);
                 }
-                relay.heard_of(&touches);
+                relay.record_touches(&touches);
                 if let Some(peer) = relay.peers.get_mut(link).filter(|_| pong.round <= relay.round) {
                     peer.answers.record(pong, needs);
                 }
             }
             PacketKind::Revalidate => {
                 let touch = Touch::decode(&data).map_err(|e| e.to_string())?;
-                relay.renewals.entry(touch.session).or_default().push_back(Some((link, touch.timeout)));
+                relay.revalidations.entry(touch.session).or_default().push_back(Some((link, touch.timeout)));
                 self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
             }
             PacketKind::Request => {
                 // A SYNC reply does not identify its request, so the relay has to remember the sender. A
                 // write needs no such record, because its reply is the commit, which all observers get.
-                if Forwarded::decode(&data).map_err(|e| e.to_string())?.is_sync() {
+                if ForwardedRequest::decode(&data).map_err(|e| e.to_string())?.is_sync() {
                     relay.syncs.push_back(Some(link));
                 }
                 self.send(Packet { zxid: Zxid(-1), ..packet });
@@ -379,14 +400,14 @@ impl Learner {
         let told: Vec<LinkId> =
             relay.peers.iter().filter(|(_, p)| p.stage >= At::Syncing).map(|(link, _)| link).collect();
         for link in told {
-            self.tell(link, packet.clone());
+            self.send_to_observer(link, packet.clone());
         }
     }
 
     /// Forwards a reply from the leader to an observer, if that is still connected.
     pub(super) fn answer_observer(&mut self, link: LinkId, packet: Packet) {
         if self.relay.as_ref().is_some_and(|relay| relay.peers.stage(link).is_some()) {
-            self.tell(link, packet);
+            self.send_to_observer(link, packet);
         }
     }
 
@@ -396,7 +417,8 @@ impl Learner {
         let limit =
             |stage| tick * if stage == At::Active { self.config.sync_limit } else { self.config.init_limit };
         let Some(relay) = self.relay.as_mut().filter(|relay| now >= relay.next_ping) else { return };
-        let silent = |p: &Peer| p.stage != At::Finding && now.since(p.heard) >= limit(p.stage);
+        let silent =
+            |p: &LearnerPeer| p.stage != At::SearchingLog && now.since(p.last_heard) >= limit(p.stage);
         let gone: Vec<LinkId> = relay.peers.iter().filter(|(_, p)| silent(p)).map(|(link, _)| link).collect();
         for link in gone {
             self.hang_up(link, "the observer was silent for too long (see initLimit and syncLimit)");
@@ -405,8 +427,8 @@ impl Learner {
     }
 
     /// The lowest round of the leader that this relay has not answered yet.
-    fn next_answer(&self) -> Round {
-        self.pings.last.map_or(Round::NEWLEADER, |ping| ping.round).next()
+    fn next_answer(&self) -> PingRound {
+        self.pings.last.map_or(PingRound::NEWLEADER, |ping| ping.round).next()
     }
 
     /// Handles a ping from the leader on behalf of the observers: vouches for their answers, and pings them
@@ -436,7 +458,7 @@ impl Learner {
         // after a large proposal, so that the observers still see that the relay is alive.
         let interval = self.pings.last.map(|ping| ping.interval * 2);
         relay.next_ping = now + interval.unwrap_or(self.config.tick / 2);
-        if interval.is_none() && now.since(self.heard) > self.config.tick {
+        if interval.is_none() && now.since(self.last_heard) > self.config.tick {
             // The leader has been silent for a tick. An observer would take a plain ping as a sign that the
             // leader is alive, and would keep answering its clients.
             return;
@@ -454,7 +476,7 @@ impl Learner {
         }
     }
 
-    fn tell(&mut self, link: LinkId, packet: Packet) {
+    fn send_to_observer(&mut self, link: LinkId, packet: Packet) {
         self.out.push_back(LearnerOutput::ToObserver { link, item: ToLearner::Packet(packet) });
     }
 

@@ -27,24 +27,24 @@ pub(super) fn rig() -> Rig {
 
 impl Rig {
     fn from(&mut self, link: LinkId, packet: Packet) -> Vec<String> {
-        self.say(LearnerInput::Observer { link, packet })
+        self.feed(LearnerInput::Observer { link, packet })
     }
 
-    fn comes(&mut self, link: LinkId, kind: PacketKind, id: i64, version: i64) -> Vec<String> {
-        self.say(LearnerInput::ObserverLinked { link });
+    fn connect_learner(&mut self, link: LinkId, kind: PacketKind, id: i64, version: i64) -> Vec<String> {
+        self.feed(LearnerInput::ObserverLinked { link });
         let info = LearnerInfo::ours(ServerId(id), version).encode();
         self.from(link, Packet::with(kind, z(3, 0), info))
     }
 
     /// Registers an observer whose last zxid is `last`, and returns what the relay sends to it.
     fn registers(&mut self, link: LinkId, id: i64, last: Zxid) -> Vec<String> {
-        let told = self.comes(link, PacketKind::ObserverInfo, id, 0);
+        let told = self.connect_learner(link, PacketKind::ObserverInfo, id, 0);
         assert_eq!(told, [format!("{}< LeaderInfo 0x500000000", link.0)]);
         self.from(link, Packet::with(PacketKind::AckEpoch, last, encode_number(3)))
     }
 
     /// Connects an observer and takes it all the way to UPTODATE.
-    pub(super) fn observed(&mut self, link: LinkId, id: i64) {
+    pub(super) fn add_observer(&mut self, link: LinkId, id: i64) {
         self.registers(link, id, z(3, 2));
         let told = self.from(link, Packet::bare(PacketKind::Ack, z(5, 0)));
         assert_eq!(told, [format!("{}< UpToDate 0xffffffffffffffff", link.0)]);
@@ -52,13 +52,13 @@ impl Rig {
 
     fn request(&mut self, link: LinkId, op: i32) -> Vec<String> {
         let record = Bytes::new();
-        let data = Forwarded { session: SessionId(7), cxid: 1, op, record }.encode();
+        let data = ForwardedRequest { session: SessionId(7), cxid: 1, op, record }.encode();
         self.from(link, Packet::with(PacketKind::Request, Zxid(-1), data))
     }
 }
 
 #[test]
-fn an_observer_is_brought_up_and_told_of_commits() {
+fn an_observer_is_synchronized_and_receives_commits() {
     let mut rig = rig();
     assert_eq!(
         rig.registers(A, 9, z(3, 1)),
@@ -73,20 +73,24 @@ fn an_observer_is_brought_up_and_told_of_commits() {
     let told = ["2< Inform 0x500000001", "commit 0x500000001"];
     assert_eq!(rig.bare(PacketKind::Commit, z(5, 1)), told, "its stream has begun");
     assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), ["2< UpToDate 0xffffffffffffffff"]);
-    assert_eq!(rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))), NOTHING, "the second ACK, after UPTODATE, is ignored");
+    assert_eq!(
+        rig.from(A, Packet::bare(PacketKind::Ack, z(5, 0))),
+        NOTHING,
+        "the second ACK, after UPTODATE, is ignored"
+    );
     assert_eq!((rig.learner.synced_observers(), rig.learner.observers()), (1, vec![A]));
-    rig.say(LearnerInput::ObserverLost { link: A });
+    rig.feed(LearnerInput::ObserverLost { link: A });
     rig.proposal(z(5, 2));
     assert_eq!(rig.bare(PacketKind::Commit, z(5, 2)), ["commit 0x500000002"]);
 }
 
 #[test]
-fn older_ones_get_the_log_or_a_snapshot_of_what_is_committed() {
+fn observers_older_than_the_window_get_the_log_or_a_snapshot() {
     let mut rig = rig();
     assert_eq!(rig.registers(A, 9, z(2, 7)), ["2 find 0x200000007"]);
     let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
     assert_eq!(
-        rig.say(LearnerInput::Found { link: A, view }),
+        rig.feed(LearnerInput::LogSearched { link: A, view }),
         [
             "2< Diff 0x300000002",
             "2< log (0x200000007, 0x300000001]",
@@ -108,43 +112,46 @@ fn older_ones_get_the_log_or_a_snapshot_of_what_is_committed() {
 }
 
 #[test]
-fn whoever_is_no_observer_of_this_history_is_turned_away() {
+fn followers_and_invalid_observers_are_rejected() {
     let mut rig = rig();
     let why = "2 closed: its first packet is FollowerInfo: observers alone are served here";
-    assert_eq!(rig.comes(A, PacketKind::FollowerInfo, 3, 0), [why]);
-    assert_eq!(rig.comes(A, PacketKind::ObserverInfo, 9, 1), ["2 closed: it knows a later configuration"]);
+    assert_eq!(rig.connect_learner(A, PacketKind::FollowerInfo, 3, 0), [why]);
+    assert_eq!(
+        rig.connect_learner(A, PacketKind::ObserverInfo, 9, 1),
+        ["2 closed: it knows a later configuration"]
+    );
     let own = "2 closed: it calls itself server.2, as this member does";
-    assert_eq!(rig.comes(A, PacketKind::ObserverInfo, 2, 0), [own]);
+    assert_eq!(rig.connect_learner(A, PacketKind::ObserverInfo, 2, 0), [own]);
     // The observer got these commits from a faster follower, and must not be made to truncate them.
     let ahead = "2 closed: it is at 0x500000009 and ahead of this follower, which is at 0x300000002";
     assert_eq!(rig.registers(A, 9, z(5, 9)), [ahead]);
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     assert_eq!(
         rig.from(A, Packet::bare(PacketKind::Commit, z(5, 1))),
         ["2 closed: Commit is no observer's to send"]
     );
-    rig.observed(A, 9);
-    let again = rig.comes(B, PacketKind::ObserverInfo, 9, 0);
+    rig.add_observer(A, 9);
+    let again = rig.connect_learner(B, PacketKind::ObserverInfo, 9, 0);
     assert_eq!(again, ["2 closed: server.9 connected again", "4< LeaderInfo 0x500000000"]);
 }
 
 #[test]
-fn answers_go_to_whoever_asked_first() {
+fn replies_are_matched_to_requests_in_order() {
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     assert_eq!(rig.request(A, 1), ["> Request 0xffffffffffffffff"]);
     assert_eq!(rig.request(A, 9), ["> Request 0xffffffffffffffff"]);
-    let own = Forwarded { session: SessionId(1), cxid: 1, op: 9, record: Bytes::new() };
+    let own = ForwardedRequest { session: SessionId(1), cxid: 1, op: 9, record: Bytes::new() };
     rig.learner.request(&own, Vec::new());
     rig.request(A, 9);
     rig.out();
     let sync = |rig: &mut Rig| rig.bare(PacketKind::Sync, Zxid::ZERO);
     assert_eq!(sync(&mut rig), ["2< Sync 0x0"]);
     assert_eq!(sync(&mut rig), ["synced"]);
-    rig.say(LearnerInput::ObserverLost { link: A });
+    rig.feed(LearnerInput::ObserverLost { link: A });
     assert_eq!(sync(&mut rig), NOTHING, "the observer has disconnected");
 
-    rig.observed(B, 8);
+    rig.add_observer(B, 8);
     let touch = |session| Touch { session: SessionId(session), timeout: 30 };
     rig.learner.revalidate(touch(5));
     let asks = |rig: &mut Rig, session| {
@@ -167,9 +174,9 @@ fn answers_go_to_whoever_asked_first() {
 }
 
 #[test]
-fn observers_are_pinged_and_what_they_heard_of_goes_to_the_leader() {
+fn observers_are_pinged_and_their_sessions_are_reported_to_the_leader() {
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     let touches = |list: &[(i64, i32)]| -> Vec<Touch> {
         list.iter().map(|&(id, timeout)| Touch { session: SessionId(id), timeout }).collect()
     };
@@ -198,7 +205,7 @@ fn observers_are_pinged_and_what_they_heard_of_goes_to_the_leader() {
 #[test]
 fn observers_are_not_pinged_while_a_zookeeper_leader_is_silent() {
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     rig.now = rig.now + Duration::from_millis(1500);
     rig.learner.timeout(rig.now);
     assert_eq!(rig.out(), NOTHING);
@@ -209,9 +216,9 @@ fn observers_are_not_pinged_while_a_zookeeper_leader_is_silent() {
 }
 
 #[test]
-fn a_reconfiguration_activates_behind_the_follower_too() {
+fn a_reconfiguration_is_relayed_to_observers() {
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     let ensemble = Ensemble::parse("server.1=a:1:2:participant\nversion=500000001", false).unwrap();
     let header = TxnHeader { client_id: 1, cxid: 1, zxid: z(5, 1), time: 0, kind: kind::RECONFIG };
     let data = Some(Bytes::from(ensemble.to_string()));
@@ -233,26 +240,26 @@ fn a_reconfiguration_activates_behind_the_follower_too() {
     let activation = Activation::decode(&told.data.unwrap()).unwrap();
     assert_eq!(activation, Activation { leader: ServerId(3), txn: bytes });
     rig.learner.set_configuration(0x5_0000_0001, ensemble.to_string().into());
-    let known = rig.comes(B, PacketKind::ObserverInfo, 8, 0x5_0000_0001);
+    let known = rig.connect_learner(B, PacketKind::ObserverInfo, 8, 0x5_0000_0001);
     assert_eq!(known, ["4< LeaderInfo 0x500000000"]);
 }
 
 #[test]
-fn observers_come_only_while_the_follower_serves() {
+fn observers_are_accepted_only_while_the_follower_serves() {
     let mut rig = rig();
-    rig.observed(A, 9);
+    rig.add_observer(A, 9);
     rig.bare(PacketKind::NewLeader, z(6, 0));
     assert!(!rig.learner.serves_observers());
     assert_eq!(rig.learner.observers(), [A], "their connections are closed with the role");
 }
 
 #[test]
-fn who_was_lost_while_the_log_was_read_for_it_gets_a_snapshot() {
+fn an_observer_gets_a_snapshot_after_a_failed_sync_from_the_log() {
     let mut rig = rig();
     let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
     assert_eq!(rig.registers(A, 9, z(2, 7)), ["2 find 0x200000007"]);
-    rig.say(LearnerInput::Found { link: A, view });
-    rig.say(LearnerInput::ObserverLost { link: A });
+    rig.feed(LearnerInput::LogSearched { link: A, view });
+    rig.feed(LearnerInput::ObserverLost { link: A });
     let whole = ["4< snapshot 0x300000002", "4< NewLeader 0x500000000"];
     assert_eq!(rig.registers(B, 9, z(2, 7)), whole);
 }

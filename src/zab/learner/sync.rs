@@ -11,49 +11,54 @@
 //! * If a truncation does not end at the requested zxid, the learner disconnects. It reports its new last
 //!   zxid when it connects again.
 
-use super::{Learner, LearnerOutput, Stage};
+use super::{Learner, LearnerOutput, LearnerStage};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind, Round};
+use crate::peer::{Packet, PacketKind, PingRound};
 use crate::types::{Instant, Zxid, invariant, mutant};
 use crate::zab::types::Proposal;
-use crate::zab::window::Window;
+use crate::zab::window::CommitWindow;
 
 impl Learner {
     /// Handles the first packet after ACKEPOCH, which says how the learner is synchronized.
-    pub(super) fn sync_begins(&mut self, packet: &Packet) -> Result<(), String> {
+    pub(super) fn handle_sync_mode(&mut self, packet: &Packet) -> Result<(), String> {
         if mutant::on("epoch-before-history") {
             self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         }
         match packet.kind {
             // The local history is a prefix of the leader's, and the missing transactions follow.
             PacketKind::Diff => {
-                self.stage = Stage::Syncing;
+                self.stage = LearnerStage::Syncing;
                 if mutant::on("serves-before-synced") {
                     self.out.push_back(LearnerOutput::Serve { epoch: self.epoch });
                 }
             }
             PacketKind::Snap if packet.zxid.0 < 0 || packet.zxid.epoch() > self.epoch => {
-                return Err(format!("the leader announced a snapshot with zxid {}, which is not valid in epoch {}", packet.zxid, self.epoch));
+                return Err(format!(
+                    "the leader announced a snapshot with zxid {}, which is not valid in epoch {}",
+                    packet.zxid, self.epoch
+                ));
             }
             // The local history is replaced with the snapshot that follows.
-            PacketKind::Snap => self.stage = Stage::Receiving,
+            PacketKind::Snap => self.stage = LearnerStage::ReceivingSnapshot,
             // The local log ends with proposals that are not part of the leader's committed history. They may
             // have been applied when the log was loaded, so the database is reloaded as well.
             PacketKind::Trunc => {
-                self.stage = Stage::Reloading { to: Some(packet.zxid) };
+                self.stage = LearnerStage::Reloading { to: Some(packet.zxid) };
                 self.out.push_back(LearnerOutput::Truncate(packet.zxid));
             }
-            other => return Err(format!("expected DIFF, TRUNC or SNAP from the leader, but received {other:?}")),
+            other => {
+                return Err(format!("expected DIFF, TRUNC or SNAP from the leader, but received {other:?}"));
+            }
         }
         Ok(())
     }
 
     pub(super) fn snapshot_received(&mut self, zxid: Zxid) -> Result<(), String> {
-        if self.stage != Stage::Receiving {
+        if self.stage != LearnerStage::ReceivingSnapshot {
             return Err("the leader sent a snapshot without a preceding SNAP packet".into());
         }
-        self.stage = Stage::Reloading { to: None };
+        self.stage = LearnerStage::Reloading { to: None };
         self.out.push_back(LearnerOutput::Install(zxid));
         Ok(())
     }
@@ -65,12 +70,12 @@ impl Learner {
         window: Vec<Proposal>,
         now: Instant,
     ) -> Result<(), String> {
-        let Stage::Reloading { to } = self.stage else { return Ok(()) };
-        self.heard = now;
-        self.promises.last = last;
+        let LearnerStage::Reloading { to } = self.stage else { return Ok(()) };
+        self.last_heard = now;
+        self.durable.last_zxid = last;
         let end = *last.get();
-        self.window = Window::new(self.window.limit(), end, window);
-        (self.last, self.told) = (end, end);
+        self.window = CommitWindow::new(self.window.limit(), end, window);
+        (self.last_appended, self.reported_commit) = (end, end);
         self.uncommitted.clear();
         self.to_ack.clear();
         // If the log does not end at the requested zxid, this member never had that transaction, and
@@ -79,26 +84,28 @@ impl Learner {
         if let Some(to) = to.filter(|to| end != *to && to.counter() != 0)
             && !mutant::on("truncation-unchecked")
         {
-            return Err(format!("the leader asked to truncate the log to {to}, but after truncation it ends at {end}"));
+            return Err(format!(
+                "the leader asked to truncate the log to {to}, but after truncation it ends at {end}"
+            ));
         }
-        self.stage = Stage::Syncing;
-        self.release()
+        self.stage = LearnerStage::Syncing;
+        self.process_held_packets()
     }
 
     /// Handles the packets of the sync stream, up to and including UPTODATE.
-    pub(super) fn before_service(&mut self, packet: Packet) -> Result<(), String> {
+    pub(super) fn handle_sync_packet(&mut self, packet: Packet) -> Result<(), String> {
         match packet.kind {
             PacketKind::Proposal => {
                 let proposal = proposal(&packet)?;
                 // Skip a transaction that the snapshot already contained, or that the leader queued twice
                 // while this learner was joining.
-                if proposal.zxid > self.last { self.append(proposal) } else { Ok(()) }
+                if proposal.zxid > self.last_appended { self.append(proposal) } else { Ok(()) }
             }
             PacketKind::Commit => self.commit(packet.zxid),
             PacketKind::CommitAndActivate => self.commit_and_activate(&packet),
             PacketKind::Inform | PacketKind::InformAndActivate => self.inform(packet),
-            PacketKind::NewLeader => self.new_leader(&packet),
-            PacketKind::UpToDate => self.up_to_date(),
+            PacketKind::NewLeader => self.handle_new_leader(&packet),
+            PacketKind::UpToDate => self.handle_up_to_date(),
             // Pings are not answered yet, because the leader expects the ACK of NEWLEADER as the next packet.
             PacketKind::Ping => Ok(()),
             other => Err(format!("the leader sent an unexpected {other:?} packet before UPTODATE")),
@@ -107,23 +114,26 @@ impl Learner {
 
     /// Handles NEWLEADER, which marks the end of the leader's history. All of that history has been passed to
     /// the disk, but may not be durable yet.
-    fn new_leader(&mut self, packet: &Packet) -> Result<(), String> {
-        if self.stage != Stage::Syncing || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!("the leader sent an unexpected NEWLEADER with zxid {} in epoch {}", packet.zxid, self.epoch));
+    fn handle_new_leader(&mut self, packet: &Packet) -> Result<(), String> {
+        if self.stage != LearnerStage::Syncing || packet.zxid != Zxid::new(self.epoch, 0) {
+            return Err(format!(
+                "the leader sent an unexpected NEWLEADER with zxid {} in epoch {}",
+                packet.zxid, self.epoch
+            ));
         }
         // NEWLEADER carries the leader's newest configuration. It counts as proposed now, and UPTODATE
         // activates it.
         let text = packet.data.as_deref().filter(|d| d.len() > 1 && self.config.reconfig);
         if let Some(ensemble) = text.and_then(|d| Ensemble::parse(std::str::from_utf8(d).ok()?, true).ok()) {
             self.out.push_back(LearnerOutput::ConfigSeen(Box::new(ensemble.clone())));
-            self.seen = Some(Box::new(ensemble));
+            self.newleader_config = Some(Box::new(ensemble));
         }
         // Transactions that arrived with their COMMIT need no ACK of their own.
         let committed = self.window.end();
         self.to_ack.retain(|zxid| *zxid > committed);
-        self.stage = Stage::Adopting { end: self.last };
+        self.stage = LearnerStage::Adopting { end: self.last_appended };
         if mutant::on("epoch-at-uptodate") {
-            self.stage = Stage::Waiting;
+            self.stage = LearnerStage::AwaitingUpToDate;
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
             return Ok(());
         }
@@ -133,7 +143,7 @@ impl Learner {
         // the new epoch but an incomplete history, and committed transactions would be lost.
         self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         if mutant::on("newleader-acked-early") {
-            self.stage = Stage::Waiting;
+            self.stage = LearnerStage::AwaitingUpToDate;
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
         }
         Ok(())
@@ -143,14 +153,14 @@ impl Learner {
     ///
     /// The leader treats its initial history as committed when a quorum has sent this ACK, so both must
     /// survive a crash.
-    pub(super) fn adopted(&mut self, now: Instant) {
-        if let Stage::Adopting { end } = self.stage
-            && *self.promises.current.get() == self.epoch
-            && *self.promises.last.get() >= end
+    pub(super) fn try_ack_newleader(&mut self, now: Instant) {
+        if let LearnerStage::Adopting { end } = self.stage
+            && *self.durable.current_epoch.get() == self.epoch
+            && *self.durable.last_zxid.get() >= end
         {
-            self.heard = now;
-            self.pings.record_answer(Round::NEWLEADER, now);
-            self.stage = Stage::Waiting;
+            self.last_heard = now;
+            self.pings.record_answer(PingRound::NEWLEADER, now);
+            self.stage = LearnerStage::AwaitingUpToDate;
             self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
             // Proposals that reached the disk in the meantime can be acknowledged now.
             self.acknowledge();
@@ -159,19 +169,23 @@ impl Learner {
 
     /// Handles UPTODATE (COMMIT-LD in the paper): the leader is established, and this learner may serve
     /// clients.
-    fn up_to_date(&mut self) -> Result<(), String> {
-        if self.stage != Stage::Waiting {
+    fn handle_up_to_date(&mut self) -> Result<(), String> {
+        if self.stage != LearnerStage::AwaitingUpToDate {
             return Err("the leader sent UPTODATE before this member had acknowledged NEWLEADER".into());
         }
-        if let Some(ensemble) = self.seen.take() {
+        if let Some(ensemble) = self.newleader_config.take() {
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated: None });
         }
-        let adopted = *self.promises.current.get();
-        invariant!(adopted == self.epoch, "about to serve in epoch {}, but currentEpoch on disk is {adopted}", self.epoch);
+        let adopted = *self.durable.current_epoch.get();
+        invariant!(
+            adopted == self.epoch,
+            "about to serve in epoch {}, but currentEpoch on disk is {adopted}",
+            self.epoch
+        );
         // ZooKeeper's learners acknowledge NEWLEADER a second time here, so this one does too. The leader
         // ignores that ACK.
         self.send(Packet::bare(PacketKind::Ack, Zxid::new(self.epoch, 0)));
-        self.stage = Stage::Serving;
+        self.stage = LearnerStage::Serving;
         self.out.push_back(LearnerOutput::Serve { epoch: self.epoch });
         Ok(())
     }
@@ -183,6 +197,9 @@ pub(super) fn proposal(packet: &Packet) -> Result<Proposal, String> {
     let proposal = Proposal { zxid: packet.zxid, bytes };
     match proposal.inner_zxid() == Some(packet.zxid) {
         true => Ok(proposal),
-        false => Err(format!("the leader sent proposal {}, but the transaction in it has a different zxid", packet.zxid)),
+        false => Err(format!(
+            "the leader sent proposal {}, but the transaction in it has a different zxid",
+            packet.zxid
+        )),
     }
 }

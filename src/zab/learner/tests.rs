@@ -45,16 +45,20 @@ impl Rig {
             sync_limit: 5,
             silence: None,
             reconfig: false,
-            relearn: false,
+            request_snapshot: false,
             relay,
         };
-        let promises = Promises { last: durable(z(3, 2)), current: durable(3), accepted: durable(4) };
-        let window = Window::new(500, z(3, 2), vec![entry(z(3, 1)), entry(z(3, 2))]);
+        let promises = DurableState {
+            last_zxid: durable(z(3, 2)),
+            current_epoch: durable(3),
+            accepted_epoch: durable(4),
+        };
+        let window = CommitWindow::new(500, z(3, 2), vec![entry(z(3, 1)), entry(z(3, 2))]);
         let now = Instant::from_millis(1000);
         Rig { learner: Learner::new(config, promises, window, now), now }
     }
 
-    pub(super) fn say(&mut self, input: LearnerInput) -> Vec<String> {
+    pub(super) fn feed(&mut self, input: LearnerInput) -> Vec<String> {
         self.learner.handle(input, self.now);
         self.out()
     }
@@ -64,11 +68,11 @@ impl Rig {
     }
 
     pub(super) fn bare(&mut self, kind: PacketKind, zxid: Zxid) -> Vec<String> {
-        self.say(LearnerInput::Packet(Packet::bare(kind, zxid)))
+        self.feed(LearnerInput::Packet(Packet::bare(kind, zxid)))
     }
 
     pub(super) fn with(&mut self, kind: PacketKind, zxid: Zxid, data: Bytes) -> Vec<String> {
-        self.say(LearnerInput::Packet(Packet::with(kind, zxid, data)))
+        self.feed(LearnerInput::Packet(Packet::with(kind, zxid, data)))
     }
 
     pub(super) fn proposal(&mut self, zxid: Zxid) -> Vec<String> {
@@ -86,9 +90,9 @@ impl Rig {
 
     fn accepts(self) -> Rig {
         let mut rig = self;
-        rig.say(LearnerInput::Linked);
+        rig.feed(LearnerInput::Linked);
         rig.leader_info(5);
-        rig.say(LearnerInput::Accepted(durable(5)));
+        rig.feed(LearnerInput::Accepted(durable(5)));
         rig
     }
 
@@ -106,7 +110,7 @@ impl Rig {
         let mut rig = self;
         rig.bare(PacketKind::Diff, z(3, 2));
         rig.bare(PacketKind::NewLeader, z(5, 0));
-        rig.say(LearnerInput::Current(durable(5)));
+        rig.feed(LearnerInput::Current(durable(5)));
         rig.bare(PacketKind::UpToDate, Zxid(-1));
         assert!(rig.learner.is_serving());
         rig
@@ -147,12 +151,12 @@ pub(super) fn show(output: LearnerOutput) -> String {
 #[test]
 fn epochs_are_accepted_once_and_durably() {
     let mut rig = Rig::new(false);
-    assert_eq!(rig.say(LearnerInput::Linked), ["> FollowerInfo 0x400000000"]);
+    assert_eq!(rig.feed(LearnerInput::Linked), ["> FollowerInfo 0x400000000"]);
     assert_eq!(rig.leader_info(5), ["accepted 5"]);
-    assert_eq!(rig.say(LearnerInput::Accepted(durable(5))), ["> AckEpoch 0x300000002"]);
+    assert_eq!(rig.feed(LearnerInput::Accepted(durable(5))), ["> AckEpoch 0x300000002"]);
 
     let mut rig = Rig::new(false);
-    rig.say(LearnerInput::Linked);
+    rig.feed(LearnerInput::Linked);
     rig.learner.handle(
         LearnerInput::Packet(Packet::with(PacketKind::LeaderInfo, z(4, 0), encode_number(PROTOCOL))),
         rig.now,
@@ -161,7 +165,7 @@ fn epochs_are_accepted_once_and_durably() {
     assert_eq!(ack.data, Some(encode_number(-1)), "accepted before: not to be counted again");
 
     let mut rig = Rig::new(true);
-    assert_eq!(rig.say(LearnerInput::Linked), ["> ObserverInfo 0x400000000"]);
+    assert_eq!(rig.feed(LearnerInput::Linked), ["> ObserverInfo 0x400000000"]);
     assert_eq!(rig.leader_info(3), ["leave: the leader's epoch 3 is less than 4, which was accepted"]);
 }
 
@@ -172,12 +176,16 @@ fn newleader_is_acknowledged_when_history_and_then_epoch_are_durable() {
     assert_eq!(rig.proposal(z(3, 3)), ["append 0x300000003"]);
     assert_eq!(rig.bare(PacketKind::Commit, z(3, 3)), ["commit 0x300000003"]);
     assert_eq!(rig.proposal(z(3, 4)), ["append 0x300000004"], "not committed");
-    assert_eq!(rig.bare(PacketKind::NewLeader, z(5, 0)), ["current 5"], "the epoch is written after the appends");
-    assert_eq!(rig.bare(PacketKind::Ping, z(3, 4)), [""; 0], "pings are not answered yet");
-    assert_eq!(rig.say(LearnerInput::Logged(durable(z(3, 3)))), [""; 0]);
-    assert_eq!(rig.say(LearnerInput::Current(durable(5))), [""; 0], "the history is not durable");
     assert_eq!(
-        rig.say(LearnerInput::Logged(durable(z(3, 4)))),
+        rig.bare(PacketKind::NewLeader, z(5, 0)),
+        ["current 5"],
+        "the epoch is written after the appends"
+    );
+    assert_eq!(rig.bare(PacketKind::Ping, z(3, 4)), [""; 0], "pings are not answered yet");
+    assert_eq!(rig.feed(LearnerInput::Logged(durable(z(3, 3)))), [""; 0]);
+    assert_eq!(rig.feed(LearnerInput::Current(durable(5))), [""; 0], "the history is not durable");
+    assert_eq!(
+        rig.feed(LearnerInput::Logged(durable(z(3, 4)))),
         ["> Ack 0x500000000", "> Ack 0x300000004"],
         "the committed transaction needs no ACK"
     );
@@ -192,12 +200,12 @@ fn proposals_are_acknowledged_one_by_one_when_durable() {
         assert_eq!(rig.proposal(z(5, counter)), [format!("append {}", z(5, counter))]);
     }
     assert_eq!(rig.bare(PacketKind::Commit, z(5, 1)), ["commit 0x500000001"], "others were faster");
-    assert_eq!(rig.say(LearnerInput::Logged(durable(z(5, 2)))), ["> Ack 0x500000001", "> Ack 0x500000002"]);
-    assert_eq!(rig.say(LearnerInput::Logged(durable(z(5, 3)))), ["> Ack 0x500000003"]);
+    assert_eq!(rig.feed(LearnerInput::Logged(durable(z(5, 2)))), ["> Ack 0x500000001", "> Ack 0x500000002"]);
+    assert_eq!(rig.feed(LearnerInput::Logged(durable(z(5, 3)))), ["> Ack 0x500000003"]);
 }
 
 #[test]
-fn holes_and_wrong_commits_end_the_role() {
+fn gaps_and_out_of_order_commits_end_the_role() {
     let mut rig = Rig::serving(false);
     assert_eq!(rig.proposal(z(5, 2)), ["leave: 0x500000002 does not follow 0x300000002, the last one here"]);
     let mut rig = Rig::serving(false);
@@ -216,44 +224,44 @@ fn holes_and_wrong_commits_end_the_role() {
 }
 
 #[test]
-fn after_a_cut_nothing_is_taken_before_the_disk_has_answered() {
+fn after_trunc_packets_wait_until_the_database_is_reloaded() {
     let mut rig = Rig::registered(false);
     assert_eq!(rig.bare(PacketKind::Trunc, z(3, 1)), ["truncate 0x300000001"]);
     assert_eq!(rig.proposal(z(4, 1)), [""; 0]);
     assert_eq!(rig.bare(PacketKind::NewLeader, z(5, 0)), [""; 0]);
     let (last, window) = (durable(z(3, 1)), vec![entry(z(3, 1))]);
-    assert_eq!(rig.say(LearnerInput::Reloaded { last, window }), ["append 0x400000001", "current 5"]);
+    assert_eq!(rig.feed(LearnerInput::Reloaded { last, window }), ["append 0x400000001", "current 5"]);
 
     let mut rig = Rig::registered(false);
     rig.bare(PacketKind::Trunc, z(3, 1));
     let elsewhere = LearnerInput::Reloaded { last: durable(z(2, 9)), window: Vec::new() };
     let why = "leave: the log was to be cut behind 0x300000001 and ends with 0x200000009";
-    assert_eq!(rig.say(elsewhere), [why]);
+    assert_eq!(rig.feed(elsewhere), [why]);
 
     let mut rig = Rig::registered(false);
     rig.bare(PacketKind::Trunc, z(3, 0));
     let before = LearnerInput::Reloaded { last: durable(z(2, 9)), window: Vec::new() };
-    assert_eq!(rig.say(before), [""; 0], "the start of an epoch is never in a log");
+    assert_eq!(rig.feed(before), [""; 0], "the start of an epoch is never in a log");
     assert_eq!(rig.proposal(z(3, 1)), ["append 0x300000001"]);
 }
 
 #[test]
-fn what_a_snapshot_brought_is_not_taken_twice() {
+fn transactions_in_the_snapshot_are_not_appended_again() {
     let mut rig = Rig::registered(false);
     assert_eq!(rig.bare(PacketKind::Snap, z(4, 2)), [""; 0]);
-    assert_eq!(rig.say(LearnerInput::SnapshotReceived(z(4, 2))), ["install 0x400000002"]);
+    assert_eq!(rig.feed(LearnerInput::SnapshotReceived(z(4, 2))), ["install 0x400000002"]);
     rig.proposal(z(4, 2));
     rig.bare(PacketKind::Commit, z(4, 2));
     rig.proposal(z(4, 3));
     let reloaded = LearnerInput::Reloaded { last: durable(z(4, 2)), window: Vec::new() };
-    assert_eq!(rig.say(reloaded), ["append 0x400000003"]);
+    assert_eq!(rig.feed(reloaded), ["append 0x400000003"]);
     rig.bare(PacketKind::NewLeader, z(5, 0));
-    rig.say(LearnerInput::Current(durable(5)));
-    assert_eq!(rig.say(LearnerInput::Logged(durable(z(4, 3)))), ["> Ack 0x500000000", "> Ack 0x400000003"]);
+    rig.feed(LearnerInput::Current(durable(5)));
+    assert_eq!(rig.feed(LearnerInput::Logged(durable(z(4, 3)))), ["> Ack 0x500000000", "> Ack 0x400000003"]);
 }
 
 #[test]
-fn nothing_of_a_later_epoch_than_the_leaders_is_taken() {
+fn data_from_a_later_epoch_than_the_leaders_is_rejected() {
     let mut rig = Rig::serving(false);
     let why = "leave: 0x600000001 is of a later epoch than the leader's, 5";
     assert_eq!(rig.proposal(z(6, 1)), [why]);
@@ -271,11 +279,11 @@ fn observers_log_what_is_committed() {
         rig.with(PacketKind::Inform, z(5, 1), entry(z(5, 1)).bytes),
         ["append 0x500000001", "commit 0x500000001"]
     );
-    assert_eq!(rig.say(LearnerInput::Logged(durable(z(5, 1)))), [""; 0]);
+    assert_eq!(rig.feed(LearnerInput::Logged(durable(z(5, 1)))), [""; 0]);
 }
 
 #[test]
-fn in_service_it_answers_and_passes_on() {
+fn a_serving_learner_handles_pings_syncs_and_revalidations() {
     let mut rig = Rig::serving(false);
     assert_eq!(rig.bare(PacketKind::Ping, z(5, 7)), ["touches for 0x500000007"]);
     rig.learner.pong(z(5, 7), &[Touch { session: SessionId(1), timeout: 5 }]);
@@ -290,7 +298,7 @@ fn in_service_it_answers_and_passes_on() {
 }
 
 #[test]
-fn a_silent_leader_is_left_and_a_moving_snapshot_is_not_silence() {
+fn the_learner_leaves_a_silent_leader_but_not_during_a_snapshot_transfer() {
     let mut rig = Rig::serving(false);
     rig.now = rig.now + Duration::from_millis(4_999);
     rig.learner.timeout(rig.now);
@@ -304,7 +312,7 @@ fn a_silent_leader_is_left_and_a_moving_snapshot_is_not_silence() {
     for _ in 0..5 {
         rig.now = rig.now + Duration::from_millis(9_000);
         rig.learner.timeout(rig.now);
-        assert_eq!(rig.say(LearnerInput::Progress), [""; 0]);
+        assert_eq!(rig.feed(LearnerInput::Progress), [""; 0]);
     }
     rig.now = rig.now + Duration::from_millis(10_000);
     rig.learner.timeout(rig.now);

@@ -22,37 +22,37 @@ fn set(ids: &[i64]) -> BTreeSet<ServerId> {
 #[test]
 fn more_than_half_of_the_voters_is_a_majority() {
     let three = quorum(&members(3, 2));
-    assert!(!three.holds(&set(&[])));
-    assert!(!three.holds(&set(&[2])));
-    assert!(three.holds(&set(&[1, 3])));
-    assert!(!quorum(&members(4, 0)).holds(&set(&[1, 2])));
-    assert!(quorum(&members(1, 0)).holds(&set(&[1])));
+    assert!(!three.contains_quorum(&set(&[])));
+    assert!(!three.contains_quorum(&set(&[2])));
+    assert!(three.contains_quorum(&set(&[1, 3])));
+    assert!(!quorum(&members(4, 0)).contains_quorum(&set(&[1, 2])));
+    assert!(quorum(&members(1, 0)).contains_quorum(&set(&[1])));
 }
 
 #[test]
-fn observers_and_strangers_do_not_count() {
+fn observers_and_unknown_servers_do_not_count() {
     let three = quorum(&members(3, 2));
-    assert!(!three.holds(&set(&[1, 4, 5, 9, -1])));
-    assert!(three.observes(ServerId(4)) && !three.votes(ServerId(4)));
-    assert!(!three.observes(ServerId(9)) && !three.observes(ServerId::NOBODY));
+    assert!(!three.contains_quorum(&set(&[1, 4, 5, 9, -1])));
+    assert!(three.is_observer(ServerId(4)) && !three.is_voter(ServerId(4)));
+    assert!(!three.is_observer(ServerId(9)) && !three.is_observer(ServerId::NOBODY));
 }
 
 #[test]
 fn nobody_agrees_in_an_empty_configuration() {
     let none = Quorum::new(&Ensemble::default());
-    assert!(!none.holds(&set(&[])) && !none.holds(&set(&[1])));
+    assert!(!none.contains_quorum(&set(&[])) && !none.contains_quorum(&set(&[1])));
 }
 
 /// Regression test for ZOOKEEPER-479, in which groups were miscounted if the set had members of only a few of
 /// them.
 #[test]
-fn most_groups_have_to_be_won_by_most_of_their_weight() {
+fn a_quorum_needs_a_majority_of_the_weight_in_a_majority_of_the_groups() {
     let nine = quorum(&(members(9, 0) + "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9\n"));
-    assert!(nine.holds(&set(&[1, 2, 4, 5])));
-    assert!(!nine.holds(&set(&[1, 2, 3, 4])));
-    assert!(!nine.holds(&set(&[1, 4, 7])));
-    assert!(!nine.holds(&set(&[1, 2, 3])));
-    assert!(nine.holds(&set(&[1, 2, 4, 5, 7])));
+    assert!(nine.contains_quorum(&set(&[1, 2, 4, 5])));
+    assert!(!nine.contains_quorum(&set(&[1, 2, 3, 4])));
+    assert!(!nine.contains_quorum(&set(&[1, 4, 7])));
+    assert!(!nine.contains_quorum(&set(&[1, 2, 3])));
+    assert!(nine.contains_quorum(&set(&[1, 2, 4, 5, 7])));
 }
 
 #[test]
@@ -61,9 +61,9 @@ fn members_without_weight_and_groups_without_weight_do_not_count() {
         + "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9\nweight.7=0\nweight.8=0\nweight.9=0\nweight.1=3\n";
     let q = quorum(&text);
     // Only two groups have any weight, so both are needed. Server 1 alone has the majority in its group.
-    assert!(q.holds(&set(&[1, 4, 5])));
-    assert!(!q.holds(&set(&[2, 3, 4, 5])));
-    assert!(!q.holds(&set(&[1, 7, 8, 9])));
+    assert!(q.contains_quorum(&set(&[1, 4, 5])));
+    assert!(!q.contains_quorum(&set(&[2, 3, 4, 5])));
+    assert!(!q.contains_quorum(&set(&[1, 7, 8, 9])));
     assert_eq!([1, 2, 7, 10].map(|id| q.weight(ServerId(id))), [3, 1, 0, 0]);
     assert_eq!(quorum(&members(3, 1)).weight(ServerId(4)), 1);
 }
@@ -73,11 +73,11 @@ fn while_a_reconfiguration_is_pending_both_configurations_have_to_agree() {
     let old = Arc::new(quorum(&members(3, 0)));
     let new = Arc::new(quorum("server.3=c:1:2\nserver.4=d:1:2\nserver.5=e:1:2\nversion=5"));
     let both = Quorums::new(old.clone(), Some(new.clone()));
-    assert!(!both.holds(&set(&[1, 2])));
-    assert!(!both.holds(&set(&[4, 5])));
-    assert!(both.holds(&set(&[1, 3, 4])));
+    assert!(!both.contains_quorum(&set(&[1, 2])));
+    assert!(!both.contains_quorum(&set(&[4, 5])));
+    assert!(both.contains_quorum(&set(&[1, 3, 4])));
     assert_eq!(both.voters(), set(&[1, 2, 3, 4, 5]));
-    assert!(both.votes(ServerId(5)) && !Quorums::from(old.clone()).votes(ServerId(5)));
+    assert!(both.is_voter(ServerId(5)) && !Quorums::from(old.clone()).is_voter(ServerId(5)));
     assert_eq!(both.newest().version(), 5);
     // A proposed configuration that is older than the active one is ignored.
     let after = Quorums::new(new.clone(), Some(old));
@@ -112,6 +112,6 @@ proptest! {
     ) {
         let (a, b): (BTreeSet<_>, BTreeSet<_>) =
             (a.into_iter().map(ServerId).collect(), b.into_iter().map(ServerId).collect());
-        prop_assert!(!(q.holds(&a) && q.holds(&b) && a.is_disjoint(&b)));
+        prop_assert!(!(q.contains_quorum(&a) && q.contains_quorum(&b) && a.is_disjoint(&b)));
     }
 }

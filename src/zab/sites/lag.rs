@@ -9,7 +9,7 @@
 //! * Dropping a sample can make the lag look larger, but never smaller.
 
 use crate::limits::LAG_SAMPLES;
-use crate::peer::Lag;
+use crate::peer::ReplicationLag;
 use crate::types::{Instant, Zxid};
 use std::collections::VecDeque;
 
@@ -54,19 +54,19 @@ impl LagTracker {
 
     /// The lag at the time of the leader's last heartbeat, or `None` if the local copy was never known to be
     /// complete.
-    pub fn at_last_contact(&self) -> Option<Lag> {
+    pub fn at_last_contact(&self) -> Option<ReplicationLag> {
         self.complete.and(self.last_contact()).map(|contact| self.at(contact))
     }
 
     /// The lag at `now`. The time keeps growing while no leader is reachable. Only transactions of the
     /// leader's epoch are counted.
-    pub fn at(&self, now: Instant) -> Lag {
+    pub fn at(&self, now: Instant) -> ReplicationLag {
         let millis = now.since(self.complete.unwrap_or(self.begun)).as_millis();
         let transactions = self.samples.back().map_or(0, |(leader, _)| {
             let own = if leader.epoch() == self.own.epoch() { self.own.counter() } else { 0 };
             leader.counter().saturating_sub(own)
         });
-        Lag { millis: u32::try_from(millis).unwrap_or(u32::MAX), transactions }
+        ReplicationLag { millis: u32::try_from(millis).unwrap_or(u32::MAX), transactions }
     }
 }
 
@@ -84,10 +84,10 @@ mod tests {
         (1..=5).for_each(|n| lag.leader_is_at(Zxid::new(1, 10 * n), second(n)));
         assert_eq!(lag.at_last_contact(), None);
         lag.own_log_is_at(Zxid::new(1, 25));
-        assert_eq!(lag.at_last_contact(), Some(Lag { millis: 3000, transactions: 25 }));
+        assert_eq!(lag.at_last_contact(), Some(ReplicationLag { millis: 3000, transactions: 25 }));
         lag.leader_is_at(Zxid::new(1, 25), second(6));
         lag.own_log_is_at(Zxid::new(1, 25));
-        assert_eq!(lag.at_last_contact(), Some(Lag::default()), "the rest was never committed");
+        assert_eq!(lag.at_last_contact(), Some(ReplicationLag::default()), "the rest was never committed");
         assert_eq!(lag.at(second(66)).millis, 60_000);
     }
 

@@ -26,12 +26,12 @@
 mod lag;
 mod promotion;
 
-pub use promotion::{Promotion, PromotionReport, SiteState, Verdict};
+pub use promotion::{Promotion, PromotionReport, PromotionVerdict, SiteState};
 
 use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, SWITCH_HEARTBEAT_MS};
-use crate::peer::{Heartbeat, Lag, Position};
+use crate::peer::{Heartbeat, HistoryPosition, ReplicationLag};
 use crate::types::{Generation, Instant, ServerId, Zxid, invariant, mutant};
 use lag::LagTracker;
 use promotion::TakeOver;
@@ -71,7 +71,7 @@ pub struct SiteStatus {
     /// time.
     pub unconfirmed: bool,
     /// How far this member currently lags. It is `None` unless the member belongs to the standby site.
-    pub lag: Option<Lag>,
+    pub lag: Option<ReplicationLag>,
     /// The number of members of the standby site that are unreachable or not serving.
     pub standby_away: usize,
 }
@@ -116,8 +116,8 @@ impl Sites {
     }
 
     /// Whether this member belongs to the standby site, so that a promotion would make it a voter.
-    pub fn stands_by(&self) -> bool {
-        self.standby().votes(self.me)
+    pub fn is_standby(&self) -> bool {
+        self.standby().is_voter(self.me)
     }
 
     /// Whether the current generation is known to be the newest.
@@ -126,7 +126,7 @@ impl Sites {
     }
 
     /// Whether a member whose history ends at `position` may become leader.
-    pub fn may_lead(&self, position: Position) -> bool {
+    pub fn may_lead(&self, position: HistoryPosition) -> bool {
         // A member that has adopted an epoch of this generation got its history from a leader that already
         // met the floor.
         let adopted = Generation::of(position.epoch) == self.generation;
@@ -135,7 +135,11 @@ impl Sites {
 
     /// Moves to a later generation, which starts out unconfirmed.
     pub fn enter(&mut self, generation: Generation, now: Instant) {
-        invariant!(generation > self.generation, "generation {generation} is not later than the current generation {}", self.generation);
+        invariant!(
+            generation > self.generation,
+            "generation {generation} is not later than the current generation {}",
+            self.generation
+        );
         (self.generation, self.floor, self.switch_until) = (generation, None, None);
         self.take_over = None;
         (self.lag, self.entered) = (LagTracker::new(now), now);
@@ -147,8 +151,8 @@ impl Sites {
     }
 
     /// Handles a heartbeat from another member. Senders that belong to neither site are ignored.
-    pub fn hear(&mut self, from: ServerId, heartbeat: Heartbeat, now: Instant) {
-        if !self.quorums.iter().any(|site| site.votes(from)) {
+    pub fn handle_heartbeat(&mut self, from: ServerId, heartbeat: Heartbeat, now: Instant) {
+        if !self.quorums.iter().any(|site| site.is_voter(from)) {
             return;
         }
         // If this process was paused, the loss of contact has to be noticed before fresh heartbeats hide it.
@@ -162,8 +166,8 @@ impl Sites {
         }
         // A voter takes its confirmation from another voter or from a majority of the standby site. Any other
         // member uses the leader's heartbeats to measure its lag.
-        if self.active().votes(self.me) {
-            let floor = if self.active().votes(from) { heartbeat.floor } else { self.floor_by_standby() };
+        if self.active().is_voter(self.me) {
+            let floor = if self.active().is_voter(from) { heartbeat.floor } else { self.floor_by_standby() };
             floor.into_iter().for_each(|floor| self.confirm(floor));
         } else if let Some(position) = heartbeat.position.filter(|_| heartbeat.leads) {
             self.lag.leader_is_at(position.last, now);
@@ -197,9 +201,9 @@ impl Sites {
         self.take_over.take_if(|take_over| take_over.has_expired(now));
         // A member that has not learned of the new generation yet still counts as alive.
         let heard: BTreeSet<ServerId> = self.members.keys().copied().chain([me]).collect();
-        let is_backed = self.active().holds(&heard) || self.floor_by_standby().is_some();
+        let is_backed = self.active().contains_quorum(&heard) || self.floor_by_standby().is_some();
         let is_kept = mutant::on("survivor-confirms") || mutant::on("old-site-wins");
-        if self.active().votes(me) && !is_backed && !is_kept {
+        if self.active().is_voter(me) && !is_backed && !is_kept {
             self.floor = None;
         }
     }
@@ -213,7 +217,7 @@ impl Sites {
         // a majority of the site serves too.
         let served = self.members.get(&self.me).is_some_and(|(before, _)| before.serves);
         let site_serves = self.majority(self.active(), |member| member.serves);
-        if own.serves && (!served || site_serves || !self.active().votes(self.me)) {
+        if own.serves && (!served || site_serves || !self.active().is_voter(self.me)) {
             self.confirm(Zxid::new(self.generation.first_epoch(), 0));
         }
         if let Some(position) =
@@ -222,7 +226,7 @@ impl Sites {
             self.lag.own_log_is_at(position.last);
         }
         (own.generation, own.floor, own.lag) = (self.generation, self.floor, self.lag.at_last_contact());
-        own.hears_active = own.serves || self.of(self.active()).next().is_some();
+        own.hears_active = own.serves || self.members_of(self.active()).next().is_some();
         own.wants_switch = self.switch_until.is_some();
         let before = self.members.insert(self.me, (own, now));
         // Other members wait for changes of state, so those are sent immediately. Position and lag change all
@@ -248,13 +252,13 @@ impl Sites {
 
     /// Whether a member of the standby site is requesting a planned switch.
     pub fn wants_switch(&self) -> bool {
-        self.of(self.standby()).any(|(_, heartbeat)| heartbeat.wants_switch)
+        self.members_of(self.standby()).any(|(_, heartbeat)| heartbeat.wants_switch)
     }
 
     /// Whether a leader whose history ends at `end` may complete a planned switch. A majority of the standby
     /// site must have that history on disk, and a majority of the active site must be reachable so that it
     /// learns of the switch.
-    pub fn may_switch(&self, end: Position) -> bool {
+    pub fn may_switch(&self, end: HistoryPosition) -> bool {
         self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(end))
             && self.majority(self.active(), |_| true)
     }
@@ -263,7 +267,7 @@ impl Sites {
     /// lead and the standby site has a more recent history.
     ///
     /// This happens when the old voters missed a planned switch and elected another leader.
-    pub fn way_back(&self) -> Option<Generation> {
+    pub fn fallback_generation(&self) -> Option<Generation> {
         let ((own, _), (other, _)) =
             self.most_advanced(self.active()).zip(self.most_advanced(self.standby()))?;
         self.generation
@@ -273,7 +277,7 @@ impl Sites {
 
     /// Whether a member reports that it is the established leader in this generation.
     pub fn has_leader(&self) -> bool {
-        self.of(self.active()).any(|(_, heartbeat)| heartbeat.leads)
+        self.members_of(self.active()).any(|(_, heartbeat)| heartbeat.leads)
     }
 
     /// Chooses the member of the standby site through which this member receives transactions. Returns `None`
@@ -283,7 +287,8 @@ impl Sites {
     /// `failed` is the relay that failed last. It is chosen again only if it is connected to the leader and
     /// still catching up.
     pub fn relay(&self, failed: Option<ServerId>) -> Option<ServerId> {
-        let usable = self.of(self.standby()).filter(|(id, h)| Some(*id) != failed || (h.direct && !h.serves));
+        let usable =
+            self.members_of(self.standby()).filter(|(id, h)| Some(*id) != failed || (h.direct && !h.serves));
         let (relay, _) = usable.min_by_key(|(id, heartbeat)| (!heartbeat.direct, *id))?;
         (relay != self.me).then_some(relay)
     }
@@ -291,29 +296,31 @@ impl Sites {
     /// The state of the sites as of the last call to [`Sites::update`].
     pub fn status(&self) -> SiteStatus {
         let now = self.members.get(&self.me).map_or(self.entered, |(_, at)| *at);
-        let serving = self.of(self.standby()).filter(|(_, heartbeat)| heartbeat.serves).count();
+        let serving = self.members_of(self.standby()).filter(|(_, heartbeat)| heartbeat.serves).count();
         SiteStatus {
             generation: self.generation,
-            unconfirmed: self.active().votes(self.me)
+            unconfirmed: self.active().is_voter(self.me)
                 && !self.is_confirmed()
                 && now.since(self.entered) >= HEARTBEAT_TIMEOUT,
-            lag: self.stands_by().then(|| self.lag.at(now)),
+            lag: self.is_standby().then(|| self.lag.at(now)),
             standby_away: self.standby().voters().len() - serving,
         }
     }
 
     /// The reachable members of `site` that are in the current generation, with their last heartbeats.
-    fn of<'a>(&'a self, site: &'a Quorum) -> impl Iterator<Item = (ServerId, &'a Heartbeat)> {
+    fn members_of<'a>(&'a self, site: &'a Quorum) -> impl Iterator<Item = (ServerId, &'a Heartbeat)> {
         let all = self.members.iter().map(|(id, (heartbeat, _))| (*id, heartbeat));
-        all.filter(|(id, heartbeat)| site.votes(*id) && heartbeat.generation == self.generation)
+        all.filter(|(id, heartbeat)| site.is_voter(*id) && heartbeat.generation == self.generation)
     }
 
     /// Whether a majority of `site` is reachable, is in the current generation, and satisfies `counts`.
     fn majority(&self, site: &Quorum, counts: impl Fn(&Heartbeat) -> bool) -> bool {
-        site.holds(&self.of(site).filter(|(_, heartbeat)| counts(heartbeat)).map(|(id, _)| id).collect())
+        site.contains_quorum(
+            &self.members_of(site).filter(|(_, heartbeat)| counts(heartbeat)).map(|(id, _)| id).collect(),
+        )
     }
 
-    fn most_advanced(&self, site: &Quorum) -> Option<(Position, ServerId)> {
-        self.of(site).filter_map(|(id, heartbeat)| Some((heartbeat.position?, id))).max()
+    fn most_advanced(&self, site: &Quorum) -> Option<(HistoryPosition, ServerId)> {
+        self.members_of(site).filter_map(|(id, heartbeat)| Some((heartbeat.position?, id))).max()
     }
 }

@@ -13,7 +13,7 @@
 
 use super::{HEARTBEAT_TIMEOUT, Sites};
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, SWITCH_LAG_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
-use crate::peer::{Heartbeat, Position};
+use crate::peer::{Heartbeat, HistoryPosition};
 use crate::types::{Generation, Instant, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub struct Promotion {
 
 /// The decision on a [`Promotion`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum PromotionVerdict {
     /// This site is the active one, and its leader is serving.
     Serving,
     /// The promotion is in progress.
@@ -78,7 +78,7 @@ pub struct PromotionReport {
     /// lack.
     pub findings: Vec<String>,
     /// The decision.
-    pub verdict: Verdict,
+    pub verdict: PromotionVerdict,
     /// The state of the site after the decision. A server of an earlier release does not report it.
     #[serde(default)]
     pub site: Option<SiteState>,
@@ -92,7 +92,7 @@ impl PromotionReport {
     pub fn refused(why: &str) -> PromotionReport {
         PromotionReport {
             findings: Vec::new(),
-            verdict: Verdict::Refused(why.to_owned()),
+            verdict: PromotionVerdict::Refused(why.to_owned()),
             site: None,
             is_temporary: false,
         }
@@ -101,7 +101,7 @@ impl PromotionReport {
 
 /// Why the active site cannot be considered lost yet, although this member does not hear from it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Doubt {
+enum WaitReason {
     /// The members of the active site have missed heartbeats, but not yet enough to count as lost.
     Overdue,
     /// These members of the standby site still serve under the old leader, or still hear from a member of its
@@ -111,11 +111,13 @@ enum Doubt {
     JustStarted,
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Doubt::Overdue => f.write_str("the active site has fallen silent, but has not timed out yet"),
-            Doubt::StillAttached(members) => {
+            WaitReason::Overdue => {
+                f.write_str("the active site has fallen silent, but has not timed out yet")
+            }
+            WaitReason::StillAttached(members) => {
                 let members: Vec<String> = members.iter().map(ServerId::to_string).collect();
                 write!(
                     f,
@@ -124,7 +126,9 @@ impl fmt::Display for Doubt {
                     members.join(", ")
                 )
             }
-            Doubt::JustStarted => f.write_str("this member has not been running long enough to know whether the active site is reachable"),
+            WaitReason::JustStarted => f.write_str(
+                "this member has not been running long enough to know whether the active site is reachable",
+            ),
         }
     }
 }
@@ -132,7 +136,7 @@ impl fmt::Display for Doubt {
 impl Sites {
     /// Makes this member's site the active one, unless there is a reason to refuse.
     pub fn promote(&mut self, asked: Promotion, now: Instant) -> PromotionReport {
-        let Some(site) = self.quorums.iter().find(|site| site.votes(self.me)) else {
+        let Some(site) = self.quorums.iter().find(|site| site.is_voter(self.me)) else {
             return PromotionReport::refused(
                 "this observer belongs to neither site: run the command on a member of the standby site",
             );
@@ -140,22 +144,24 @@ impl Sites {
         let mut findings = self.describe_members();
         let best =
             self.most_advanced(site).filter(|_| self.majority(site, |member| member.position.is_some()));
-        if let Some((position, holder)) = best.filter(|_| self.stands_by()) {
+        if let Some((position, holder)) = best.filter(|_| self.is_standby()) {
             findings.push(format!("{holder} has the most advanced copy, up to {}", position.last));
             findings.extend(self.describe_loss(asked, holder, now));
         }
-        if let Some(doubt) = self.doubt(asked, now).filter(|_| best.is_some()) {
-            let verdict = Verdict::Refused(doubt.to_string());
+        if let Some(doubt) = self.wait_reason(asked, now).filter(|_| best.is_some()) {
+            let verdict = PromotionVerdict::Refused(doubt.to_string());
             return PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: true };
         }
         let verdict = match best {
-            _ if !self.stands_by() && self.has_leader() => Ok(Verdict::Serving),
-            None => Err("this site has no majority of members that are reachable and have data: start its members"),
-            Some((best, _)) if !self.stands_by() => self.resume(asked, best),
+            _ if !self.is_standby() && self.has_leader() => Ok(PromotionVerdict::Serving),
+            None => Err(
+                "this site has no majority of members that are reachable and have data: start its members",
+            ),
+            Some((best, _)) if !self.is_standby() => self.resume(asked, best),
             Some(_) if asked.planned => self.ask_for_switch(asked, now),
             Some((best, _)) => self.take_over(asked, best, now),
         };
-        let verdict = verdict.unwrap_or_else(|why| Verdict::Refused(why.to_owned()));
+        let verdict = verdict.unwrap_or_else(|why| PromotionVerdict::Refused(why.to_owned()));
         PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
     }
 
@@ -163,26 +169,29 @@ impl Sites {
     ///
     /// Each member of this site notices a sudden loss at a different time, first through missing heartbeats
     /// and then through the timeout of its link to the leader.
-    fn doubt(&self, asked: Promotion, now: Instant) -> Option<Doubt> {
-        if asked.planned || asked.force || !self.stands_by() {
+    fn wait_reason(&self, asked: Promotion, now: Instant) -> Option<WaitReason> {
+        if asked.planned || asked.force || !self.is_standby() {
             return None;
         }
-        let last_heard = self.of(self.active()).map(|(id, _)| self.members[&id].1).max();
+        let last_heard = self.members_of(self.active()).map(|(id, _)| self.members[&id].1).max();
         if let Some(heard) = last_heard {
             return (now.since(heard) >= Duration::from_millis(HEARTBEAT_OVERDUE_MS))
-                .then_some(Doubt::Overdue);
+                .then_some(WaitReason::Overdue);
         }
-        let attached: Vec<ServerId> =
-            self.of(self.standby()).filter(|(_, member)| member.hears_active).map(|(id, _)| id).collect();
+        let attached: Vec<ServerId> = self
+            .members_of(self.standby())
+            .filter(|(_, member)| member.hears_active)
+            .map(|(id, _)| id)
+            .collect();
         if !attached.is_empty() {
-            return Some(Doubt::StillAttached(attached));
+            return Some(WaitReason::StillAttached(attached));
         }
         (now.since(self.entered) < HEARTBEAT_TIMEOUT && self.lag.last_contact().is_none())
-            .then_some(Doubt::JustStarted)
+            .then_some(WaitReason::JustStarted)
     }
 
     fn site_state(&self) -> SiteState {
-        if !self.stands_by() {
+        if !self.is_standby() {
             SiteState::Active
         } else if self.take_over.is_some() || self.wants_switch() {
             SiteState::Pending
@@ -193,9 +202,9 @@ impl Sites {
 
     /// Handles a request on a site that is already active but has no leader. With `--force`, the operator's
     /// request confirms the generation.
-    fn resume(&mut self, asked: Promotion, best: Position) -> Result<Verdict, &'static str> {
+    fn resume(&mut self, asked: Promotion, best: HistoryPosition) -> Result<PromotionVerdict, &'static str> {
         if self.may_lead(best) {
-            return Ok(Verdict::UnderWay);
+            return Ok(PromotionVerdict::UnderWay);
         }
         if !asked.force {
             return Err(match self.floor {
@@ -213,10 +222,10 @@ impl Sites {
     }
 
     /// Requests a planned switch. The request reaches the leader in this member's heartbeats.
-    fn ask_for_switch(&mut self, asked: Promotion, now: Instant) -> Result<Verdict, &'static str> {
+    fn ask_for_switch(&mut self, asked: Promotion, now: Instant) -> Result<PromotionVerdict, &'static str> {
         self.next_generation()?;
         if self.wants_switch() {
-            return Ok(Verdict::UnderWay);
+            return Ok(PromotionVerdict::UnderWay);
         }
         if !self.has_leader() {
             return Err("no leader of the active site is reachable: if that site is lost, run the command \
@@ -233,11 +242,16 @@ impl Sites {
     }
 
     /// Starts an unplanned promotion, which `complete_take_over` finishes.
-    fn take_over(&mut self, asked: Promotion, best: Position, now: Instant) -> Result<Verdict, &'static str> {
+    fn take_over(
+        &mut self,
+        asked: Promotion,
+        best: HistoryPosition,
+        now: Instant,
+    ) -> Result<PromotionVerdict, &'static str> {
         self.next_generation()?;
         let objections = [
             (
-                self.of(self.standby()).any(|(_, member)| member.hears_active),
+                self.members_of(self.standby()).any(|(_, member)| member.hears_active),
                 "the active site still answers: add --planned to switch without losing writes, or \
                  --force to take over anyway",
             ),
@@ -266,10 +280,10 @@ impl Sites {
                 || self.members.get(id).is_some_and(|(_, heard)| *heard > asked.asked_at)
                 || mutant::on("failed-promotion-lingers")
         };
-        let with_data = self.of(self.standby()).filter(|(_, member)| member.position.is_some());
+        let with_data = self.members_of(self.standby()).filter(|(_, member)| member.position.is_some());
         let answered = with_data.map(|(id, _)| id).filter(is_fresh).collect();
-        let active_answers = self.of(self.standby()).any(|(_, member)| member.hears_active);
-        if self.standby().holds(&answered) && (asked.force || !active_answers) {
+        let active_answers = self.members_of(self.standby()).any(|(_, member)| member.hears_active);
+        if self.standby().contains_quorum(&answered) && (asked.force || !active_answers) {
             let best = self.most_advanced(self.standby()).map_or(Zxid::ZERO, |(position, _)| position.last);
             self.enter(next, now);
             // The first leader must have at least the copy that was reported to the operator, even if the
@@ -279,20 +293,25 @@ impl Sites {
     }
 
     fn next_generation(&self) -> Result<Generation, &'static str> {
-        self.generation.next().ok_or("all epochs are exhausted, so no further promotion is possible: copy the tree into a new \
-             ensemble")
+        self.generation.next().ok_or(
+            "all epochs are exhausted, so no further promotion is possible: copy the tree into a new \
+             ensemble",
+        )
     }
 
     fn describe_members(&self) -> Vec<String> {
         let line = |site: &Quorum, name: &str, id: ServerId| {
-            let heartbeat = self.of(site).find(|(member, _)| *member == id).map(|(_, heartbeat)| *heartbeat);
+            let heartbeat =
+                self.members_of(site).find(|(member, _)| *member == id).map(|(_, heartbeat)| *heartbeat);
             let state = match heartbeat {
                 None => "does not answer".to_owned(),
                 Some(Heartbeat { position: None, .. }) => "has no data that it can trust".to_owned(),
                 Some(Heartbeat { position: Some(position), leads: true, .. }) => {
                     format!("leader, has transactions up to {}", position.last)
                 }
-                Some(Heartbeat { position: Some(position), .. }) => format!("has transactions up to {}", position.last),
+                Some(Heartbeat { position: Some(position), .. }) => {
+                    format!("has transactions up to {}", position.last)
+                }
             };
             format!("{id} ({name} site): {state}")
         };
@@ -305,7 +324,9 @@ impl Sites {
 
     fn describe_loss(&self, asked: Promotion, holder: ServerId, now: Instant) -> Vec<String> {
         if asked.planned {
-            return vec!["no writes will be lost: the leader pauses writes until this site has all of them".to_owned()];
+            return vec![
+                "no writes will be lost: the leader pauses writes until this site has all of them".to_owned(),
+            ];
         }
         let lag = self.members.get(&holder).and_then(|(heartbeat, _)| heartbeat.lag);
         let mut lines = vec![match lag {
@@ -317,25 +338,26 @@ impl Sites {
                      between the sites"
                 )
             }
-            None => {
-                "the amount of missing data is unknown, because that member has not caught up since it \
-                 started".to_owned()
-            }
+            None => "the amount of missing data is unknown, because that member has not caught up since it \
+                 started"
+                .to_owned(),
         }];
         if let Some(contact) = self.lag.last_contact().filter(|_| !self.has_leader()) {
             let silent = now.since(contact).as_secs_f64();
-            lines.push(format!("the last heartbeat of the leader arrived {silent:.1} s ago: if the leader is only cut \
-                 off, its writes since then are missing too"));
+            lines.push(format!(
+                "the last heartbeat of the leader arrived {silent:.1} s ago: if the leader is only cut \
+                 off, its writes since then are missing too"
+            ));
         }
         lines
     }
 }
 
 /// Runs `act`, unless the request is a dry run.
-fn unless_dry(asked: Promotion, act: impl FnOnce()) -> Verdict {
+fn unless_dry(asked: Promotion, act: impl FnOnce()) -> PromotionVerdict {
     if asked.dry_run {
-        return Verdict::Possible;
+        return PromotionVerdict::Possible;
     }
     act();
-    Verdict::UnderWay
+    PromotionVerdict::UnderWay
 }

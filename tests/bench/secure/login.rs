@@ -8,9 +8,11 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use oxkeeper::auth::sasl::Refusal;
+use oxkeeper::auth::sasl::AuthRefusal;
 use oxkeeper::kerberos::digest_md5::CLIENTS;
-use oxkeeper::kerberos::initiator::{Credentials, Initiator, Next, Outward, ServiceRule};
+use oxkeeper::kerberos::initiator::{
+    Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
+};
 
 use super::place::{HOST, Place};
 use crate::session::Session;
@@ -32,9 +34,9 @@ impl Clients {
 
     /// As Java's clients do, they do not ask the server to prove itself.
     pub fn with_keytab(path: PathBuf, principal: String) -> Self {
-        let credentials = Credentials::Keytab { path, principal };
+        let credentials = InitiatorCredentials::Keytab { path, principal };
         let service = ServiceRule { canonicalize: false, ..ServiceRule::default() };
-        let outward = Outward { credentials, service, names: CLIENTS, mutual: false, fips: None };
+        let outward = InitiatorConfig { credentials, service, names: CLIENTS, mutual: false, fips: None };
         Self { initiator: Initiator::new(outward) }
     }
 
@@ -65,9 +67,9 @@ impl Clients {
         loop {
             let next = conversation.step(from_server.as_deref()).map_err(refused)?;
             let (token, last) = match next {
-                Next::Send(token) => (token, false),
-                Next::Last(token) => (token, true),
-                Next::Done => break,
+                InitiatorStep::Send(token) => (token, false),
+                InitiatorStep::Last(token) => (token, true),
+                InitiatorStep::Done => break,
             };
             xid += 1;
             from_server = exchange(session, xid, &token)?;
@@ -97,6 +99,6 @@ fn exchange(session: &mut Session, xid: i32, token: &[u8]) -> io::Result<Option<
     }
 }
 
-fn refused(refusal: Refusal) -> io::Error {
+fn refused(refusal: AuthRefusal) -> io::Error {
     io::Error::other(format!("{}: {}", refusal.reason, refusal.detail))
 }

@@ -16,7 +16,7 @@ fn dirs() -> Dirs {
 /// A disk with folders and these files.
 fn disk(files: &[(PathBuf, &[u8])]) -> MemDisk {
     let (disk, dirs) = (MemDisk::new(), dirs());
-    for folder in [dirs.log(), dirs.own()] {
+    for folder in [dirs.log(), dirs.oxkeeper()] {
         disk.create_dir_all(&folder).expect("room for a folder");
     }
     for (path, bytes) in files {
@@ -217,13 +217,13 @@ pub mod epochs {
 pub mod marks {
     use super::{dirs, disk};
     use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::storage::mark::{MarkSet, Marks};
+    use oxkeeper::storage::mark::{MarkFiles, MarkSet};
 
     fn load(copies: &[&[u8]]) -> (MemDisk, Option<MarkSet>) {
-        let names = ["mark.0", "mark.1"].map(|n| dirs().own().join(n));
+        let names = ["mark.0", "mark.1"].map(|n| dirs().oxkeeper().join(n));
         let files: Vec<_> = names.into_iter().zip(copies.iter().copied()).collect();
         let disk = disk(&files);
-        let set = Marks::load(&disk, &dirs());
+        let set = MarkFiles::load(&disk, &dirs());
         (disk, set)
     }
 
@@ -246,9 +246,9 @@ pub mod marks {
     /// What is read, written and read again is the same, but for its number.
     fn kept((disk, set): (MemDisk, Option<MarkSet>)) {
         let Some(set) = set else { return };
-        let mut marks = Marks::new(disk.clone(), dirs(), set.clone());
-        marks.settle().expect("room");
-        let again = Marks::load(&disk, &dirs()).expect("what we write, we read");
+        let mut marks = MarkFiles::new(disk.clone(), dirs(), set.clone());
+        marks.sync().expect("room");
+        let again = MarkFiles::load(&disk, &dirs()).expect("what we write, we read");
         assert_eq!(again, MarkSet { number: again.number, ..set });
     }
 }
@@ -258,15 +258,15 @@ pub mod datadir {
     use super::{at, dirs, disk};
     use oxkeeper::disk::mem::MemDisk;
     use oxkeeper::driver::start;
-    use oxkeeper::storage::Rules;
+    use oxkeeper::storage::StorageRules;
     use oxkeeper::storage::log::format;
     use oxkeeper::tree::TreeConfig;
     use oxkeeper::txn;
     use oxkeeper::types::Zxid;
     use std::path::PathBuf;
 
-    fn rules() -> Rules {
-        let mut rules = Rules { trust_empty_snapshot: true, ..Rules::default() };
+    fn rules() -> StorageRules {
+        let mut rules = StorageRules { trust_empty_snapshot: true, ..StorageRules::default() };
         rules.log.pre_alloc_size = 64;
         rules
     }
@@ -291,7 +291,7 @@ pub mod datadir {
                 4 => ("../oxkeeper/mark.0".to_owned(), bytes.to_vec()),
                 _ => (format!("log.{zxid:x}"), entries(bytes, i64::from(zxid))),
             };
-            let path = if kind == 4 { dirs().own().join("mark.0") } else { at(&name) };
+            let path = if kind == 4 { dirs().oxkeeper().join("mark.0") } else { at(&name) };
             files.push((path, bytes));
         }
         let files: Vec<_> = files.iter().map(|(p, b)| (p.clone(), b.as_slice())).collect();
@@ -346,20 +346,20 @@ pub mod datadir {
 
 /// A tar file as a backup, or the text of a manifest.
 pub mod archive {
-    use oxkeeper::cli::archive::{Manifest, Pace, open, verify};
-    use oxkeeper::cli::fault::Fault;
+    use oxkeeper::cli::archive::{CopyThrottle, Manifest, open, verify};
+    use oxkeeper::cli::fault::CommandError;
     use oxkeeper::cli::progress::Progress;
     use oxkeeper::disk::mem::MemDisk;
     use oxkeeper::disk::{Disk, DiskFile};
     use std::path::Path;
 
-    fn read(data: &[u8]) -> Result<Manifest, Fault> {
+    fn read(data: &[u8]) -> Result<Manifest, CommandError> {
         let (disk, path) = (MemDisk::new(), Path::new("/b/archive.tar"));
         disk.create_dir_all(Path::new("/b")).expect("room for a folder");
         disk.create_new(path).expect("a new file").write_all_at(data, 0).expect("room");
         let before = disk.ops();
         let whole = open(&disk, path).and_then(|archive| {
-            verify::verify(&archive, &mut Pace::new(None), &mut Progress::silent())?;
+            verify::verify(&archive, &mut CopyThrottle::new(None), &mut Progress::silent())?;
             Ok(archive.manifest)
         });
         assert_eq!(disk.ops(), before, "an archive is only read");

@@ -40,7 +40,7 @@ pub mod keytab {
 
 /// What a KDC answers, as doctor reads it.
 pub mod kdcanswer {
-    use oxkeeper::kerberos::kdc::{Answer, read};
+    use oxkeeper::kerberos::kdc::{KdcResponse, read};
 
     pub fn decode(data: &[u8]) -> bool {
         read(data).is_some()
@@ -48,12 +48,12 @@ pub mod kdcanswer {
 
     pub fn check(data: &[u8]) {
         match read(data) {
-            Some(Answer::Error(error)) => {
+            Some(KdcResponse::Error(error)) => {
                 assert!(error.code >= 0 && error.enctypes.len() <= 32);
                 // Bytes that are no UTF-8 take three each.
                 assert!(error.text.len() <= 3 * data.len());
             }
-            Some(Answer::Reply(reply)) => assert_eq!(Some(Answer::Reply(reply)), read(data)),
+            Some(KdcResponse::Reply(reply)) => assert_eq!(Some(KdcResponse::Reply(reply)), read(data)),
             None => {}
         }
     }
@@ -63,30 +63,32 @@ pub mod kdcanswer {
 pub mod digest {
     use oxkeeper::config::Secret;
     use oxkeeper::config::jaas::parse_jaas;
-    use oxkeeper::kerberos::digest_md5::{CLIENTS, Client, ClientStep, DigestConfig, Login, Server, Step};
+    use oxkeeper::kerberos::digest_md5::{
+        CLIENTS, ClientStep, DigestClient, DigestConfig, DigestCredentials, DigestServer, DigestServerStep,
+    };
     use std::sync::Arc;
 
     const SECTION: &str =
         "S { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob=\"secret\"; };";
 
-    fn server() -> Server {
+    fn server() -> DigestServer {
         let mut jaas = parse_jaas(SECTION, &|_| None).expect("a section");
         let module = jaas.sections.remove(0).modules.remove(0);
-        Server::new(Arc::new(DigestConfig::of_clients(&module, None).expect("users")), [7; 24])
+        DigestServer::new(Arc::new(DigestConfig::of_clients(&module, None).expect("users")), [7; 24])
     }
 
-    fn client() -> Client {
-        let login = Login { user: "bob".into(), password: Secret::new("secret"), names: CLIENTS };
-        Client::new(login, [9; 24])
+    fn client() -> DigestClient {
+        let login = DigestCredentials { user: "bob".into(), password: Secret::new("secret"), names: CLIENTS };
+        DigestClient::new(login, [9; 24])
     }
 
     /// Whoever the token proves to be.
     fn answered(data: &[u8]) -> Option<String> {
         let mut server = server();
-        assert!(matches!(server.step(Some(b"")), Ok(Step::Challenge(_))));
+        assert!(matches!(server.step(Some(b"")), Ok(DigestServerStep::Challenge(_))));
         match server.step(Some(data)) {
-            Ok(Step::Done { user, .. }) => Some(user),
-            Ok(Step::Challenge(_)) => panic!("a second challenge"),
+            Ok(DigestServerStep::Done { user, .. }) => Some(user),
+            Ok(DigestServerStep::Challenge(_)) => panic!("a second challenge"),
             Err(_) => None,
         }
     }

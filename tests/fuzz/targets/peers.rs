@@ -59,7 +59,7 @@ pub mod packet {
 pub mod payload {
     use super::Bytes;
     use oxkeeper::peer::payload::{decode_designated, decode_number, encode_designated, encode_number};
-    use oxkeeper::peer::{Activation, Forwarded, LearnerInfo, Revalidation, Touch};
+    use oxkeeper::peer::{Activation, ForwardedRequest, LearnerInfo, Revalidation, Touch};
 
     pub fn decode(data: &[u8]) -> bool {
         Touch::decode_list(&Bytes::copy_from_slice(data)).is_ok_and(|list| !list.is_empty())
@@ -73,7 +73,7 @@ pub mod payload {
         if let Ok(touch) = Touch::decode(&bytes) {
             assert_eq!(touch.encode(), bytes[..12]);
         }
-        if let Ok(request) = Forwarded::decode(&bytes) {
+        if let Ok(request) = ForwardedRequest::decode(&bytes) {
             assert_eq!(request.encode(), bytes);
         }
         if let Ok(activation) = Activation::decode(&bytes) {
@@ -121,14 +121,14 @@ pub mod notification {
 
 /// The first message of an election connection.
 pub mod initial {
-    use oxkeeper::peer::{Initial, InitialDecoded, InitialProtocol};
+    use oxkeeper::peer::{InitialDecoded, InitialMessage, InitialProtocol};
 
     pub fn decode(data: &[u8]) -> bool {
-        matches!(Initial::decode(data), Ok(InitialDecoded::Initial(..)))
+        matches!(InitialMessage::decode(data), Ok(InitialDecoded::Initial(..)))
     }
 
     pub fn check(data: &[u8]) {
-        match Initial::decode(data) {
+        match InitialMessage::decode(data) {
             Ok(InitialDecoded::Initial(initial, used)) => {
                 assert!(used <= data.len());
                 // A caller that names nothing but wildcards is called where the configuration says.
@@ -137,16 +137,16 @@ pub mod initial {
                     return;
                 }
                 let one = initial.protocol == InitialProtocol::One;
-                let initial = Initial {
+                let initial = InitialMessage {
                     protocol: if one && told > 1 { InitialProtocol::Several } else { initial.protocol },
                     ..initial
                 };
                 let mut again = Vec::new();
                 initial.encode(&mut again);
                 let length = again.len();
-                assert_eq!(Initial::decode(&again), Ok(InitialDecoded::Initial(initial, length)));
+                assert_eq!(InitialMessage::decode(&again), Ok(InitialDecoded::Initial(initial, length)));
             }
-            Ok(InitialDecoded::Wants(n)) => assert!(n > data.len() && n <= 20 + 2048),
+            Ok(InitialDecoded::Incomplete(n)) => assert!(n > data.len() && n <= 20 + 2048),
             Err(e) => assert!(!e.to_string().is_empty()),
         }
     }
@@ -157,7 +157,7 @@ pub mod configtext {
     use oxkeeper::config::quorum::Ensemble;
 
     fn read(text: &str) -> Result<Ensemble, String> {
-        Ensemble::parse(text, true).map_err(|fault| fault.what)
+        Ensemble::parse(text, true).map_err(|fault| fault.message)
     }
 
     pub fn decode(data: &[u8]) -> bool {

@@ -47,14 +47,14 @@ pub mod names {
 /// A Kerberos name and what the usual rules make of it.
 pub mod principals {
     use oxkeeper::auth::names::{NamePolicy, Principal};
-    use oxkeeper::config::settings::Auth;
+    use oxkeeper::config::settings::AuthSettings;
 
     const RULES: &str = r"RULE:[2:$1@$0](nn@R)s/.*/hdfs/ RULE:[1:$1.$0]([a-m].*)s/(.)\.R/$1$1/g/L DEFAULT";
 
     fn policy() -> &'static NamePolicy {
         static POLICY: std::sync::OnceLock<NamePolicy> = std::sync::OnceLock::new();
         POLICY.get_or_init(|| {
-            let auth = Auth { auth_to_local: RULES.to_owned(), ..Auth::default() };
+            let auth = AuthSettings { auth_to_local: RULES.to_owned(), ..AuthSettings::default() };
             NamePolicy::new(&auth, Some("R")).expect("good rules")
         })
     }
@@ -85,10 +85,13 @@ pub mod principals {
 /// Rules of auth_to_local.
 pub mod rules {
     use oxkeeper::auth::names::NamePolicy;
-    use oxkeeper::config::settings::Auth;
+    use oxkeeper::config::settings::AuthSettings;
 
     fn policy(data: &[u8]) -> Option<NamePolicy> {
-        let auth = Auth { auth_to_local: String::from_utf8_lossy(data).into_owned(), ..Auth::default() };
+        let auth = AuthSettings {
+            auth_to_local: String::from_utf8_lossy(data).into_owned(),
+            ..AuthSettings::default()
+        };
         NamePolicy::new(&auth, Some("R")).ok()
     }
 
@@ -156,8 +159,8 @@ pub mod servers {
 
 /// The value of a `server.N` line, and a dynamic configuration.
 pub mod members {
-    use oxkeeper::config::quorum::{Ensemble, Member, parse_member, version_of_file_name};
-    use oxkeeper::config::{Findings, Place};
+    use oxkeeper::config::quorum::{ConfiguredMember, Ensemble, parse_member, version_of_file_name};
+    use oxkeeper::config::{ConfigLocation, Findings};
 
     pub fn decode(data: &[u8]) -> bool {
         let text = String::from_utf8_lossy(data);
@@ -165,13 +168,13 @@ pub mod members {
     }
 
     /// Addresses are written in this order.
-    fn sort(member: &mut Member) {
+    fn sort(member: &mut ConfiguredMember) {
         member.addresses.sort_by(|a, b| a.host.cmp(&b.host));
     }
 
     /// Lines `key=value`.
     fn ensemble(text: &str) -> Option<Ensemble> {
-        let place = Place::default();
+        let place = ConfigLocation::default();
         let mut findings = Findings::default();
         let entries = text.lines().filter_map(|line| line.split_once('=')).map(|(k, v)| (k, v, &place));
         let read = Ensemble::read(entries, true, &mut findings);
@@ -202,16 +205,16 @@ pub mod members {
 
 /// A line of the shell, an ACL, and the shell's own arguments.
 pub mod command {
-    use oxkeeper::cli::shell::{acl, understand, understand_arguments};
+    use oxkeeper::cli::shell::{acl, parse_arguments, parse_line};
 
     pub fn decode(data: &[u8]) -> bool {
         let text = String::from_utf8_lossy(data);
-        understand(&text).is_ok() | !acl::parse(&text).0.is_empty()
+        parse_line(&text).is_ok() | !acl::parse(&text).0.is_empty()
     }
 
     pub fn check(data: &[u8]) {
         let text = String::from_utf8_lossy(data);
-        if let Ok(words) = understand(&text) {
+        if let Ok(words) = parse_line(&text) {
             assert!(words.iter().all(|w| text.contains(w.as_str()) || w == "-w"));
         }
         let (list, complaints) = acl::parse(&text);
@@ -229,7 +232,7 @@ pub mod command {
             assert_eq!(acl::parse(&again.join(",")), (list, Vec::new()));
         }
         let arguments: Vec<String> = text.split(' ').map(str::to_owned).collect();
-        let _ = understand_arguments(&arguments);
+        let _ = parse_arguments(&arguments);
     }
 }
 
@@ -258,7 +261,7 @@ pub mod properties {
             return;
         }
         let back = parse_properties(again.as_bytes()).expect("escapes are properties");
-        let pair = |e: &oxkeeper::config::properties::Entry| (e.key.clone(), e.value.clone());
+        let pair = |e: &oxkeeper::config::properties::PropertyEntry| (e.key.clone(), e.value.clone());
         assert_eq!(back.iter().map(pair).collect::<Vec<_>>(), entries.iter().map(pair).collect::<Vec<_>>());
     }
 }
@@ -312,12 +315,12 @@ pub mod jaas {
 
 /// zoo.cfg, java.env, a JAAS file and a dynamic configuration, joined by NUL.
 pub mod config {
-    use oxkeeper::config::{Files, Loaded, Request, load};
+    use oxkeeper::config::{ConfigFileReader, LoadRequest, LoadedConfig, load};
     use std::path::Path;
 
     struct Joined<'a>(Vec<&'a [u8]>);
 
-    impl Files for Joined<'_> {
+    impl ConfigFileReader for Joined<'_> {
         fn read(&self, path: &Path, _: usize) -> Result<Option<Vec<u8>>, String> {
             let part = match path.file_name().and_then(|n| n.to_str()).unwrap_or_default() {
                 "zoo.cfg" => 0,
@@ -331,9 +334,9 @@ pub mod config {
         }
     }
 
-    fn read(data: &[u8]) -> Loaded {
+    fn read(data: &[u8]) -> LoadedConfig {
         let files = Joined(data.splitn(4, |&b| b == 0).collect());
-        load(&Request::file("/c/zoo.cfg"), &files)
+        load(&LoadRequest::file("/c/zoo.cfg"), &files)
     }
 
     pub fn decode(data: &[u8]) -> bool {

@@ -46,7 +46,7 @@ pub mod subject {
 /// A Java key store; what stands in front of the hash at its end is read whatever the hash is.
 pub mod jks {
     use super::{PASSWORD, Secret, StoreKind, check_store, opens};
-    use oxkeeper::tls::store::jks::{MAGIC, unsealed};
+    use oxkeeper::tls::store::jks::{MAGIC, parse_without_hash};
 
     pub fn decode(data: &[u8]) -> bool {
         data.starts_with(&MAGIC) && opens(StoreKind::Jks, data)
@@ -57,7 +57,7 @@ pub mod jks {
             check_store(StoreKind::Jks, data);
         }
         let body = data.get(..data.len().saturating_sub(20)).unwrap_or_default();
-        if let Ok(entries) = unsealed(body, &Secret::new(PASSWORD)) {
+        if let Ok(entries) = parse_without_hash(body, &Secret::new(PASSWORD)) {
             assert!(entries.keys.iter().all(|entry| !entry.chain.is_empty()));
         }
     }
@@ -66,15 +66,15 @@ pub mod jks {
 /// What OpenSSL is given, after the look at what it would cost.
 pub mod pkcs12 {
     use super::{StoreKind, check_store, opens};
-    use oxkeeper::tls::store::pkcs12::look;
+    use oxkeeper::tls::store::pkcs12::check_structure;
 
     pub fn decode(data: &[u8]) -> bool {
-        look(data).is_ok() && opens(StoreKind::Pkcs12, data)
+        check_structure(data).is_ok() && opens(StoreKind::Pkcs12, data)
     }
 
     pub fn check(data: &[u8]) {
-        let looked = look(data);
-        assert_eq!(look(data), looked);
+        let looked = check_structure(data);
+        assert_eq!(check_structure(data), looked);
         if looked.is_ok() {
             check_store(StoreKind::Pkcs12, data);
         }

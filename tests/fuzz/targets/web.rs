@@ -6,7 +6,7 @@ pub mod http {
     use oxkeeper::config::ConfiguredId;
     use oxkeeper::config::settings::{AdminAuth, Settings};
     use oxkeeper::limits::HTTP_PARAMETERS;
-    use oxkeeper::net::http::target::{self, Target};
+    use oxkeeper::net::http::target::{self, RequestTarget};
     use oxkeeper::net::http::{Body, HeaderMap, HeaderName, HeaderValue, HttpRequest, Method};
     use oxkeeper::server::admin::identity::Authenticator;
 
@@ -20,16 +20,16 @@ pub mod http {
         Authenticator::new(&auth, &providers, None, None)
     }
 
-    fn of_line(line: &[u8]) -> Option<Target> {
+    fn of_line(line: &[u8]) -> Option<RequestTarget> {
         let line = std::str::from_utf8(line).ok()?;
         let (path, query) = line.split_once('?').map_or((line, None), |(path, query)| (path, Some(query)));
-        target::read(path, query).ok()
+        target::parse(path, query).ok()
     }
 
     /// A request; none where the target or a header is refused.
     fn asked(data: &[u8]) -> Option<HttpRequest> {
         let mut lines = data.split(|b| *b == b'\n');
-        let Target { path, query } = of_line(lines.next()?)?;
+        let RequestTarget { path, query } = of_line(lines.next()?)?;
         let mut headers = HeaderMap::new();
         for line in lines.take(oxkeeper::limits::HTTP_HEADERS) {
             let at = line.iter().position(|b| *b == b':')?;
@@ -73,8 +73,8 @@ pub mod http {
         assert_eq!(who(&asked), before, "headers that claim somebody are never consulted");
     }
 
-    fn stays_in_its_place(line: &[u8], whole: &Target) {
-        let Target { path, query } = whole;
+    fn stays_in_its_place(line: &[u8], whole: &RequestTarget) {
+        let RequestTarget { path, query } = whole;
         assert!(path.starts_with('/') && path.split('/').all(|s| s != "." && s != ".."), "{path:?}");
         assert!(!path.chars().any(|c| c.is_control() || c == '\\'), "{path:?}");
         let raw = line.split(|b| *b == b'?').next().unwrap_or_default();
@@ -84,7 +84,7 @@ pub mod http {
         let escape = |text: &str| text.bytes().map(|b| format!("%{b:02X}")).collect::<String>();
         let again: String = path.split('/').skip(1).map(|s| format!("/{}", escape(s))).collect();
         let parts: Vec<_> = query.iter().map(|(n, v)| format!("{}={}", escape(n), escape(v))).collect();
-        let again = target::read(&again, Some(&parts.join("&"))).expect("what we take, we take");
+        let again = target::parse(&again, Some(&parts.join("&"))).expect("what we take, we take");
         assert_eq!(again, *whole);
     }
 }

@@ -47,7 +47,7 @@ pub mod connect {
 /// same end. The first byte is the size of the pieces.
 pub mod frames {
     use oxkeeper::client::wire::take_frame;
-    use oxkeeper::net::frame::{Front, Leftover, front};
+    use oxkeeper::net::frame::{FrameStatus, Leftover, peek_frame};
 
     const LIMIT: usize = 200;
 
@@ -83,13 +83,13 @@ pub mod frames {
     fn whole(mut stream: &[u8]) -> (Vec<&[u8]>, Option<i32>) {
         let mut frames = Vec::new();
         loop {
-            match front(stream, LIMIT) {
-                Front::Frame(body, used) => {
+            match peek_frame(stream, LIMIT) {
+                FrameStatus::Complete(body, used) => {
                     frames.push(body);
                     stream = &stream[used..];
                 }
-                Front::Partial(_) => return (frames, None),
-                Front::BadLength(n) => return (frames, Some(n)),
+                FrameStatus::Partial(_) => return (frames, None),
+                FrameStatus::BadLength(n) => return (frames, Some(n)),
             }
         }
     }
@@ -100,19 +100,19 @@ pub mod frames {
         for piece in stream.chunks(size) {
             kept.extend(piece, want);
             loop {
-                match front(kept.bytes(), LIMIT) {
-                    Front::Frame(body, used) => {
+                match peek_frame(kept.bytes(), LIMIT) {
+                    FrameStatus::Complete(body, used) => {
                         let frame = &stream[at + 4..at + used];
                         assert_eq!(frame, body);
                         frames.push(frame);
                         at += used;
                         kept.consume(used);
                     }
-                    Front::Partial(more) => {
+                    FrameStatus::Partial(more) => {
                         want = more;
                         break;
                     }
-                    Front::BadLength(n) => return (frames, Some(n)),
+                    FrameStatus::BadLength(n) => return (frames, Some(n)),
                 }
             }
             assert!(kept.capacity() <= 2 * (LIMIT + 4 + size), "{} bytes kept", kept.capacity());

@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper::cli::walking::{Ask, Walk};
+use oxkeeper::cli::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, Op};
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
@@ -46,7 +46,7 @@ fn connect(address: &str) -> Blocking {
 fn look(address: &str) -> Seen {
     let zk = connect(address);
     zk.wait(zk.client().sync("/")).expect("level with the leader");
-    let mut walk = Walk::new(&zk, "/", Ask { data: true });
+    let mut walk = Walk::new(&zk, "/", WalkOptions { data: true });
     let mut seen = Seen::new();
     while let Some(z) = walk.step().expect("a znode") {
         if !z.path.starts_with("/zookeeper") {

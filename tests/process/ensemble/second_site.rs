@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::storage::Rules;
+use oxkeeper::storage::StorageRules;
 use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
@@ -174,13 +174,13 @@ fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> Loss {
 
     let group = &mut loaded.group;
     let data = group.member(leader).data_dir().to_path_buf();
-    let before = State::read_by(&data, &Rules::default()).expect("its files").last();
+    let before = State::read_by(&data, &StorageRules::default()).expect("its files").last();
     wan.cut(false);
     launch(group, old);
     assert!(new.contains(&loaded.leader()));
     if before.values().any(|znode| znode.mzxid > kept.0) {
         let aside = data.join(format!("before-promotion-{generation}"));
-        assert_eq!(State::read_by(&aside, &Rules::default()).expect("the old history").last(), before);
+        assert_eq!(State::read_by(&aside, &StorageRules::default()).expect("the old history").last(), before);
     }
     Loss { kept, told: word_after(&said, "writes of ").parse().expect("seconds"), outage, at }
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use clap::ValueEnum as _;
 use oxkeeper::admin::{Command, Word};
-use oxkeeper::os::log::Format;
+use oxkeeper::os::log::LogFormat;
 
 use crate::support::ox;
 use scene::Scene;
@@ -155,7 +155,7 @@ fn in_admin_commands_and_pages() {
 #[test]
 fn in_every_log_format() {
     let mut findings = Findings::default();
-    for format in Format::value_variants() {
+    for format in LogFormat::value_variants() {
         let flag = format!("--log-format={}", format.to_possible_value().unwrap().get_name());
         let mut scene = Scene::start(&[], &[&flag, "--log-level=trace"]);
         scene.stop();

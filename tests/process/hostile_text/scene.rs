@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::auth::{DigestAlgorithm, generate_digest};
 use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Proof, Request};
+use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 
 use super::{HOSTILE, ZNODE};
@@ -184,6 +184,6 @@ fn read(client: &mut Wire) {
 }
 
 fn fail_to_authenticate(port: u16) {
-    let auth = Request::Auth { scheme: HOSTILE.into(), auth: Some(Proof(b"x")) };
+    let auth = Request::Auth { scheme: HOSTILE.into(), auth: Some(AuthSecret(b"x")) };
     expect(&mut Wire::connect(port, 30_000).unwrap(), OpCode::Auth, &auth, Code::AuthFailed);
 }

@@ -36,7 +36,7 @@ impl Check for RecoveryIsReplay {
     }
 }
 
-fn tree_config(found: &oxkeeper::replica::Recovered) -> &oxkeeper::tree::TreeConfig {
+fn tree_config(found: &oxkeeper::replica::RecoveredDatabase) -> &oxkeeper::tree::TreeConfig {
     found.tree.config()
 }
 

@@ -13,7 +13,7 @@ use crate::net::Who;
 use oxkeeper::jute::Reader;
 use oxkeeper::peer::{Packet, PacketKind};
 use oxkeeper::proto::OpCode;
-use oxkeeper::session::EXPIRED;
+use oxkeeper::session::EXPIRED_TIMEOUT;
 use oxkeeper::txn::{Txn, decode};
 use oxkeeper::types::ServerRole;
 use std::collections::{HashMap, HashSet};
@@ -88,7 +88,7 @@ impl Sessions {
         let Some(entry) = view.book.pages[who].log.last().filter(|e| e.zxid == zxid) else { return Ok(()) };
         let Ok(record) = decode(&entry.bytes) else { return Ok(()) };
         // A client's own close has its xid.
-        if !matches!(record.txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED })
+        if !matches!(record.txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED_TIMEOUT })
             || record.header.cxid != 0
         {
             return Ok(());
@@ -115,7 +115,8 @@ impl Sessions {
             self.place += 1;
             let header = known.record.header;
             let session = header.client_id;
-            let opens = matches!(known.record.txn, Txn::CreateSession { timeout } if timeout != EXPIRED);
+            let opens =
+                matches!(known.record.txn, Txn::CreateSession { timeout } if timeout != EXPIRED_TIMEOUT);
             if opens && !self.opened.insert(session) {
                 return Err(format!("session {session:x} is opened twice, again at {}", header.zxid));
             }

@@ -8,7 +8,7 @@ use crate::book::id;
 use crate::history::z;
 use crate::net::Who;
 use oxkeeper::error::Code;
-use oxkeeper::peer::{Forwarded, PacketKind};
+use oxkeeper::peer::{ForwardedRequest, PacketKind};
 use oxkeeper::proto::xid;
 use oxkeeper::txn::{Txn, TxnHeader};
 use std::collections::{BTreeMap, HashMap};
@@ -53,7 +53,7 @@ impl Check for ClientOrder {
                 Ok(())
             }
             Seen::Sent { who, packet, .. } if packet.kind == PacketKind::Request => {
-                if let Some(Ok(request)) = packet.data.as_ref().map(Forwarded::decode) {
+                if let Some(Ok(request)) = packet.data.as_ref().map(ForwardedRequest::decode) {
                     let link = self.forwarded.entry(*who).or_default();
                     link.sent += 1;
                     link.positions.insert((request.session.0, request.cxid), link.sent);

@@ -8,7 +8,7 @@
 use super::{Check, Seen, View};
 use crate::book::id;
 use oxkeeper::jute::Reader;
-use oxkeeper::peer::{Activation, Forwarded, Packet, PacketKind};
+use oxkeeper::peer::{Activation, ForwardedRequest, Packet, PacketKind};
 use oxkeeper::txn::kind;
 use oxkeeper::types::Zxid;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -22,7 +22,7 @@ pub struct LinkOrder {
 #[derive(Default)]
 struct Link {
     /// Forwarded requests without an answer, oldest first.
-    pending: VecDeque<Forwarded>,
+    pending: VecDeque<ForwardedRequest>,
     /// Proposals without a commit.
     proposals: BTreeMap<Zxid, Origin>,
 }
@@ -44,7 +44,7 @@ impl Origin {
         Origin { session, cxid, kind: header.i32().expect("a type") }
     }
 
-    fn answers(&self, request: &Forwarded) -> bool {
+    fn answers(&self, request: &ForwardedRequest) -> bool {
         // The creation of a session has cxid 0, and so have the leader's own transactions for that session.
         let same_kind = self.kind == request.op || self.kind == kind::ERROR;
         self.session == request.session.0 && self.cxid == request.cxid && (self.cxid != 0 || same_kind)
@@ -59,7 +59,8 @@ impl Check for LinkOrder {
     fn see(&mut self, _: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
         match seen {
             Seen::Sent { pipe, packet, .. } if packet.kind == PacketKind::Request => {
-                let request = Forwarded::decode(&packet.data.clone().unwrap_or_default()).expect("a request");
+                let request =
+                    ForwardedRequest::decode(&packet.data.clone().unwrap_or_default()).expect("a request");
                 self.links.entry(*pipe).or_default().pending.push_back(request);
                 Ok(())
             }
@@ -87,7 +88,7 @@ impl Link {
                 Some(Origin::of(&Activation::decode(&data).expect("an activation").txn))
             }
             PacketKind::Sync => {
-                let position = self.pending.iter().position(Forwarded::is_sync);
+                let position = self.pending.iter().position(ForwardedRequest::is_sync);
                 return self.answered(position.ok_or("SYNC arrives although no sync is pending")?, packet);
             }
             _ => None,
@@ -100,7 +101,7 @@ impl Link {
 
     /// Takes the answer to the pending request at this position, which must be the first.
     fn answered(&mut self, position: usize, answer: &Packet) -> Result<(), String> {
-        let Forwarded { session, cxid, op, .. } = self.pending.pop_front().expect("a pending request");
+        let ForwardedRequest { session, cxid, op, .. } = self.pending.pop_front().expect("a pending request");
         if position == 0 {
             return Ok(());
         }

@@ -34,7 +34,7 @@ use crate::net::Who;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::peer::{Notification, Packet};
 use oxkeeper::proto::ReplyHeader;
-use oxkeeper::replica::Recovered;
+use oxkeeper::replica::RecoveredDatabase;
 use oxkeeper::replica::member::RoleChange;
 use oxkeeper::tree::Tree;
 use std::collections::BTreeSet;
@@ -102,7 +102,7 @@ pub enum Seen<'a> {
         /// Does it say itself that there may have been more?
         doubtful: bool,
         /// Tree and sessions.
-        found: &'a Recovered,
+        found: &'a RecoveredDatabase,
         /// Digests that recovery found to differ.
         differences: usize,
     },

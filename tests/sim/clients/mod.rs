@@ -13,7 +13,7 @@ pub use draw::Mix;
 use crate::heap::{MS, SECOND, Time};
 use crate::history::told;
 use crate::net::Who;
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 use oxkeeper::error::Code;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{ConnectRequest, OpCode, ReplyHeader, Request, SetWatches, xid};
@@ -133,7 +133,7 @@ pub struct Client {
     versions: BTreeMap<String, i32>,
     owned: Vec<String>,
     made: u32,
-    pub rng: Spread,
+    pub rng: SplitMix64,
     /// Does it now and then look for a server that only reads?
     pub peeks: bool,
     /// It looks for one with this connection, as another handle beside its session.
@@ -168,7 +168,7 @@ impl Client {
             versions: BTreeMap::new(),
             owned: Vec::new(),
             made: 0,
-            rng: Spread::new(seed),
+            rng: SplitMix64::new(seed),
             peeks: false,
             peeking: false,
             reads_only: false,

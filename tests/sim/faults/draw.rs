@@ -10,14 +10,14 @@ use super::{Fault, What};
 use crate::heap::{MS, SECOND, Time};
 use crate::net::{Port, Who};
 use crate::plan::Shape;
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 
 /// Kinds of faults, as the swarm switches them on and off.
 const KINDS: usize = 17;
 
 /// Faults of a run between `from` and `until`.
 pub fn draw(seed: u64, shape: &Shape, from: Time, until: Time) -> Vec<Fault> {
-    let mut rng = Spread::new(seed ^ 0xfa17);
+    let mut rng = SplitMix64::new(seed ^ 0xfa17);
     // Some kinds are on, with weights; a run with all of them at once would drown each of them.
     let mut weights = [0u64; KINDS];
     for w in &mut weights {
@@ -40,7 +40,7 @@ pub fn draw(seed: u64, shape: &Shape, from: Time, until: Time) -> Vec<Fault> {
     faults
 }
 
-fn pick(rng: &mut Spread, weights: &[u64]) -> usize {
+fn pick(rng: &mut SplitMix64, weights: &[u64]) -> usize {
     let mut left = rng.below(weights.iter().sum());
     for (i, w) in weights.iter().enumerate() {
         if left < *w {
@@ -58,7 +58,7 @@ struct Once {
     flipped: bool,
 }
 
-fn one(rng: &mut Spread, weights: &[u64; KINDS], shape: &Shape, once: &mut Once) -> What {
+fn one(rng: &mut SplitMix64, weights: &[u64; KINDS], shape: &Shape, once: &mut Once) -> What {
     let members = shape.members() as u64;
     let who = rng.below(members) as Who;
     let port = match rng.below(4) {
@@ -101,7 +101,7 @@ fn one(rng: &mut Spread, weights: &[u64; KINDS], shape: &Shape, once: &mut Once)
 }
 
 /// A member goes, comes back, or changes what it is.
-fn reconfiguration(rng: &mut Spread, shape: &Shape) -> What {
+fn reconfiguration(rng: &mut SplitMix64, shape: &Shape) -> What {
     // The first two voters stay, so that a quorum of acquaintances always exists.
     let who = 2 + rng.below(shape.members() as u64 - 2) as Who;
     match rng.below(3) {
@@ -111,7 +111,7 @@ fn reconfiguration(rng: &mut Spread, shape: &Shape) -> What {
     }
 }
 
-fn length(rng: &mut Spread, what: &What) -> Time {
+fn length(rng: &mut SplitMix64, what: &What) -> Time {
     let short = rng.below(2000) * MS;
     let long = rng.below(20 * SECOND);
     match what {
@@ -137,7 +137,7 @@ fn length(rng: &mut Spread, what: &What) -> Time {
 }
 
 /// A partition of one of the shapes, symmetric or one way only.
-fn partition(rng: &mut Spread, n: usize) -> Vec<(Who, Who)> {
+fn partition(rng: &mut SplitMix64, n: usize) -> Vec<(Who, Who)> {
     let one_way = rng.below(3) == 0;
     let lone = rng.below(n as u64) as usize;
     let side: Vec<bool> = (0..n).map(|_| rng.below(2) == 0).collect();

@@ -12,7 +12,8 @@ use oxkeeper::types::{Instant, LinkId, ServerId, Zxid};
 use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, ToLearner};
 use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
 use oxkeeper::zab::{
-    Election, ElectionConfig, ElectionOutput, LogView, Promises, Proposal, Quorum, Quorums, Vote, Window,
+    CommitWindow, DurableState, Election, ElectionConfig, ElectionOutput, LogView, Proposal, Quorum, Quorums,
+    Vote,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -128,16 +129,16 @@ impl Member {
         self.log.last().map_or(Zxid::ZERO, |p| p.zxid)
     }
 
-    fn promises(&self) -> Promises {
-        Promises {
-            last: durable(self.end()),
-            current: durable(self.current),
-            accepted: durable(self.accepted),
+    fn promises(&self) -> DurableState {
+        DurableState {
+            last_zxid: durable(self.end()),
+            current_epoch: durable(self.current),
+            accepted_epoch: durable(self.accepted),
         }
     }
 
-    fn window(&self) -> Window {
-        Window::new(500, self.end(), self.log.clone())
+    fn window(&self) -> CommitWindow {
+        CommitWindow::new(500, self.end(), self.log.clone())
     }
 
     pub fn start(&mut self) {
@@ -159,7 +160,7 @@ impl Member {
         self.part = Part::Looking;
         self.handed.clone_from(&self.log);
         self.told = Zxid::ZERO;
-        self.election.look(self.promises(), NOW);
+        self.election.start_round(self.promises(), NOW);
         self.work();
     }
 
@@ -207,7 +208,7 @@ impl Member {
                     max_diff_syncs: 10,
                     epoch_end: Zxid::EPOCH_END,
                     reconfig: false,
-                    disloyal_after: None,
+                    max_epoch_wait: None,
                 };
                 let leader = Leader::new(config, quorums(3), self.promises(), self.window(), NOW);
                 Part::Leading(Box::new(leader))
@@ -222,7 +223,7 @@ impl Member {
                     sync_limit: 5,
                     silence: None,
                     reconfig: false,
-                    relearn: false,
+                    request_snapshot: false,
                     relay: None,
                 };
                 let learner = Learner::new(config, self.promises(), self.window(), NOW);
@@ -308,7 +309,7 @@ impl Member {
                 let floor = self.log.iter().map(|p| p.zxid).rfind(|z| *z <= zxid);
                 let next = self.log.iter().map(|p| p.zxid).find(|z| *z > zxid);
                 let view = LogView { floor: floor.or(Some(Zxid::ZERO)), next, affordable: true };
-                self.leader_input(LeaderInput::Found { link, view });
+                self.leader_input(LeaderInput::LogSearched { link, view });
             }
             Op::Settle => self.look(),
         }

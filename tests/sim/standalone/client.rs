@@ -4,7 +4,7 @@
 //!
 //! * It believes only frames; a lost connection leaves its requests without an answer.
 
-use oxkeeper::driver::Spread;
+use oxkeeper::driver::SplitMix64;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, ReplyHeader, Request};
 use oxkeeper::replica::Conn;
@@ -48,7 +48,7 @@ impl Client {
     }
 
     /// Draws a request; its frame body.
-    pub fn ask(&mut self, rng: &mut Spread) -> Vec<u8> {
+    pub fn ask(&mut self, rng: &mut SplitMix64) -> Vec<u8> {
         let path = PATHS[rng.below(PATHS.len() as u64) as usize].to_owned();
         let (op, request, sent) = match rng.below(100) {
             0..=24 => {
@@ -135,14 +135,14 @@ fn write(op: OpCode, request: Request<'static>) -> (OpCode, Request<'static>, Se
     (op, request, Sent::Write { op })
 }
 
-fn create(path: &str, flags: i32, rng: &mut Spread) -> Request<'static> {
+fn create(path: &str, flags: i32, rng: &mut SplitMix64) -> Request<'static> {
     let acl = vec![Acl::open()];
     let data: &'static [u8] = if rng.below(2) == 0 { b"made" } else { b"" };
     Request::Create { kind: CreateKind::Create, path: path.to_owned().into(), data: Some(data), acl, flags }
 }
 
 /// Two nodes that exist together or not at all (I12).
-fn multi(path: &str, rng: &mut Spread) -> (OpCode, Request<'static>, Sent) {
+fn multi(path: &str, rng: &mut SplitMix64) -> (OpCode, Request<'static>, Sent) {
     let mut ops = Vec::new();
     let twins = ["/left", "/right"];
     for twin in twins {

@@ -11,14 +11,14 @@ use super::history::{History, dump};
 use oxkeeper::config::Settings;
 use oxkeeper::disk::Durable;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{Branch, SnapshotJob, SnapshotPolicy, Spread, Worker, start};
+use oxkeeper::driver::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, SplitMix64, start};
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, ReplyHeader};
 use oxkeeper::replica::{
     Accepted, Conn, Event, Input, Node, Observe, ReplicaConfig, SessionEvent, Shared, StorageState, Wake,
     accept,
 };
-use oxkeeper::storage::{Dirs, Room, Rules};
+use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
 use oxkeeper::types::{ConnId, Instant, Now, Zxid};
 use oxkeeper::zab::Proposal;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -82,7 +82,7 @@ impl Observe for Watcher {
     fn note(&self, event: &Event<'_>) {
         match event {
             Event::DigestMismatch { .. } => panic!("I9: {event:?}"),
-            Event::Session { what: SessionEvent::Expired, .. } => {
+            Event::Session { event: SessionEvent::Expired, .. } => {
                 self.expired.fetch_add(1, Ordering::Relaxed);
             }
             _ => {}
@@ -92,7 +92,7 @@ impl Observe for Watcher {
 
 /// What is on its way between node and disk.
 struct Log {
-    worker: Worker<MemDisk>,
+    worker: LogWorker<MemDisk>,
     /// With the worker, not yet written.
     handed: Option<Vec<Proposal>>,
     /// Written; the proof is on its way.
@@ -101,10 +101,10 @@ struct Log {
 
 pub struct World {
     plan: Plan,
-    rng: Spread,
+    rng: SplitMix64,
     disk: MemDisk,
     dirs: Dirs,
-    rules: Rules,
+    rules: StorageRules,
     settings: Settings,
     config: ReplicaConfig,
     node: Node,
@@ -136,19 +136,19 @@ fn settings() -> Settings {
 
 impl World {
     pub fn new(plan: Plan) -> World {
-        let mut rng = Spread::new(plan.seed);
+        let mut rng = SplitMix64::new(plan.seed);
         let settings = settings();
         let config = ReplicaConfig::standalone(&settings, 7);
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/data"), Path::new("/data"));
-        let mut rules = Rules::of(&settings.storage);
-        rules.room = Room { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
+        let mut rules = StorageRules::of(&settings.storage);
+        rules.room = SpaceThresholds { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
         let now = Now { mono: Instant::from_millis(10_000), wall_ms: 1_700_000_000_000 };
         let watcher = Arc::new(Watcher::default());
         let found = start(&disk, &dirs, &rules, config.tree).expect("a fresh disk");
         let node = Node::new(config.clone(), found.recovered, now, watcher.clone());
         let policy = SnapshotPolicy::new(&settings.storage, rng.below(u64::MAX));
-        let worker = Worker::new(found.storage, policy);
+        let worker = LogWorker::new(found.storage, policy);
         World {
             shared: node.shared(),
             history: History::new(config.tree),
@@ -250,7 +250,7 @@ impl World {
             Accepted::ToCore(input) => self.node.handle(input, now),
             Accepted::Close(why) => panic!("a good client is refused: {why}"),
             Accepted::Sasl { .. } => panic!("nobody logs in here"),
-            Accepted::Finish => {}
+            Accepted::FlushAndClose => {}
         }
         self.take_appends();
     }
@@ -291,9 +291,10 @@ impl World {
         }
         if due && self.job.is_none() {
             let dir = self.dirs.snap();
-            self.job = SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &Branch::default())
-                .ok()
-                .flatten();
+            self.job =
+                SnapshotJob::begin(&self.shared, &self.disk, &dir, &self.rules, &HistoryLock::default())
+                    .ok()
+                    .flatten();
         }
     }
 
@@ -335,7 +336,7 @@ impl World {
     /// The log thread looks after the disk when it has nothing else to do.
     fn check_disk(&mut self) {
         if self.log.handed.is_none() && self.log.proven.is_none() {
-            let done = self.log.worker.check();
+            let done = self.log.worker.check_space();
             self.full = done.state == StorageState::Full;
             self.log.proven = Some((done.durable, done.state, done.snapshot_due));
         }
@@ -349,7 +350,7 @@ impl World {
     fn lose(&mut self, i: usize) {
         if let Some(conn) = self.clients[i].conn.clone() {
             self.clients[i].lose_connection();
-            self.node.handle(Input::Gone { conn }, self.now);
+            self.node.handle(Input::Disconnected { conn }, self.now);
             self.take_appends();
         }
     }
@@ -457,7 +458,7 @@ impl World {
         self.now.wall_ms += 500;
         let node = Node::new(self.config.clone(), found.recovered, self.now, self.watcher.clone());
         let policy = SnapshotPolicy::new(&self.settings.storage, self.rng.below(u64::MAX));
-        self.log = Log { worker: Worker::new(found.storage, policy), handed: None, proven: None };
+        self.log = Log { worker: LogWorker::new(found.storage, policy), handed: None, proven: None };
         self.appends.clear();
         self.shared = node.shared();
         self.node = node;

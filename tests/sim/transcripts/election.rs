@@ -14,7 +14,7 @@
 use super::words::{Words, configuration, durable, number, shown, zxid};
 use oxkeeper::peer::{Notification, PeerState};
 use oxkeeper::types::{Instant, ServerId};
-use oxkeeper::zab::{Election, ElectionConfig, ElectionOutput, Promises, Quorum, Quorums, Vote};
+use oxkeeper::zab::{DurableState, Election, ElectionConfig, ElectionOutput, Quorum, Quorums, Vote};
 use std::fmt::Write;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub struct Elects {
     ensemble: Option<Arc<Quorum>>,
     pending: Option<Arc<Quorum>>,
     election: Option<Election>,
-    promises: Option<Promises>,
+    promises: Option<DurableState>,
     timer: Option<Instant>,
 }
 
@@ -76,12 +76,13 @@ impl Elects {
         let current = durable(number(words.next()));
         for word in words {
             match word {
-                "observer" => config.votes = false,
+                "observer" => config.is_participant = false,
                 "reconfig" => config.reconfig = true,
                 _ => panic!("{word}?"),
             }
         }
-        self.promises = Some(Promises { last: durable(last), current, accepted: current });
+        self.promises =
+            Some(DurableState { last_zxid: durable(last), current_epoch: current, accepted_epoch: current });
         let ensemble = self.ensemble.clone().expect("an ensemble before the member");
         self.election = Some(Election::new(config, Quorums::new(ensemble, self.pending.clone())));
     }
@@ -90,7 +91,7 @@ impl Elects {
         let first = words.next().expect("an order");
         let election = self.election.as_mut().expect("a member");
         match first {
-            "look" => election.look(self.promises.expect("promises"), now),
+            "look" => election.start_round(self.promises.expect("promises"), now),
             "timer" if election.poll_timeout().is_some_and(|at| at <= now) => election.timeout(now),
             "timer" => out.push_str("  nothing is due\n"),
             "settle" => {

@@ -24,7 +24,7 @@ use oxkeeper::peer::payload::encode_number;
 use oxkeeper::peer::{LearnerInfo, Packet, PacketKind, Touch};
 use oxkeeper::types::{Instant, LinkId, SessionId, Zxid};
 use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin, ToLearner};
-use oxkeeper::zab::{LogView, Promises, Quorum, Quorums, Window};
+use oxkeeper::zab::{CommitWindow, DurableState, LogView, Quorum, Quorums};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub const MUTANTS: &[&str] = &[
 #[derive(Default)]
 pub struct Leads {
     ensemble: Option<Arc<Quorum>>,
-    started: Option<(LeaderConfig, Promises, Window)>,
+    started: Option<(LeaderConfig, DurableState, CommitWindow)>,
     leader: Option<Leader>,
     links: BTreeSet<LinkId>,
 }
@@ -78,7 +78,7 @@ impl Leads {
             max_diff_syncs: 10,
             epoch_end: Zxid::EPOCH_END,
             reconfig: false,
-            disloyal_after: None,
+            max_epoch_wait: None,
         };
         while let Some(word) = words.next() {
             match word {
@@ -90,8 +90,12 @@ impl Leads {
                 _ => panic!("{word}?"),
             }
         }
-        let window = Window::new(500, end, log.into_iter().map(entry).collect());
-        self.started = Some((config, Promises { last: durable(end), current, accepted }, window));
+        let window = CommitWindow::new(500, end, log.into_iter().map(entry).collect());
+        self.started = Some((
+            config,
+            DurableState { last_zxid: durable(end), current_epoch: current, accepted_epoch: accepted },
+            window,
+        ));
     }
 
     fn at(&mut self, now: Instant, words: &mut Words<'_>) {
@@ -136,7 +140,7 @@ impl Leads {
                         _ => panic!("{word}?"),
                     }
                 }
-                leader.handle(LeaderInput::Found { link, view }, now);
+                leader.handle(LeaderInput::LogSearched { link, view }, now);
             }
             _ => panic!("{first}?"),
         }
@@ -218,7 +222,7 @@ fn show(output: LeaderOutput) -> String {
         }
         LeaderOutput::HandedOver { to } => format!("hands over to {to}"),
         LeaderOutput::SyncConfirmed => "sync confirmed".to_owned(),
-        LeaderOutput::Kept(why) => format!("leads on: {why}"),
+        LeaderOutput::HandOverFailed(why) => format!("leads on: {why}"),
         LeaderOutput::StepDown(why) => format!("steps down: {why}"),
     }
 }

@@ -17,7 +17,7 @@ use oxkeeper::peer::payload::{PROTOCOL, decode_number, encode_number};
 use oxkeeper::peer::{Packet, PacketKind};
 use oxkeeper::types::{Instant, Zxid};
 use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
-use oxkeeper::zab::{Promises, Window};
+use oxkeeper::zab::{CommitWindow, DurableState};
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub const MUTANTS: &[&str] = &[
 /// One member that learns.
 #[derive(Default)]
 pub struct Learns {
-    started: Option<(LearnerConfig, Promises, Window)>,
+    started: Option<(LearnerConfig, DurableState, CommitWindow)>,
     learner: Option<Learner>,
 }
 
@@ -55,13 +55,13 @@ impl Learns {
             sync_limit: 5,
             silence: None,
             reconfig: false,
-            relearn: false,
+            request_snapshot: false,
             relay: None,
         };
         loop {
             match words.next() {
                 Some("observer") => config.observer = true,
-                Some("relearn") => config.relearn = true,
+                Some("relearn") => config.request_snapshot = true,
                 Some("log") => break,
                 word => panic!("{word:?}?"),
             }
@@ -72,8 +72,12 @@ impl Learns {
         let current = durable(next(words));
         assert_eq!(words.next(), Some("accepted"));
         let accepted = durable(next(words));
-        let window = Window::new(500, last, log.into_iter().filter(|z| z.0 > 0).map(entry).collect());
-        self.started = Some((config, Promises { last: durable(last), current, accepted }, window));
+        let window = CommitWindow::new(500, last, log.into_iter().filter(|z| z.0 > 0).map(entry).collect());
+        self.started = Some((
+            config,
+            DurableState { last_zxid: durable(last), current_epoch: current, accepted_epoch: accepted },
+            window,
+        ));
     }
 
     fn at(&mut self, now: Instant, words: &mut Words<'_>) {

@@ -180,7 +180,7 @@ impl World {
             self.crowd_sends(&second, &creates(100, "/after-the-close", 1));
         }
         for conn in std::mem::take(&mut self.crowd.conns) {
-            self.tell(self.crowd.who, MemberInput::Client(Input::Gone { conn }));
+            self.tell(self.crowd.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 

@@ -13,7 +13,7 @@ use crate::net::Who;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::SECTOR;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::replica::member::Warning;
+use oxkeeper::replica::member::LastCopyWarning;
 use std::path::PathBuf;
 
 /// Edits a file; what it held is so many bytes long.
@@ -98,9 +98,9 @@ impl World {
     }
 
     /// A member has a reason to refuse its leader only if the others have abandoned the history.
-    pub(super) fn warned(&mut self, who: Who, warning: &Warning) {
+    pub(super) fn warned(&mut self, who: Who, warning: &LastCopyWarning) {
         self.say(|| format!("{} warns: {warning}", id(who)));
-        if matches!(warning, Warning::Refused(_)) && !self.note_refusal(who) {
+        if matches!(warning, LastCopyWarning::Refused(_)) && !self.note_refusal(who) {
             self.must(Some(format!("{} refuses its leader: {warning}", id(who))));
         }
     }

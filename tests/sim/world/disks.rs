@@ -105,7 +105,7 @@ impl World {
         if self.plan.shape.guards_data {
             p.worker.refresh();
         }
-        let done = p.worker.check();
+        let done = p.worker.check_space();
         if !done.is_empty() {
             if let Some(p) = &mut self.machines[who].process {
                 p.busy = true;
@@ -151,11 +151,11 @@ impl World {
                 page.durable = page.durable.max(d.get().0);
                 (who, page.durable).hash(&mut self.hash);
             }
-            DiskDone::Accepted(e) => {
+            DiskDone::AcceptedEpochSet(e) => {
                 self.see(&Seen::Epoch { who, accepted: true, epoch: *e.get() });
                 self.book.pages[who].accepted = *e.get();
             }
-            DiskDone::Current(e) => {
+            DiskDone::CurrentEpochSet(e) => {
                 self.see(&Seen::Epoch { who, accepted: false, epoch: *e.get() });
                 let page = &mut self.book.pages[who];
                 (page.current, page.wiped, page.emptied, page.doubtful) = (*e.get(), false, false, None);
@@ -197,7 +197,7 @@ impl World {
                 return;
             }
             if let Some(p) = self.machines[who].process.as_mut().filter(|_| reloaded) {
-                p.worker.branch().adopt();
+                p.worker.history_lock().mark_tree_replaced();
             }
             if due {
                 self.begin_snapshot(who);
@@ -215,8 +215,9 @@ impl World {
         let disk = self.machines[who].disk.clone();
         let Some(p) = &mut self.machines[who].process else { return };
         if p.job.is_none() {
-            p.job =
-                SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.branch()).ok().flatten();
+            p.job = SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.history_lock())
+                .ok()
+                .flatten();
             self.heap.after(MS, Event::Step { who, life });
         }
     }

@@ -13,7 +13,7 @@ use crate::heap::{MS, Time};
 use crate::net::{Port, Who};
 use oxkeeper::config::quorum::MemberKind as Part;
 use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::{Fault as DiskFault, MemDisk};
+use oxkeeper::disk::mem::{InjectedIoError as DiskFault, MemDisk};
 use oxkeeper::replica::member::MemberInput;
 
 impl World {

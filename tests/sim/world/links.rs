@@ -14,7 +14,7 @@ use crate::heap::{MS, SECOND};
 use crate::history::upto;
 use crate::net::{Port, Who};
 use bytes::BytesMut;
-use oxkeeper::driver::{NotReceived, SnapshotReceiver, SnapshotSender};
+use oxkeeper::driver::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
 use oxkeeper::peer::codec::write_packet;
 use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind};
 use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
@@ -313,7 +313,7 @@ impl World {
             }
             let now = self.now(who);
             match &mut self.machines[who].process {
-                Some(p) if one_of_many => p.member.handle_commit_of_many(LinkId(link), packet, now),
+                Some(p) if one_of_many => p.member.handle_batched_commit(LinkId(link), packet, now),
                 _ => self.tell(who, MemberInput::Packet { link: LinkId(link), packet }),
             }
             if !self.alive(who, life) {
@@ -327,7 +327,7 @@ impl World {
         let receiver = SnapshotReceiver::begin(&disk, &dir, &self.rules, tree, LinkId(link), zxid);
         match (receiver, self.link(who, link)) {
             (Ok(receiver), Some(l)) => l.receiver = Some(receiver),
-            (Err(e), _) => self.not_received(who, link, NotReceived::Disk(e)),
+            (Err(e), _) => self.not_received(who, link, SnapshotReceiveError::Disk(e)),
             (Ok(_), None) => {}
         }
     }
@@ -359,10 +359,10 @@ impl World {
     }
 
     /// As the server does: the disk thread is told what the disk did not take.
-    fn not_received(&mut self, who: Who, link: u64, e: NotReceived) {
+    fn not_received(&mut self, who: Who, link: u64, e: SnapshotReceiveError) {
         let why = e.to_string();
-        if let (NotReceived::Disk(e), Some(p)) = (e, &mut self.machines[who].process) {
-            p.worker.not_received(e);
+        if let (SnapshotReceiveError::Disk(e), Some(p)) = (e, &mut self.machines[who].process) {
+            p.worker.snapshot_write_failed(e);
         }
         self.break_link(who, link, &why);
     }

@@ -117,7 +117,7 @@ impl World {
             }
             // The leader's files do not say who votes after a promotion, or if they could not be written.
             let process = self.machines[leader].process.as_ref();
-            let votes = process.is_some_and(|leader| leader.member.membership().active().votes(id(who)));
+            let votes = process.is_some_and(|leader| leader.member.membership().active().is_voter(id(who)));
             if votes && p.role == ServerRole::Observer {
                 return Some(format!("{} is a voter, and observes", id(who)));
             }

@@ -162,7 +162,7 @@ impl World {
         };
         self.must(missing.map(str::to_owned));
         for conn in std::mem::take(&mut self.load.workers).into_iter().chain(self.load.owner.take()) {
-            self.tell(self.load.who, MemberInput::Client(Input::Gone { conn }));
+            self.tell(self.load.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 

@@ -20,7 +20,7 @@ use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::driver::{
-    MemberRules, MemberWorker, SnapshotJob, SnapshotPolicy, SnapshotReceiver, Spread, start_member,
+    MemberWorker, MemberWorkerConfig, SnapshotJob, SnapshotPolicy, SnapshotReceiver, SplitMix64, start_member,
 };
 use oxkeeper::limits::STEP_WORK;
 use oxkeeper::replica::member::{Member, MemberConfig, MemberInput, MemberOutput, MemberStart, RoleChange};
@@ -61,7 +61,7 @@ pub struct Machine {
     /// The disk fails from the operation of this number on.
     pub fails_at: Option<u64>,
     /// Disk latencies, seeds of policies.
-    pub rng: Spread,
+    pub rng: SplitMix64,
 }
 
 /// What dies with a process.
@@ -119,7 +119,7 @@ impl Machine {
             dies_at: None,
             image: None,
             fails_at: None,
-            rng: Spread::new(seed),
+            rng: SplitMix64::new(seed),
         }
     }
 
@@ -217,7 +217,7 @@ impl World {
         self.see(&Seen::Recovered { who, last, least, doubtful, found: recovered, differences });
         let promises = found.promises;
         self.settle_page(who, last);
-        let (accepted, current) = (*promises.accepted.get(), *promises.current.get());
+        let (accepted, current) = (*promises.accepted_epoch.get(), *promises.current_epoch.get());
         self.see(&Seen::Epoch { who, accepted: true, epoch: accepted });
         self.book.pages[who].accepted = accepted;
         self.see(&Seen::Epoch { who, accepted: false, epoch: current });
@@ -231,14 +231,14 @@ impl World {
         page.epoch = page.current;
         let config = self.member_config(who);
         let policy = SnapshotPolicy::new(&self.settings.storage, self.machines[who].rng.below(u64::MAX));
-        let rules = MemberRules {
+        let rules = MemberWorkerConfig {
             tree: self.replica.tree,
             window,
             snapshot_size_factor: Some(config.snapshot_size_factor),
         };
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
-        let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last, policy, rules);
+        let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last_zxid, policy, rules);
         let (recovered, window) = (found.start.recovered, found.window);
         let start = MemberStart { recovered, integrity, committed, promises, window };
         let now = self.now(who);
@@ -298,7 +298,7 @@ impl World {
         }
         config.pace = self.plan.pace;
         if self.plan.seed % 13 == 12 && self.plan.clients_notice > Disruption::Nothing {
-            config.hold = Duration::ZERO;
+            config.election_hold = Duration::ZERO;
         }
         config.relays = self.plan.shape.relays;
         if self.plan.shape.second_site {

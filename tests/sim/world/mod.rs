@@ -32,13 +32,13 @@ use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
 use members::Machine;
 use oxkeeper::config::Settings;
-use oxkeeper::config::quorum::{Ensemble, Member as Line, MemberAddress, MemberKind as Part};
+use oxkeeper::config::quorum::{ConfiguredMember as Line, Ensemble, MemberAddress, MemberKind as Part};
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{Spread, start_member};
+use oxkeeper::driver::{SplitMix64, start_member};
 use oxkeeper::replica::ReplicaConfig;
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{Event as Told, Observe, SessionEvent};
-use oxkeeper::storage::{Dirs, Room, Rules};
+use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
 use oxkeeper::txn::Txn;
 use oxkeeper::types::{LinkId, Zxid};
 use std::collections::BTreeMap;
@@ -122,7 +122,7 @@ impl Observe for Watcher {
     fn note(&self, event: &Told<'_>) {
         match event {
             Told::DigestMismatch { .. } if self.digests => panic!("I9: a member says so itself: {event:?}"),
-            Told::Session { what: SessionEvent::Expired, .. } => {
+            Told::Session { event: SessionEvent::Expired, .. } => {
                 self.expired.fetch_add(1, Ordering::Relaxed);
             }
             _ => {}
@@ -134,7 +134,7 @@ pub struct World {
     plan: Plan,
     schedule: Vec<Fault>,
     heap: Heap<Event>,
-    rng: Spread,
+    rng: SplitMix64,
     net: Net,
     machines: Vec<Machine>,
     clients: Vec<Client>,
@@ -146,14 +146,14 @@ pub struct World {
     /// Set once the other members have abandoned the history.
     last_copy: Option<replaced_disks::LastCopy>,
     /// The network between clients and members, and the clients' dice.
-    outside: Spread,
+    outside: SplitMix64,
     book: Book,
     history: History,
     checks: Checks,
     watcher: Arc<Watcher>,
     settings: Settings,
     replica: ReplicaConfig,
-    rules: Rules,
+    rules: StorageRules,
     dirs: Dirs,
     /// The greatest zxid that was acknowledged to anybody.
     floor: i64,
@@ -203,8 +203,8 @@ impl World {
     /// A world in which nothing has happened yet.
     pub fn new(plan: Plan) -> World {
         let settings = settings(&plan);
-        let mut rules = Rules::of(&settings.storage);
-        rules.room = Room { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
+        let mut rules = StorageRules::of(&settings.storage);
+        rules.room = SpaceThresholds { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
         let mut replica = ReplicaConfig::standalone(&settings, plan.seed);
         (replica.local_sessions, replica.local_sessions_upgrade) = (plan.shape.local, plan.shape.local);
         (replica.read_only_mode, replica.linearizable_sync) = (plan.shape.read_only, plan.shape.linear);
@@ -220,7 +220,7 @@ impl World {
             replica.container_interval = std::time::Duration::from_secs(10);
         }
         let ensemble = ensemble(&plan);
-        let mut seeds = Spread::new(plan.seed);
+        let mut seeds = SplitMix64::new(plan.seed);
         let mut seed = || seeds.below(u64::MAX);
         let clients = (0..plan.shape.clients)
             .map(|n| Client::new(n, seed(), [3000, 4000, 8000][seed() as usize % 3]))
@@ -230,7 +230,7 @@ impl World {
         let mut world = World {
             schedule: plan.schedule(),
             heap: Heap::new(),
-            rng: Spread::new(seed()),
+            rng: SplitMix64::new(seed()),
             net: Net::new(seed(), plan.shape.way),
             machines: (0..members).map(|_| Machine::new(ensemble.clone(), seed())).collect(),
             clients,
@@ -240,7 +240,7 @@ impl World {
             load: load::LoadClients::default(),
             promotion: None,
             last_copy: None,
-            outside: Spread::new(seed()),
+            outside: SplitMix64::new(seed()),
             book: Book::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
             checks: Checks::new(plan.only, plan.off.clone()),
@@ -263,7 +263,7 @@ impl World {
             (c.peeks, c.linear) = (world.plan.shape.read_only && c.number < 2, world.plan.shape.linear);
         }
         if world.plan.shape.drifts {
-            let mut rng = Spread::new(world.plan.seed ^ 0xc10c);
+            let mut rng = SplitMix64::new(world.plan.seed ^ 0xc10c);
             world.machines.iter_mut().for_each(|m| m.drift = rng.below(100_001) as i64 - 50_000);
         }
         if let Some(left) = left {
@@ -438,7 +438,7 @@ impl World {
             return self.see(seen);
         }
         self.summary.images += 1;
-        let rules = &Rules { self_repair: false, ..self.rules.clone() };
+        let rules = &StorageRules { self_repair: false, ..self.rules.clone() };
         let (dirs, tree) = (&self.dirs, self.replica.tree);
         let recover = |disk: &MemDisk| -> Result<i64, String> {
             let found = start_member(&disk.crash_losing_all(), dirs, rules, tree, 0);
@@ -483,7 +483,7 @@ impl World {
         }
         self.book.pages[who].delivered = last;
         let tree = &shared.store().tree;
-        if tree.is_whole() {
+        if tree.is_at_txn_boundary() {
             self.see(&Seen::Delivered { who, tree });
         }
     }

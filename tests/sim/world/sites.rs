@@ -16,7 +16,7 @@ use crate::history::{self, History};
 use crate::net::Who;
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::types::Generation;
-use oxkeeper::zab::sites::{Promotion, PromotionReport, Verdict};
+use oxkeeper::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 use std::ops::Range;
 
 /// A promotion under way.
@@ -142,7 +142,7 @@ impl World {
 
     pub(super) fn promoted(&mut self, who: Who, report: &PromotionReport) {
         self.say(|| format!("{} is asked to promote: {report:?}", id(who)));
-        if let (Some(promotion), Verdict::Refused(why)) = (&mut self.promotion, &report.verdict) {
+        if let (Some(promotion), PromotionVerdict::Refused(why)) = (&mut self.promotion, &report.verdict) {
             promotion.force |= promotion.outage.is_some() && why.contains("has the votes");
         }
     }

@@ -199,7 +199,7 @@ impl World {
         let now = self.now(who);
         let Some(shared) = self.machines[who].process.as_ref().map(|p| p.shared.clone()) else { return };
         match accept(&shared, conn, body, now.mono, now, false) {
-            Accepted::Answered | Accepted::Finish => self.collect(who),
+            Accepted::Answered | Accepted::FlushAndClose => self.collect(who),
             Accepted::ToCore(input) => self.tell(who, MemberInput::Client(input)),
             // What was sent before the connection's end was seen.
             Accepted::Close(_) => self.close_wire(wire),
@@ -211,7 +211,7 @@ impl World {
     fn gone(&mut self, wire: u64) {
         let Some(w) = self.wires.remove(&wire) else { return };
         if let Some(conn) = w.conn.filter(|_| self.alive(w.who, w.life)) {
-            self.tell(w.who, MemberInput::Client(Input::Gone { conn }));
+            self.tell(w.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 
@@ -251,7 +251,7 @@ impl World {
         for (number, w) in &self.wires {
             let Some(conn) = w.conn.as_ref().filter(|_| w.who == who && w.life == life) else { continue };
             let mut bytes = Vec::new();
-            let close = match conn.take_portion(&mut bytes, || shared.may_send(conn, now)) {
+            let close = match conn.take_chunk(&mut bytes, || shared.may_send(conn, now)) {
                 Some(taken) if taken.more => conn.take_outgoing(&mut bytes).close_after,
                 taken => taken.is_some_and(|taken| taken.close_after),
             };
@@ -274,7 +274,7 @@ impl World {
                 }
             }
             if let Some(conn) = ended {
-                self.tell(who, MemberInput::Client(Input::Gone { conn }));
+                self.tell(who, MemberInput::Client(Input::Disconnected { conn }));
             }
         }
     }

@@ -6,7 +6,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use oxkeeper::storage::Rules;
+use oxkeeper::storage::StorageRules;
 
 use super::check::{Faults, check};
 use super::history::History;
@@ -285,7 +285,7 @@ impl Group {
         for member in &mut self.members {
             member.kill();
         }
-        let rules = Rules { trust_empty_snapshot: self.old, ..Rules::default() };
+        let rules = StorageRules { trust_empty_snapshot: self.old, ..StorageRules::default() };
         let mut states = Vec::new();
         for member in &self.members {
             states.push((member.id, State::read_by(member.data_dir(), &rules)?));

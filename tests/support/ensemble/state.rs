@@ -9,7 +9,7 @@ use std::path::Path;
 use oxkeeper::driver;
 use oxkeeper::jute::Reader;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::{Dirs, Rules};
+use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::txn::snapshot::decode_node;
 
@@ -55,14 +55,14 @@ impl State {
     /// # Errors
     /// Why it cannot be recovered.
     pub fn read(dir: &Path) -> Result<State, String> {
-        State::read_by(dir, &Rules::default())
+        State::read_by(dir, &StorageRules::default())
     }
 
     /// As [`State::read`], by other rules.
     ///
     /// # Errors
     /// Why it cannot be recovered.
-    pub fn read_by(dir: &Path, rules: &Rules) -> Result<State, String> {
+    pub fn read_by(dir: &Path, rules: &StorageRules) -> Result<State, String> {
         let copy = tempfile::tempdir().map_err(|e| e.to_string())?;
         copy_into(dir, copy.path()).map_err(|e| format!("{}: {e}", dir.display()))?;
         let config = TreeConfig { extended_types: true, ..TreeConfig::default() };

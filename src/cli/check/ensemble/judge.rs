@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::plan::{Change, Plan, quorums_overlap};
+use super::plan::{MemberChange, MembershipPlan, quorums_overlap};
 use crate::cli::connection::identify;
-use crate::cli::connection::probe::Probe;
+use crate::cli::connection::probe::ProbeResult;
 use crate::client::ConnectString;
-use crate::config::quorum::{Ensemble, Member, MemberKind};
+use crate::config::quorum::{ConfiguredMember, Ensemble, MemberKind};
 use crate::config::settings::Settings;
 
 /// The outcome of one comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Weight {
+pub enum ComparisonOutcome {
     /// The configuration and the ensemble agree.
     Agrees,
     /// Something could not be compared, or is worth knowing. The check still passes.
@@ -25,38 +25,38 @@ pub enum Weight {
     Differs,
 }
 
-impl Weight {
+impl ComparisonOutcome {
     /// Returns the label that is printed at the start of the finding's line.
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
-            Weight::Agrees => "ok",
-            Weight::Note => "note",
-            Weight::Differs => "DIFFERS",
+            ComparisonOutcome::Agrees => "ok",
+            ComparisonOutcome::Note => "note",
+            ComparisonOutcome::Differs => "DIFFERS",
         }
     }
 }
 
 /// One finding of the comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Line {
+pub struct EnsembleFinding {
     /// Whether the finding is a match, a note or a difference.
-    pub weight: Weight,
+    pub weight: ComparisonOutcome,
     /// The message for the operator.
     pub text: String,
 }
 
-impl Line {
-    fn agrees(text: String) -> Line {
-        Line { weight: Weight::Agrees, text }
+impl EnsembleFinding {
+    fn agrees(text: String) -> EnsembleFinding {
+        EnsembleFinding { weight: ComparisonOutcome::Agrees, text }
     }
 
-    fn note(text: String) -> Line {
-        Line { weight: Weight::Note, text }
+    fn note(text: String) -> EnsembleFinding {
+        EnsembleFinding { weight: ComparisonOutcome::Note, text }
     }
 
     /// Creates a finding that makes the check fail.
-    pub fn differs(text: String) -> Line {
-        Line { weight: Weight::Differs, text }
+    pub fn differs(text: String) -> EnsembleFinding {
+        EnsembleFinding { weight: ComparisonOutcome::Differs, text }
     }
 }
 
@@ -65,12 +65,12 @@ impl Line {
 /// `settings` is `None` if the local configuration has errors. `members` is the member list of the running
 /// ensemble: `Ok(None)` if the servers do not publish one (ZooKeeper 3.4), and `Err` with the reason if it
 /// could not be read.
-pub fn judge(
+pub fn evaluate(
     settings: Option<&Settings>,
-    servers: &[Probe],
+    servers: &[ProbeResult],
     members: &Result<Option<Ensemble>, String>,
-    plan: &Plan,
-) -> Vec<Line> {
+    plan: &MembershipPlan,
+) -> Vec<EnsembleFinding> {
     let mut lines = Vec::new();
     let theirs = members.as_ref().ok().and_then(Option::as_ref);
     // ZooKeeper 3.4 publishes no member list, so the local configuration determines how many members to
@@ -80,106 +80,133 @@ pub fn judge(
         _ => theirs,
     };
     let known: Vec<&Ensemble> = theirs.into_iter().chain(settings.map(|s| &s.quorum.ensemble)).collect();
-    let planned = |probe: &Probe| member_id(probe, &known).and_then(|id| plan.change_of(id));
-    serving(servers, expected, &planned, &mut lines);
-    epochs(servers, &mut lines);
-    synced(servers, expected, plan, &mut lines);
+    let planned = |probe: &ProbeResult| member_id(probe, &known).and_then(|id| plan.change_of(id));
+    check_serving(servers, expected, &planned, &mut lines);
+    check_epochs(servers, &mut lines);
+    check_synced_followers(servers, expected, plan, &mut lines);
     let Some(settings) = settings else {
-        lines.push(Line::differs("this configuration has errors, so it cannot be compared".to_owned()));
+        lines.push(EnsembleFinding::differs(
+            "this configuration has errors, so it cannot be compared".to_owned(),
+        ));
         return lines;
     };
     match members {
         Ok(Some(members)) => {
             let ours = with_active_site(settings, members, &mut lines);
-            membership(&ours, members, plan, &mut lines);
+            check_membership(&ours, members, plan, &mut lines);
             if plan.changes().next().is_some() {
-                transition(&ours, members, settings.quorum.reconfig_enabled, &mut lines);
+                check_transition(&ours, members, settings.quorum.reconfig_enabled, &mut lines);
             }
         }
-        Ok(None) => lines.push(Line::note(
+        Ok(None) => lines.push(EnsembleFinding::note(
             "members were not compared: ZooKeeper 3.4 does not report them; compare the server lines in \
              each member's zoo.cfg by hand"
                 .to_owned(),
         )),
-        Err(why) => lines.push(Line::differs(format!("members were not compared: {why}"))),
+        Err(why) => lines.push(EnsembleFinding::differs(format!("members were not compared: {why}"))),
     }
-    identity(settings, theirs, plan, &mut lines);
-    limits(settings, servers, &mut lines);
+    check_myid(settings, theirs, plan, &mut lines);
+    check_timeouts(settings, servers, &mut lines);
     lines
 }
 
 /// Returns the id of the probed server, from its reply to `conf` or else by looking up its address in
 /// `ensembles`.
-fn member_id(probe: &Probe, ensembles: &[&Ensemble]) -> Option<u64> {
+fn member_id(probe: &ProbeResult, ensembles: &[&Ensemble]) -> Option<u64> {
     let address = ConnectString::parse(&probe.server).ok()?.servers.pop()?;
     probe.server_id().or_else(|| ensembles.iter().find_map(|ensemble| identify(ensemble, &address)))
 }
 
 /// Checks that there is exactly one leader and that every queried server is serving requests. Members that
 /// are part of the planned change may be down.
-fn serving(
-    servers: &[Probe],
+fn check_serving(
+    servers: &[ProbeResult],
     members: Option<&Ensemble>,
-    planned: &dyn Fn(&Probe) -> Option<Change>,
-    lines: &mut Vec<Line>,
+    planned: &dyn Fn(&ProbeResult) -> Option<MemberChange>,
+    lines: &mut Vec<EnsembleFinding>,
 ) {
     for probe in servers {
         let Some(why) = &probe.trouble else { continue };
         lines.push(match planned(probe) {
-            Some(_) => Line::note(format!("{} {why}; it is part of the planned change", probe.server)),
-            None => Line::differs(format!("{} {why}", probe.server)),
+            Some(_) => {
+                EnsembleFinding::note(format!("{} {why}; it is part of the planned change", probe.server))
+            }
+            None => EnsembleFinding::differs(format!("{} {why}", probe.server)),
         });
     }
     let leaders: Vec<&str> =
         servers.iter().filter(|s| s.mode() == "leader").map(|s| s.server.as_str()).collect();
     match leaders.as_slice() {
-        [leader] => lines.push(Line::agrees(format!("{leader} is the leader"))),
+        [leader] => lines.push(EnsembleFinding::agrees(format!("{leader} is the leader"))),
         [] if servers.iter().any(|s| s.mode() == "standalone") => {
-            lines.push(Line::note("the server is running standalone, not as part of an ensemble".to_owned()));
+            lines.push(EnsembleFinding::note(
+                "the server is running standalone, not as part of an ensemble".to_owned(),
+            ));
         }
-        [] => lines.push(Line::differs("none of the queried servers is the leader".to_owned())),
-        several => lines.push(Line::differs(format!("more than one server reports being the leader: {}", several.join(", ")))),
+        [] => lines.push(EnsembleFinding::differs("none of the queried servers is the leader".to_owned())),
+        several => lines.push(EnsembleFinding::differs(format!(
+            "more than one server reports being the leader: {}",
+            several.join(", ")
+        ))),
     }
     if let Some(members) = members.filter(|m| m.members.len() > servers.len()) {
         let (asked, all) = (servers.len(), members.members.len());
-        lines.push(Line::note(format!("only {asked} of {all} members were queried; list all of them in --against")));
+        lines.push(EnsembleFinding::note(format!(
+            "only {asked} of {all} members were queried; list all of them in --against"
+        )));
     }
 }
 
 /// Checks that all servers are in the same epoch and, if so, reports how far apart their zxids are.
-fn epochs(servers: &[Probe], lines: &mut Vec<Line>) {
-    let zxids: Vec<i64> = servers.iter().filter_map(Probe::zxid).map(|zxid| zxid.0).collect();
+fn check_epochs(servers: &[ProbeResult], lines: &mut Vec<EnsembleFinding>) {
+    let zxids: Vec<i64> = servers.iter().filter_map(ProbeResult::zxid).map(|zxid| zxid.0).collect();
     let epochs: BTreeSet<i64> = zxids.iter().map(|zxid| zxid >> 32).collect();
     let (Some(low), Some(high)) = (zxids.iter().min(), zxids.iter().max()) else { return };
     if epochs.len() > 1 {
         // This is only a note, because it is normal after an election: the leader reports the new epoch
         // immediately, but the other servers report the old one until they apply the next write.
-        lines.push(Line::note(format!(
+        lines.push(EnsembleFinding::note(format!(
             "the servers report different epochs (zxids {low:#x} to {high:#x}); check again after the \
              next write"
         )));
     } else {
-        lines.push(Line::agrees(format!("the servers are within {} transactions of each other", high - low)));
+        lines.push(EnsembleFinding::agrees(format!(
+            "the servers are within {} transactions of each other",
+            high - low
+        )));
     }
 }
 
 /// Checks that all other voters are in sync with the leader. A voter that is about to be removed or replaced
 /// may be down.
-fn synced(servers: &[Probe], members: Option<&Ensemble>, plan: &Plan, lines: &mut Vec<Line>) {
+fn check_synced_followers(
+    servers: &[ProbeResult],
+    members: Option<&Ensemble>,
+    plan: &MembershipPlan,
+    lines: &mut Vec<EnsembleFinding>,
+) {
     let Some(leader) = servers.iter().find(|s| s.mode() == "leader") else { return };
     let Some(followers) = leader.metric("synced_followers") else {
-        let why = format!("{} does not report how many followers are in sync: mntr is not in its 4lw.commands.whitelist", leader.server);
-        return lines.push(Line::note(why));
+        let why = format!(
+            "{} does not report how many followers are in sync: mntr is not in its 4lw.commands.whitelist",
+            leader.server
+        );
+        return lines.push(EnsembleFinding::note(why));
     };
     let Some(members) = members else { return };
     let others = members.voters().saturating_sub(1) as u64;
-    let is_leaving = |id: &u64| matches!(plan.change_of(*id), Some(Change::Remove | Change::Replace));
+    let is_leaving =
+        |id: &u64| matches!(plan.change_of(*id), Some(MemberChange::Remove | MemberChange::Replace));
     let is_serving = |id: u64| {
         servers.iter().any(|probe| probe.trouble.is_none() && member_id(probe, &[members]) == Some(id))
     };
     let excused = members.participants().filter(|id| is_leaving(id) && !is_serving(*id)).count() as u64;
     let text = format!("{followers} of {others} voting followers are in sync with the leader");
-    lines.push(if followers + excused >= others { Line::agrees(text) } else { Line::differs(text) });
+    lines.push(if followers + excused >= others {
+        EnsembleFinding::agrees(text)
+    } else {
+        EnsembleFinding::differs(text)
+    });
 }
 
 /// Returns the members of the local configuration, with the roles that currently apply.
@@ -187,94 +214,127 @@ fn synced(servers: &[Probe], members: Option<&Ensemble>, plan: &Plan, lines: &mu
 /// Promoting the second site swaps voters and observers without changing `zoo.cfg`. If the running voters are
 /// exactly the members of the second site, the same swap is applied here so that it is not reported as a
 /// difference.
-fn with_active_site(settings: &Settings, theirs: &Ensemble, lines: &mut Vec<Line>) -> Ensemble {
+fn with_active_site(settings: &Settings, theirs: &Ensemble, lines: &mut Vec<EnsembleFinding>) -> Ensemble {
     let (ours, site) = (&settings.quorum.ensemble, &settings.quorum.second_site);
     let voters = theirs.members.iter().filter(|(_, member)| member.role == MemberKind::Participant);
     if site.is_empty() || !voters.map(|(id, _)| id).eq(site) {
         return ours.clone();
     }
-    lines.push(Line::note("the second site is active: its members are the voters".to_owned()));
+    lines.push(EnsembleFinding::note("the second site is active: its members are the voters".to_owned()));
     ours.promoted(site)
 }
 
 /// Checks that both sides have the same members, addresses, roles, groups and weights, apart from the planned
 /// changes.
-fn membership(ours: &Ensemble, theirs: &Ensemble, plan: &Plan, lines: &mut Vec<Line>) {
+fn check_membership(
+    ours: &Ensemble,
+    theirs: &Ensemble,
+    plan: &MembershipPlan,
+    lines: &mut Vec<EnsembleFinding>,
+) {
     let mut ids: BTreeSet<u64> = ours.members.keys().chain(theirs.members.keys()).copied().collect();
     ids.extend(plan.changes().map(|(id, _)| id));
     let before = lines.len();
     for id in ids {
-        lines.extend(member_line(id, ours.members.get(&id), theirs.members.get(&id), plan.change_of(id)));
+        lines.extend(compare_member(id, ours.members.get(&id), theirs.members.get(&id), plan.change_of(id)));
     }
-    if vote_shares(ours, plan) != vote_shares(theirs, plan) {
-        lines.push(Line::differs("the groups or weights in this configuration differ from those of the running ensemble".to_owned()));
+    if groups_and_weights(ours, plan) != groups_and_weights(theirs, plan) {
+        lines.push(EnsembleFinding::differs(
+            "the groups or weights in this configuration differ from those of the running ensemble"
+                .to_owned(),
+        ));
     }
     if lines.len() == before {
-        lines.push(Line::agrees(format!("all {} members have the same addresses and roles as in the running ensemble", ours.members.len())));
+        lines.push(EnsembleFinding::agrees(format!(
+            "all {} members have the same addresses and roles as in the running ensemble",
+            ours.members.len()
+        )));
     }
 }
 
 /// Compares one member in the local configuration (`ours`) and in the running ensemble (`theirs`). Returns
 /// `None` if it is the same in both and no change is planned for it.
-fn member_line(
+fn compare_member(
     id: u64,
-    ours: Option<&Member>,
-    theirs: Option<&Member>,
-    change: Option<Change>,
-) -> Option<Line> {
+    ours: Option<&ConfiguredMember>,
+    theirs: Option<&ConfiguredMember>,
+    change: Option<MemberChange>,
+) -> Option<EnsembleFinding> {
     let unplanned = |what: String, option: &str| {
-        Line::differs(format!("{what}; if that is intended, pass --{option} {id}"))
+        EnsembleFinding::differs(format!("{what}; if that is intended, pass --{option} {id}"))
     };
     Some(match (ours, theirs, change) {
-        (Some(a), Some(b), None) if same(a, b) => return None,
-        (Some(a), Some(b), Some(Change::Add)) if same(a, b) => {
-            Line::agrees(format!("server.{id} is already a member"))
+        (Some(a), Some(b), None) if is_same_member(a, b) => return None,
+        (Some(a), Some(b), Some(MemberChange::Add)) if is_same_member(a, b) => {
+            EnsembleFinding::agrees(format!("server.{id} is already a member"))
         }
-        (Some(a), Some(b), Some(Change::Replace)) if same(a, b) => {
-            Line::agrees(format!("server.{id} keeps its address and role"))
+        (Some(a), Some(b), Some(MemberChange::Replace)) if is_same_member(a, b) => {
+            EnsembleFinding::agrees(format!("server.{id} keeps its address and role"))
         }
-        (Some(a), Some(b), Some(Change::Replace)) => {
-            Line::agrees(format!("server.{id} will change from {b} to {a}, as planned"))
+        (Some(a), Some(b), Some(MemberChange::Replace)) => {
+            EnsembleFinding::agrees(format!("server.{id} will change from {b} to {a}, as planned"))
         }
-        (Some(a), None, Some(Change::Add)) => Line::agrees(format!("server.{id}={a} will be added, as planned")),
-        (None, Some(b), Some(Change::Remove)) => {
-            Line::agrees(format!("server.{id}={b} will be removed, as planned"))
+        (Some(a), None, Some(MemberChange::Add)) => {
+            EnsembleFinding::agrees(format!("server.{id}={a} will be added, as planned"))
         }
-        (None, None, Some(Change::Remove)) => Line::note(format!("server.{id} is no longer a member")),
-        (Some(_), _, Some(Change::Remove)) => {
-            Line::differs(format!("server.{id} is listed in --removing, but this configuration still lists it"))
+        (None, Some(b), Some(MemberChange::Remove)) => {
+            EnsembleFinding::agrees(format!("server.{id}={b} will be removed, as planned"))
         }
-        (None, _, Some(_)) => {
-            Line::differs(format!("server.{id} is listed in --adding or --replacing, but this configuration does not list it"))
+        (None, None, Some(MemberChange::Remove)) => {
+            EnsembleFinding::note(format!("server.{id} is no longer a member"))
         }
-        (Some(a), Some(b), _) => unplanned(format!("server.{id} is {a} in this configuration but {b} in the running ensemble"), "replacing"),
-        (Some(a), None, _) => unplanned(format!("server.{id}={a} is not a member of the running ensemble"), "adding"),
-        (None, Some(b), None) => unplanned(format!("server.{id}={b} is missing from this configuration"), "removing"),
+        (Some(_), _, Some(MemberChange::Remove)) => EnsembleFinding::differs(format!(
+            "server.{id} is listed in --removing, but this configuration still lists it"
+        )),
+        (None, _, Some(_)) => EnsembleFinding::differs(format!(
+            "server.{id} is listed in --adding or --replacing, but this configuration does not list it"
+        )),
+        (Some(a), Some(b), _) => unplanned(
+            format!("server.{id} is {a} in this configuration but {b} in the running ensemble"),
+            "replacing",
+        ),
+        (Some(a), None, _) => {
+            unplanned(format!("server.{id}={a} is not a member of the running ensemble"), "adding")
+        }
+        (None, Some(b), None) => {
+            unplanned(format!("server.{id}={b} is missing from this configuration"), "removing")
+        }
         (None, None, None) => return None,
     })
 }
 
 /// Returns the group and weight of each member that belongs to a group and is not part of the planned change.
-fn vote_shares(ensemble: &Ensemble, plan: &Plan) -> BTreeMap<u64, (u64, u64)> {
+fn groups_and_weights(ensemble: &Ensemble, plan: &MembershipPlan) -> BTreeMap<u64, (u64, u64)> {
     let grouped = ensemble.groups.iter().flat_map(|(group, ids)| ids.iter().map(move |id| (*id, *group)));
     let unchanged = grouped.filter(|(id, _)| plan.change_of(*id).is_none());
     unchanged.map(|(id, group)| (id, (group, ensemble.weights.get(&id).copied().unwrap_or(1)))).collect()
 }
 
 /// Reports how to change safely from the running members (`theirs`) to the configured members (`ours`).
-fn transition(ours: &Ensemble, theirs: &Ensemble, reconfig_enabled: bool, lines: &mut Vec<Line>) {
-    lines.push(Line::note(format!("the ensemble will go from {} to {} voters", theirs.voters(), ours.voters())));
+fn check_transition(
+    ours: &Ensemble,
+    theirs: &Ensemble,
+    reconfig_enabled: bool,
+    lines: &mut Vec<EnsembleFinding>,
+) {
+    lines.push(EnsembleFinding::note(format!(
+        "the ensemble will go from {} to {} voters",
+        theirs.voters(),
+        ours.voters()
+    )));
     if reconfig_enabled {
-        return lines
-            .push(Line::note("reconfig is enabled: make the change with the reconfig command".to_owned()));
+        return lines.push(EnsembleFinding::note(
+            "reconfig is enabled: make the change with the reconfig command".to_owned(),
+        ));
     }
     if !ours.participants().any(|id| theirs.participants().any(|old| old == id)) {
-        lines.push(Line::differs(
+        lines.push(EnsembleFinding::differs(
             "none of the current voters would remain, so the data would be lost; change fewer members \
-             at a time".to_owned(),
+             at a time"
+                .to_owned(),
         ));
     } else if !quorums_overlap(theirs, ours) {
-        lines.push(Line::note(
+        lines.push(EnsembleFinding::note(
             "the old and the new voters can form separate quorums; stop all members before starting any \
              of them with these server lines, or change one voter at a time"
                 .to_owned(),
@@ -284,8 +344,8 @@ fn transition(ours: &Ensemble, theirs: &Ensemble, reconfig_enabled: bool, lines:
 
 /// Returns whether two members have the same role and the same quorum and election addresses. The client
 /// address is ignored, because it is optional in a server line of `zoo.cfg`.
-fn same(a: &Member, b: &Member) -> bool {
-    let addresses = |m: &Member| {
+fn is_same_member(a: &ConfiguredMember, b: &ConfiguredMember) -> bool {
+    let addresses = |m: &ConfiguredMember| {
         let mut list: Vec<_> =
             m.addresses.iter().map(|a| (a.host.clone(), a.quorum_port, a.election_port)).collect();
         list.sort();
@@ -296,27 +356,34 @@ fn same(a: &Member, b: &Member) -> bool {
 
 /// Checks that this server's `myid` belongs to a member of the running ensemble, or to a member that is about
 /// to be added.
-fn identity(settings: &Settings, members: Option<&Ensemble>, plan: &Plan, lines: &mut Vec<Line>) {
+fn check_myid(
+    settings: &Settings,
+    members: Option<&Ensemble>,
+    plan: &MembershipPlan,
+    lines: &mut Vec<EnsembleFinding>,
+) {
     let Some(id) = settings.quorum.my_id else {
         let text = "the data directory has no myid file yet; create it before starting the server";
-        return lines.push(Line::note(text.to_owned()));
+        return lines.push(EnsembleFinding::note(text.to_owned()));
     };
     let member = members.map(|m| m.members.get(&id));
     match member {
         Some(Some(member)) => {
             let role = if member.role == MemberKind::Observer { "an observer" } else { "a voter" };
-            lines.push(Line::agrees(format!("this is server {id}, {role}")));
+            lines.push(EnsembleFinding::agrees(format!("this is server {id}, {role}")));
         }
-        Some(None) if plan.change_of(id) == Some(Change::Add) => {
-            lines.push(Line::agrees(format!("this is server {id}, which will join the ensemble")));
+        Some(None) if plan.change_of(id) == Some(MemberChange::Add) => {
+            lines.push(EnsembleFinding::agrees(format!("this is server {id}, which will join the ensemble")));
         }
-        Some(None) => lines.push(Line::differs(format!("myid is {id}, but the running ensemble has no member with that id"))),
-        None => lines.push(Line::note(format!("this is server {id}"))),
+        Some(None) => lines.push(EnsembleFinding::differs(format!(
+            "myid is {id}, but the running ensemble has no member with that id"
+        ))),
+        None => lines.push(EnsembleFinding::note(format!("this is server {id}"))),
     }
 }
 
 /// Checks the tick time and the timeouts, which should be the same on every member.
-fn limits(settings: &Settings, servers: &[Probe], lines: &mut Vec<Line>) {
+fn check_timeouts(settings: &Settings, servers: &[ProbeResult], lines: &mut Vec<EnsembleFinding>) {
     let ours = BTreeMap::from([
         ("tickTime", i64::from(settings.session.tick_time)),
         ("initLimit", i64::from(settings.quorum.init_limit)),
@@ -331,16 +398,21 @@ fn limits(settings: &Settings, servers: &[Probe], lines: &mut Vec<Line>) {
             let Some(there) = seen.conf.get(*key).and_then(|v| v.parse::<i64>().ok()) else { continue };
             if there != *here {
                 differ = true;
-                lines.push(Line::differs(format!("{key} is {here} in this configuration but {there} on {}", seen.server)));
+                lines.push(EnsembleFinding::differs(format!(
+                    "{key} is {here} in this configuration but {there} on {}",
+                    seen.server
+                )));
             }
         }
     }
     match (compared, differ) {
-        (0, _) => {
-            lines.push(Line::note("tickTime and the timeouts were not compared: no server has conf in its \
-                 4lw.commands.whitelist".to_owned()))
-        }
-        (n, false) => lines.push(Line::agrees(format!("tickTime and the timeouts match those of {n} server(s)"))),
+        (0, _) => lines.push(EnsembleFinding::note(
+            "tickTime and the timeouts were not compared: no server has conf in its \
+                 4lw.commands.whitelist"
+                .to_owned(),
+        )),
+        (n, false) => lines
+            .push(EnsembleFinding::agrees(format!("tickTime and the timeouts match those of {n} server(s)"))),
         _ => {}
     }
 }

@@ -19,16 +19,16 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use crate::cli::connection::probe::{Probe, Prober, read_members};
-use crate::cli::connection::{Connection, ConnectionArgs, join};
+use crate::cli::connection::probe::{ProbeResult, Prober, read_members};
+use crate::cli::connection::{ConnectionArgs, ConnectionConfig, join};
 use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::settings::Settings;
-use plan::Plan;
+use plan::MembershipPlan;
 
-pub use judge::{Line, Weight};
+pub use judge::{ComparisonOutcome, EnsembleFinding};
 
 /// How long a server may take to accept a connection and answer one four-letter word.
-const WORD: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options that select the ensemble to compare with.
 #[derive(Debug, Clone, Default, Args)]
@@ -37,7 +37,7 @@ pub struct AgainstArgs {
     #[arg(long, value_name = "SERVERS", num_args = 0..=1, default_missing_value = "", help_heading = plan::HEADING)]
     pub against: Option<String>,
     #[command(flatten)]
-    plan: Plan,
+    plan: MembershipPlan,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -48,7 +48,7 @@ impl AgainstArgs {
     /// `properties` are the `-D` properties of the server being checked. Only the property that enables TLS
     /// for a client is passed on directly. The others are server settings, and affect the connection through
     /// `settings`.
-    pub fn connection(&self, settings: Option<Settings>, properties: &[String]) -> Connection {
+    pub fn connection(&self, settings: Option<Settings>, properties: &[String]) -> ConnectionConfig {
         let mut args = self.connection.clone();
         args.server = self.against.clone().filter(|servers| !servers.is_empty()).or(args.server);
         let is_for_client = |property: &&String| property.starts_with(crate::client::SECURE);
@@ -58,17 +58,17 @@ impl AgainstArgs {
 
 /// The replies of the ensemble, and the result of comparing them with the configuration.
 #[derive(Debug, Clone, Serialize)]
-pub struct Against {
+pub struct EnsembleComparison {
     /// One entry for each server that was queried.
-    pub servers: Vec<Probe>,
+    pub servers: Vec<ProbeResult>,
     /// The findings, in the order in which they are printed.
-    pub lines: Vec<Line>,
+    pub lines: Vec<EnsembleFinding>,
 }
 
-impl Against {
+impl EnsembleComparison {
     /// Returns whether all required information was obtained and no unplanned difference was found.
     pub fn agrees(&self) -> bool {
-        self.lines.iter().all(|line| line.weight != Weight::Differs)
+        self.lines.iter().all(|line| line.weight != ComparisonOutcome::Differs)
     }
 
     /// Prints one line per server, then the findings, then the overall verdict.
@@ -89,7 +89,7 @@ impl Against {
             }
         }
         for line in &self.lines {
-            writeln!(out, "{:<7} {}", line.weight.word(), line.text)?;
+            writeln!(out, "{:<7} {}", line.weight.label(), line.text)?;
         }
         let verdict =
             if self.agrees() { "this configuration fits" } else { "this configuration does NOT fit" };
@@ -99,26 +99,32 @@ impl Against {
 
 /// Queries the servers and compares them with `settings`. Returns `None` if neither `--against` nor
 /// `--server` was given.
-pub fn run(args: &AgainstArgs, connection: &Connection, settings: Option<&Settings>) -> Option<Against> {
+pub fn run(
+    args: &AgainstArgs,
+    connection: &ConnectionConfig,
+    settings: Option<&Settings>,
+) -> Option<EnsembleComparison> {
     args.against.as_ref().or(args.connection.server.as_ref())?;
-    let failed =
-        |error: ClientError| Against { servers: Vec::new(), lines: vec![Line::differs(error.to_string())] };
+    let failed = |error: ClientError| EnsembleComparison {
+        servers: Vec::new(),
+        lines: vec![EnsembleFinding::differs(error.to_string())],
+    };
     Some(compare(&args.plan, connection, settings).unwrap_or_else(failed))
 }
 
 fn compare(
-    plan: &Plan,
-    connection: &Connection,
+    plan: &MembershipPlan,
+    connection: &ConnectionConfig,
     settings: Option<&Settings>,
-) -> Result<Against, ClientError> {
+) -> Result<EnsembleComparison, ClientError> {
     if connection.settings().is_none() && connection.named_servers()?.is_empty() {
         return Err(ClientError::Config(
             "this configuration has errors, so the addresses of its members are unknown".to_owned(),
         ));
     }
     let addresses = ConnectString::parse(&connection.connect_string())?.servers;
-    let servers =
-        Prober::new(connection.connector(connection.transport(&addresses))?, WORD).details(&addresses);
+    let servers = Prober::new(connection.connector(connection.transport(&addresses))?, PROBE_TIMEOUT)
+        .details(&addresses);
     let serving: Vec<HostPort> = addresses
         .into_iter()
         .zip(&servers)
@@ -132,9 +138,10 @@ fn compare(
     };
     // Reading the znode needs a session, which may be refused. In that case, fall back to the member list in
     // a reply to `conf`.
-    let members = members.or_else(|why| servers.iter().find_map(Probe::membership).map(Some).ok_or(why));
-    let lines = judge::judge(settings, &servers, &members, plan);
-    Ok(Against { servers, lines })
+    let members =
+        members.or_else(|why| servers.iter().find_map(ProbeResult::membership).map(Some).ok_or(why));
+    let lines = judge::evaluate(settings, &servers, &members, plan);
+    Ok(EnsembleComparison { servers, lines })
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ const MAX_ENUMERATED_VOTERS: usize = 16;
 
 /// The change that is planned for one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum MemberChange {
     Add,
     Remove,
     Replace,
@@ -25,7 +25,7 @@ pub enum Change {
 
 /// Options that list the members which are about to change.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Plan {
+pub struct MembershipPlan {
     /// Ids of members that are about to be added
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "against", help_heading = HEADING)]
     pub adding: Vec<u64>,
@@ -37,16 +37,20 @@ pub struct Plan {
     pub replacing: Vec<u64>,
 }
 
-impl Plan {
+impl MembershipPlan {
     /// Returns the id and the planned change of each listed member.
-    pub fn changes(&self) -> impl Iterator<Item = (u64, Change)> + '_ {
-        [(&self.adding, Change::Add), (&self.removing, Change::Remove), (&self.replacing, Change::Replace)]
-            .into_iter()
-            .flat_map(|(ids, change)| ids.iter().map(move |id| (*id, change)))
+    pub fn changes(&self) -> impl Iterator<Item = (u64, MemberChange)> + '_ {
+        [
+            (&self.adding, MemberChange::Add),
+            (&self.removing, MemberChange::Remove),
+            (&self.replacing, MemberChange::Replace),
+        ]
+        .into_iter()
+        .flat_map(|(ids, change)| ids.iter().map(move |id| (*id, change)))
     }
 
     /// Returns the change that is planned for member `id`, if any.
-    pub fn change_of(&self, id: u64) -> Option<Change> {
+    pub fn change_of(&self, id: u64) -> Option<MemberChange> {
         self.changes().find(|(other, _)| *other == id).map(|(_, change)| change)
     }
 }
@@ -68,5 +72,6 @@ pub fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
     };
     // Two disjoint quorums exist exactly if the voters can be split into two sets, of which one contains an
     // old quorum and the other a new quorum. Try every split.
-    !(0..1u32 << voters.len()).any(|mask| old.holds(&subset(mask)) && new.holds(&subset(!mask)))
+    !(0..1u32 << voters.len())
+        .any(|mask| old.contains_quorum(&subset(mask)) && new.contains_quorum(&subset(!mask)))
 }

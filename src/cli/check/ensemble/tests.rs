@@ -1,8 +1,8 @@
 //! Tests for comparing a configuration with a running ensemble, using prepared server replies.
 
-use super::judge::{Weight, judge};
+use super::judge::{ComparisonOutcome, evaluate};
 use super::*;
-use crate::cli::connection::probe::{Trouble, parse_members as parse};
+use crate::cli::connection::probe::{ProbeFailure, parse_members as parse};
 use crate::client::pairs;
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, parse_member};
@@ -18,14 +18,14 @@ fn settings(my_id: Option<u64>, members: &[&str]) -> Settings {
     settings
 }
 
-fn seen(server: &str, mode: &str, zxid: &str) -> Probe {
+fn serving_probe(server: &str, mode: &str, zxid: &str) -> ProbeResult {
     let map =
         |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    let mut seen = Probe {
+    let mut seen = ProbeResult {
         server: server.to_owned(),
         srvr: map(&[("Mode", mode), ("Zxid", zxid), ("Zookeeper version", "3.9.5")]),
         conf: map(&[("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")]),
-        ..Probe::default()
+        ..ProbeResult::default()
     };
     if mode == "leader" {
         seen.mntr = map(&[("zk_synced_followers", "2")]);
@@ -35,45 +35,49 @@ fn seen(server: &str, mode: &str, zxid: &str) -> Probe {
 
 const MEMBERS: [&str; 3] = ["a:2888:3888", "b:2888:3888", "c:2888:3888"];
 
-fn three() -> Vec<Probe> {
+fn three_healthy_servers() -> Vec<ProbeResult> {
     vec![
-        seen("a:2181", "follower", "0x200000007"),
-        seen("b:2181", "leader", "0x200000009"),
-        seen("c:2181", "follower", "0x200000009"),
+        serving_probe("a:2181", "follower", "0x200000007"),
+        serving_probe("b:2181", "leader", "0x200000009"),
+        serving_probe("c:2181", "follower", "0x200000009"),
     ]
 }
 
 /// Returns the result of reading a `/zookeeper/config` znode that lists `members`.
-fn node(members: &[&str]) -> Result<Option<Ensemble>, String> {
+fn config_znode(members: &[&str]) -> Result<Option<Ensemble>, String> {
     let lines: Vec<String> =
         (1..).zip(members).map(|(id, m)| format!("server.{id}={m}:participant;0.0.0.0:2181")).collect();
     parse(&(lines.join("\n") + "\nversion=100000000")).map(Some)
 }
 
 /// Returns whether the check passes, and the report that it prints.
-fn said(
+fn run_check(
     settings: &Settings,
-    servers: &[Probe],
+    servers: &[ProbeResult],
     members: &Result<Option<Ensemble>, String>,
 ) -> (bool, String) {
-    said_with(&Plan::default(), settings, servers, members)
+    run_check_with_plan(&MembershipPlan::default(), settings, servers, members)
 }
 
-fn said_with(
-    plan: &Plan,
+fn run_check_with_plan(
+    plan: &MembershipPlan,
     settings: &Settings,
-    servers: &[Probe],
+    servers: &[ProbeResult],
     members: &Result<Option<Ensemble>, String>,
 ) -> (bool, String) {
-    let against = Against { servers: servers.to_vec(), lines: judge(Some(settings), servers, members, plan) };
+    let against = EnsembleComparison {
+        servers: servers.to_vec(),
+        lines: evaluate(Some(settings), servers, members, plan),
+    };
     let mut out = Vec::new();
     against.print(&mut out).unwrap();
     (against.agrees(), String::from_utf8(out).unwrap())
 }
 
 #[test]
-fn an_ensemble_that_is_well_and_the_same_configuration_fit() {
-    let (fits, text) = said(&settings(Some(3), &MEMBERS), &three(), &node(&MEMBERS));
+fn a_matching_configuration_fits_a_healthy_ensemble() {
+    let (fits, text) =
+        run_check(&settings(Some(3), &MEMBERS), &three_healthy_servers(), &config_znode(&MEMBERS));
     assert!(fits, "{text}");
     for line in [
         "       b:2181                   leader    zxid 0x200000009, 3.9.5\n",
@@ -90,29 +94,49 @@ fn an_ensemble_that_is_well_and_the_same_configuration_fit() {
 }
 
 #[test]
-fn each_difference_is_told_and_forbids_to_go_on() {
+fn each_difference_is_reported_and_fails_the_check() {
     let good = settings(Some(3), &MEMBERS);
     let mut other = good.clone();
     other.quorum.sync_limit = 7;
-    let mut lost = three();
-    lost[0].trouble = Some(Trouble::Unreachable("refused".to_owned()));
+    let mut lost = three_healthy_servers();
+    lost[0].trouble = Some(ProbeFailure::Unreachable("refused".to_owned()));
     lost[0].srvr.clear();
-    let mut lagging = three();
+    let mut lagging = three_healthy_servers();
     lagging[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
-    let mut two = three();
-    two[0] = seen("a:2181", "leader", "0x1");
+    let mut two = three_healthy_servers();
+    two[0] = serving_probe("a:2181", "leader", "0x1");
     for (settings, servers, members, what) in [
-        (&good, &three(), &node(&["a:2888:3888", "b:2888:3888", "x:2888:3888"]), "server.3 is c:2888:3888"),
-        (&good, &three(), &node(&MEMBERS[..2]), "server.3=c:2888:3888:participant is not a member there"),
-        (&good, &three(), &node(&MEMBERS[..2]), "myid is 3, which is no member there"),
-        (&settings(Some(1), &MEMBERS[..2]), &three(), &node(&MEMBERS), "is missing here"),
-        (&other, &three(), &node(&MEMBERS), "syncLimit is 7 here and 5 at a:2181"),
-        (&good, &lost, &node(&MEMBERS), "a:2181 does not answer"),
-        (&good, &lagging, &node(&MEMBERS), "1 of 2 voting members"),
-        (&good, &two, &node(&MEMBERS), "several servers lead: a:2181, b:2181"),
-        (&good, &three(), &Err("no login".to_owned()), "members were not compared: no login"),
+        (
+            &good,
+            &three_healthy_servers(),
+            &config_znode(&["a:2888:3888", "b:2888:3888", "x:2888:3888"]),
+            "server.3 is c:2888:3888",
+        ),
+        (
+            &good,
+            &three_healthy_servers(),
+            &config_znode(&MEMBERS[..2]),
+            "server.3=c:2888:3888:participant is not a member there",
+        ),
+        (
+            &good,
+            &three_healthy_servers(),
+            &config_znode(&MEMBERS[..2]),
+            "myid is 3, which is no member there",
+        ),
+        (
+            &settings(Some(1), &MEMBERS[..2]),
+            &three_healthy_servers(),
+            &config_znode(&MEMBERS),
+            "is missing here",
+        ),
+        (&other, &three_healthy_servers(), &config_znode(&MEMBERS), "syncLimit is 7 here and 5 at a:2181"),
+        (&good, &lost, &config_znode(&MEMBERS), "a:2181 does not answer"),
+        (&good, &lagging, &config_znode(&MEMBERS), "1 of 2 voting members"),
+        (&good, &two, &config_znode(&MEMBERS), "several servers lead: a:2181, b:2181"),
+        (&good, &three_healthy_servers(), &Err("no login".to_owned()), "members were not compared: no login"),
     ] {
-        let (fits, text) = said(settings, servers, members);
+        let (fits, text) = run_check(settings, servers, members);
         assert!(!fits && text.contains("DIFFERS") && text.contains(what), "{what:?} is not in\n{text}");
     }
 }
@@ -123,29 +147,31 @@ fn a_configuration_fits_while_its_second_site_is_active() {
     let mut settings = settings(Some(4), &[MEMBERS, standby].concat());
     let site = [4, 5, 6].into();
     let promoted = Ok(Some(settings.quorum.ensemble.promoted(&site)));
-    let mut servers = three();
-    servers.extend(["d:2181", "e:2181", "f:2181"].map(|server| seen(server, "observer", "0x200000009")));
-    assert!(!said(&settings, &servers, &promoted).0, "without a second site the roles differ");
+    let mut servers = three_healthy_servers();
+    servers.extend(
+        ["d:2181", "e:2181", "f:2181"].map(|server| serving_probe(server, "observer", "0x200000009")),
+    );
+    assert!(!run_check(&settings, &servers, &promoted).0, "without a second site the roles differ");
     settings.quorum.second_site = site;
-    let (fits, text) = said(&settings, &servers, &promoted);
+    let (fits, text) = run_check(&settings, &servers, &promoted);
     assert!(fits && text.contains("the second site is active"), "{text}");
 }
 
-fn dead(server: &str) -> Probe {
-    Probe {
+fn dead(server: &str) -> ProbeResult {
+    ProbeResult {
         server: server.to_owned(),
-        trouble: Some(Trouble::Unreachable("refused".to_owned())),
-        ..Probe::default()
+        trouble: Some(ProbeFailure::Unreachable("refused".to_owned())),
+        ..ProbeResult::default()
     }
 }
 
 #[test]
 fn planned_additions_fit_and_others_do_not() {
     let five = [&MEMBERS[..], &["d:2888:3888", "e:2888:3888"]].concat();
-    let servers = [three(), vec![dead("d:2181")]].concat();
+    let servers = [three_healthy_servers(), vec![dead("d:2181")]].concat();
     let adding = |ids: &[u64], members: &[&str]| {
-        let plan = Plan { adding: ids.to_vec(), ..Plan::default() };
-        said_with(&plan, &settings(Some(4), members), &servers, &node(&MEMBERS))
+        let plan = MembershipPlan { adding: ids.to_vec(), ..MembershipPlan::default() };
+        run_check_with_plan(&plan, &settings(Some(4), members), &servers, &config_znode(&MEMBERS))
     };
     let (fits, text) = adding(&[4], &five[..4]);
     assert!(fits && text.contains("which joins") && !text.contains("separate quorums"), "{text}");
@@ -159,14 +185,16 @@ fn planned_additions_fit_and_others_do_not() {
 
 #[test]
 fn only_the_member_that_leaves_may_be_down() {
-    let mut servers = three();
+    let mut servers = three_healthy_servers();
     servers[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
     servers[2] = dead("c:2181");
-    let removing = Plan { removing: vec![3], ..Plan::default() };
-    let replacing = Plan { replacing: vec![3], ..Plan::default() };
+    let removing = MembershipPlan { removing: vec![3], ..MembershipPlan::default() };
+    let replacing = MembershipPlan { replacing: vec![3], ..MembershipPlan::default() };
     let smaller = settings(Some(1), &MEMBERS[..2]);
     let moved = settings(Some(3), &[MEMBERS[0], MEMBERS[1], "x:2888:3888"]);
-    let fits = |plan, settings, servers: &[Probe]| said_with(plan, settings, servers, &node(&MEMBERS)).0;
+    let fits = |plan, settings, servers: &[ProbeResult]| {
+        run_check_with_plan(plan, settings, servers, &config_znode(&MEMBERS)).0
+    };
     assert!(fits(&removing, &smaller, &servers) && fits(&replacing, &moved, &servers));
     assert!(!fits(&removing, &moved, &servers) && !fits(&replacing, &smaller, &servers));
     servers[0] = dead("a:2181");
@@ -174,35 +202,41 @@ fn only_the_member_that_leaves_may_be_down() {
 }
 
 #[test]
-fn what_could_not_be_asked_is_a_note() {
-    let mut servers = three();
+fn unavailable_information_is_reported_as_a_note() {
+    let mut servers = three_healthy_servers();
     for seen in &mut servers {
         seen.conf.clear();
         seen.mntr.clear();
     }
-    let lines = judge(Some(&settings(None, &MEMBERS)), &servers[..2], &node(&MEMBERS), &Plan::default());
+    let lines = evaluate(
+        Some(&settings(None, &MEMBERS)),
+        &servers[..2],
+        &config_znode(&MEMBERS),
+        &MembershipPlan::default(),
+    );
     let notes: Vec<&str> =
-        lines.iter().filter(|l| l.weight == Weight::Note).map(|l| l.text.as_str()).collect();
+        lines.iter().filter(|l| l.weight == ComparisonOutcome::Note).map(|l| l.text.as_str()).collect();
     assert_eq!(notes.len(), 4, "{lines:?}");
-    assert!(lines.iter().all(|l| l.weight != Weight::Differs), "{lines:?}");
-    let nothing = judge(None, &three(), &node(&MEMBERS), &Plan::default());
-    assert!(nothing.iter().any(|l| l.weight == Weight::Differs));
+    assert!(lines.iter().all(|l| l.weight != ComparisonOutcome::Differs), "{lines:?}");
+    let nothing =
+        evaluate(None, &three_healthy_servers(), &config_znode(&MEMBERS), &MembershipPlan::default());
+    assert!(nothing.iter().any(|l| l.weight == ComparisonOutcome::Differs));
 }
 
 #[test]
-fn servers_of_3_4_tell_no_members_and_fit() {
+fn a_3_4_ensemble_fits_without_a_member_list() {
     let good = settings(Some(3), &MEMBERS);
-    let (fits, text) = said(&good, &three(), &Ok(None));
+    let (fits, text) = run_check(&good, &three_healthy_servers(), &Ok(None));
     assert!(fits && text.contains("note    members were not compared: ZooKeeper 3.4"), "{text}");
     // The expected number of followers comes from the local configuration.
     assert!(text.contains("ok      2 of 2 voting members follow"), "{text}");
-    let mut lagging = three();
+    let mut lagging = three_healthy_servers();
     lagging[1].mntr.insert("zk_synced_followers".to_owned(), "1".to_owned());
-    assert!(!said(&good, &lagging, &Ok(None)).0);
+    assert!(!run_check(&good, &lagging, &Ok(None)).0);
 }
 
 #[test]
-fn texts_of_servers_are_printed_escaped_and_cut() {
+fn server_replies_are_escaped_and_truncated() {
     let long = format!("Mode: leader\nZxid: \u{1b}[31m{}\nno pair\n", "x".repeat(500));
     let found = pairs(&long, ": ");
     assert_eq!(found.len(), 2);

@@ -1,13 +1,13 @@
 //! Tests of how a `reconfig` request is checked and turned into the next configuration.
 
 use super::*;
-use crate::os::clock::worked;
+use crate::os::clock::thread_cpu_time;
 
 const ZXID: Zxid = Zxid::new(1, 9);
 
-fn standing(members: &str) -> Standing {
+fn standing(members: &str) -> ReconfigState {
     let ensemble = Ensemble::parse(members, false).expect("a configuration");
-    Standing {
+    ReconfigState {
         me: ServerId(1),
         active: i64::try_from(ensemble.version).expect("a zxid"),
         last_seen: Arc::new(Quorum::new(&ensemble)),
@@ -17,14 +17,14 @@ fn standing(members: &str) -> Standing {
     }
 }
 
-fn three() -> Standing {
+fn three_voters() -> ReconfigState {
     standing(
         "server.1=a:1:2:participant;5\nserver.2=b:1:2:participant;5\nserver.3=c:1:2:participant;5\n\
          version=100000000",
     )
 }
 
-fn steps<'a>(joining: &'a str, leaving: &'a str) -> ReconfigRequest<'a> {
+fn incremental<'a>(joining: &'a str, leaving: &'a str) -> ReconfigRequest<'a> {
     let given = |text: &'a str| Some(text).filter(|t| !t.is_empty());
     ReconfigRequest { joining: given(joining), leaving: given(leaving), members: None, config_id: -1 }
 }
@@ -33,47 +33,53 @@ fn members(text: &str) -> ReconfigRequest<'_> {
     ReconfigRequest { joining: None, leaving: None, members: Some(text), config_id: -1 }
 }
 
-fn made(standing: &Standing, request: &ReconfigRequest<'_>) -> Result<String, Code> {
-    next(standing, request, ZXID).map(|e| e.to_string().replace(":participant", ""))
+fn next_config_text(standing: &ReconfigState, request: &ReconfigRequest<'_>) -> Result<String, Code> {
+    next_config(standing, request, ZXID).map(|e| e.to_string().replace(":participant", ""))
 }
 
 #[test]
 fn members_leave_first_and_join_afterwards() {
     let expected = "server.1=a:1:2;0.0.0.0:5\nserver.2=z:1:2;0.0.0.0:5\nserver.4=d:1:2:observer;0.0.0.0:6\n\
                     version=100000009";
-    let request = steps(" server.4 = d:1:2:observer;6 ,, 2=z:1:2;5", "3, 7");
-    assert_eq!(made(&three(), &request).as_deref(), Ok(expected));
+    let request = incremental(" server.4 = d:1:2:observer;6 ,, 2=z:1:2;5", "3, 7");
+    assert_eq!(next_config_text(&three_voters(), &request).as_deref(), Ok(expected));
 }
 
 #[test]
-fn a_whole_configuration_takes_the_place_of_the_old_one() {
+fn a_full_member_list_replaces_the_configuration() {
     let expected = "server.2=b:1:2\nserver.3=c:1:2\nversion=100000009";
-    assert_eq!(made(&three(), &members("server.2=b:1:2,server.3=c:1:2,version=7")).as_deref(), Ok(expected));
-    assert_eq!(made(&three(), &members("server.2=b:1:2\nserver.3=c:1:2")).as_deref(), Ok(expected));
+    assert_eq!(
+        next_config_text(&three_voters(), &members("server.2=b:1:2,server.3=c:1:2,version=7")).as_deref(),
+        Ok(expected)
+    );
+    assert_eq!(
+        next_config_text(&three_voters(), &members("server.2=b:1:2\nserver.3=c:1:2")).as_deref(),
+        Ok(expected)
+    );
 }
 
 #[test]
-fn one_at_a_time_and_from_the_version_that_the_client_saw() {
-    let mut pending = three();
+fn concurrent_and_stale_reconfigurations_are_refused() {
+    let mut pending = three_voters();
     pending.active -= 1;
-    assert_eq!(made(&pending, &steps("", "3")), Err(Code::ReconfigInProgress));
-    let from = |config_id| ReconfigRequest { config_id, ..steps("", "3") };
-    assert_eq!(made(&three(), &from(0x1_0000_0001)), Err(Code::BadVersion));
-    assert!(made(&three(), &from(0x1_0000_0000)).is_ok());
+    assert_eq!(next_config_text(&pending, &incremental("", "3")), Err(Code::ReconfigInProgress));
+    let from = |config_id| ReconfigRequest { config_id, ..incremental("", "3") };
+    assert_eq!(next_config_text(&three_voters(), &from(0x1_0000_0001)), Err(Code::BadVersion));
+    assert!(next_config_text(&three_voters(), &from(0x1_0000_0000)).is_ok());
 }
 
 #[test]
 fn requests_that_java_refuses_are_refused_with_its_code() {
     let table = [
-        (steps("server.4=d:1:2", ""), Code::BadArguments),
-        (steps("server.4=d:1;5", ""), Code::BadArguments),
-        (steps("server.4", ""), Code::BadArguments),
-        (steps("server.4=d:1:2;5=x", ""), Code::BadArguments),
-        (steps("server.4=b:1:2;5", ""), Code::BadArguments),
-        (steps("server.4=d:1:2|e:1:2;5", ""), Code::BadArguments),
-        (steps("server.x=d:1:2;5", ""), Code::MarshallingError),
-        (steps("", "two"), Code::MarshallingError),
-        (steps("", "2,3"), Code::BadArguments),
+        (incremental("server.4=d:1:2", ""), Code::BadArguments),
+        (incremental("server.4=d:1;5", ""), Code::BadArguments),
+        (incremental("server.4", ""), Code::BadArguments),
+        (incremental("server.4=d:1:2;5=x", ""), Code::BadArguments),
+        (incremental("server.4=b:1:2;5", ""), Code::BadArguments),
+        (incremental("server.4=d:1:2|e:1:2;5", ""), Code::BadArguments),
+        (incremental("server.x=d:1:2;5", ""), Code::MarshallingError),
+        (incremental("", "two"), Code::MarshallingError),
+        (incremental("", "2,3"), Code::BadArguments),
         (members("server.1=a:1:2"), Code::BadArguments),
         (members("server.1=a:1:2,server.2=b:1:2:observer"), Code::MarshallingError),
         (members("server.1=a:1:2:observer"), Code::MarshallingError),
@@ -84,52 +90,58 @@ fn requests_that_java_refuses_are_refused_with_its_code() {
     ];
     for (request, code) in table {
         let asked = format!("{:?} {:?} {:?}", request.joining, request.leaving, request.members);
-        assert_eq!(made(&three(), &request), Err(code), "{asked}");
+        assert_eq!(next_config_text(&three_voters(), &request), Err(code), "{asked}");
     }
 }
 
 #[test]
-fn one_voter_is_enough_without_standalone_servers() {
-    let alone = Standing { standalone_enabled: false, ..three() };
-    assert!(made(&alone, &steps("", "2,3")).is_ok());
-    assert_eq!(made(&alone, &steps("", "1,2,3")), Err(Code::BadArguments));
+fn one_voter_is_enough_if_standalone_is_disabled() {
+    let alone = ReconfigState { standalone_enabled: false, ..three_voters() };
+    assert!(next_config_text(&alone, &incremental("", "2,3")).is_ok());
+    assert_eq!(next_config_text(&alone, &incremental("", "1,2,3")), Err(Code::BadArguments));
 }
 
 #[test]
-fn a_quorum_of_the_new_configuration_has_to_be_in_step() {
+fn a_quorum_of_the_new_configuration_must_be_in_sync() {
     let join = |a: u64, b: u64| format!("server.{a}=x:1:2;5,server.{b}=y:1:2;5");
-    let mut standing = three();
-    assert!(made(&standing, &steps(&join(4, 5), "")).is_ok());
+    let mut standing = three_voters();
+    assert!(next_config_text(&standing, &incremental(&join(4, 5), "")).is_ok());
     standing.synced.remove(&ServerId(3));
-    assert_eq!(made(&standing, &steps(&join(4, 5), "")), Err(Code::NewConfigNoQuorum));
+    assert_eq!(next_config_text(&standing, &incremental(&join(4, 5), "")), Err(Code::NewConfigNoQuorum));
     standing.synced.insert(ServerId(4));
-    assert!(made(&standing, &steps(&join(4, 5), "")).is_ok());
+    assert!(next_config_text(&standing, &incremental(&join(4, 5), "")).is_ok());
     // The leader counts towards the quorum only if it is a voter in the new configuration.
-    assert!(made(&standing, &steps("server.4=x:1:2;5", "1,3")).is_ok());
-    assert_eq!(made(&standing, &steps("server.5=x:1:2;5", "1,3")), Err(Code::NewConfigNoQuorum));
+    assert!(next_config_text(&standing, &incremental("server.4=x:1:2;5", "1,3")).is_ok());
+    assert_eq!(
+        next_config_text(&standing, &incremental("server.5=x:1:2;5", "1,3")),
+        Err(Code::NewConfigNoQuorum)
+    );
 }
 
 #[test]
 fn loopback_and_wildcard_addresses_may_be_shared() {
     let local = standing("server.1=127.0.0.1:1:2;3\nserver.2=localhost:1:2;3\nserver.3=[::1]:1:2;3");
-    assert!(made(&local, &steps("server.4=127.0.0.1:1:2;0.0.0.0:3", "")).is_ok());
+    assert!(next_config_text(&local, &incremental("server.4=127.0.0.1:1:2;0.0.0.0:3", "")).is_ok());
     // An existing member may be listed again with its own address.
-    assert!(made(&three(), &steps("server.2=b:1:9;5", "")).is_ok());
-    assert_eq!(made(&three(), &steps("server.4=B:7:1;5", "")), Err(Code::BadArguments));
+    assert!(next_config_text(&three_voters(), &incremental("server.2=b:1:9;5", "")).is_ok());
+    assert_eq!(
+        next_config_text(&three_voters(), &incremental("server.4=B:7:1;5", "")),
+        Err(Code::BadArguments)
+    );
 }
 
 #[test]
-fn many_joiners_are_looked_at_in_passing() {
+fn a_long_list_of_joining_members_is_checked_quickly() {
     let server = |id: u64| format!("server.{id}=h{id}:1:2:observer;5");
     let full: Vec<String> = (4..=1000).map(server).collect();
     let full = standing(&format!("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n{}", full.join("\n")));
     let again: Vec<String> = (0..30_000).map(|n| server(4 + n % 900)).collect();
-    let begun = worked();
-    assert!(made(&full, &steps(&again.join(","), "")).is_ok());
-    let used = worked().since(begun);
+    let begun = thread_cpu_time();
+    assert!(next_config_text(&full, &incremental(&again.join(","), "")).is_ok());
+    let used = thread_cpu_time().since(begun);
     assert!(used.as_secs() < 5, "{used:?}");
     assert_eq!(
-        made(&full, &steps(&format!("{},server.4=h5:1:2;5", again.join(",")), "")),
+        next_config_text(&full, &incremental(&format!("{},server.4=h5:1:2;5", again.join(",")), "")),
         Err(Code::BadArguments)
     );
 }
@@ -137,14 +149,17 @@ fn many_joiners_are_looked_at_in_passing() {
 #[test]
 fn an_address_is_free_once_its_member_has_moved() {
     let moved = "server.2=z:1:2;5,server.4=b:1:2;5";
-    assert!(made(&three(), &steps(moved, "")).is_ok());
-    assert_eq!(made(&three(), &steps("server.2=z:1:2;5,server.4=z:1:2;5", "")), Err(Code::BadArguments));
+    assert!(next_config_text(&three_voters(), &incremental(moved, "")).is_ok());
+    assert_eq!(
+        next_config_text(&three_voters(), &incremental("server.2=z:1:2;5,server.4=z:1:2;5", "")),
+        Err(Code::BadArguments)
+    );
 }
 
 #[test]
-fn groups_are_changed_as_a_whole_only() {
+fn a_configuration_with_groups_cannot_be_changed_incrementally() {
     let text = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\ngroup.1=1:2:3";
     let groups = standing(text);
-    assert_eq!(made(&groups, &steps("", "3")), Err(Code::BadArguments));
-    assert!(made(&groups, &members(&text.replace('\n', ","))).is_ok());
+    assert_eq!(next_config_text(&groups, &incremental("", "3")), Err(Code::BadArguments));
+    assert!(next_config_text(&groups, &members(&text.replace('\n', ","))).is_ok());
 }

@@ -6,7 +6,7 @@
 use crate::limits::{WAITING_LEARNERS, WAITING_PACKETS};
 use crate::peer::Packet;
 use crate::replica::member::io::MemberInput;
-use crate::replica::member::links::Outbox;
+use crate::replica::member::links::MemberOutbox;
 use crate::types::LinkId;
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ impl EarlyLearners {
     }
 
     /// Closes all links. Called when this member will not become the leader.
-    pub fn hang_up(self, why: &str, outbox: &mut Outbox) {
+    pub fn hang_up(self, why: &str, outbox: &mut MemberOutbox) {
         for link in self.links.into_keys() {
             outbox.hang_up(link, why.to_owned());
         }

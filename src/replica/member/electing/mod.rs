@@ -23,16 +23,16 @@ mod early_learners;
 
 pub(super) use early_learners::EarlyLearners;
 
-use super::context::Context;
+use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
-use super::last_copy::History;
-use super::role_end::{Appointment, Inheritance, RoleEnd};
+use super::last_copy::HistoryState;
+use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::MustNotLead;
 use crate::disk::Durable;
 use crate::limits::HEARTBEAT_MS;
 use crate::replica::DiskOp;
 use crate::types::{Instant, Now, ServerRole, Zxid, mutant};
-use crate::zab::{Claim, Proposal, Window};
+use crate::zab::{CommitWindow, ElectionClaim, Proposal};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ const READ_ONLY_AFTER: Duration = Duration::from_millis(2000);
 const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS);
 
 #[derive(Clone, Copy, Debug)]
-enum Stage {
+enum ElectingStage {
     /// Waiting for the disk to complete the operations of the previous role.
     Settling,
     /// Applying logged transactions to the tree in bounded steps, up to `end`, the last zxid of the log.
@@ -56,7 +56,7 @@ enum Stage {
     /// Running an election. If there is still no leader at `read_only_at`, the member enters read-only mode.
     Looking { read_only_at: Option<Instant> },
     /// Withdrawn from the ensemble until there is disk space for the log again.
-    OutOfRoom,
+    DiskFull,
     /// Withdrawn permanently, because the server is shutting down or its storage has failed.
     Stopped,
 }
@@ -72,16 +72,21 @@ pub(super) enum Readiness {
 /// A member without a role.
 #[derive(Debug)]
 pub(super) struct Electing {
-    stage: Stage,
+    stage: ElectingStage,
     /// Why the previous role ended. This determines how long the next election is delayed.
     cause: RoleEnd,
-    inheritance: Inheritance,
+    carry_over: CarryOver,
     early_learners: EarlyLearners,
 }
 
 impl Electing {
-    pub fn new(cause: RoleEnd, inheritance: Inheritance) -> Electing {
-        Electing { stage: Stage::Settling, cause, inheritance, early_learners: EarlyLearners::default() }
+    pub fn new(cause: RoleEnd, inheritance: CarryOver) -> Electing {
+        Electing {
+            stage: ElectingStage::Settling,
+            cause,
+            carry_over: inheritance,
+            early_learners: EarlyLearners::default(),
+        }
     }
 
     pub fn role(&self) -> ServerRole {
@@ -89,37 +94,41 @@ impl Electing {
     }
 
     pub fn is_looking(&self) -> bool {
-        matches!(self.stage, Stage::Looking { .. })
+        matches!(self.stage, ElectingStage::Looking { .. })
     }
 
     /// Returns whether the disk or the node is still finishing the work of the previous role.
     pub fn is_settling(&self) -> bool {
-        matches!(self.stage, Stage::Settling | Stage::Replaying { .. } | Stage::Reloading)
+        matches!(
+            self.stage,
+            ElectingStage::Settling | ElectingStage::Replaying { .. } | ElectingStage::Reloading
+        )
     }
 
     pub fn has_withdrawn(&self) -> bool {
-        matches!(self.stage, Stage::OutOfRoom | Stage::Stopped)
+        matches!(self.stage, ElectingStage::DiskFull | ElectingStage::Stopped)
     }
 
     /// Returns what the next role starts with: the most recent transactions, and the learners that have
     /// already connected.
-    pub fn finish(&mut self) -> (Window, EarlyLearners) {
-        (self.inheritance.window.clone(), std::mem::take(&mut self.early_learners))
+    pub fn finish(&mut self) -> (CommitWindow, EarlyLearners) {
+        (self.carry_over.window.clone(), std::mem::take(&mut self.early_learners))
     }
 
-    pub fn handle_link(&mut self, input: MemberInput, cx: &mut Context) {
+    pub fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext) {
         if let Some(link) = self.early_learners.handle(input) {
-            cx.outbox.hang_up(link, "too many learners are waiting for this member to become the leader".into());
+            cx.outbox
+                .hang_up(link, "too many learners are waiting for this member to become the leader".into());
         }
     }
 
     /// Returns when [`Electing::timeout`] must be called next.
-    pub fn poll_timeout(&self, cx: &Context) -> Option<Instant> {
+    pub fn poll_timeout(&self, cx: &MemberContext) -> Option<Instant> {
         match self.stage {
             // A deadline in the past requests the next replay step immediately.
-            Stage::Replaying { .. } => Some(Instant::default()),
-            Stage::Pausing { until } => Some(until),
-            Stage::Looking { read_only_at } => {
+            ElectingStage::Replaying { .. } => Some(Instant::default()),
+            ElectingStage::Pausing { until } => Some(until),
+            ElectingStage::Looking { read_only_at } => {
                 let node = Some(cx.node.poll_timeout());
                 [cx.election.poll_timeout(), cx.history.poll_timeout(), read_only_at, node]
                     .into_iter()
@@ -127,15 +136,19 @@ impl Electing {
                     .min()
             }
             // These stages end with an input, not with a timeout.
-            Stage::Settling | Stage::Reloading | Stage::Accepting | Stage::OutOfRoom | Stage::Stopped => None,
+            ElectingStage::Settling
+            | ElectingStage::Reloading
+            | ElectingStage::Accepting
+            | ElectingStage::DiskFull
+            | ElectingStage::Stopped => None,
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut Context, now: Now) -> Readiness {
+    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Readiness {
         match self.stage {
-            Stage::Replaying { end } => return self.log_settled(end, cx, now),
-            Stage::Pausing { until } if now.mono >= until => self.begin_election(cx, now),
-            Stage::Looking { read_only_at } => self.looking_timeout(read_only_at, cx, now),
+            ElectingStage::Replaying { end } => return self.log_settled(end, cx, now),
+            ElectingStage::Pausing { until } if now.mono >= until => self.begin_election(cx, now),
+            ElectingStage::Looking { read_only_at } => self.looking_timeout(read_only_at, cx, now),
             _ => {}
         }
         Readiness::NotReady
@@ -148,28 +161,28 @@ impl Electing {
     ///
     /// This is called once the disk has completed or dropped every operation of the previous role, and again
     /// for each further replay step.
-    pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut Context, now: Now) -> Readiness {
+    pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut MemberContext, now: Now) -> Readiness {
         // A member that has withdrawn in the meantime must not start an election.
-        if !matches!(self.stage, Stage::Settling | Stage::Replaying { .. }) {
+        if !matches!(self.stage, ElectingStage::Settling | ElectingStage::Replaying { .. }) {
             return Readiness::NotReady;
         }
         // No write is in flight any more, so this is the zxid that the member will vote with.
-        cx.promises.last = last;
+        cx.promises.last_zxid = last;
         let end = *last.get();
-        let Inheritance { window, uncommitted, .. } = &mut self.inheritance;
+        let CarryOver { window, uncommitted, .. } = &mut self.carry_over;
         if mutant::on("memory-kept") {
-            *window = Window::new(cx.config.window, window.end(), Vec::new());
+            *window = CommitWindow::new(cx.config.window, window.end(), Vec::new());
             uncommitted.clear();
             return Readiness::Ready;
         }
         if !reconcile_node(&last, cx, now) {
-            self.stage = Stage::Replaying { end: last };
+            self.stage = ElectingStage::Replaying { end: last };
             return Readiness::NotReady;
         }
         // Replaying may have revealed a digest mismatch. The member must not vote with a tree that it knows
         // to be wrong.
         if cx.node.divergence().is_some() {
-            cx.history.suspect();
+            cx.history.mark_suspect();
         }
         // Every logged proposal is part of this member's history, whether or not it was committed: in ZAB, a
         // new leader commits its whole log. Proposals that never reached the log were not acknowledged by
@@ -187,21 +200,21 @@ impl Electing {
         Readiness::NotReady
     }
 
-    fn reload(&mut self, cx: &mut Context) {
+    fn reload(&mut self, cx: &mut MemberContext) {
         // Truncating at the end of the log removes nothing, but makes the disk rebuild the tree from its
         // files.
-        self.stage = Stage::Reloading;
-        cx.outbox.disk(DiskOp::Truncate(*cx.promises.last.get()));
+        self.stage = ElectingStage::Reloading;
+        cx.outbox.disk(DiskOp::Truncate(*cx.promises.last_zxid.get()));
     }
 
     /// Called after the node has received a rebuilt tree from the disk. `recent` holds the last transactions
     /// of the log.
-    pub fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut Context) -> Readiness {
-        self.inheritance.window = Window::new(cx.config.window, *cx.promises.last.get(), recent);
-        self.inheritance.uncommitted.clear();
+    pub fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut MemberContext) -> Readiness {
+        self.carry_over.window = CommitWindow::new(cx.config.window, *cx.promises.last_zxid.get(), recent);
+        self.carry_over.uncommitted.clear();
         // In any other stage, the reload was requested by the previous role. The election must then still
         // wait for `log_settled`.
-        if !matches!(self.stage, Stage::Reloading) {
+        if !matches!(self.stage, ElectingStage::Reloading) {
             return Readiness::NotReady;
         }
         cx.history.reloaded(&cx.promises);
@@ -211,7 +224,7 @@ impl Electing {
     /// Called if the disk could not rebuild the tree. The member starts the election anyway, so that it can
     /// find a leader and get a snapshot from it.
     pub fn reload_failed(&self) -> Readiness {
-        if matches!(self.stage, Stage::Reloading) { Readiness::Ready } else { Readiness::NotReady }
+        if matches!(self.stage, ElectingStage::Reloading) { Readiness::Ready } else { Readiness::NotReady }
     }
 }
 
@@ -219,27 +232,30 @@ impl Electing {
 impl Electing {
     /// Returns the role that a reconfiguration assigned to this member, if any. The assignment is valid only
     /// once, directly after the previous role.
-    pub fn take_designated_role(&mut self, cx: &Context) -> Option<Appointment> {
+    pub fn take_designated_role(&mut self, cx: &MemberContext) -> Option<RoleAssignment> {
         // A member whose history may be incomplete must not skip the election, because abstaining in the
         // election is what prevents it from becoming the leader.
-        let appointment = self.inheritance.designated.take().filter(|_| !cx.history.needs_repair())?;
+        let appointment = self.carry_over.designated.take().filter(|_| !cx.history.needs_repair())?;
         // `begin_role` accepts an assignment only in the `Looking` stage.
-        self.stage = Stage::Looking { read_only_at: None };
+        self.stage = ElectingStage::Looking { read_only_at: None };
         Some(appointment)
     }
 
     /// Delays the first election of a member of the standby site, until heartbeats have shown which member of
     /// that site relays the leader's transactions.
     pub fn await_heartbeats(&mut self, now: Now) {
-        self.stage = Stage::Pausing { until: now.mono + 2 * HEARTBEAT };
+        self.stage = ElectingStage::Pausing { until: now.mono + 2 * HEARTBEAT };
     }
 
     /// Starts an election, either immediately or after a delay that depends on why the previous role ended.
-    pub fn schedule_election(&mut self, cx: &mut Context, now: Now) {
+    pub fn schedule_election(&mut self, cx: &mut MemberContext, now: Now) {
         // All observers lose their leader at the same time. A random delay spreads out their notifications to
         // the voters.
-        let spread =
-            if cx.membership.observes() { cx.random.pause(cx.config.observer_delay) } else { Duration::ZERO };
+        let spread = if cx.membership.is_observer() {
+            cx.random.pause(cx.config.observer_delay)
+        } else {
+            Duration::ZERO
+        };
         let pause = match self.cause {
             RoleEnd::Started => Duration::ZERO,
             // The election will most likely find the same leader again, and this member will refuse it again.
@@ -255,23 +271,24 @@ impl Electing {
         if pause.is_zero() {
             self.begin_election(cx, now);
         } else {
-            self.stage = Stage::Pausing { until: now.mono + pause };
+            self.stage = ElectingStage::Pausing { until: now.mono + pause };
         }
     }
 
     /// Starts an election now. If a new generation is not on disk yet, it is written first.
-    pub fn begin_election(&mut self, cx: &mut Context, now: Now) {
+    pub fn begin_election(&mut self, cx: &mut MemberContext, now: Now) {
         // A new generation must be on disk before the member votes in it. Once its first epoch is stored as
         // `acceptedEpoch`, the member rejects every leader of an earlier generation, even after a restart.
         // `epoch_accepted` calls this function again when the write has completed.
         if let Some(generation) = cx.second_site.unwritten_generation(&cx.promises, &cx.history) {
-            self.stage = Stage::Accepting;
-            cx.outbox.disk(DiskOp::Accepted(generation.first_epoch()));
+            self.stage = ElectingStage::Accepting;
+            cx.outbox.disk(DiskOp::SetAcceptedEpoch(generation.first_epoch()));
             return;
         }
         let wait = READ_ONLY_AFTER.max(cx.config.tick);
-        self.stage =
-            Stage::Looking { read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + wait) };
+        self.stage = ElectingStage::Looking {
+            read_only_at: cx.config.replica.read_only_mode.then(|| now.mono + wait),
+        };
         // The history state and the survey determine the initial vote, so both are updated before the round
         // starts.
         cx.history.election_begins(&cx.promises, now.mono + cx.config.tick * cx.config.init_limit);
@@ -280,14 +297,14 @@ impl Electing {
     }
 
     /// Called when the disk has written `acceptedEpoch`.
-    pub fn epoch_accepted(&mut self, cx: &mut Context, now: Now) {
-        if matches!(self.stage, Stage::Accepting) {
+    pub fn epoch_accepted(&mut self, cx: &mut MemberContext, now: Now) {
+        if matches!(self.stage, ElectingStage::Accepting) {
             self.begin_election(cx, now);
         }
     }
 
     /// Starts a new round of the election, if one is running.
-    pub fn restart_round(&self, cx: &mut Context, now: Now) {
+    pub fn restart_round(&self, cx: &mut MemberContext, now: Now) {
         if self.is_looking() {
             begin_round(cx, now);
         }
@@ -295,7 +312,7 @@ impl Electing {
 
     /// Re-evaluates the survey of the other voters, and starts a new round if that changes this member's
     /// initial vote.
-    pub fn reconsider_vote(&self, cx: &mut Context, now: Now) {
+    pub fn reconsider_vote(&self, cx: &mut MemberContext, now: Now) {
         if !self.is_looking() {
             return;
         }
@@ -311,8 +328,8 @@ impl Electing {
     /// Restarts the election because the set of voters has changed, which invalidates the votes received so
     /// far. In the earlier stages there is nothing to restart, because their election will use the new voters
     /// anyway.
-    pub fn restart_election(&mut self, why: impl Display, cx: &mut Context, now: Now) {
-        if matches!(self.stage, Stage::Looking { .. } | Stage::Pausing { .. }) {
+    pub fn restart_election(&mut self, why: impl Display, cx: &mut MemberContext, now: Now) {
+        if matches!(self.stage, ElectingStage::Looking { .. } | ElectingStage::Pausing { .. }) {
             abandon_election(why, cx, now);
             self.begin_election(cx, now);
         }
@@ -320,33 +337,33 @@ impl Electing {
 
     /// Called if this member has won the election but must not lead. It runs another election after one
     /// heartbeat interval, when it may know more about the other members.
-    pub fn decline(&mut self, why: MustNotLead, cx: &mut Context, now: Now) {
+    pub fn decline(&mut self, why: MustNotLead, cx: &mut MemberContext, now: Now) {
         abandon_election(why, cx, now);
-        self.stage = Stage::Pausing { until: now.mono + HEARTBEAT };
+        self.stage = ElectingStage::Pausing { until: now.mono + HEARTBEAT };
     }
 
-    fn looking_timeout(&mut self, read_only_at: Option<Instant>, cx: &mut Context, now: Now) {
+    fn looking_timeout(&mut self, read_only_at: Option<Instant>, cx: &mut MemberContext, now: Now) {
         cx.election.timeout(now.mono);
         // The survey's wait for unresponsive voters (`emptyMemberWait`) may have just ended.
         self.reconsider_vote(cx, now);
-        if cx.history.has_waited(now.mono) {
+        if cx.history.is_wait_over(now.mono) {
             // The member has abstained for `initLimit` ticks, and no leader has appeared that could repair
             // it. It now rebuilds its tree from its own log and votes with that log, because otherwise the
             // ensemble might never elect a leader.
-            cx.node.look(now);
+            cx.node.start_looking(now);
             self.reload(cx);
         } else if read_only_at.is_none_or(|at| now.mono < at) {
             cx.node.handle_timeout(now);
         } else if may_serve_reads(cx) {
             // The election continues while the member is in read-only mode.
-            self.stage = Stage::Looking { read_only_at: None };
-            cx.node.read_only(now);
-            let epoch = *cx.promises.current.get();
+            self.stage = ElectingStage::Looking { read_only_at: None };
+            cx.node.start_read_only(now);
+            let epoch = *cx.promises.current_epoch.get();
             let why = "reads are served without a leader".into();
             cx.report(RoleChange { role: ServerRole::Looking, leader: None, epoch, serving: true, why });
         } else {
             // Read-only mode is due but not safe yet. Check again after a tick.
-            self.stage = Stage::Looking { read_only_at: Some(now.mono + cx.config.tick) };
+            self.stage = ElectingStage::Looking { read_only_at: Some(now.mono + cx.config.tick) };
         }
     }
 }
@@ -355,11 +372,11 @@ impl Electing {
 impl Electing {
     /// Stops taking part in the ensemble. After [`RoleEnd::DiskFull`], the member rejoins when disk space is
     /// available again. For any other cause, the withdrawal is permanent.
-    pub fn withdraw(&mut self, cause: RoleEnd, cx: &mut Context) {
+    pub fn withdraw(&mut self, cause: RoleEnd, cx: &mut MemberContext) {
         // A full disk must not turn a permanent withdrawal into a temporary one.
-        let may_return = cause == RoleEnd::DiskFull && !matches!(self.stage, Stage::Stopped);
+        let may_return = cause == RoleEnd::DiskFull && !matches!(self.stage, ElectingStage::Stopped);
         let had_withdrawn = self.has_withdrawn();
-        self.stage = if may_return { Stage::OutOfRoom } else { Stage::Stopped };
+        self.stage = if may_return { ElectingStage::DiskFull } else { ElectingStage::Stopped };
         if had_withdrawn {
             return;
         }
@@ -375,10 +392,10 @@ impl Electing {
 
     /// Called when there is disk space for the log. A member that withdrew because of a full disk rejoins the
     /// ensemble.
-    pub fn room_available(&mut self, cx: &mut Context) {
-        if matches!(self.stage, Stage::OutOfRoom) {
+    pub fn space_available(&mut self, cx: &mut MemberContext) {
+        if matches!(self.stage, ElectingStage::DiskFull) {
             // Appends may have been dropped, so the member asks the disk where the log ends before it votes.
-            self.stage = Stage::Settling;
+            self.stage = ElectingStage::Settling;
             cx.outbox.disk(DiskOp::Settle);
         }
     }
@@ -390,10 +407,10 @@ impl Electing {
 /// truncate the transactions that the leader does not have. A node without clients applies the whole log now,
 /// as it would after a restart. A node that keeps its clients connected applies only what is known to be
 /// committed, so that no client sees a transaction that is later truncated.
-fn reconcile_node(last: &Durable<Zxid>, cx: &mut Context, now: Now) -> bool {
+fn reconcile_node(last: &Durable<Zxid>, cx: &mut MemberContext, now: Now) -> bool {
     // Clients must not stay connected to a tree that has diverged, so their connections are closed.
     if cx.node.is_holding() && cx.node.divergence().is_some() {
-        cx.node.look(now);
+        cx.node.start_looking(now);
     }
     if cx.node.is_holding() {
         // If this step reveals a divergence, another step is needed to close the connections as above.
@@ -404,29 +421,29 @@ fn reconcile_node(last: &Durable<Zxid>, cx: &mut Context, now: Now) -> bool {
 }
 
 /// Starts a new round of the election with the initial vote that this member is currently allowed to cast.
-fn begin_round(cx: &mut Context, now: Now) {
+fn begin_round(cx: &mut MemberContext, now: Now) {
     cx.election.set_quorums(cx.membership.quorums());
     // While the other site may have been promoted, no member of this site may be elected, so this member
     // abstains. Its notification still shows whether it has data, because empty members need that for their
     // surveys.
     let claim = match cx.history {
         _ if !cx.second_site.is_unconfirmed() => cx.history.claim(),
-        History::Empty(_) | History::Missing => Claim::Empty,
-        _ => Claim::Withheld,
+        HistoryState::Empty(_) | HistoryState::Missing => ElectionClaim::Empty,
+        _ => ElectionClaim::Withheld,
     };
     // A member that votes for itself uses its durable `currentEpoch` and last zxid. Votes are compared by
     // epoch, then by zxid, then by server id, so the winner has the most recent history in its quorum.
-    cx.election.look_with(claim, cx.promises, now.mono);
+    cx.election.start_round_with(claim, cx.promises, now.mono);
 }
 
 /// Withdraws this member's vote and leaves read-only mode.
-fn abandon_election(why: impl Display, cx: &mut Context, now: Now) {
+fn abandon_election(why: impl Display, cx: &mut MemberContext, now: Now) {
     cx.election.resign();
-    cx.node.look_unless_holding(now);
+    cx.node.start_looking_unless_holding(now);
     cx.report_no_leader(ServerRole::Looking, why);
 }
 
-fn update_survey(cx: &mut Context, now: Now) {
+fn update_survey(cx: &mut MemberContext, now: Now) {
     if let Some(survey) = cx.history.survey()
         && let Some(warning) = survey.decide(cx.config.me, &cx.membership.quorums(), now.mono)
     {
@@ -438,8 +455,8 @@ fn update_survey(cx: &mut Context, now: Now) {
 ///
 /// Read-only mode may show stale data. However, it must not show writes that were discarded by a site
 /// promotion, or an empty tree while another member may have the data.
-fn may_serve_reads(cx: &Context) -> bool {
+fn may_serve_reads(cx: &MemberContext) -> bool {
     !cx.second_site.is_unconfirmed()
         && cx.second_site.unadopted_generation(&cx.promises).is_none()
-        && cx.history.claim() != Claim::Empty
+        && cx.history.claim() != ElectionClaim::Empty
 }

@@ -20,16 +20,16 @@
 //! learner disconnect when it receives LEADERINFO. [`CommittedBound::check_epoch`] detects that case so that
 //! it is also reported to the operator.
 
-use super::warning::Refusal;
+use super::warning::LeaderRefusal;
 use crate::limits::COMMIT_RECORD_MS;
-use crate::peer::{Notification, PeerState, Position};
+use crate::peer::{HistoryPosition, Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What a learner knows about the leader when synchronization starts.
 #[derive(Clone, Copy, Debug)]
-pub struct Offer {
+pub struct SyncOffer {
     pub leader: ServerId,
     pub epoch: u32,
     /// The zxid of a TRUNC or SNAP packet from the leader. This is `None` for DIFF, and for packets from a
@@ -39,7 +39,7 @@ pub struct Offer {
 
 /// The result of checking a leader's history against the committed transactions of this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Judgement {
+pub enum LeaderVerdict {
     /// There is no evidence that the leader lacks a committed transaction.
     Follow,
     /// The leader lacks committed transactions, apparently because an operator restored a backup. The learner
@@ -47,14 +47,14 @@ pub enum Judgement {
     Restored,
     /// The leader seems to lack committed transactions, but may just not have applied them yet. The learner
     /// disconnects and tries again.
-    Retry(Refusal),
+    Retry(LeaderRefusal),
     /// The leader lacks committed transactions. The learner keeps its data and does not follow it.
-    Refuse(Refusal),
+    Refuse(LeaderRefusal),
 }
 
 /// The highest zxid that this member knows to be committed, and the state needed to check leaders against it.
 #[derive(Debug, Default)]
-pub struct Committed {
+pub struct CommittedBound {
     /// The bound: every transaction in the local log up to this zxid is committed. Later ones may be
     /// committed too.
     upto: Zxid,
@@ -69,20 +69,20 @@ pub struct Committed {
     elected_with: BTreeMap<ServerId, (i64, Zxid)>,
     /// The epoch of a leader that may lack transactions only temporarily, and the time at which this was
     /// first noticed.
-    doubted_leader: Option<(u32, Instant)>,
+    grace_period: Option<(u32, Instant)>,
     /// The first refusal of a leader since this member last wrote `currentEpoch`.
-    refusal: Option<Refusal>,
+    refusal: Option<LeaderRefusal>,
 }
 
-impl Committed {
+impl CommittedBound {
     /// Creates the state after recovery. `recorded` is the bound found on disk, and `last` is the last zxid
     /// of the log.
-    pub fn new(recorded: Zxid, last: Zxid) -> Committed {
+    pub fn new(recorded: Zxid, last: Zxid) -> CommittedBound {
         // Only a standalone server writes transactions in epoch 0, and it commits every transaction that it
         // logs. Its whole log is therefore committed, even if it did not record a bound (ZooKeeper never
         // does).
         let upto = if last.epoch() == 0 { last } else { recorded };
-        Committed { upto, ..Committed::default() }
+        CommittedBound { upto, ..CommittedBound::default() }
     }
 
     pub fn upto(&self) -> Zxid {
@@ -131,7 +131,7 @@ impl Committed {
 
     /// Records that a leader was refused. Returns true if this is the first refusal since the member last
     /// wrote `currentEpoch`.
-    pub fn refuse(&mut self, refusal: Refusal) -> bool {
+    pub fn record_refusal(&mut self, refusal: LeaderRefusal) -> bool {
         let is_first = self.refusal.is_none();
         self.refusal.get_or_insert(refusal);
         is_first
@@ -143,14 +143,14 @@ impl Committed {
 
     /// Called when the member has written `currentEpoch`, which means that it has accepted a leader's
     /// history.
-    pub fn adopted(&mut self) {
+    pub fn epoch_adopted(&mut self) {
         self.refusal = None;
-        self.doubted_leader = None;
+        self.grace_period = None;
     }
 
     /// If `note` is a leader's notification about itself, records the last zxid that the leader had when it
     /// was elected.
-    pub fn hear(&mut self, from: ServerId, note: &Notification) {
+    pub fn record_notification(&mut self, from: ServerId, note: &Notification) {
         if note.state == PeerState::Leading && note.leader == from && note.zxid >= Zxid::ZERO {
             self.elected_with.insert(from, (note.peer_epoch, note.zxid));
         }
@@ -165,14 +165,14 @@ impl Committed {
     /// Delayed notifications can briefly lead a member to a deposed leader, but such a leader soon steps down
     /// for lack of a quorum. If it is still leading after `patience`, it must have been elected by members
     /// that lost their data.
-    pub fn judge_epoch(
+    pub fn check_epoch(
         &mut self,
         leader: ServerId,
         epoch: u32,
-        own: Position,
+        own: HistoryPosition,
         patience: Duration,
         now: Instant,
-    ) -> Option<Refusal> {
+    ) -> Option<LeaderRefusal> {
         // Either the epoch is not outdated, or this member has no data to protect.
         if epoch >= self.upto.epoch().max(own.epoch) || own.last <= Zxid::ZERO {
             return None;
@@ -180,26 +180,26 @@ impl Committed {
         // If no bound was recorded, the end of the log is reported instead, because adopting an epoch commits
         // the history that came with it.
         let committed = if self.upto > Zxid::ZERO { self.upto } else { own.last };
-        self.has_doubted(epoch, patience, now).then_some(Refusal { leader, epoch, committed })
+        self.poll_grace_period(epoch, patience, now).then_some(LeaderRefusal { leader, epoch, committed })
     }
 
     /// Returns whether the grace period of length `patience` for the leader of `epoch` has expired. The first
     /// call for an epoch starts the grace period.
-    pub fn has_doubted(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
+    pub fn poll_grace_period(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
         // A leader with a different epoch gets a grace period of its own.
-        self.doubted_leader.take_if(|(known, _)| *known != epoch);
-        let (_, since) = *self.doubted_leader.get_or_insert((epoch, now));
+        self.grace_period.take_if(|(known, _)| *known != epoch);
+        let (_, since) = *self.grace_period.get_or_insert((epoch, now));
         now >= since + patience
     }
 
     /// Decides whether the leader has every transaction up to the bound. `own` is this member's
     /// `currentEpoch` and last zxid.
-    pub fn judge(&self, offer: Offer, own: Position) -> Judgement {
+    pub fn check_offer(&self, offer: SyncOffer, own: HistoryPosition) -> LeaderVerdict {
         if mutant::on("lacking-leader-followed") {
-            return Judgement::Follow;
+            return LeaderVerdict::Follow;
         }
-        let refusal = Refusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
-        let refuse = Judgement::Refuse(refusal);
+        let refusal = LeaderRefusal { leader: offer.leader, epoch: offer.epoch, committed: self.upto };
+        let refuse = LeaderVerdict::Refuse(refusal);
         // A notification with a different epoch is left over from an earlier election of the same server, and
         // is ignored.
         let note = self.elected_with.get(&offer.leader).filter(|(epoch, _)| *epoch == i64::from(offer.epoch));
@@ -214,7 +214,7 @@ impl Committed {
         // one applies. If neither is known, there is no evidence against the leader. That is the case for a
         // DIFF, which removes nothing from the log, and for an offer from a relaying follower.
         let Some(reach) = elected_with.into_iter().chain(offer.ends_at).min() else {
-            return Judgement::Follow;
+            return LeaderVerdict::Follow;
         };
         // A history that was refused once stays refused, even if it later grows past the bound or gets a new
         // leader. The exception is a refusal of a leader in the bound's own epoch. A ZooKeeper leader that is
@@ -229,21 +229,21 @@ impl Committed {
         // The normal case: the leader can lack only transactions after the bound. This member does not know
         // those to be committed, so ZAB may truncate them.
         if reach >= self.upto {
-            return Judgement::Follow;
+            return LeaderVerdict::Follow;
         }
         // A ZooKeeper leader sends COMMIT before it applies the transaction, so its TRUNC or SNAP may contain
         // a lower zxid than it has already committed. This is only a reason to retry, not to follow. The same
         // server id and epoch do not prove that it is the same leader, because members with wiped disks start
         // again at epoch 1.
         if is_source && reach.epoch() == offer.epoch {
-            return Judgement::Retry(refusal);
+            return LeaderVerdict::Retry(refusal);
         }
         // `oxkeeper restore` writes an epoch above all earlier ones, and the first leader after the restore
         // increments it again. A restored leader is therefore at least two epochs ahead of this member. A
         // leader that started without data was not restored, and neither was one whose history this member
         // has already refused.
         let is_restored = own.epoch > 0 && reach > Zxid::ZERO && offer.epoch.saturating_sub(own.epoch) >= 2;
-        if is_restored && self.refusal.is_none() { Judgement::Restored } else { refuse }
+        if is_restored && self.refusal.is_none() { LeaderVerdict::Restored } else { refuse }
     }
 }
 
@@ -252,23 +252,23 @@ mod tests {
     use super::*;
 
     const LEADER: ServerId = ServerId(2);
-    const OWN: Position = Position { epoch: 5, last: Zxid::new(5, 20) };
+    const OWN: HistoryPosition = HistoryPosition { epoch: 5, last: Zxid::new(5, 20) };
 
     /// Checks a leader of `epoch` from the view of a member whose bound is 0x500000010.
-    fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> Judgement {
-        let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
+    fn judge(epoch: u32, elected_with: Option<(i64, Zxid)>, ends_at: Option<Zxid>) -> LeaderVerdict {
+        let mut committed = CommittedBound::new(Zxid::new(5, 16), Zxid::new(5, 20));
         committed.elected_with.extend(elected_with.map(|note| (LEADER, note)));
-        committed.judge(Offer { leader: LEADER, epoch, ends_at }, OWN)
+        committed.check_offer(SyncOffer { leader: LEADER, epoch, ends_at }, OWN)
     }
 
-    fn refused(epoch: u32) -> Judgement {
-        Judgement::Refuse(Refusal { leader: LEADER, epoch, committed: Zxid::new(5, 16) })
+    fn refused(epoch: u32) -> LeaderVerdict {
+        LeaderVerdict::Refuse(LeaderRefusal { leader: LEADER, epoch, committed: Zxid::new(5, 16) })
     }
 
     #[test]
     fn an_uncommitted_tail_may_be_cut() {
-        assert_eq!(judge(6, Some((6, Zxid::new(5, 16))), Some(Zxid::new(5, 16))), Judgement::Follow);
-        assert_eq!(judge(5, Some((5, Zxid::new(4, 1))), None), Judgement::Follow);
+        assert_eq!(judge(6, Some((6, Zxid::new(5, 16))), Some(Zxid::new(5, 16))), LeaderVerdict::Follow);
+        assert_eq!(judge(5, Some((5, Zxid::new(4, 1))), None), LeaderVerdict::Follow);
     }
 
     #[test]
@@ -280,15 +280,15 @@ mod tests {
 
     #[test]
     fn the_notification_of_an_earlier_election_proves_nothing() {
-        assert_eq!(judge(6, Some((5, Zxid::new(4, 1))), Some(Zxid::new(6, 99))), Judgement::Follow);
+        assert_eq!(judge(6, Some((5, Zxid::new(4, 1))), Some(Zxid::new(6, 99))), LeaderVerdict::Follow);
     }
 
     #[test]
     fn a_leader_of_an_earlier_epoch_is_refused_only_if_it_keeps_leading() {
-        let mut committed = Committed::new(Zxid::new(5, 16), Zxid::new(5, 20));
+        let mut committed = CommittedBound::new(Zxid::new(5, 16), Zxid::new(5, 20));
         let mut is_refused = |epoch, millis| {
             committed
-                .judge_epoch(LEADER, epoch, OWN, Duration::from_secs(10), Instant::from_millis(millis))
+                .check_epoch(LEADER, epoch, OWN, Duration::from_secs(10), Instant::from_millis(millis))
                 .is_some()
         };
         assert!(!is_refused(4, 0));
@@ -299,35 +299,36 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_that_gave_the_bound_may_lag_but_never_truncates_it() {
-        let mut committed = Committed::new(Zxid::ZERO, OWN.last);
+    fn the_leader_that_committed_the_bound_may_lag_but_may_not_truncate_below_it() {
+        let mut committed = CommittedBound::new(Zxid::ZERO, OWN.last);
         committed.raise(Zxid::new(5, 16), (LEADER, 5));
-        let judge = |end| committed.judge(Offer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN);
-        assert_eq!(judge(Zxid::new(5, 16)), Judgement::Follow);
-        assert!(matches!(judge(Zxid::new(5, 15)), Judgement::Retry(_)));
+        let judge =
+            |end| committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: Some(end) }, OWN);
+        assert_eq!(judge(Zxid::new(5, 16)), LeaderVerdict::Follow);
+        assert!(matches!(judge(Zxid::new(5, 15)), LeaderVerdict::Retry(_)));
         assert_eq!(judge(Zxid::ZERO), refused(5));
     }
 
     #[test]
     fn a_bound_from_before_a_restore_does_not_refuse_the_leader_that_wrote_the_log() {
-        let mut committed = Committed::new(Zxid::new(4, 23), OWN.last);
+        let mut committed = CommittedBound::new(Zxid::new(4, 23), OWN.last);
         committed.elected_with.insert(LEADER, (5, Zxid::new(1, 22)));
         assert_eq!(
-            committed.judge(Offer { leader: LEADER, epoch: 5, ends_at: None }, OWN),
-            Judgement::Follow
+            committed.check_offer(SyncOffer { leader: LEADER, epoch: 5, ends_at: None }, OWN),
+            LeaderVerdict::Follow
         );
     }
 
     #[test]
     fn an_adopted_epoch_counts_even_without_a_transaction() {
-        let own = Position { epoch: 2, last: Zxid::new(1, 22) };
-        let mut committed = Committed::new(Zxid::ZERO, own.last);
-        let refusal = committed.judge_epoch(LEADER, 1, own, Duration::ZERO, Instant::default());
-        assert_eq!(refusal, Some(Refusal { leader: LEADER, epoch: 1, committed: own.last }));
+        let own = HistoryPosition { epoch: 2, last: Zxid::new(1, 22) };
+        let mut committed = CommittedBound::new(Zxid::ZERO, own.last);
+        let refusal = committed.check_epoch(LEADER, 1, own, Duration::ZERO, Instant::default());
+        assert_eq!(refusal, Some(LeaderRefusal { leader: LEADER, epoch: 1, committed: own.last }));
     }
 
     #[test]
     fn a_restored_ensemble_is_followed() {
-        assert_eq!(judge(7, Some((7, Zxid::new(5, 3))), Some(Zxid::new(7, 1))), Judgement::Restored);
+        assert_eq!(judge(7, Some((7, Zxid::new(5, 3))), Some(Zxid::new(7, 1))), LeaderVerdict::Restored);
     }
 }

@@ -32,22 +32,22 @@
 //! * A member in [`HistoryState::Empty`] or [`HistoryState::Unadopted`] votes once the notifications of the
 //!   other voters show that no better copy of the data exists. [`VoterSurvey`] implements these rules.
 
-use super::survey::{Stance, Survey};
+use super::survey::{SurveyOutcome, VoterSurvey};
 use crate::replica::member::config::Integrity;
 use crate::types::{Instant, Zxid, mutant};
-use crate::zab::{Claim, Promises};
+use crate::zab::{DurableState, ElectionClaim};
 
 /// How far the data on a member's disk can be trusted to be complete.
 #[derive(Debug)]
-pub enum History {
+pub enum HistoryState {
     /// The disk holds everything that this member ever acknowledged.
     Trusted,
     /// The disk has no transactions and no `currentEpoch`. The member is either new or has had its disk
     /// replaced, and cannot tell which.
-    Empty(Survey),
+    Empty(VoterSurvey),
     /// A leader started to synchronize this member from an empty disk, but `currentEpoch` has not been
     /// written yet. The history may be incomplete.
-    Unadopted(Survey),
+    Unadopted(VoterSurvey),
     /// There is no usable database, because the operator has forbidden an empty one (`db.autocreate=false`)
     /// or a repair was interrupted.
     Missing,
@@ -62,83 +62,87 @@ pub enum History {
     },
 }
 
-impl History {
+impl HistoryState {
     /// Returns the state after recovery.
     ///
     /// An empty member waits for unresponsive voters until `wait_until`. If that is `None`, it skips the
     /// survey and votes immediately, as a ZooKeeper server does.
-    pub fn of(integrity: Integrity, promises: &Promises, wait_until: Option<Instant>) -> History {
-        let is_empty = *promises.last.get() == Zxid::ZERO && *promises.current.get() == 0;
+    pub fn from_recovery(
+        integrity: Integrity,
+        promises: &DurableState,
+        wait_until: Option<Instant>,
+    ) -> HistoryState {
+        let is_empty = *promises.last_zxid.get() == Zxid::ZERO && *promises.current_epoch.get() == 0;
         match (integrity, wait_until) {
-            (Integrity::Damaged, _) => History::Damaged,
-            (Integrity::Missing, _) => History::Missing,
+            (Integrity::Damaged, _) => HistoryState::Damaged,
+            (Integrity::Missing, _) => HistoryState::Missing,
             // The log has transactions of an ensemble, but `currentEpoch` was never written, so the first
             // synchronization was interrupted. A vote would carry epoch 0. Since epochs are compared before
             // zxids, it would lose against members that have fewer transactions, and would not protect the
             // transactions in this log.
-            _ if promises.is_unadopted() => History::Unadopted(Survey::of_existing_ensemble()),
-            (Integrity::Doubtful, _) => History::Suspect { trust_at: None },
-            (Integrity::Intact, Some(until)) if is_empty => History::Empty(Survey::new(until)),
-            (Integrity::Intact, _) => History::Trusted,
+            _ if promises.is_unadopted() => HistoryState::Unadopted(VoterSurvey::for_existing_ensemble()),
+            (Integrity::Doubtful, _) => HistoryState::Suspect { trust_at: None },
+            (Integrity::Intact, Some(until)) if is_empty => HistoryState::Empty(VoterSurvey::new(until)),
+            (Integrity::Intact, _) => HistoryState::Trusted,
         }
     }
 
     /// Returns the initial vote with which the member enters an election, or the reason why it abstains.
-    pub fn claim(&self) -> Claim {
+    pub fn claim(&self) -> ElectionClaim {
         match self {
-            History::Trusted => Claim::Own,
-            History::Empty(survey) | History::Unadopted(survey) => match survey.stance() {
-                Stance::Waiting => Claim::Empty,
-                Stance::Founding => Claim::Own,
-                Stance::Supporting(vote) => Claim::For(vote),
+            HistoryState::Trusted => ElectionClaim::Own,
+            HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => match survey.outcome() {
+                SurveyOutcome::Waiting => ElectionClaim::Empty,
+                SurveyOutcome::Founding => ElectionClaim::Own,
+                SurveyOutcome::Supporting(vote) => ElectionClaim::For(vote),
             },
-            History::Missing => Claim::Empty,
+            HistoryState::Missing => ElectionClaim::Empty,
             // These files may be the most recent copy. `Withheld` informs empty members of that, so that they
             // do not vote for another copy (see `VoterSurvey`).
-            History::Damaged | History::Suspect { .. } => Claim::Withheld,
+            HistoryState::Damaged | HistoryState::Suspect { .. } => ElectionClaim::Withheld,
         }
     }
 
     /// Returns whether the member abstains. An abstaining member asks its leader for a snapshot, and does not
     /// count towards a quorum until it has synchronized.
     pub fn abstains(&self) -> bool {
-        matches!(self.claim(), Claim::Empty | Claim::Withheld)
+        matches!(self.claim(), ElectionClaim::Empty | ElectionClaim::Withheld)
     }
 
     /// Returns whether the member must get its history from a leader. This is false for an empty member of a
     /// new ensemble, because there is no history to get.
     pub fn needs_repair(&self) -> bool {
         match self {
-            History::Trusted => false,
-            History::Empty(survey) => survey.knows_of_data(),
+            HistoryState::Trusted => false,
+            HistoryState::Empty(survey) => survey.knows_of_data(),
             _ => true,
         }
     }
 
     /// Returns the survey of the other voters, in the states that have one.
-    pub fn survey(&mut self) -> Option<&mut Survey> {
+    pub fn survey(&mut self) -> Option<&mut VoterSurvey> {
         match self {
-            History::Empty(survey) | History::Unadopted(survey) => Some(survey),
+            HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => Some(survey),
             _ => None,
         }
     }
 
     /// Called when the tree or the log has turned out to be wrong.
-    pub fn suspect(&mut self) {
+    pub fn mark_suspect(&mut self) {
         match self {
-            History::Trusted => *self = History::Suspect { trust_at: None },
+            HistoryState::Trusted => *self = HistoryState::Suspect { trust_at: None },
             // `Suspect` eventually votes with its own log. A member in these states has never had a complete
             // history, so it must wait for a leader however long that takes.
-            History::Empty(_) | History::Unadopted(_) => *self = History::Missing,
-            History::Missing | History::Damaged | History::Suspect { .. } => {}
+            HistoryState::Empty(_) | HistoryState::Unadopted(_) => *self = HistoryState::Missing,
+            HistoryState::Missing | HistoryState::Damaged | HistoryState::Suspect { .. } => {}
         }
     }
 
     /// Called when the tree has been rebuilt from the member's own log. A suspect member trusts that log from
     /// now on, because nothing better is available.
-    pub fn reloaded(&mut self, promises: &Promises) {
-        if let History::Suspect { .. } = self {
-            *self = History::of(Integrity::Intact, promises, None);
+    pub fn reloaded(&mut self, promises: &DurableState) {
+        if let HistoryState::Suspect { .. } = self {
+            *self = HistoryState::from_recovery(Integrity::Intact, promises, None);
         }
     }
 
@@ -146,37 +150,41 @@ impl History {
     ///
     /// The previous role may have written a leader's transactions to an empty disk and then ended before it
     /// wrote `currentEpoch`. The member then enters the same state as it would after a restart at that point.
-    pub fn election_begins(&mut self, promises: &Promises, trust_at: Instant) {
-        let was_filled = *promises.last.get() > Zxid::ZERO;
+    pub fn election_begins(&mut self, promises: &DurableState, trust_at: Instant) {
+        let was_filled = *promises.last_zxid.get() > Zxid::ZERO;
         match self {
             // This is the same condition as in `from_recovery`: transactions of an ensemble, but no
             // `currentEpoch`.
-            _ if promises.is_unadopted() && matches!(self, History::Trusted | History::Suspect { .. }) => {
-                *self = History::Unadopted(Survey::of_existing_ensemble());
+            _ if promises.is_unadopted()
+                && matches!(self, HistoryState::Trusted | HistoryState::Suspect { .. }) =>
+            {
+                *self = HistoryState::Unadopted(VoterSurvey::for_existing_ensemble());
             }
-            History::Suspect { trust_at: at } => *at = Some(trust_at),
-            History::Empty(_) | History::Missing | History::Damaged
+            HistoryState::Suspect { trust_at: at } => *at = Some(trust_at),
+            HistoryState::Empty(_) | HistoryState::Missing | HistoryState::Damaged
                 if was_filled && mutant::on("unadopted-trusted") =>
             {
-                *self = History::Trusted;
+                *self = HistoryState::Trusted;
             }
             // The member now has data, so it can no longer assume that the ensemble may be new.
-            History::Empty(_) if was_filled => *self = History::Unadopted(Survey::of_existing_ensemble()),
+            HistoryState::Empty(_) if was_filled => {
+                *self = HistoryState::Unadopted(VoterSurvey::for_existing_ensemble())
+            }
             _ => {}
         }
     }
 
     /// Returns whether a suspect member has reached the end of its wait for a leader.
-    pub fn has_waited(&self, now: Instant) -> bool {
-        matches!(self, History::Suspect { trust_at: Some(at) } if now >= *at)
+    pub fn is_wait_over(&self, now: Instant) -> bool {
+        matches!(self, HistoryState::Suspect { trust_at: Some(at) } if now >= *at)
     }
 
     /// Returns the time at which the state may change during an election even if no message arrives.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self {
-            History::Suspect { trust_at } => *trust_at,
-            History::Empty(survey) | History::Unadopted(survey) => survey.poll_timeout(),
-            History::Trusted | History::Missing | History::Damaged => None,
+            HistoryState::Suspect { trust_at } => *trust_at,
+            HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => survey.poll_timeout(),
+            HistoryState::Trusted | HistoryState::Missing | HistoryState::Damaged => None,
         }
     }
 }

@@ -18,6 +18,6 @@ mod history;
 mod survey;
 mod warning;
 
-pub(super) use committed::{Committed, Judgement, Offer};
-pub(super) use history::History;
-pub use warning::{Refusal, Warning};
+pub(super) use committed::{CommittedBound, LeaderVerdict, SyncOffer};
+pub(super) use history::HistoryState;
+pub use warning::{LastCopyWarning, LeaderRefusal};

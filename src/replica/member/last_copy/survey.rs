@@ -18,15 +18,15 @@
 //! already votes for another member's copy therefore appears to have data itself. This is harmless: if those
 //! voters and the ones that really have data form a quorum, they can elect a leader without this member.
 
-use super::warning::Warning;
+use super::warning::LastCopyWarning;
 use crate::peer::{Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid, mutant};
-use crate::zab::{Claim, Quorums, Vote};
+use crate::zab::{ElectionClaim, Quorums, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member may vote, given the notifications received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Stance {
+pub enum SurveyOutcome {
     /// The member abstains.
     Waiting,
     /// The member votes normally, because no voter is known to have data. This creates a new ensemble.
@@ -37,29 +37,38 @@ pub enum Stance {
 
 /// What a member without data has learned about the data of the other voters.
 #[derive(Debug)]
-pub struct Survey {
+pub struct VoterSurvey {
     /// The latest claim of each reachable voter.
-    claims: BTreeMap<ServerId, Claim>,
+    claims: BTreeMap<ServerId, ElectionClaim>,
     /// The end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
     /// Whether any voter has ever been seen with data. This stays set when that voter disconnects, so that
     /// the end of the wait cannot create a new, empty ensemble.
     knows_of_data: bool,
-    stance: Stance,
+    outcome: SurveyOutcome,
 }
 
-impl Survey {
-    pub fn new(wait_until: Instant) -> Survey {
-        Survey { wait_until: Some(wait_until), knows_of_data: false, ..Survey::of_existing_ensemble() }
+impl VoterSurvey {
+    pub fn new(wait_until: Instant) -> VoterSurvey {
+        VoterSurvey {
+            wait_until: Some(wait_until),
+            knows_of_data: false,
+            ..VoterSurvey::for_existing_ensemble()
+        }
     }
 
     /// Creates the survey for a member whose own files show that the ensemble is not new.
-    pub fn of_existing_ensemble() -> Survey {
-        Survey { claims: BTreeMap::new(), wait_until: None, knows_of_data: true, stance: Stance::Waiting }
+    pub fn for_existing_ensemble() -> VoterSurvey {
+        VoterSurvey {
+            claims: BTreeMap::new(),
+            wait_until: None,
+            knows_of_data: true,
+            outcome: SurveyOutcome::Waiting,
+        }
     }
 
-    pub fn stance(&self) -> Stance {
-        self.stance
+    pub fn outcome(&self) -> SurveyOutcome {
+        self.outcome
     }
 
     pub fn knows_of_data(&self) -> bool {
@@ -71,88 +80,97 @@ impl Survey {
     }
 
     /// Records a voter's notification. `me` is this member's id, and `last` is the last zxid in its log.
-    pub fn hear(&mut self, from: ServerId, note: &Notification, me: ServerId, last: Zxid) {
-        let claim = match Claim::of(note) {
-            Claim::For(_) if mutant::on("emptied-member-votes") => Claim::Empty,
-            Claim::For(vote) if vote.zxid.epoch() == 0 && mutant::on("standalone-data-ignored") => {
-                Claim::Empty
+    pub fn record_notification(&mut self, from: ServerId, note: &Notification, me: ServerId, last: Zxid) {
+        let claim = match ElectionClaim::of(note) {
+            ElectionClaim::For(_) if mutant::on("emptied-member-votes") => ElectionClaim::Empty,
+            ElectionClaim::For(vote) if vote.zxid.epoch() == 0 && mutant::on("standalone-data-ignored") => {
+                ElectionClaim::Empty
             }
             // A vote for this member does not reveal what data the sender has. If it matches the vote that
             // this member would cast now, the sender has nothing more recent. Otherwise the vote dates from
             // before this member lost its disk. The ensemble had data at that time, and the sender may still
             // have it.
-            Claim::For(vote) if vote.leader == me => {
+            ElectionClaim::For(vote) if vote.leader == me => {
                 let is_echo = note.state == PeerState::Looking && (vote.peer_epoch, vote.zxid) == (0, last);
-                if is_echo { Claim::Empty } else { Claim::Withheld }
+                if is_echo { ElectionClaim::Empty } else { ElectionClaim::Withheld }
             }
             claim => claim,
         };
-        self.knows_of_data |= claim != Claim::Empty;
+        self.knows_of_data |= claim != ElectionClaim::Empty;
         self.claims.insert(from, claim);
     }
 
     /// Called when the connection to a voter is lost. Its claim is dropped, because it may come back with
     /// different data.
-    pub fn lost(&mut self, peer: ServerId) {
+    pub fn peer_lost(&mut self, peer: ServerId) {
         self.claims.remove(&peer);
     }
 
     /// Forgets all claims when a role ends, because the voters' data may have changed during that role.
     pub fn restart(&mut self) {
         self.claims.clear();
-        self.stance = Stance::Waiting;
+        self.outcome = SurveyOutcome::Waiting;
     }
 
     /// Applies the rules to the collected claims. Returns a warning if the operator should know about the
     /// outcome.
-    pub fn decide(&mut self, me: ServerId, quorums: &Quorums, now: Instant) -> Option<Warning> {
+    pub fn decide(&mut self, me: ServerId, quorums: &Quorums, now: Instant) -> Option<LastCopyWarning> {
         // `wait_ends` is true in only one call, so the warning about missing voters is logged only once.
         let wait_ends = self.wait_until.take_if(|until| now >= *until).is_some();
         // A reconfiguration may have removed a voter.
-        self.claims.retain(|voter, _| quorums.votes(*voter));
+        self.claims.retain(|voter, _| quorums.is_voter(*voter));
         let mut silent = quorums.voters();
         silent.retain(|voter| *voter != me && !self.claims.contains_key(voter));
-        let before = self.stance;
-        self.stance = self.next_stance(me, quorums, silent.is_empty());
-        match self.stance {
+        let before = self.outcome;
+        self.outcome = self.next_outcome(me, quorums, silent.is_empty());
+        match self.outcome {
             // A non-voter has no influence on the election, so there is nothing to warn about.
-            _ if !quorums.votes(me) => None,
-            Stance::Waiting if wait_ends && !silent.is_empty() => Some(Warning::WaitsForVoters(silent)),
+            _ if !quorums.is_voter(me) => None,
+            SurveyOutcome::Waiting if wait_ends && !silent.is_empty() => {
+                Some(LastCopyWarning::WaitsForVoters(silent))
+            }
             // The remaining warnings are logged only when the outcome changes.
             stance if stance == before => None,
-            Stance::Founding if !silent.is_empty() => Some(Warning::NewEnsemble(silent)),
-            Stance::Supporting(vote) if vote.zxid > Zxid::ZERO => Some(Warning::BestCopy(vote)),
+            SurveyOutcome::Founding if !silent.is_empty() => Some(LastCopyWarning::NewEnsemble(silent)),
+            SurveyOutcome::Supporting(vote) if vote.zxid > Zxid::ZERO => {
+                Some(LastCopyWarning::BestCopy(vote))
+            }
             _ => None,
         }
     }
 
     /// Returns the outcome for the current claims. `heard_all` is true if every other voter has answered.
-    fn next_stance(&self, me: ServerId, quorums: &Quorums, heard_all: bool) -> Stance {
+    fn next_outcome(&self, me: ServerId, quorums: &Quorums, heard_all: bool) -> SurveyOutcome {
         // Other members may already have counted this vote, so the member keeps it for as long as the
         // candidate is reachable and does not abstain.
-        if let Stance::Supporting(vote) = self.stance
-            && matches!(self.claims.get(&vote.leader), Some(Claim::For(_)))
+        if let SurveyOutcome::Supporting(vote) = self.outcome
+            && matches!(self.claims.get(&vote.leader), Some(ElectionClaim::For(_)))
         {
-            return self.stance;
+            return self.outcome;
         }
-        let holders: BTreeSet<ServerId> =
-            self.claims.iter().filter(|(_, claim)| **claim != Claim::Empty).map(|(id, _)| *id).collect();
+        let holders: BTreeSet<ServerId> = self
+            .claims
+            .iter()
+            .filter(|(_, claim)| **claim != ElectionClaim::Empty)
+            .map(|(id, _)| *id)
+            .collect();
         if holders.is_empty() {
             // Rules 1 and 2. If every voter has answered, it is certain that no voter has data. The end of
             // the wait gives no such certainty, so it is accepted only if no voter has ever been seen with
             // data.
             let has_waited = self.wait_until.is_none()
-                || self.stance == Stance::Founding
+                || self.outcome == SurveyOutcome::Founding
                 || mutant::on("empty-members-elect");
             let is_new = heard_all || (has_waited && !self.knows_of_data);
-            return if is_new { Stance::Founding } else { Stance::Waiting };
+            return if is_new { SurveyOutcome::Founding } else { SurveyOutcome::Waiting };
         }
         // Rule 3. If the voters with data form a quorum, they can elect a leader by themselves, and a vote
         // from this member would only add risk.
-        let is_needed = quorums.votes(me) && !quorums.holds(&holders) && !mutant::on("last-copy-unelected");
-        let is_withheld = self.claims.values().any(|claim| *claim == Claim::Withheld);
+        let is_needed =
+            quorums.is_voter(me) && !quorums.contains_quorum(&holders) && !mutant::on("last-copy-unelected");
+        let is_withheld = self.claims.values().any(|claim| *claim == ElectionClaim::Withheld);
         let votes = self.claims.values().filter_map(|claim| match claim {
-            Claim::For(vote) => Some(*vote),
+            ElectionClaim::For(vote) => Some(*vote),
             _ => None,
         });
         // The best vote is chosen as in the election: by epoch, then by zxid, then by server id. The
@@ -160,10 +178,10 @@ impl Survey {
         // its disk.
         match votes.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader)) {
             Some(best) if heard_all && is_needed && !is_withheld && holders.contains(&best.leader) => {
-                Stance::Supporting(best)
+                SurveyOutcome::Supporting(best)
             }
             // Rule 4.
-            _ => Stance::Waiting,
+            _ => SurveyOutcome::Waiting,
         }
     }
 }

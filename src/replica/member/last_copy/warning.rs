@@ -7,8 +7,10 @@ use std::fmt;
 
 /// Describes a leader that this member refuses to follow because it lacks committed transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{leader} is the leader of epoch {epoch}, but does not have all committed transactions up to {committed}")]
-pub struct Refusal {
+#[error(
+    "{leader} is the leader of epoch {epoch}, but does not have all committed transactions up to {committed}"
+)]
+pub struct LeaderRefusal {
     pub(super) leader: ServerId,
     pub(super) epoch: u32,
     pub(super) committed: Zxid,
@@ -16,7 +18,7 @@ pub struct Refusal {
 
 /// A decision that may lose data, or that prevents a member from serving clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Warning {
+pub enum LastCopyWarning {
     /// An empty member votes for a new ensemble although these voters have not answered.
     NewEnsemble(BTreeSet<ServerId>),
     /// An empty member knows that the ensemble has data, and is waiting for these voters to answer.
@@ -24,34 +26,34 @@ pub enum Warning {
     /// An empty member votes for this candidate, because the voters that have data do not form a quorum.
     BestCopy(Vote),
     /// The member does not follow a leader that lacks committed transactions.
-    Refused(Refusal),
+    Refused(LeaderRefusal),
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for LastCopyWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list =
             |ids: &BTreeSet<ServerId>| ids.iter().map(ServerId::to_string).collect::<Vec<_>>().join(", ");
         match self {
-            Warning::NewEnsemble(silent) => write!(
+            LastCopyWarning::NewEnsemble(silent) => write!(
                 f,
                 "this member has no data and votes for a new, empty ensemble: no answer from {} within emptyMemberWait",
                 list(silent)
             ),
-            Warning::WaitsForVoters(silent) => write!(
+            LastCopyWarning::WaitsForVoters(silent) => write!(
                 f,
                 "this member has no data, but other members do. It will not vote until the others have \
                  elected a leader or every voter has answered. Start {}, with an empty data directory \
                  if the disk was lost",
                 list(silent)
             ),
-            Warning::BestCopy(vote) => write!(
+            LastCopyWarning::BestCopy(vote) => write!(
                 f,
                 "too few voters have data to form a quorum, so this empty member votes for the most \
                  recent copy: {} with last zxid {}. If disks were lost, any later writes were lost with \
                  them",
                 vote.leader, vote.zxid
             ),
-            Warning::Refused(refusal) => write!(
+            LastCopyWarning::Refused(refusal) => write!(
                 f,
                 "{refusal}. This member keeps its files and serves no clients. To keep this member's \
                  data, stop the other members, move their version-2 and oxkeeper directories away and \

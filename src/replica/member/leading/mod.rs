@@ -20,19 +20,19 @@
 
 mod touches;
 
-use super::context::Context;
+use super::context::MemberContext;
 use super::electing::EarlyLearners;
 use super::io::{MemberInput, RoleChange};
 use super::links::SyncSource;
-use super::role_end::{Appointment, Inheritance, RoleEnd};
+use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind, PeerState, Position, Revalidation};
-use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, Standing};
-use crate::session::Report;
+use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
+use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
+use crate::session::LearnerReport;
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin};
-use crate::zab::{Proposal, Vote, Window};
+use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::VecDeque;
 use std::time::Duration;
 use touches::TouchBacklog;
@@ -47,16 +47,12 @@ const SNAPSHOT_WAIT: Duration = Duration::from_millis(500);
 
 /// The progress of a new leader towards serving clients.
 #[derive(Debug)]
-enum Service {
+enum LeadingStage {
     /// Discovery or synchronization: no quorum has acknowledged NEWLEADER yet.
-    Synchronizing {
-        since: Instant,
-    },
+    Synchronizing { since: Instant },
     /// The leader is established, and the node is applying the rest of its history. Requests from learners
     /// are queued until it has finished.
-    CatchingUp {
-        requests: Vec<LeaderOutput>,
-    },
+    CatchingUp { requests: Vec<LeaderOutput> },
     /// Broadcast: the node accepts requests.
     Serving,
 }
@@ -65,16 +61,16 @@ enum Service {
 #[derive(Debug)]
 pub(super) struct Leading {
     leader: Leader,
-    service: Service,
+    stage: LeadingStage,
     /// The vote that elected this member.
     vote: Vote,
     /// Client inputs that arrived while the leader was paused.
     delayed_inputs: VecDeque<Input>,
     touches: TouchBacklog,
     /// The version of the set of synchronized followers that was last reported to the node.
-    reported_electorate: Option<u64>,
+    reported_followers_version: Option<u64>,
     /// The next role of this member, if a reconfiguration has assigned one.
-    designated: Option<Appointment>,
+    designated: Option<RoleAssignment>,
     // Buffers for the node's outputs. They are empty between calls, and are kept to avoid an allocation per
     // request.
     proposals: Vec<Proposal>,
@@ -85,17 +81,23 @@ pub(super) struct Leading {
 impl Leading {
     /// Starts the discovery phase. Clients are served only after a quorum has synchronized with this member's
     /// history.
-    pub fn begin(vote: Vote, window: Window, learners: EarlyLearners, cx: &mut Context, now: Now) -> Leading {
+    pub fn begin(
+        vote: Vote,
+        window: CommitWindow,
+        learners: EarlyLearners,
+        cx: &mut MemberContext,
+        now: Now,
+    ) -> Leading {
         // This leaves read-only mode, if the member entered it during the election.
-        cx.node.look_unless_holding(now);
+        cx.node.start_looking_unless_holding(now);
         // A leader that will not serve clients has no reason to keep their connections open.
         if !cx.config.leader_serves {
             cx.node.abandon_hold("this server has become the leader, and leaderServes is off", now);
         }
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
-        leader.supported_by(cx.election.supporters().clone());
-        leader.set_pace(cx.config.pace);
+        leader.set_supporters(cx.election.supporters().clone());
+        leader.set_lag_limits(cx.config.pace);
         // The leader must not choose an epoch that belongs to the other site's next generation.
         if let Some(sites) = cx.second_site.get() {
             leader.set_last_epoch(sites.generation().last_epoch());
@@ -110,11 +112,11 @@ impl Leading {
         }
         Leading {
             leader,
-            service: Service::Synchronizing { since: now.mono },
+            stage: LeadingStage::Synchronizing { since: now.mono },
             vote,
             delayed_inputs: VecDeque::new(),
             touches: TouchBacklog::default(),
-            reported_electorate: None,
+            reported_followers_version: None,
             designated: None,
             proposals: Vec::new(),
             syncs: Vec::new(),
@@ -124,7 +126,7 @@ impl Leading {
 
     /// Ends the term and closes all links. Also returns the delayed client inputs, which the caller must pass
     /// to the node after it has stopped serving.
-    pub fn end(self, why: &str, cx: &mut Context) -> (Inheritance, VecDeque<Input>) {
+    pub fn end(self, why: &str, cx: &mut MemberContext) -> (CarryOver, VecDeque<Input>) {
         // A successful transfer has already been answered, so this reports only a transfer that was
         // interrupted.
         cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut cx.outbox);
@@ -132,7 +134,7 @@ impl Leading {
             cx.outbox.hang_up(link, why.to_owned());
         }
         let (window, uncommitted) = self.leader.into_history();
-        (Inheritance { window, uncommitted, designated: self.designated }, self.delayed_inputs)
+        (CarryOver { window, uncommitted, designated: self.designated }, self.delayed_inputs)
     }
 
     #[cfg(test)]
@@ -142,7 +144,7 @@ impl Leading {
 
     /// Returns the epoch if the leader is established and the node accepts requests.
     pub fn serving_epoch(&self) -> Option<u32> {
-        matches!(self.service, Service::Serving).then(|| self.leader.epoch())
+        matches!(self.stage, LeadingStage::Serving).then(|| self.leader.epoch())
     }
 
     /// Returns whether the followers would form a working quorum without this member. See
@@ -164,7 +166,7 @@ impl Leading {
     }
 
     /// Fills in the fields of `status` that apply to a leader.
-    pub fn describe(&self, status: &mut MemberStatus, cx: &Context) {
+    pub fn fill_status(&self, status: &mut MemberStatus, cx: &MemberContext) {
         status.leader = Some(cx.config.me);
         status.epoch = self.leader.epoch();
         status.phase = self.leader.phase_name();
@@ -173,7 +175,7 @@ impl Leading {
         for (_, server, is_observer, _) in self.leader.learners() {
             if is_observer {
                 status.synced_observers += 1;
-            } else if cx.membership.active().votes(server) {
+            } else if cx.membership.active().is_voter(server) {
                 status.synced_followers += 1;
             } else {
                 status.synced_non_voting += 1;
@@ -188,17 +190,17 @@ impl Leading {
         self.leader.handle(input, now.mono);
     }
 
-    pub fn handle_client(&mut self, input: Input, cx: &mut Context, now: Now) {
+    pub fn handle_client(&mut self, input: Input, cx: &mut MemberContext, now: Now) {
         // Any other input may result in a proposal, which a paused leader must not make. A closed connection
         // proposes nothing, so it is handled immediately.
-        if self.leader.is_paused() && !matches!(input, Input::Gone { .. }) {
+        if self.leader.is_paused() && !matches!(input, Input::Disconnected { .. }) {
             self.delayed_inputs.push_back(input);
         } else {
             cx.node.handle(input, now);
         }
     }
 
-    pub fn handle_link(&mut self, input: MemberInput, cx: &mut Context, now: Now) {
+    pub fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext, now: Now) {
         let input = match input {
             MemberInput::LinkAccepted { link, .. } => LeaderInput::Linked { link },
             MemberInput::LinkDown { link, .. } => {
@@ -218,22 +220,26 @@ impl Leading {
 
     /// Passes an ACK to the ZAB leader. Also updates the metrics for ACK latency and for completed
     /// synchronizations.
-    fn handle_ack(&mut self, link: LinkId, packet: Packet, cx: &mut Context, now: Now) {
-        let sync_before = self.leader.sync_of(link);
+    fn handle_ack(&mut self, link: LinkId, packet: Packet, cx: &mut MemberContext, now: Now) {
+        let sync_before = self.leader.sync_status(link);
         if let Some((server, previous)) = self.leader.acked(link) {
             cx.node.handle_acknowledged(server, previous, packet.zxid, now);
         }
         self.handle(LeaderInput::Packet { link, packet }, now);
         if let Some((snapshot, _)) = sync_before
-            && self.leader.sync_of(link).is_none()
+            && self.leader.sync_status(link).is_none()
         {
-            cx.node.note(&Event::Sync { snapshot, in_flight: self.leader.syncs(snapshot), begins: false });
+            cx.node.note(&Event::Sync {
+                snapshot,
+                in_flight: self.leader.syncing_count(snapshot),
+                begins: false,
+            });
         }
     }
 
     /// Called when the local log is durable up to `upto`. This is the leader's own acknowledgement, and
     /// counts towards the quorum like a follower's.
-    pub fn logged(&mut self, previous: Zxid, upto: Durable<Zxid>, cx: &mut Context, now: Now) {
+    pub fn logged(&mut self, previous: Zxid, upto: Durable<Zxid>, cx: &mut MemberContext, now: Now) {
         cx.node.handle_acknowledged(cx.config.me, previous, *upto.get(), now);
         self.handle(LeaderInput::Logged(upto), now);
     }
@@ -241,15 +247,15 @@ impl Leading {
     /// Called when a voter reports that it is LOOKING, and therefore does not follow this leader. If that
     /// voter helped to elect this member, the leader may stop waiting for a quorum
     /// (`leader.maxTimeToWaitForEpoch`).
-    pub fn voter_is_looking(&mut self, voter: ServerId, cx: &Context, now: Now) {
-        if self.leader.voter_looks(voter, now.mono) {
+    pub fn voter_is_looking(&mut self, voter: ServerId, cx: &MemberContext, now: Now) {
+        if self.leader.report_looking_voter(voter, now.mono) {
             cx.node.note(&Event::LeftByVoter);
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut Context, now: Now) {
+    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) {
         self.leader.timeout(now.mono);
-        if self.hold_ends(cx).is_some_and(|end| now.mono >= end) {
+        if self.hold_deadline(cx).is_some_and(|end| now.mono >= end) {
             cx.node.abandon_hold("a follower needs a snapshot before this server can start leading", now);
         }
         // `handle_timeout` may expire sessions, whereas `catch_up` proposes nothing. A paused leader must not
@@ -262,7 +268,7 @@ impl Leading {
         }
     }
 
-    pub fn poll_timeout(&self, cx: &Context) -> Instant {
+    pub fn poll_timeout(&self, cx: &MemberContext) -> Instant {
         // A deadline in the past requests another call immediately.
         if self.touches.has_work() || cx.node.is_behind() {
             Instant::default()
@@ -272,14 +278,14 @@ impl Leading {
             self.leader.poll_timeout()
         } else {
             let next = self.leader.poll_timeout().min(cx.node.poll_timeout());
-            self.hold_ends(cx).map_or(next, |end| end.min(next))
+            self.hold_deadline(cx).map_or(next, |end| end.min(next))
         }
     }
 
     /// Returns when the client connections kept through the election must be closed so that a snapshot can be
     /// sent. See [`SNAPSHOT_WAIT`].
-    fn hold_ends(&self, cx: &Context) -> Option<Instant> {
-        let Service::Synchronizing { since } = self.service else { return None };
+    fn hold_deadline(&self, cx: &MemberContext) -> Option<Instant> {
+        let LeadingStage::Synchronizing { since } = self.stage else { return None };
         (cx.node.is_holding() && cx.outbox.next_blocked().is_some()).then(|| since + SNAPSHOT_WAIT)
     }
 }
@@ -287,21 +293,21 @@ impl Leading {
 /// Outputs of the node and of the ZAB leader.
 impl Leading {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
-    pub fn process_outputs(&mut self, cx: &mut Context, now: Now) -> Result<bool, RoleEnd> {
-        self.report_electorate(cx);
+    pub fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
+        self.report_synced_followers(cx);
         let mut progressed = self.forward_node_outputs(cx, now);
         while let Some(output) = self.leader.poll_output() {
             progressed = true;
-            self.carry_out(output, cx, now)?;
+            self.handle_output(output, cx, now)?;
         }
         // The node applies a long history in several steps, so it may finish well after the leader was
         // established.
-        if matches!(self.service, Service::CatchingUp { .. }) && !cx.node.is_behind() {
+        if matches!(self.stage, LeadingStage::CatchingUp { .. }) && !cx.node.is_behind() {
             progressed = true;
             self.begin_service(cx, now)?;
         }
         self.record_contact(cx, now);
-        match cx.node.step_down() {
+        match cx.node.step_down_reason() {
             Some(why) => Err(RoleEnd::CannotPropose(why)),
             None => Ok(progressed),
         }
@@ -309,7 +315,7 @@ impl Leading {
 
     /// Passes two things to the node: the last time at which a quorum confirmed this leader, and how current
     /// each learner's session reports are.
-    fn record_contact(&mut self, cx: &mut Context, now: Now) {
+    fn record_contact(&mut self, cx: &mut MemberContext, now: Now) {
         // The lease limits how long this member may keep sending to its clients after it was last known to
         // have a quorum.
         if let Some(confirmed) = self.leader.confirmed() {
@@ -319,24 +325,24 @@ impl Leading {
             // `asked` is when the answered ping was sent. A learner lists its active sessions only twice per
             // tick, not in every ping reply, so its reports are complete only up to half a tick before that.
             let complete_until = asked.and_then(|asked| asked.checked_sub(cx.config.tick / 2));
-            cx.node.record_report(learner, Report { complete_until, answered: now.mono });
+            cx.node.record_report(learner, LearnerReport { complete_until, answered: now.mono });
         }
     }
 
     /// Renews a limited number of the sessions that learners have reported as active.
-    pub fn renew_sessions(&mut self, cx: &mut Context, now: Now) {
+    pub fn renew_sessions(&mut self, cx: &mut MemberContext, now: Now) {
         self.touches.step(&mut cx.node, now);
     }
 
     /// Reports the set of synchronized followers to the node if it has changed. The node accepts a
     /// reconfiguration only if a quorum of the new voters is in sync.
-    fn report_electorate(&mut self, cx: &mut Context) {
-        let electorate = Some(self.leader.electorate());
-        if !self.leader.is_serving() || self.reported_electorate == electorate {
+    fn report_synced_followers(&mut self, cx: &mut MemberContext) {
+        let electorate = Some(self.leader.electorate_version());
+        if !self.leader.is_serving() || self.reported_followers_version == electorate {
             return;
         }
-        self.reported_electorate = electorate;
-        cx.node.stand(Standing {
+        self.reported_followers_version = electorate;
+        cx.node.set_membership(ReconfigState {
             me: cx.config.me,
             active: cx.membership.active().version(),
             last_seen: cx.membership.last_seen().clone(),
@@ -348,7 +354,7 @@ impl Leading {
 
     /// Passes the node's new proposals, syncs and session revalidations to the ZAB leader, and submits the
     /// proposals to the local log. Returns whether there were any.
-    fn forward_node_outputs(&mut self, cx: &mut Context, now: Now) -> bool {
+    fn forward_node_outputs(&mut self, cx: &mut MemberContext, now: Now) -> bool {
         cx.node.take_appends(&mut self.proposals);
         cx.node.take_syncs(&mut self.syncs);
         cx.node.take_revalidations(&mut self.revalidations);
@@ -380,10 +386,15 @@ impl Leading {
         progressed
     }
 
-    fn carry_out(&mut self, output: LeaderOutput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn handle_output(
+        &mut self,
+        output: LeaderOutput,
+        cx: &mut MemberContext,
+        now: Now,
+    ) -> Result<(), RoleEnd> {
         // Requests are validated against the tree, so they must wait until it contains the whole history.
         // `begin_service` replays them in order.
-        if let Service::CatchingUp { requests } = &mut self.service
+        if let LeadingStage::CatchingUp { requests } = &mut self.stage
             && matches!(output, LeaderOutput::Request { .. } | LeaderOutput::Revalidate { .. })
         {
             requests.push(output);
@@ -397,17 +408,17 @@ impl Leading {
             // The ZAB leader sends LEADERINFO only once `acceptedEpoch` is durable, so it cannot propose the
             // same epoch again after a restart. It becomes established only once `currentEpoch` is durable,
             // like every other member of its quorum.
-            LeaderOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::Accepted(epoch)),
-            LeaderOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
+            LeaderOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::SetAcceptedEpoch(epoch)),
+            LeaderOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::SetCurrentEpoch(epoch)),
             // The learner's last zxid is older than the transactions kept in memory. The log on disk
             // determines whether it gets DIFF, TRUNC or SNAP.
             LeaderOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
             LeaderOutput::Established { .. } => self.established(cx, now)?,
             // A quorum has logged every transaction up to this zxid.
             LeaderOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
-            LeaderOutput::SyncConfirmed => cx.node.sync_confirmed(now),
+            LeaderOutput::SyncConfirmed => cx.node.handle_sync_confirmed(now),
             LeaderOutput::Request { link, server, request, auth } => {
-                cx.node.forwarded(LearnerLink { server, link }, request, auth, now);
+                cx.node.handle_forwarded(LearnerLink { server, link }, request, auth, now);
                 self.forward_node_outputs(cx, now);
             }
             LeaderOutput::Revalidate { link, server, touch } => {
@@ -424,17 +435,17 @@ impl Leading {
                 self.designated = cx.activate_config(&ensemble, Some(cx.config.me), designated).designated;
                 // Force a new report. One that was made while this output was queued still shows the
                 // configuration as proposed, which would make the node reject every further reconfiguration.
-                self.reported_electorate = None;
+                self.reported_followers_version = None;
             }
             LeaderOutput::HandedOver { .. } => {
                 // Every proposal is committed at this point. Send the replies now, because the client
                 // connections may be closed when the role ends.
-                cx.node.finish(now);
+                cx.node.drain_commits(now);
                 cx.transfer.answer(Ok(()), &mut cx.outbox);
             }
             // The transfer has failed, and this member is still the leader. It resumes writes unless it is
             // shutting down.
-            LeaderOutput::Kept(why) => {
+            LeaderOutput::HandOverFailed(why) => {
                 cx.transfer.answer(Err(why), &mut cx.outbox);
                 if cx.transfer.is_stopping() {
                     return Err(RoleEnd::Stopping);
@@ -449,12 +460,12 @@ impl Leading {
 
     /// Called when a quorum has acknowledged NEWLEADER. This commits the leader's whole history and starts
     /// the broadcast phase.
-    fn established(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn established(&mut self, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         // From now on, notifications contain the new epoch. A member that starts later joins the leader and
         // epoch that a quorum reports to it.
         let vote = Vote { leader: cx.config.me, peer_epoch: i64::from(self.leader.epoch()), ..self.vote };
         cx.election.settle(PeerState::Leading, vote);
-        self.service = Service::CatchingUp { requests: Vec::new() };
+        self.stage = LeadingStage::CatchingUp { requests: Vec::new() };
         // A node that kept its clients connected has not applied the uncommitted end of its log. Those
         // transactions are committed now, so it can apply them.
         cx.node.release_hold(now);
@@ -463,7 +474,7 @@ impl Leading {
 
     /// Starts to accept requests. Called once the tree contains the whole history, so that requests can be
     /// validated against it.
-    fn begin_service(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn begin_service(&mut self, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         // Applying the end of the log may have revealed a digest mismatch. Proposals based on a wrong tree
         // would spread the error to every member.
         if cx.node.divergence().is_some() {
@@ -477,17 +488,19 @@ impl Leading {
         // After a site promotion, clients may have seen zxids from the old site that never reached this one.
         // A server rejects a client that has seen a higher zxid than its own. A generation therefore starts
         // with an empty transaction, whose zxid is higher than any from the old site.
-        let last = *cx.promises.last.get();
+        let last = *cx.promises.last_zxid.get();
         if cx.second_site.get().is_some_and(|sites| last.epoch() < sites.generation().first_epoch()) {
             cx.node.propose_empty(now);
         }
         // The node ignores this report unless it is leading, so the report must be repeated now.
-        self.reported_electorate = None;
+        self.reported_followers_version = None;
         report(cx, epoch, cx.config.leader_serves, "a quorum has synchronized; the leader is established");
-        self.report_electorate(cx);
-        if let Service::CatchingUp { requests } = std::mem::replace(&mut self.service, Service::Serving) {
+        self.report_synced_followers(cx);
+        if let LeadingStage::CatchingUp { requests } =
+            std::mem::replace(&mut self.stage, LeadingStage::Serving)
+        {
             for request in requests {
-                self.carry_out(request, cx, now)?;
+                self.handle_output(request, cx, now)?;
             }
         }
         Ok(())
@@ -504,7 +517,7 @@ impl Leading {
 
     /// Advances a planned switch to the standby site, if one was requested. Returns true if the switch has
     /// happened and the next generation has started.
-    pub fn advance_site_switch(&mut self, cx: &mut Context, now: Now) -> bool {
+    pub fn advance_site_switch(&mut self, cx: &mut MemberContext, now: Now) -> bool {
         let Some(sites) = cx.second_site.get_mut() else { return false };
         let is_wanted = sites.wants_switch() && self.leader.is_serving();
         let Some(next) = sites.generation().next().filter(|_| is_wanted) else {
@@ -520,25 +533,25 @@ impl Leading {
         // proposals are committed, and then waits until a majority of the standby site has logged the last
         // one.
         self.leader.pause();
-        let end = Position { epoch: self.leader.epoch(), last: self.leader.committed() };
+        let end = HistoryPosition { epoch: self.leader.epoch(), last: self.leader.committed() };
         let may_switch =
             (self.leader.is_drained() && sites.may_switch(end)) || mutant::on("switch-loses-writes");
         if may_switch {
             sites.enter(next, now.mono);
             // Send the replies now, because the client connections may be closed when the role ends.
-            cx.node.finish(now);
+            cx.node.drain_commits(now);
         }
         may_switch
     }
 
-    fn release_delayed_inputs(&mut self, cx: &mut Context, now: Now) {
+    fn release_delayed_inputs(&mut self, cx: &mut MemberContext, now: Now) {
         for input in self.delayed_inputs.drain(..) {
             cx.node.handle(input, now);
         }
     }
 }
 
-fn leader_config(cx: &Context) -> LeaderConfig {
+fn leader_config(cx: &MemberContext) -> LeaderConfig {
     let config = &cx.config;
     LeaderConfig {
         me: config.me,
@@ -547,18 +560,18 @@ fn leader_config(cx: &Context) -> LeaderConfig {
         sync_limit: config.sync_limit,
         // ZooKeeper's leader pings twice per tick, and the interval must never be longer than that.
         ping_interval: config.ping_interval.min(config.tick / 2),
-        silence: config.silence,
+        silence: config.peer_silence,
         force_snapshot: config.force_snapshot,
         from_log: config.snapshot_size_factor >= 0.0,
         max_snap_syncs: config.max_snap_syncs,
         max_diff_syncs: config.max_diff_syncs,
         epoch_end: config.replica.epoch_end,
         reconfig: config.replica.reconfig_enabled,
-        disloyal_after: config.disloyal_after,
+        max_epoch_wait: config.max_epoch_wait,
     }
 }
 
-fn report(cx: &mut Context, epoch: u32, serving: bool, why: &str) {
+fn report(cx: &mut MemberContext, epoch: u32, serving: bool, why: &str) {
     let leader = Some(cx.config.me);
     cx.report(RoleChange { role: ServerRole::Leader, leader, epoch, serving, why: why.into() });
 }

@@ -2,7 +2,7 @@
 //!
 //! One report can list tens of thousands of sessions, so reports are processed in bounded steps.
 
-use crate::limits::TOUCHES_A_STEP;
+use crate::limits::TOUCHES_PER_STEP;
 use crate::peer::Touch;
 use crate::replica::Node;
 use crate::types::{Now, ServerId};
@@ -22,13 +22,13 @@ impl TouchBacklog {
         !self.reports.is_empty()
     }
 
-    /// Renews up to [`TOUCHES_A_STEP`] sessions from the oldest report.
+    /// Renews up to [`TOUCHES_PER_STEP`] sessions from the oldest report.
     pub fn step(&mut self, node: &mut Node, now: Now) {
         let Some((learner, touches)) = self.reports.front_mut() else { return };
         // The order within a report does not matter, and taking entries from the end avoids moving the
         // others.
-        let remaining = touches.len().saturating_sub(TOUCHES_A_STEP);
-        node.touched(*learner, &touches[remaining..], now);
+        let remaining = touches.len().saturating_sub(TOUCHES_PER_STEP);
+        node.handle_touches(*learner, &touches[remaining..], now);
         touches.truncate(remaining);
         if touches.is_empty() {
             self.reports.pop_front();

@@ -3,14 +3,14 @@
 //! A follower's master is always the leader. If `observerMasterPort` is set, an observer connects to a
 //! follower instead, which reduces the load on the leader.
 
-use crate::replica::member::context::Context;
+use crate::replica::member::context::MemberContext;
 use crate::types::ServerId;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Remembers which masters were tried, from one attempt to follow a leader to the next.
 #[derive(Debug, Default)]
-pub struct Masters {
+pub struct MasterSelector {
     /// The voters that an observer has not tried yet in the current pass, in the order in which it will try
     /// them.
     untried: VecDeque<ServerId>,
@@ -20,12 +20,12 @@ pub struct Masters {
 
 /// The member to connect to, and how long to wait before connecting.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Choice {
+pub(super) struct MasterChoice {
     pub master: ServerId,
     pub pause: Duration,
 }
 
-impl Masters {
+impl MasterSelector {
     pub fn set_failed(&mut self, master: Option<ServerId>) {
         self.failed = master;
     }
@@ -34,18 +34,21 @@ impl Masters {
         self.failed == Some(master)
     }
 
-    pub(super) fn choose_for_observer(&mut self, leader: ServerId, cx: &mut Context) -> Choice {
+    pub(super) fn choose_for_observer(&mut self, leader: ServerId, cx: &mut MemberContext) -> MasterChoice {
         if !cx.config.relays {
-            return Choice { master: leader, pause: cx.random.pause(cx.config.reconnect_delay) };
+            return MasterChoice { master: leader, pause: cx.random.pause(cx.config.reconnect_delay) };
         }
         // In a standby site, one member connects to the leader and relays to the others, so that each
         // transaction is sent between the sites only once.
-        if let Some(sites) = cx.second_site.get().filter(|sites| sites.stands_by()) {
-            return Choice { master: sites.relay(self.failed).unwrap_or(leader), pause: Duration::ZERO };
+        if let Some(sites) = cx.second_site.get().filter(|sites| sites.is_standby()) {
+            return MasterChoice {
+                master: sites.relay(self.failed).unwrap_or(leader),
+                pause: Duration::ZERO,
+            };
         }
         let active = cx.membership.active();
         // A reconfiguration may have removed a voter since the pass started.
-        self.untried.retain(|id| active.votes(*id));
+        self.untried.retain(|id| active.is_voter(*id));
         let mut pause = Duration::ZERO;
         if self.untried.is_empty() {
             // Start a new pass over the voters. The random order spreads the observers over the followers.
@@ -56,6 +59,6 @@ impl Masters {
             cx.random.shuffle(&mut followers);
             self.untried = followers.into_iter().chain([leader]).collect();
         }
-        Choice { master: self.untried.pop_front().unwrap_or(leader), pause }
+        MasterChoice { master: self.untried.pop_front().unwrap_or(leader), pause }
     }
 }

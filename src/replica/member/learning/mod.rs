@@ -23,27 +23,27 @@ mod leader_check;
 mod masters;
 mod uplink;
 
-pub(super) use masters::Masters;
+pub(super) use masters::MasterSelector;
 
-use super::context::Context;
+use super::context::MemberContext;
 use super::io::{MemberInput, RoleChange};
-use super::last_copy::Offer;
+use super::last_copy::SyncOffer;
 use super::links::SyncSource;
-use super::role_end::{Appointment, Inheritance, RoleEnd};
+use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::config::quorum::Ensemble;
 use crate::peer::{Notification, Packet, PacketKind, PeerState};
-use crate::replica::{Contact, DiskOp, Event, ToLeader, Work};
+use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
-use crate::zab::{Proposal, Vote, Window};
-use masters::Choice;
+use crate::zab::{CommitWindow, Proposal, Vote};
+use masters::MasterChoice;
 use std::time::Duration;
-use uplink::{Due, Uplink};
+use uplink::{Uplink, UplinkAction};
 
 /// The progress of a learner towards serving clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Service {
+enum LearningStage {
     /// Connecting, discovery or synchronization: UPTODATE has not arrived yet.
     Synchronizing,
     /// UPTODATE has arrived. The node is applying the transactions that it postponed while it kept its
@@ -60,7 +60,7 @@ pub(super) struct Learning {
     vote: Vote,
     is_observer: bool,
     uplink: Uplink,
-    service: Service,
+    stage: LearningStage,
     /// The last confirmed contact with a leader in an earlier role. The lease on client output is based on it
     /// until the new leader confirms a later one.
     earlier_contact: Contact,
@@ -68,9 +68,9 @@ pub(super) struct Learning {
     last_packet: Instant,
     /// The last transactions of the log when the role started. If the leader makes this member discard any of
     /// them, they are saved to a file from here.
-    initial_window: Window,
+    initial_window: CommitWindow,
     /// The next role of this member, if a reconfiguration has assigned one.
-    designated: Option<Appointment>,
+    designated: Option<RoleAssignment>,
     /// A buffer for the node's outputs. It is empty between calls, and is kept to avoid an allocation per
     /// request.
     to_leader: Vec<ToLeader>,
@@ -79,22 +79,22 @@ pub(super) struct Learning {
 impl Learning {
     /// Starts to connect to the elected leader, or to a relaying follower.
     pub fn begin(
-        appointment: Appointment,
-        window: Window,
-        masters: &mut Masters,
-        cx: &mut Context,
+        appointment: RoleAssignment,
+        window: CommitWindow,
+        masters: &mut MasterSelector,
+        cx: &mut MemberContext,
         now: Now,
     ) -> Learning {
-        let Appointment { state, vote } = appointment;
+        let RoleAssignment { state, vote } = appointment;
         let is_observer = state == PeerState::Observing;
-        cx.node.learn(now);
+        cx.node.start_learning(now);
         let choice = if is_observer {
             masters.choose_for_observer(vote.leader, cx)
         } else {
-            Choice { master: vote.leader, pause: Duration::ZERO }
+            MasterChoice { master: vote.leader, pause: Duration::ZERO }
         };
         let learner = Learner::new(learner_config(is_observer, cx), cx.promises, window.clone(), now.mono);
-        let epoch = *cx.promises.current.get();
+        let epoch = *cx.promises.current_epoch.get();
         let why = "a leader was elected; connecting to synchronize".into();
         cx.report(RoleChange {
             role: role(is_observer),
@@ -109,7 +109,7 @@ impl Learning {
             vote,
             is_observer,
             uplink: Uplink::open(choice, vote.leader, is_retry, &cx.config, &mut cx.outbox, now.mono),
-            service: Service::Synchronizing,
+            stage: LearningStage::Synchronizing,
             earlier_contact: cx.node.contact(),
             last_packet: now.mono,
             initial_window: window,
@@ -119,12 +119,12 @@ impl Learning {
     }
 
     /// Ends the role, and closes the links to the master and to any observers.
-    pub fn end(self, why: &str, cx: &mut Context) -> Inheritance {
+    pub fn end(self, why: &str, cx: &mut MemberContext) -> CarryOver {
         for link in self.learner.observers().into_iter().chain([self.uplink.link()]) {
             cx.outbox.hang_up(link, why.to_owned());
         }
         let (window, uncommitted) = self.learner.into_history();
-        Inheritance { window, uncommitted, designated: self.designated }
+        CarryOver { window, uncommitted, designated: self.designated }
     }
 
     #[cfg(test)]
@@ -152,7 +152,7 @@ impl Learning {
     }
 
     fn is_serving(&self) -> bool {
-        self.service == Service::Serving
+        self.stage == LearningStage::Serving
     }
 
     /// Returns whether this member is serving clients and `link` is the link to its master.
@@ -161,8 +161,8 @@ impl Learning {
     }
 
     /// Returns the master if synchronization with it has not finished yet.
-    pub fn unproven_master(&self) -> Option<ServerId> {
-        (self.service == Service::Synchronizing).then(|| self.uplink.master())
+    pub fn unsynced_master(&self) -> Option<ServerId> {
+        (self.stage == LearningStage::Synchronizing).then(|| self.uplink.master())
     }
 
     /// Returns whether packets have arrived directly from the leader, rather than through a relaying
@@ -181,7 +181,7 @@ impl Learning {
     }
 
     /// Fills in the fields of `status` that apply to a learner.
-    pub fn describe(&self, status: &mut MemberStatus) {
+    pub fn fill_status(&self, status: &mut MemberStatus) {
         status.leader = Some(self.vote.leader);
         status.master = Some(self.uplink.master());
         status.serves_observers = self.learner.serves_observers();
@@ -218,7 +218,12 @@ impl Learning {
         Ok(())
     }
 
-    pub fn handle_link(&mut self, input: MemberInput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    pub fn handle_link(
+        &mut self,
+        input: MemberInput,
+        cx: &mut MemberContext,
+        now: Now,
+    ) -> Result<(), RoleEnd> {
         let uplink = self.uplink.link();
         let input = match input {
             MemberInput::Packet { link, packet } if link == uplink => {
@@ -238,13 +243,16 @@ impl Learning {
             }
             // The peer takes this member for the leader or for a relay, which it is not.
             MemberInput::LinkAccepted { link, .. } => {
-                cx.outbox.hang_up(link, format!("this member is not the leader; the leader is {}", self.vote.leader));
+                cx.outbox.hang_up(
+                    link,
+                    format!("this member is not the leader; the leader is {}", self.vote.leader),
+                );
                 return Ok(());
             }
             // Any other link belongs to an observer or to an earlier connection attempt. The ZAB learner
             // ignores links that it does not know.
             MemberInput::Packet { link, packet } => LearnerInput::Observer { link, packet },
-            MemberInput::Progress { link } => LearnerInput::ObserverMoves { link },
+            MemberInput::Progress { link } => LearnerInput::ObserverProgress { link },
             MemberInput::LinkDown { link, .. } => {
                 cx.outbox.forget(link);
                 LearnerInput::ObserverLost { link }
@@ -256,7 +264,7 @@ impl Learning {
     }
 
     /// Handles a packet from the master.
-    fn handle_packet(&mut self, packet: Packet, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn handle_packet(&mut self, packet: Packet, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         // The epoch is checked only if it comes from the leader itself, because a relaying follower may still
         // be in an earlier epoch.
         if packet.kind == PacketKind::LeaderInfo && !self.uplink.is_relayed() {
@@ -266,8 +274,8 @@ impl Learning {
         // ZAB has a learner accept the leader's history unconditionally, and TRUNC and SNAP remove local
         // data. This is the last point at which the member can refuse a leader that lacks committed
         // transactions.
-        if self.service == Service::Synchronizing
-            && let Some(offer) = self.offer_in(&packet)
+        if self.stage == LearningStage::Synchronizing
+            && let Some(offer) = self.sync_offer(&packet)
         {
             leader_check::check_offer(offer, cx, now.mono).map_err(RoleEnd::Refused)?;
         }
@@ -277,8 +285,8 @@ impl Learning {
         // observers.
         let relay_work = match packet.kind {
             _ if !self.learner.serves_observers() => None,
-            PacketKind::Proposal => Some(Work::RelayProposal),
-            PacketKind::Commit => Some(Work::RelayCommit),
+            PacketKind::Proposal => Some(TimedWork::RelayProposal),
+            PacketKind::Commit => Some(TimedWork::RelayCommit),
             _ => None,
         };
         if let Some(work) = relay_work {
@@ -292,18 +300,18 @@ impl Learning {
     }
 
     /// Returns what `packet` reveals about the leader's history, if it is a DIFF, TRUNC or SNAP packet.
-    fn offer_in(&self, packet: &Packet) -> Option<Offer> {
+    fn sync_offer(&self, packet: &Packet) -> Option<SyncOffer> {
         let ends_at = match packet.kind {
             PacketKind::Diff => None,
             // A relaying follower may lag, so its zxid does not show where the leader's history ends.
             PacketKind::Trunc | PacketKind::Snap => Some(packet.zxid).filter(|_| !self.uplink.is_relayed()),
             _ => return None,
         };
-        Some(Offer { leader: self.vote.leader, epoch: self.learner.epoch(), ends_at })
+        Some(SyncOffer { leader: self.vote.leader, epoch: self.learner.epoch(), ends_at })
     }
 
     /// Called when the link to the master is lost. Schedules another connection attempt, or ends the role.
-    fn uplink_lost(&mut self, cause: String, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn uplink_lost(&mut self, cause: String, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         cx.outbox.forget(self.uplink.link());
         if self.uplink.schedule_retry(cx.config.dial_retry, now.mono) {
             return Ok(());
@@ -317,16 +325,16 @@ impl Learning {
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         match self.uplink.due(now.mono) {
-            Due::Dial => self.uplink.dial(&mut cx.outbox),
-            Due::GiveUp => return Err(RoleEnd::Unreachable(self.uplink.master())),
-            Due::Nothing => self.learner.timeout(now.mono),
+            UplinkAction::Dial => self.uplink.dial(&mut cx.outbox),
+            UplinkAction::GiveUp => return Err(RoleEnd::Unreachable(self.uplink.master())),
+            UplinkAction::Nothing => self.learner.timeout(now.mono),
         }
         Ok(())
     }
 
-    pub fn poll_timeout(&self, cx: &Context) -> Instant {
+    pub fn poll_timeout(&self, cx: &MemberContext) -> Instant {
         // A deadline in the past requests another call immediately, so that the node can keep applying
         // commits.
         if cx.node.is_behind() {
@@ -340,14 +348,14 @@ impl Learning {
 /// Outputs of the node and of the ZAB learner.
 impl Learning {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
-    pub fn process_outputs(&mut self, cx: &mut Context, now: Now) -> Result<bool, RoleEnd> {
+    pub fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
         let mut progressed = self.forward_requests(cx);
         while let Some(output) = self.learner.poll_output() {
             progressed = true;
-            self.carry_out(output, cx, now)?;
+            self.handle_output(output, cx, now)?;
         }
         // The node applies a long history in several steps, so it may finish well after UPTODATE arrived.
-        if self.service == Service::CatchingUp && cx.node.has_caught_up() {
+        if self.stage == LearningStage::CatchingUp && cx.node.has_caught_up() {
             progressed = true;
             self.serve(cx, now);
         }
@@ -364,7 +372,7 @@ impl Learning {
 
     /// Returns the last known contact with the leader, which limits how long this member may keep sending to
     /// its clients.
-    fn contact(&self, cx: &Context) -> Contact {
+    fn contact(&self, cx: &MemberContext) -> Contact {
         // An Oxkeeper leader confirms that it still has a quorum. A ZooKeeper leader does not, so the arrival
         // of its last packet is the best evidence available.
         if self.learner.has_native_leader() {
@@ -375,7 +383,7 @@ impl Learning {
     }
 
     /// Forwards the requests of this member's clients to the leader. Returns whether there were any.
-    fn forward_requests(&mut self, cx: &mut Context) -> bool {
+    fn forward_requests(&mut self, cx: &mut MemberContext) -> bool {
         cx.node.take_to_leader(&mut self.to_leader);
         let progressed = !self.to_leader.is_empty();
         for message in self.to_leader.drain(..) {
@@ -387,17 +395,22 @@ impl Learning {
         progressed
     }
 
-    fn carry_out(&mut self, output: LearnerOutput, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn handle_output(
+        &mut self,
+        output: LearnerOutput,
+        cx: &mut MemberContext,
+        now: Now,
+    ) -> Result<(), RoleEnd> {
         match output {
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
             // so the ZAB learner sends it only after this write has completed.
-            LearnerOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::Accepted(epoch)),
+            LearnerOutput::PersistAccepted(epoch) => cx.outbox.disk(DiskOp::SetAcceptedEpoch(epoch)),
             // The disk executes operations in order, so `currentEpoch` becomes durable only after the history
             // that was appended before it. In the opposite order, a crash could leave the new epoch with an
             // incomplete history. Elections compare epochs first, so that member could then win against
             // members that have more transactions.
-            LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::Current(epoch)),
+            LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::SetCurrentEpoch(epoch)),
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
             // The end of the local log contains proposals that are not part of the leader's history.
             LearnerOutput::Truncate(to) => leader_check::truncate_log(to, &self.initial_window, cx),
@@ -415,11 +428,13 @@ impl Learning {
             }
             LearnerOutput::Commit(zxid) => cx.node.handle_committed(zxid, now),
             LearnerOutput::Serve { .. } => self.up_to_date(cx, now),
-            LearnerOutput::Revalidated(revalidation) => cx.node.revalidated(revalidation, now),
-            LearnerOutput::Synced => cx.node.synced(now),
+            LearnerOutput::Revalidated(revalidation) => {
+                cx.node.handle_revalidation_response(revalidation, now)
+            }
+            LearnerOutput::Synced => cx.node.handle_sync_response(now),
             // Only the leader expires global sessions. The ping reply lists the sessions whose clients were
             // active on this member, so that the leader renews them.
-            LearnerOutput::WantTouches { zxid } => self.learner.pong(zxid, &cx.node.touches(now)),
+            LearnerOutput::WantTouches { zxid } => self.learner.pong(zxid, &cx.node.take_touches(now)),
             LearnerOutput::ConfigSeen(ensemble) => {
                 if cx.propose_config(&ensemble) {
                     self.update_relayed_config(cx);
@@ -446,10 +461,10 @@ impl Learning {
         Ok(())
     }
 
-    fn append(&mut self, proposal: Proposal, cx: &mut Context, now: Now) -> Result<(), RoleEnd> {
+    fn append(&mut self, proposal: Proposal, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         // The node decodes the proposal first, because an undecodable record would make the log unreadable at
         // the next start.
-        cx.node.proposed(&proposal, now).map_err(RoleEnd::BadProposal)?;
+        cx.node.handle_proposal(&proposal, now).map_err(RoleEnd::BadProposal)?;
         if mutant::on("applied-at-proposal") {
             cx.node.handle_committed(proposal.zxid, now);
         }
@@ -463,8 +478,8 @@ impl Learning {
 
     /// Called when UPTODATE arrives. Both a quorum and this member now have the leader's history, so that
     /// history is committed.
-    fn up_to_date(&mut self, cx: &mut Context, now: Now) {
-        self.service = Service::CatchingUp;
+    fn up_to_date(&mut self, cx: &mut MemberContext, now: Now) {
+        self.stage = LearningStage::CatchingUp;
         // A node that kept its clients connected has postponed applying the history, because it could still
         // have been truncated if the leader had failed before it was established.
         cx.node.release_hold(now);
@@ -473,10 +488,10 @@ impl Learning {
         }
     }
 
-    fn serve(&mut self, cx: &mut Context, now: Now) {
+    fn serve(&mut self, cx: &mut MemberContext, now: Now) {
         let epoch = self.learner.epoch();
         cx.node.serve(epoch, now);
-        self.service = Service::Serving;
+        self.stage = LearningStage::Serving;
         // From now on, notifications contain the leader's new epoch. A member that starts later joins the
         // leader and epoch that a quorum reports to it.
         let state = if self.is_observer { PeerState::Observing } else { PeerState::Following };
@@ -495,7 +510,7 @@ impl Learning {
         &mut self,
         ensemble: &Ensemble,
         designated: Option<ServerId>,
-        cx: &mut Context,
+        cx: &mut MemberContext,
     ) -> Result<(), RoleEnd> {
         let activation = cx.activate_config(ensemble, Some(self.vote.leader), designated);
         if activation.is_new {
@@ -506,7 +521,7 @@ impl Learning {
     }
 
     /// Updates the configuration that a relaying follower sends to each observer that connects.
-    fn update_relayed_config(&mut self, cx: &Context) {
+    fn update_relayed_config(&mut self, cx: &MemberContext) {
         let text = cx.membership.quorums().newest().text().clone();
         self.learner.set_configuration(cx.membership.active().version(), text);
     }
@@ -516,10 +531,10 @@ fn role(is_observer: bool) -> ServerRole {
     if is_observer { ServerRole::Observer } else { ServerRole::Follower }
 }
 
-fn learner_config(is_observer: bool, cx: &Context) -> LearnerConfig {
+fn learner_config(is_observer: bool, cx: &MemberContext) -> LearnerConfig {
     let config = &cx.config;
     // Observers normally do not relay. The exception is the standby site, in which all members are observers.
-    let relays = config.relays && (cx.second_site.stands_by() || !cx.membership.observes());
+    let relays = config.relays && (cx.second_site.is_standby() || !cx.membership.is_observer());
     LearnerConfig {
         me: config.me,
         observer: is_observer,
@@ -527,11 +542,11 @@ fn learner_config(is_observer: bool, cx: &Context) -> LearnerConfig {
         tick: config.tick,
         init_limit: config.init_limit,
         sync_limit: config.sync_limit,
-        silence: config.silence,
+        silence: config.peer_silence,
         reconfig: config.replica.reconfig_enabled,
         // An abstaining member sends the zxid -1 in ACKEPOCH. The leader then does not count it towards the
         // quorum for the new epoch, and sends it a snapshot.
-        relearn: cx.history.abstains(),
+        request_snapshot: cx.history.abstains(),
         relay: relays.then(|| RelayConfig {
             force_snapshot: config.force_snapshot,
             from_log: config.snapshot_size_factor >= 0.0,

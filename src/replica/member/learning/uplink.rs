@@ -5,15 +5,15 @@
 //! closes before the first packet arrives, the learner therefore retries for a limited time. Once a packet
 //! has arrived, losing the link ends the role.
 
-use super::masters::Choice;
+use super::masters::MasterChoice;
 use crate::limits::{DIAL_FIRST_MS, DIAL_TRIES, LEADER_RESIGNED_MS, REDIAL_LEADER_MS};
 use crate::replica::member::config::MemberConfig;
-use crate::replica::member::links::Outbox;
+use crate::replica::member::links::MemberOutbox;
 use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum UplinkState {
     /// The next connection attempt starts at the given time.
     Waiting(Instant),
     Dialling,
@@ -23,7 +23,7 @@ enum State {
 
 /// The action that a timeout requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Due {
+pub(super) enum UplinkAction {
     Dial,
     GiveUp,
     Nothing,
@@ -36,7 +36,7 @@ pub(super) struct Uplink {
     is_relayed: bool,
     /// The link of the latest attempt. Before the first attempt this is 0, which no real link uses.
     link: LinkId,
-    state: State,
+    state: UplinkState,
     has_received: bool,
     attempts: u32,
     /// When `connectToLearnerMasterLimit` expires. This limits only connecting. After that, `initLimit`
@@ -50,14 +50,14 @@ impl Uplink {
     /// Connects immediately, or schedules the first attempt. `is_retry` is true if the previous role failed
     /// to synchronize with the same master.
     pub fn open(
-        choice: Choice,
+        choice: MasterChoice,
         leader: ServerId,
         is_retry: bool,
         config: &MemberConfig,
-        outbox: &mut Outbox,
+        outbox: &mut MemberOutbox,
         now: Instant,
     ) -> Uplink {
-        let Choice { master, pause } = choice;
+        let MasterChoice { master, pause } = choice;
         let ticks = if config.connect_limit == 0 { config.init_limit } else { config.connect_limit };
         // Without a delay, this member would reconnect to a master that keeps rejecting it as fast as
         // elections can finish.
@@ -66,7 +66,7 @@ impl Uplink {
             master,
             is_relayed: master != leader,
             link: LinkId(0),
-            state: State::Waiting(now + delay),
+            state: UplinkState::Waiting(now + delay),
             has_received: false,
             attempts: 0,
             connect_deadline: now + pause + config.tick * ticks,
@@ -95,15 +95,15 @@ impl Uplink {
         self.has_received
     }
 
-    pub fn dial(&mut self, outbox: &mut Outbox) {
+    pub fn dial(&mut self, outbox: &mut MemberOutbox) {
         self.link = outbox.dial(self.master, self.is_relayed);
-        self.state = State::Dialling;
+        self.state = UplinkState::Dialling;
         self.attempts += 1;
     }
 
     pub fn connected(&mut self, now: Instant) {
-        if self.state == State::Dialling {
-            self.state = State::Connected(now);
+        if self.state == UplinkState::Dialling {
+            self.state = UplinkState::Connected(now);
         }
     }
 
@@ -125,22 +125,22 @@ impl Uplink {
         // If the leader kept the connection open for a while before closing it, it was not merely late. It
         // has stepped down, or has lost the election.
         let has_resigned = !self.is_relayed
-            && matches!(self.state, State::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
+            && matches!(self.state, UplinkState::Connected(since) if now.since(since) >= Duration::from_millis(LEADER_RESIGNED_MS));
         let is_overdue = at >= self.connect_deadline || is_wrong_leader || has_resigned;
         // Once a packet has arrived, the ZAB handshake has started, and it cannot be resumed on a new
         // connection.
         if self.has_received || self.attempts >= DIAL_TRIES || is_overdue {
             return false;
         }
-        self.state = State::Waiting(at);
+        self.state = UplinkState::Waiting(at);
         true
     }
 
-    pub fn due(&self, now: Instant) -> Due {
+    pub fn due(&self, now: Instant) -> UplinkAction {
         match self.state {
-            State::Waiting(at) if now >= at => Due::Dial,
-            State::Dialling if now >= self.connect_deadline => Due::GiveUp,
-            _ => Due::Nothing,
+            UplinkState::Waiting(at) if now >= at => UplinkAction::Dial,
+            UplinkState::Dialling if now >= self.connect_deadline => UplinkAction::GiveUp,
+            _ => UplinkAction::Nothing,
         }
     }
 
@@ -148,9 +148,9 @@ impl Uplink {
     /// connection attempts.
     pub fn poll_timeout(&self, protocol: Instant) -> Instant {
         match self.state {
-            State::Waiting(at) => at,
-            State::Dialling => self.connect_deadline.min(protocol),
-            State::Connected(_) => protocol,
+            UplinkState::Waiting(at) => at,
+            UplinkState::Dialling => self.connect_deadline.min(protocol),
+            UplinkState::Connected(_) => protocol,
         }
     }
 }

@@ -6,5 +6,5 @@ mod outbox;
 mod sync_source;
 
 pub use open_snapshot::OpenSnapshot;
-pub(super) use outbox::Outbox;
+pub(super) use outbox::MemberOutbox;
 pub(super) use sync_source::SyncSource;

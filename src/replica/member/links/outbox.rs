@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The outputs that the I/O layer has not polled yet.
 #[derive(Debug, Default)]
-pub struct Outbox {
+pub struct MemberOutbox {
     ready: VecDeque<MemberOutput>,
     /// The buffered small packets of each link, already encoded.
     packets: BTreeMap<LinkId, Vec<u8>>,
@@ -39,7 +39,7 @@ struct BlockedLink {
     queued: Vec<LinkItem>,
 }
 
-impl Outbox {
+impl MemberOutbox {
     pub fn push(&mut self, output: MemberOutput) {
         self.ready.push_back(output);
     }
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
     use crate::peer::PacketKind;
 
-    fn show(outbox: &mut Outbox) -> Vec<String> {
+    fn show(outbox: &mut MemberOutbox) -> Vec<String> {
         let one = |output| match output {
             MemberOutput::Send { link, item: LinkItem::Bytes(b) } => format!("{link}: {} bytes", b.len()),
             MemberOutput::Send { link, .. } => format!("{link}: log"),
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_large_packet_is_encoded_once_for_all_links() {
-        let mut outbox = Outbox::default();
+        let mut outbox = MemberOutbox::default();
         let data = Bytes::from(vec![7; LINK_COPY_BYTES]);
         let packet = Packet::with(PacketKind::Proposal, Zxid(1), data.clone());
         let small = Packet::bare(PacketKind::Commit, Zxid(0));
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn packets_are_joined_and_order_is_kept() {
-        let mut outbox = Outbox::default();
+        let mut outbox = MemberOutbox::default();
         let packet = Packet::bare(PacketKind::Commit, Zxid(1));
         let (a, b) = (LinkId(1), LinkId(2));
         outbox.packet(a, &packet);
@@ -205,7 +205,7 @@ mod tests {
         outbox.packet(a, &packet);
         outbox.item(a, LinkItem::Log { after: Zxid(1), upto: Zxid(2) });
         outbox.packet(a, &packet);
-        outbox.disk(DiskOp::Current(1));
+        outbox.disk(DiskOp::SetCurrentEpoch(1));
         outbox.packet(b, &packet);
         outbox.hang_up(b, String::new());
         let expected = [
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn items_after_a_snapshot_wait_for_it() {
-        let mut outbox = Outbox::default();
+        let mut outbox = MemberOutbox::default();
         let packet = Packet::bare(PacketKind::Commit, Zxid(1));
         let (a, b) = (LinkId(1), LinkId(2));
         outbox.packet(a, &packet);

@@ -6,7 +6,7 @@
 //! snapshot has been opened.
 
 use super::open_snapshot::OpenSnapshot;
-use super::outbox::Outbox;
+use super::outbox::MemberOutbox;
 use crate::peer::{Packet, PacketKind};
 use crate::replica::member::io::LinkItem;
 use crate::replica::{Event, Node};
@@ -19,16 +19,23 @@ pub enum SyncSource<'a> {
     Leader(&'a mut Leader),
     Relay(&'a mut Learner),
     /// The member has no role.
-    Nobody,
+    NoRole,
 }
 
 impl SyncSource<'_> {
-    pub fn send(&mut self, link: LinkId, item: ToLearner, node: &mut Node, outbox: &mut Outbox, now: Now) {
+    pub fn send(
+        &mut self,
+        link: LinkId,
+        item: ToLearner,
+        node: &mut Node,
+        outbox: &mut MemberOutbox,
+        now: Now,
+    ) {
         match item {
             ToLearner::Packet(packet) => {
                 // DIFF and TRUNC start a synchronization. SNAP is counted in `send_snapshot`.
                 if matches!(packet.kind, PacketKind::Diff | PacketKind::Trunc) {
-                    self.count_sync(link, node);
+                    self.record_sync_start(link, node);
                 }
                 outbox.packet(link, &packet);
             }
@@ -46,7 +53,7 @@ impl SyncSource<'_> {
 
     /// Sends every snapshot whose zxid the tree has reached, and makes the node stop applying at the zxid of
     /// the next one.
-    pub fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut Outbox, now: Now) {
+    pub fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut MemberOutbox, now: Now) {
         while let Some((zxid, link)) = outbox.next_blocked()
             && node.has_applied(zxid)
         {
@@ -68,14 +75,14 @@ impl SyncSource<'_> {
         link: LinkId,
         zxid: Zxid,
         node: &Node,
-        outbox: &mut Outbox,
+        outbox: &mut MemberOutbox,
         now: Now,
     ) -> bool {
         let shared = node.shared();
         if let Some(snapshot) = OpenSnapshot::begin(&shared).filter(|snapshot| snapshot.zxid() == zxid) {
             outbox.packet(link, &Packet::bare(PacketKind::Snap, zxid));
             outbox.item(link, LinkItem::Snapshot(snapshot));
-            self.count_sync(link, node);
+            self.record_sync_start(link, node);
             return true;
         }
         // With a snapshot at any other zxid, the learner would miss some transactions or apply some twice.
@@ -88,15 +95,15 @@ impl SyncSource<'_> {
         match self {
             SyncSource::Leader(leader) => leader.handle(LeaderInput::LinkLost { link }, now.mono),
             SyncSource::Relay(learner) => learner.handle(LearnerInput::ObserverLost { link }, now.mono),
-            SyncSource::Nobody => {}
+            SyncSource::NoRole => {}
         }
         false
     }
 
     /// Records the start of a synchronization in the leader's metrics.
-    fn count_sync(&self, link: LinkId, node: &Node) {
+    fn record_sync_start(&self, link: LinkId, node: &Node) {
         if let SyncSource::Leader(leader) = self
-            && let Some((snapshot, in_flight)) = leader.sync_of(link)
+            && let Some((snapshot, in_flight)) = leader.sync_status(link)
         {
             node.note(&Event::Sync { snapshot, in_flight, begins: true });
         }

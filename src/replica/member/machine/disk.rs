@@ -7,11 +7,11 @@
 //! A new role never receives a completion for a write of the previous role, because an election starts only
 //! after the disk has completed all of those writes.
 
-use super::{Member, Phase};
+use super::{Member, MemberPhase};
 use crate::disk::Durable;
-use crate::replica::member::last_copy::History;
+use crate::replica::member::last_copy::HistoryState;
 use crate::replica::member::role_end::RoleEnd;
-use crate::replica::{DiskDone, Recovered, StorageState};
+use crate::replica::{DiskDone, RecoveredDatabase, StorageState};
 use crate::types::{Now, Zxid};
 use crate::zab::Proposal;
 use crate::zab::leader::LeaderInput;
@@ -19,7 +19,7 @@ use crate::zab::learner::LearnerInput;
 
 impl Member {
     pub(super) fn handle_disk(&mut self, done: DiskDone, now: Now) {
-        self.disk_watch.answered(&done, now.mono);
+        self.disk_watchdog.record_completed(&done, now.mono);
         match done {
             DiskDone::Logged { durable, state, waiting, .. } => {
                 if let Some(upto) = durable {
@@ -27,18 +27,20 @@ impl Member {
                 }
                 self.storage_reported(state, waiting, now);
             }
-            DiskDone::Accepted(epoch) => self.epoch_accepted(epoch, now),
-            DiskDone::Current(epoch) => self.epoch_adopted(epoch, now),
+            DiskDone::AcceptedEpochSet(epoch) => self.epoch_accepted(epoch, now),
+            DiskDone::CurrentEpochSet(epoch) => self.epoch_adopted(epoch, now),
             DiskDone::Reloaded { last, recovered, window } => self.reloaded(last, *recovered, window, now),
             DiskDone::NotTruncated(why) => self.truncation_failed(why, now),
             DiskDone::Found { link, view } => match &mut self.phase {
-                Phase::Electing(_) => {}
-                Phase::Leading(leading) => leading.handle(LeaderInput::Found { link, view }, now),
-                Phase::Learning(learning) => learning.handle(LearnerInput::Found { link, view }, now),
+                MemberPhase::Electing(_) => {}
+                MemberPhase::Leading(leading) => leading.handle(LeaderInput::LogSearched { link, view }, now),
+                MemberPhase::Learning(learning) => {
+                    learning.handle(LearnerInput::LogSearched { link, view }, now)
+                }
             },
             // These copies are only for the operator. The disk executes each one before the operation that
             // destroys the original, so nothing needs to wait for the completion.
-            DiskDone::Kept(_) | DiskDone::Preserved(_) | DiskDone::TailKept(_) => {}
+            DiskDone::DivergenceSaved(_) | DiskDone::Preserved(_) | DiskDone::TailSaved(_) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage.state = StorageState::Failed;
@@ -50,25 +52,25 @@ impl Member {
 
     /// Called when the log is durable up to `upto`.
     fn logged(&mut self, upto: Durable<Zxid>, now: Now) {
-        let previous = std::mem::replace(&mut self.cx.promises.last, upto);
+        let previous = std::mem::replace(&mut self.cx.promises.last_zxid, upto);
         self.cx.node.handle_logged(&upto, now);
         // Only now may these transactions count towards a quorum. The leader records its own acknowledgement,
         // and a follower sends its ACKs.
         match &mut self.phase {
-            Phase::Electing(_) => {}
-            Phase::Leading(leading) => leading.logged(*previous.get(), upto, &mut self.cx, now),
-            Phase::Learning(learning) => learning.handle(LearnerInput::Logged(upto), now),
+            MemberPhase::Electing(_) => {}
+            MemberPhase::Leading(leading) => leading.logged(*previous.get(), upto, &mut self.cx, now),
+            MemberPhase::Learning(learning) => learning.handle(LearnerInput::Logged(upto), now),
         }
     }
 
     /// Called when `acceptedEpoch` is durable. From now on, this member rejects every leader of an earlier
     /// epoch.
     fn epoch_accepted(&mut self, epoch: Durable<u32>, now: Now) {
-        self.cx.promises.accepted = epoch;
+        self.cx.promises.accepted_epoch = epoch;
         match &mut self.phase {
-            Phase::Electing(electing) => electing.epoch_accepted(&mut self.cx, now),
-            Phase::Leading(leading) => leading.handle(LeaderInput::Accepted(epoch), now),
-            Phase::Learning(learning) => learning.handle(LearnerInput::Accepted(epoch), now),
+            MemberPhase::Electing(electing) => electing.epoch_accepted(&mut self.cx, now),
+            MemberPhase::Leading(leading) => leading.handle(LeaderInput::Accepted(epoch), now),
+            MemberPhase::Learning(learning) => learning.handle(LearnerInput::Accepted(epoch), now),
         }
         // The epoch may belong to a new generation, in which case `refresh_sites` ends the role. The role's
         // pending outputs must be handled before that.
@@ -78,44 +80,50 @@ impl Member {
 
     /// Called when `currentEpoch` is durable, which means that the member has adopted the leader's history.
     fn epoch_adopted(&mut self, epoch: Durable<u32>, now: Now) {
-        self.cx.promises.current = epoch;
+        self.cx.promises.current_epoch = epoch;
         // `currentEpoch` is written only after the leader's whole history. Whatever this member may have lost
         // earlier, it now has every committed transaction, so it may vote again.
-        self.cx.history = History::Trusted;
-        self.cx.committed.adopted();
+        self.cx.history = HistoryState::Trusted;
+        self.cx.committed.epoch_adopted();
         match &mut self.phase {
-            Phase::Electing(_) => {}
-            Phase::Leading(leading) => leading.handle(LeaderInput::Current(epoch), now),
-            Phase::Learning(learning) => learning.handle(LearnerInput::Current(epoch), now),
+            MemberPhase::Electing(_) => {}
+            MemberPhase::Leading(leading) => leading.handle(LeaderInput::Current(epoch), now),
+            MemberPhase::Learning(learning) => learning.handle(LearnerInput::Current(epoch), now),
         }
     }
 
     pub(super) fn log_settled(&mut self, last: Durable<Zxid>, now: Now) {
-        if let Phase::Electing(electing) = &mut self.phase {
+        if let MemberPhase::Electing(electing) = &mut self.phase {
             let readiness = electing.log_settled(last, &mut self.cx, now);
-            self.look_if_ready(readiness, now);
+            self.start_election_if_ready(readiness, now);
         }
     }
 
     /// Called when the disk has truncated the log or installed a snapshot, and has built a new tree from the
     /// result.
-    fn reloaded(&mut self, last: Durable<Zxid>, recovered: Recovered, window: Vec<Proposal>, now: Now) {
-        self.cx.promises.last = last;
-        self.cx.node.replace(recovered, now);
+    fn reloaded(
+        &mut self,
+        last: Durable<Zxid>,
+        recovered: RecoveredDatabase,
+        window: Vec<Proposal>,
+        now: Now,
+    ) {
+        self.cx.promises.last_zxid = last;
+        self.cx.node.replace_database(recovered, now);
         // The new tree comes from the files, which do not contain the initial configuration.
         self.cx.update_config_znode();
         match &mut self.phase {
-            Phase::Electing(electing) => {
+            MemberPhase::Electing(electing) => {
                 // If replacing the tree closed the connections that were kept open for the election, the node
                 // is still in the learner state that it used for them.
-                self.cx.node.look_unless_holding(now);
+                self.cx.node.start_looking_unless_holding(now);
                 let readiness = electing.reloaded(window, &mut self.cx);
-                self.look_if_ready(readiness, now);
+                self.start_election_if_ready(readiness, now);
             }
             // A leader never requests a reload, and those requested by earlier roles completed before it was
             // elected.
-            Phase::Leading(_) => {}
-            Phase::Learning(learning) => learning.handle(LearnerInput::Reloaded { last, window }, now),
+            MemberPhase::Leading(_) => {}
+            MemberPhase::Learning(learning) => learning.handle(LearnerInput::Reloaded { last, window }, now),
         }
     }
 
@@ -123,14 +131,14 @@ impl Member {
     fn truncation_failed(&mut self, why: String, now: Now) {
         // The log may still contain transactions that the leader wanted removed. A suspect member abstains,
         // and asks its next leader for a snapshot.
-        self.cx.history.suspect();
+        self.cx.history.mark_suspect();
         match &mut self.phase {
-            Phase::Electing(electing) => {
+            MemberPhase::Electing(electing) => {
                 let readiness = electing.reload_failed();
-                self.look_if_ready(readiness, now);
+                self.start_election_if_ready(readiness, now);
             }
-            Phase::Leading(_) => {}
-            Phase::Learning(learning) => learning.handle(LearnerInput::NotTruncated(why), now),
+            MemberPhase::Leading(_) => {}
+            MemberPhase::Learning(learning) => learning.handle(LearnerInput::NotTruncated(why), now),
         }
     }
 
@@ -145,12 +153,12 @@ impl Member {
             StorageState::Failed => self.withdraw(RoleEnd::StorageFailed, now),
             // `Full` has two degrees. If operations are waiting, the log cannot be written at all. Otherwise
             // free space is only low.
-            StorageState::Full if waiting > 0 => self.log_is_stalled(now),
-            StorageState::Full => self.disk_is_nearly_full(now),
+            StorageState::Full if waiting > 0 => self.handle_log_full(now),
+            StorageState::Full => self.handle_disk_nearly_full(now),
             StorageState::Good => {
                 self.storage.has_tried_hand_over = false;
-                if let Phase::Electing(electing) = &mut self.phase {
-                    electing.room_available(&mut self.cx);
+                if let MemberPhase::Electing(electing) = &mut self.phase {
+                    electing.space_available(&mut self.cx);
                 }
             }
         }
@@ -158,10 +166,10 @@ impl Member {
 
     /// Called when the log cannot be written for lack of space. A member that cannot log cannot acknowledge
     /// proposals, so it withdraws from the ensemble.
-    fn log_is_stalled(&mut self, now: Now) {
+    fn handle_log_full(&mut self, now: Now) {
         // If a role has just ended or the member has already withdrawn, there is nothing to do: no role
         // depends on the waiting operations, and `Settle` makes the disk drop them.
-        let is_handled = matches!(&self.phase, Phase::Electing(electing) if electing.is_settling() || electing.has_withdrawn());
+        let is_handled = matches!(&self.phase, MemberPhase::Electing(electing) if electing.is_settling() || electing.has_withdrawn());
         if !is_handled {
             self.withdraw(RoleEnd::DiskFull, now);
         }
@@ -169,15 +177,15 @@ impl Member {
 
     /// Called when free space is low but the log can still be written. A leader in this state rejects writes
     /// that would grow the database, so it tries to transfer the leadership.
-    fn disk_is_nearly_full(&mut self, now: Now) {
+    fn handle_disk_nearly_full(&mut self, now: Now) {
         match &mut self.phase {
-            Phase::Electing(electing) => electing.room_available(&mut self.cx),
-            Phase::Leading(leading) if !self.storage.has_tried_hand_over => {
+            MemberPhase::Electing(electing) => electing.space_available(&mut self.cx),
+            MemberPhase::Leading(leading) if !self.storage.has_tried_hand_over => {
                 self.storage.has_tried_hand_over = true;
                 // If no follower can take over, this member remains the leader.
                 let _ = leading.hand_over(None, now);
             }
-            Phase::Leading(_) | Phase::Learning(_) => {}
+            MemberPhase::Leading(_) | MemberPhase::Learning(_) => {}
         }
     }
 }

@@ -10,16 +10,16 @@ mod stall;
 mod transitions;
 
 use super::config::{MemberConfig, MemberStart};
-use super::context::Context;
-use super::disk_watch::DiskWatch;
+use super::context::MemberContext;
+use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
-use super::last_copy::{Committed, History};
+use super::last_copy::{CommittedBound, HistoryState};
 use super::leading::Leading;
-use super::learning::{Learning, Masters};
-use super::links::{Outbox, SyncSource};
+use super::learning::{Learning, MasterSelector};
+use super::links::{MemberOutbox, SyncSource};
 use super::random::Random;
-use super::role_end::{Appointment, Inheritance, RoleEnd};
+use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
 use super::transfer::TransferRequest;
@@ -28,11 +28,11 @@ use crate::replica::{Conn, Contact, DiskOp, Node, Observe, Request, Shared, Stor
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 use crate::zab::election::ElectionOutput;
 use crate::zab::sites::{SiteStatus, Sites};
-use crate::zab::{Election, Membership, Promises, Window};
+use crate::zab::{CommitWindow, DurableState, Election, Membership};
 use std::sync::Arc;
 
 #[derive(Debug)]
-enum Phase {
+enum MemberPhase {
     Electing(Box<Electing>),
     Leading(Box<Leading>),
     Learning(Box<Learning>),
@@ -60,30 +60,30 @@ impl StorageHealth {
 /// [`Member::poll_timeout`] returns. After either call, drain [`Member::poll_output`].
 #[derive(Debug)]
 pub struct Member {
-    phase: Phase,
-    cx: Context,
-    masters: Masters,
+    phase: MemberPhase,
+    cx: MemberContext,
+    masters: MasterSelector,
     storage: StorageHealth,
-    disk_watch: DiskWatch,
+    disk_watchdog: DiskWatchdog,
 }
 
 impl Member {
     /// Creates a member from the recovered state, and starts its first election.
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
         let MemberStart { recovered, integrity, committed, promises, window } = start;
-        let end = *promises.last.get();
-        let inheritance = Inheritance::of_window(Window::new(config.window, end, window));
+        let end = *promises.last_zxid.get();
+        let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();
         let survey_until = config.self_repair.then(|| now.mono + config.empty_wait);
-        let mut cx = Context {
+        let mut cx = MemberContext {
             node: Node::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
             second_site: SecondSite::new(&config, &promises, now.mono),
-            history: History::of(integrity, &promises, survey_until),
-            committed: Committed::new(committed, end),
+            history: HistoryState::from_recovery(integrity, &promises, survey_until),
+            committed: CommittedBound::new(committed, end),
             transfer: TransferRequest::default(),
             random: Random::new(config.seed),
-            outbox: Outbox::default(),
+            outbox: MemberOutbox::default(),
             promises,
             membership,
             config,
@@ -96,15 +96,20 @@ impl Member {
         // Recovery has already applied the whole log and no write is in flight, so the election can start
         // without waiting for the disk.
         let mut electing = Box::new(Electing::new(RoleEnd::Started, inheritance));
-        if cx.second_site.stands_by() {
+        if cx.second_site.is_standby() {
             electing.await_heartbeats(now);
         } else {
             electing.schedule_election(&mut cx, now);
         }
-        let phase = Phase::Electing(electing);
-        let disk_watch = DiskWatch::new(cx.config.disk_patience, now.mono);
-        let mut member =
-            Member { phase, cx, masters: Masters::default(), storage: StorageHealth::new(), disk_watch };
+        let phase = MemberPhase::Electing(electing);
+        let disk_watch = DiskWatchdog::new(cx.config.disk_stall_timeout, now.mono);
+        let mut member = Member {
+            phase,
+            cx,
+            masters: MasterSelector::default(),
+            storage: StorageHealth::new(),
+            disk_watchdog: disk_watch,
+        };
         member.process_outputs(now);
         member
     }
@@ -113,12 +118,12 @@ impl Member {
     pub fn handle(&mut self, input: MemberInput, now: Now) {
         match input {
             MemberInput::Client(input) => match &mut self.phase {
-                Phase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
+                MemberPhase::Leading(leading) => leading.handle_client(input, &mut self.cx, now),
                 _ => self.cx.node.handle(input, now),
             },
             MemberInput::Notification { from, note } => self.handle_notification(from, &note, now),
             MemberInput::Heartbeat { from, heartbeat } => {
-                self.update_sites(now, |sites| sites.hear(from, heartbeat, now.mono));
+                self.update_sites(now, |sites| sites.handle_heartbeat(from, heartbeat, now.mono));
             }
             MemberInput::PeerLost(peer) => self.handle_peer_lost(peer, now),
             MemberInput::Promote(promotion) => self.promote(promotion, now),
@@ -132,11 +137,11 @@ impl Member {
 
     /// Handles a COMMIT packet that is directly followed by another one. A follower that is serving clients
     /// applies the whole batch together, when the last COMMIT arrives through [`Member::handle`].
-    pub fn handle_commit_of_many(&mut self, link: LinkId, packet: Packet, now: Now) {
+    pub fn handle_batched_commit(&mut self, link: LinkId, packet: Packet, now: Now) {
         let input = MemberInput::Packet { link, packet };
         match &self.phase {
             // Unlike `handle`, this leaves the outputs unprocessed, so the commits accumulate.
-            Phase::Learning(learning) if learning.serves_through(link) => self.handle_link(input, now),
+            MemberPhase::Learning(learning) if learning.serves_through(link) => self.handle_link(input, now),
             _ => self.handle(input, now),
         }
     }
@@ -146,12 +151,12 @@ impl Member {
         self.cx.node.close_overdue(now);
         self.check_disk_stall(now);
         match &mut self.phase {
-            Phase::Electing(electing) => {
+            MemberPhase::Electing(electing) => {
                 let readiness = electing.timeout(&mut self.cx, now);
-                self.look_if_ready(readiness, now);
+                self.start_election_if_ready(readiness, now);
             }
-            Phase::Leading(leading) => leading.timeout(&mut self.cx, now),
-            Phase::Learning(learning) => {
+            MemberPhase::Leading(leading) => leading.timeout(&mut self.cx, now),
+            MemberPhase::Learning(learning) => {
                 if let Err(cause) = learning.timeout(&mut self.cx, now) {
                     self.end_role(cause, now);
                 }
@@ -169,12 +174,12 @@ impl Member {
     /// there is unfinished work.
     pub fn poll_timeout(&self) -> Instant {
         let phase = match &self.phase {
-            Phase::Electing(electing) => electing.poll_timeout(&self.cx).unwrap_or(Instant(u64::MAX)),
-            Phase::Leading(leading) => leading.poll_timeout(&self.cx),
-            Phase::Learning(learning) => learning.poll_timeout(&self.cx),
+            MemberPhase::Electing(electing) => electing.poll_timeout(&self.cx).unwrap_or(Instant(u64::MAX)),
+            MemberPhase::Leading(leading) => leading.poll_timeout(&self.cx),
+            MemberPhase::Learning(learning) => learning.poll_timeout(&self.cx),
         };
         let phase = self.cx.node.hold_deadline().map_or(phase, |deadline| deadline.min(phase));
-        let phase = self.disk_watch.poll_timeout().map_or(phase, |check| phase.min(check));
+        let phase = self.disk_watchdog.poll_timeout().map_or(phase, |check| phase.min(check));
         self.cx.second_site.get().map_or(phase, |sites| phase.min(sites.poll_timeout()))
     }
 
@@ -183,17 +188,17 @@ impl Member {
         let output = self.cx.outbox.pop();
         // The watchdog is updated here because every disk operation passes through this function.
         if let Some(MemberOutput::Disk(op)) = &output {
-            self.disk_watch.submitted(op);
+            self.disk_watchdog.record_submitted(op);
         }
         output
     }
 
     fn handle_notification(&mut self, from: ServerId, note: &Notification, now: Now) {
         match &mut self.phase {
-            Phase::Leading(leading) if note.state == PeerState::Looking => {
+            MemberPhase::Leading(leading) if note.state == PeerState::Looking => {
                 leading.voter_is_looking(from, &self.cx, now)
             }
-            Phase::Learning(learning) => {
+            MemberPhase::Learning(learning) => {
                 if let Err(cause) = learning.check_notification(from, note) {
                     self.end_role(cause, now);
                 }
@@ -203,10 +208,10 @@ impl Member {
         // The last-copy rules see the notification before the election does. If it shows that another voter
         // has data, an empty member withdraws its own vote before that vote can help to elect an empty
         // candidate.
-        if self.cx.membership.quorums().votes(from) {
-            self.cx.committed.hear(from, note);
+        if self.cx.membership.quorums().is_voter(from) {
+            self.cx.committed.record_notification(from, note);
             if let Some(survey) = self.cx.history.survey() {
-                survey.hear(from, note, self.cx.config.me, *self.cx.promises.last.get());
+                survey.record_notification(from, note, self.cx.config.me, *self.cx.promises.last_zxid.get());
                 self.reconsider_vote(now);
             }
         }
@@ -220,7 +225,7 @@ impl Member {
     fn handle_peer_lost(&mut self, peer: ServerId, now: Now) {
         self.update_sites(now, |sites| sites.lost(peer, now.mono));
         if let Some(survey) = self.cx.history.survey() {
-            survey.lost(peer);
+            survey.peer_lost(peer);
         }
         // As with a notification, the vote is reconsidered first. Losing a peer can make the election finish,
         // because it stops waiting for that peer's vote.
@@ -229,24 +234,24 @@ impl Member {
     }
 
     fn reconsider_vote(&mut self, now: Now) {
-        if let Phase::Electing(electing) = &self.phase {
+        if let MemberPhase::Electing(electing) = &self.phase {
             electing.reconsider_vote(&mut self.cx, now);
         }
     }
 
     fn handle_link(&mut self, input: MemberInput, now: Now) {
         match &mut self.phase {
-            Phase::Electing(electing) => match input {
+            MemberPhase::Electing(electing) => match input {
                 // This learner elected this member before the member stepped down because of its stalled
                 // disk. If the link stayed open, the learner would wait for `initLimit` before it tried
                 // another leader.
-                MemberInput::LinkAccepted { link, .. } if self.disk_watch.is_stalled() => {
+                MemberInput::LinkAccepted { link, .. } if self.disk_watchdog.is_stalled() => {
                     self.cx.outbox.hang_up(link, "the local disk is not responding".into());
                 }
                 input => electing.handle_link(input, &mut self.cx),
             },
-            Phase::Leading(leading) => leading.handle_link(input, &mut self.cx, now),
-            Phase::Learning(learning) => {
+            MemberPhase::Leading(leading) => leading.handle_link(input, &mut self.cx, now),
+            MemberPhase::Learning(learning) => {
                 if let Err(cause) = learning.handle_link(input, &mut self.cx, now) {
                     self.end_role(cause, now);
                 }
@@ -257,11 +262,11 @@ impl Member {
     /// Passes messages between the node, the current role and the election until none of them has any output
     /// left.
     fn process_outputs(&mut self, now: Now) {
-        self.disk_watch.set_time(now.mono);
+        self.disk_watchdog.set_time(now.mono);
         let mut source = match &mut self.phase {
-            Phase::Electing(_) => SyncSource::Nobody,
-            Phase::Leading(leading) => leading.sync_source(),
-            Phase::Learning(learning) => learning.sync_source(),
+            MemberPhase::Electing(_) => SyncSource::NoRole,
+            MemberPhase::Leading(leading) => leading.sync_source(),
+            MemberPhase::Learning(learning) => learning.sync_source(),
         };
         // The node may have reached the zxid at which a learner's snapshot has to be taken.
         source.send_due_snapshots(&mut self.cx.node, &mut self.cx.outbox, now);
@@ -276,16 +281,16 @@ impl Member {
         }
         self.track_commits(now);
         // This is outside the loop so that each call renews only a limited number of sessions.
-        if let Phase::Leading(leading) = &mut self.phase {
+        if let MemberPhase::Leading(leading) = &mut self.phase {
             leading.renew_sessions(&mut self.cx, now);
         }
     }
 
     fn process_role_outputs(&mut self, now: Now) -> bool {
         let outcome = match &mut self.phase {
-            Phase::Electing(_) => return false,
-            Phase::Leading(leading) => leading.process_outputs(&mut self.cx, now),
-            Phase::Learning(learning) => learning.process_outputs(&mut self.cx, now),
+            MemberPhase::Electing(_) => return false,
+            MemberPhase::Leading(leading) => leading.process_outputs(&mut self.cx, now),
+            MemberPhase::Learning(learning) => learning.process_outputs(&mut self.cx, now),
         };
         outcome.unwrap_or_else(|cause| {
             self.role_gave_up(cause, now);
@@ -299,11 +304,13 @@ impl Member {
             progressed = true;
             match output {
                 ElectionOutput::Send { to, note } => self.cx.outbox.push(MemberOutput::Notify { to, note }),
-                ElectionOutput::Elected { state, vote } => self.begin_role(Appointment { state, vote }, now),
+                ElectionOutput::Elected { state, vote } => {
+                    self.begin_role(RoleAssignment { state, vote }, now)
+                }
                 ElectionOutput::NewerConfig(ensemble) => {
                     // This member has missed a reconfiguration, so it counted the votes against the wrong set
                     // of voters. It adopts the newer configuration and starts over.
-                    if let Phase::Electing(electing) = &mut self.phase
+                    if let MemberPhase::Electing(electing) = &mut self.phase
                         && electing.is_looking()
                     {
                         self.cx.activate_config(&ensemble, None, None);
@@ -323,7 +330,7 @@ impl Member {
         let cx = &mut self.cx;
         // The bound describes the local log, so it must not exceed the last durable zxid. The other members
         // can commit a transaction before it is durable here.
-        cx.committed.raise(cx.node.committed().min(*cx.promises.last.get()), leader_and_epoch);
+        cx.committed.raise(cx.node.committed().min(*cx.promises.last_zxid.get()), leader_and_epoch);
         if cx.config.record_commits
             && let Some(upto) = cx.committed.take_due_record(now.mono)
         {
@@ -334,14 +341,14 @@ impl Member {
     /// Returns the leader and its epoch if this member has reached the broadcast phase.
     fn serving_under(&self) -> Option<(ServerId, u32)> {
         match &self.phase {
-            Phase::Electing(_) => None,
-            Phase::Leading(leading) => leading.serving_epoch().map(|epoch| (self.cx.config.me, epoch)),
-            Phase::Learning(learning) => learning.serving_under(),
+            MemberPhase::Electing(_) => None,
+            MemberPhase::Leading(leading) => leading.serving_epoch().map(|epoch| (self.cx.config.me, epoch)),
+            MemberPhase::Learning(learning) => learning.serving_under(),
         }
     }
 
     fn has_withdrawn(&self) -> bool {
-        matches!(&self.phase, Phase::Electing(electing) if electing.has_withdrawn())
+        matches!(&self.phase, MemberPhase::Electing(electing) if electing.has_withdrawn())
     }
 }
 
@@ -366,7 +373,7 @@ impl Member {
     /// Returns the number of requests and transactions that are still in progress.
     pub fn in_process(&self) -> usize {
         let delayed = match &self.phase {
-            Phase::Leading(leading) => leading.delayed_inputs(),
+            MemberPhase::Leading(leading) => leading.delayed_inputs(),
             _ => 0,
         };
         self.cx.node.in_process() + delayed
@@ -381,19 +388,19 @@ impl Member {
     /// snapshot received on it.
     pub fn installing(&self) -> Option<LinkId> {
         match &self.phase {
-            Phase::Learning(learning) => learning.installing(),
+            MemberPhase::Learning(learning) => learning.installing(),
             _ => None,
         }
     }
 
     /// Returns the durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub fn promises(&self) -> &Promises {
+    pub fn promises(&self) -> &DurableState {
         &self.cx.promises
     }
 
     /// Returns whether the member's history is missing or cannot be trusted, so that it must get the history
     /// from a leader.
-    pub fn relearns(&self) -> bool {
+    pub fn needs_repair(&self) -> bool {
         self.cx.history.needs_repair()
     }
 
@@ -410,9 +417,9 @@ impl Member {
 
     pub fn role(&self) -> ServerRole {
         match &self.phase {
-            Phase::Electing(electing) => electing.role(),
-            Phase::Leading(_) => ServerRole::Leader,
-            Phase::Learning(learning) => learning.role(),
+            MemberPhase::Electing(electing) => electing.role(),
+            MemberPhase::Leading(_) => ServerRole::Leader,
+            MemberPhase::Learning(learning) => learning.role(),
         }
     }
 
@@ -420,7 +427,7 @@ impl Member {
     /// learner is an observer, and the last zxid that it acknowledged.
     pub fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
         match &self.phase {
-            Phase::Leading(leading) => leading.learners(),
+            MemberPhase::Leading(leading) => leading.learners(),
             _ => Vec::new(),
         }
     }
@@ -432,11 +439,11 @@ impl Member {
 
     pub fn status(&self) -> MemberStatus {
         let voters = self.cx.membership.active().voters().len();
-        let mut status = MemberStatus::new(self.role(), *self.cx.promises.current.get(), voters);
+        let mut status = MemberStatus::new(self.role(), *self.cx.promises.current_epoch.get(), voters);
         match &self.phase {
-            Phase::Electing(_) => {}
-            Phase::Leading(leading) => leading.describe(&mut status, &self.cx),
-            Phase::Learning(learning) => learning.describe(&mut status),
+            MemberPhase::Electing(_) => {}
+            MemberPhase::Leading(leading) => leading.fill_status(&mut status, &self.cx),
+            MemberPhase::Learning(learning) => learning.fill_status(&mut status),
         }
         status
     }
@@ -445,9 +452,9 @@ impl Member {
     #[cfg(test)]
     pub(super) fn vote(&self) -> Option<crate::zab::Vote> {
         match &self.phase {
-            Phase::Electing(_) => None,
-            Phase::Leading(leading) => Some(leading.vote()),
-            Phase::Learning(learning) => Some(learning.vote()),
+            MemberPhase::Electing(_) => None,
+            MemberPhase::Leading(leading) => Some(leading.vote()),
+            MemberPhase::Learning(learning) => Some(learning.vote()),
         }
     }
 }

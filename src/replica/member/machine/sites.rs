@@ -11,7 +11,7 @@
 //!   reported position therefore covers every transaction that this member acknowledged in earlier
 //!   generations.
 
-use super::{Member, Phase};
+use super::{Member, MemberPhase};
 use crate::peer::Heartbeat;
 use crate::replica::member::io::MemberOutput;
 use crate::replica::member::role_end::RoleEnd;
@@ -31,7 +31,9 @@ impl Member {
             )
         } else {
             self.update_sites(now, |sites| sites.promote(promotion, now.mono)).unwrap_or_else(|| {
-                PromotionReport::refused("no second site is configured; set secondSite.servers on every member")
+                PromotionReport::refused(
+                    "no second site is configured; set secondSite.servers on every member",
+                )
             })
         };
         self.cx.outbox.push(MemberOutput::Promoted(report));
@@ -39,7 +41,7 @@ impl Member {
 
     /// Sends a heartbeat if one is due, or if this member's state has changed.
     pub(super) fn refresh_sites(&mut self, now: Now) {
-        let accepted = Generation::of(*self.cx.promises.accepted.get());
+        let accepted = Generation::of(*self.cx.promises.accepted_epoch.get());
         self.update_sites(now, |sites| {
             // A member can learn of a new generation from a leader's epoch before it receives any heartbeat
             // of that generation.
@@ -53,7 +55,7 @@ impl Member {
     /// therefore lead.
     pub(super) fn return_votes_if_outdated(&mut self, now: Now) {
         self.update_sites(now, |sites| {
-            if let Some(generation) = sites.way_back() {
+            if let Some(generation) = sites.fallback_generation() {
                 sites.enter(generation, now.mono);
             }
         });
@@ -73,12 +75,12 @@ impl Member {
         let affects_election = sites.is_confirmed() != was_confirmed || (sites.has_leader() && !had_leader);
         if sites.generation() != generation {
             self.enter_generation(now);
-        } else if affects_election && let Phase::Electing(electing) = &self.phase {
+        } else if affects_election && let MemberPhase::Electing(electing) = &self.phase {
             // Start a new round now instead of waiting for the election to resend its notifications. After a
             // long outage, it does that only once a minute.
             electing.restart_round(&mut self.cx, now);
         }
-        if let Phase::Leading(leading) = &mut self.phase
+        if let MemberPhase::Leading(leading) = &mut self.phase
             && leading.advance_site_switch(&mut self.cx, now)
         {
             self.enter_generation(now);
@@ -95,7 +97,7 @@ impl Member {
         self.cx.transfer.answer(Err(cause.to_string()), &mut self.cx.outbox);
         self.end_role(cause.clone(), now);
         self.cx.activate_site();
-        if let Phase::Electing(electing) = &mut self.phase {
+        if let MemberPhase::Electing(electing) = &mut self.phase {
             electing.restart_election(cause, &mut self.cx, now);
         }
     }
@@ -103,8 +105,9 @@ impl Member {
     fn send_heartbeat(&mut self, now: Now) {
         let has_withdrawn = self.has_withdrawn();
         let serves = self.serving_under().is_some();
-        let leads = serves && matches!(self.phase, Phase::Leading(_));
-        let direct = matches!(&self.phase, Phase::Learning(learning) if learning.hears_leader_directly());
+        let leads = serves && matches!(self.phase, MemberPhase::Leading(_));
+        let direct =
+            matches!(&self.phase, MemberPhase::Learning(learning) if learning.hears_leader_directly());
         let cx = &mut self.cx;
         // A promotion chooses the most recent copy by these positions, so a member reports its position only
         // if its history can be trusted.

@@ -4,8 +4,8 @@
 //! starts only after the disk has completed all pending operations, so it can neither vote nor be elected
 //! until then. Once the disk recovers, the member rejoins automatically.
 
-use super::{Member, Phase};
-use crate::limits::STALLED_LEADER_PATIENCE;
+use super::{Member, MemberPhase};
+use crate::limits::LEADER_DISK_STALL_FACTOR;
 use crate::replica::member::leading::Leading;
 use crate::replica::member::role_end::RoleEnd;
 use crate::types::{Now, mutant};
@@ -14,31 +14,32 @@ impl Member {
     /// Returns whether the disk has made no progress on a pending write for longer than the stall timeout,
     /// which is derived from `peerSilenceMs`.
     pub fn is_disk_stalled(&self) -> bool {
-        self.disk_watch.is_stalled()
+        self.disk_watchdog.is_stalled()
     }
 
     pub(super) fn check_disk_stall(&mut self, now: Now) {
-        self.disk_watch.timeout(now.mono);
-        if !self.disk_watch.is_stalled() {
+        self.disk_watchdog.timeout(now.mono);
+        if !self.disk_watchdog.is_stalled() {
             return;
         }
         // The other members keep committing without this disk, so nothing else limits the memory used by the
         // transactions that are queued for it.
-        if self.disk_watch.backlog() > self.cx.config.stalled_backlog
+        if self.disk_watchdog.backlog() > self.cx.config.stalled_backlog_bytes
             && !mutant::on("stalled-backlog-unbounded")
         {
             self.end_role(RoleEnd::DiskBacklog, now);
-        } else if matches!(&self.phase, Phase::Leading(leading) if self.should_give_way(leading, now)) {
+        } else if matches!(&self.phase, MemberPhase::Leading(leading) if self.should_step_down(leading, now))
+        {
             self.end_role(RoleEnd::DiskStalled, now);
         }
     }
 
     /// Returns whether a leader with a stalled disk should step down.
-    fn should_give_way(&self, leading: &Leading, now: Now) -> bool {
+    fn should_step_down(&self, leading: &Leading, now: Now) -> bool {
         let is_overdue = if leading.serving_epoch().is_some() {
             // A quorum of followers keeps committing without the leader's disk, so an established leader can
             // afford to wait longer for a slow sync.
-            self.disk_watch.has_stalled_for(STALLED_LEADER_PATIENCE) && !mutant::on("frozen-leader-stays")
+            self.disk_watchdog.has_stalled_for(LEADER_DISK_STALL_FACTOR) && !mutant::on("frozen-leader-stays")
         } else {
             // This leader is not established yet, so the ensemble is unavailable while it waits. It normally
             // steps down right away, although it cannot know whether the other disks are faster. If its
@@ -46,11 +47,11 @@ impl Member {
             // So if all disks are slow, each member steps down at most once and a leader is eventually
             // established.
             let is_merely_slow =
-                self.disk_watch.was_last_write_slow() && !mutant::on("slow-winner-gives-way");
+                self.disk_watchdog.was_last_write_slow() && !mutant::on("slow-winner-gives-way");
             !is_merely_slow && !mutant::on("frozen-winner-stays")
         };
         let config = &self.cx.config;
         // Stepping down helps only if the followers can form a working quorum without this member.
-        is_overdue && config.silence.is_some() && leading.is_dispensable(config.disk_patience, now)
+        is_overdue && config.peer_silence.is_some() && leading.is_dispensable(config.disk_stall_timeout, now)
     }
 }

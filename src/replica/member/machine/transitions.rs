@@ -1,20 +1,22 @@
 //! The transitions between phases. No other file replaces a member's phase.
 
-use super::{Member, Phase};
+use super::{Member, MemberPhase};
 use crate::peer::PeerState;
 use crate::replica::member::electing::{Electing, Readiness};
 use crate::replica::member::leading::Leading;
 use crate::replica::member::learning::Learning;
-use crate::replica::member::role_end::{Appointment, Inheritance, RoleEnd};
+use crate::replica::member::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use crate::replica::{DiskOp, Input};
 use crate::types::{Now, ServerId, ServerRole, Zxid, mutant};
-use crate::zab::{Vote, Window};
+use crate::zab::{CommitWindow, Vote};
 use std::collections::VecDeque;
 
 impl Member {
     /// Starts the next election if the node has caught up with the end of the log.
-    pub(super) fn look_if_ready(&mut self, readiness: Readiness, now: Now) {
-        let (Readiness::Ready, Phase::Electing(electing)) = (readiness, &mut self.phase) else { return };
+    pub(super) fn start_election_if_ready(&mut self, readiness: Readiness, now: Now) {
+        let (Readiness::Ready, MemberPhase::Electing(electing)) = (readiness, &mut self.phase) else {
+            return;
+        };
         if self.cx.transfer.is_stopping() {
             self.withdraw(RoleEnd::Stopping, now);
         } else if let Some(appointment) = electing.take_designated_role(&self.cx) {
@@ -27,9 +29,9 @@ impl Member {
     }
 
     /// Starts the role that an election or a reconfiguration has assigned to this member.
-    pub(super) fn begin_role(&mut self, appointment: Appointment, now: Now) {
-        let Appointment { state, vote } = appointment;
-        let Phase::Electing(electing) = &mut self.phase else { return };
+    pub(super) fn begin_role(&mut self, appointment: RoleAssignment, now: Now) {
+        let RoleAssignment { state, vote } = appointment;
+        let MemberPhase::Electing(electing) = &mut self.phase else { return };
         // The result is outdated if the member has left the election in the meantime.
         if !electing.is_looking() {
             return;
@@ -44,17 +46,21 @@ impl Member {
                 // Learners use the zxid in the leader's vote to determine where its history ended when it was
                 // elected (see `CommittedBound`), so it must be the real last zxid. A vote that came from a
                 // reconfiguration, or that another member echoed back, may contain an earlier one.
-                let vote = Vote { zxid: *cx.promises.last.get(), ..vote };
+                let vote = Vote { zxid: *cx.promises.last_zxid.get(), ..vote };
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
-                self.phase = Phase::Leading(Box::new(Leading::begin(vote, window, early_learners, cx, now)));
+                self.phase =
+                    MemberPhase::Leading(Box::new(Leading::begin(vote, window, early_learners, cx, now)));
             }
             PeerState::Following | PeerState::Observing => {
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
-                early_learners.hang_up(&format!("this member is not the leader; the leader is {}", vote.leader), &mut cx.outbox);
+                early_learners.hang_up(
+                    &format!("this member is not the leader; the leader is {}", vote.leader),
+                    &mut cx.outbox,
+                );
                 let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
-                self.phase = Phase::Learning(Box::new(learning));
+                self.phase = MemberPhase::Learning(Box::new(learning));
             }
             PeerState::Looking => unreachable!("an appointment names a role"),
         }
@@ -78,10 +84,10 @@ impl Member {
     /// role's operations.
     pub(super) fn end_role(&mut self, cause: RoleEnd, now: Now) {
         let holdable_epoch = match &self.phase {
-            Phase::Electing(_) => return,
-            Phase::Leading(leading) => leading.serving_epoch(),
-            Phase::Learning(learning) => {
-                self.masters.set_failed(learning.unproven_master());
+            MemberPhase::Electing(_) => return,
+            MemberPhase::Leading(leading) => leading.serving_epoch(),
+            MemberPhase::Learning(learning) => {
+                self.masters.set_failed(learning.unsynced_master());
                 learning.holdable_epoch()
             }
         };
@@ -94,10 +100,10 @@ impl Member {
         // `look` closes them. If the node is still holding them from an earlier role, this role never served,
         // and the original deadlines continue to apply.
         match holdable_epoch {
-            _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.look(now),
+            _ if !cause.allows_hold() || cx.node.divergence().is_some() => cx.node.start_looking(now),
             _ if cx.node.is_holding() => cx.node.keep_holding(),
-            Some(epoch) => cx.node.hold(epoch, cx.config.hold, now),
-            None => cx.node.look(now),
+            Some(epoch) => cx.node.hold(epoch, cx.config.election_hold, now),
+            None => cx.node.start_looking(now),
         }
         if let Some(survey) = cx.history.survey() {
             survey.restart();
@@ -105,17 +111,17 @@ impl Member {
         // A member with a diverged tree abstains until its tree has been replaced. The evidence is saved for
         // the operator.
         if let Some(divergence) = cx.node.divergence() {
-            cx.history.suspect();
-            cx.outbox.disk(DiskOp::Keep(Box::new(divergence.clone())));
+            cx.history.mark_suspect();
+            cx.outbox.disk(DiskOp::SaveDivergence(Box::new(divergence.clone())));
         }
-        self.pass_on(delayed_inputs, now);
+        self.flush_delayed_inputs(delayed_inputs, now);
         // The disk has a single queue, so `Settle` completes after every operation of the role, and reports
         // the final end of the log. The election waits for that. If it started earlier, the log could still
         // grow after the member had voted with its last zxid.
         self.cx.outbox.disk(DiskOp::Settle);
         self.cx.report_no_leader(ServerRole::Looking, cause);
         if mutant::on("log-runs-on") {
-            self.log_settled(self.cx.promises.last, now);
+            self.log_settled(self.cx.promises.last_zxid, now);
         }
     }
 
@@ -124,12 +130,12 @@ impl Member {
     pub(super) fn withdraw(&mut self, cause: RoleEnd, now: Now) {
         let had_withdrawn = self.has_withdrawn();
         let delayed_inputs = self.close_role(&cause);
-        if let Phase::Electing(electing) = &mut self.phase {
+        if let MemberPhase::Electing(electing) = &mut self.phase {
             electing.withdraw(cause.clone(), &mut self.cx);
         }
         if !had_withdrawn {
-            self.cx.node.look(now);
-            self.pass_on(delayed_inputs, now);
+            self.cx.node.start_looking(now);
+            self.flush_delayed_inputs(delayed_inputs, now);
             self.cx.report_no_leader(ServerRole::Stopped, cause);
         }
     }
@@ -137,17 +143,18 @@ impl Member {
     /// Closes the links of the current role, if there is one, and enters [`Electing`]. Returns the client
     /// inputs that a paused leader had delayed.
     fn close_role(&mut self, cause: &RoleEnd) -> VecDeque<Input> {
-        let electing = |inheritance| Phase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
+        let electing =
+            |inheritance| MemberPhase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
         // Ending a role consumes it, so a placeholder takes its place until the carried-over state is known.
-        let placeholder = electing(Inheritance::of_window(Window::new(0, Zxid::ZERO, Vec::new())));
+        let placeholder = electing(CarryOver::from_window(CommitWindow::new(0, Zxid::ZERO, Vec::new())));
         let why = cause.to_string();
         let (phase, delayed_inputs) = match std::mem::replace(&mut self.phase, placeholder) {
-            Phase::Leading(leading) => {
+            MemberPhase::Leading(leading) => {
                 let (inheritance, delayed_inputs) = leading.end(&why, &mut self.cx);
                 (electing(inheritance), delayed_inputs)
             }
-            Phase::Learning(learning) => (electing(learning.end(&why, &mut self.cx)), VecDeque::new()),
-            unchanged @ Phase::Electing(_) => (unchanged, VecDeque::new()),
+            MemberPhase::Learning(learning) => (electing(learning.end(&why, &mut self.cx)), VecDeque::new()),
+            unchanged @ MemberPhase::Electing(_) => (unchanged, VecDeque::new()),
         };
         self.phase = phase;
         delayed_inputs
@@ -155,7 +162,7 @@ impl Member {
 
     /// Passes delayed client inputs to a node that has stopped serving. The node either keeps them for the
     /// next role, or drops them and updates its counts of outstanding requests.
-    fn pass_on(&mut self, inputs: VecDeque<Input>, now: Now) {
+    fn flush_delayed_inputs(&mut self, inputs: VecDeque<Input>, now: Now) {
         for input in inputs {
             self.cx.node.handle(input, now);
         }
@@ -165,8 +172,10 @@ impl Member {
     pub(super) fn transfer(&mut self, to: Option<ServerId>, now: Now) {
         self.cx.transfer.begin();
         let begun = match &mut self.phase {
-            Phase::Leading(_) if to == Some(self.cx.config.me) => Err("this member is already the leader".into()),
-            Phase::Leading(leading) => leading.hand_over(to, now),
+            MemberPhase::Leading(_) if to == Some(self.cx.config.me) => {
+                Err("this member is already the leader".into())
+            }
+            MemberPhase::Leading(leading) => leading.hand_over(to, now),
             _ => Err("this member is not the leader".into()),
         };
         if begun.is_err() {
@@ -178,7 +187,7 @@ impl Member {
     /// only briefly.
     pub(super) fn stop(&mut self, now: Now) {
         self.cx.transfer.begin_shutdown();
-        if let Phase::Leading(leading) = &mut self.phase
+        if let MemberPhase::Leading(leading) = &mut self.phase
             && leading.hand_over(None, now).is_ok()
         {
             // The member withdraws when the transfer ends (see `role_gave_up`).

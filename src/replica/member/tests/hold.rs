@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::proto::xid;
-use crate::replica::Phase;
+use crate::replica::ConnPhase;
 
 fn three() -> (Cluster, i64, [i64; 2]) {
     let mut cluster = Cluster::new(3, |_| {});
@@ -18,7 +18,7 @@ fn received(client: &Client) -> Vec<(i32, i32)> {
 }
 
 fn watch(cluster: &mut Cluster, client: &mut Client, path: &str) -> Option<i32> {
-    cluster.ask(client, OpCode::Exists, &Asked::Exists { path: path.into(), watch: true })
+    cluster.request(client, OpCode::Exists, &Asked::Exists { path: path.into(), watch: true })
 }
 
 fn stall(cluster: &mut Cluster, members: &[i64], is_stalled: bool) {
@@ -39,7 +39,7 @@ fn a_write_in_the_new_history_gets_its_reply_after_its_event() {
     cluster.elect();
     assert_eq!(received(&client), [(xid::NOTIFICATION, 0), (2, 0)]);
     assert_eq!(cluster.create(&mut client, "/b"), Some(0));
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
@@ -49,10 +49,10 @@ fn a_truncated_write_of_a_former_leader_is_submitted_again() {
     cluster.cut_off(&[leader]);
     assert_eq!(cluster.create(&mut client, "/a"), None);
     assert_eq!(watch(&mut cluster, &mut client, "/a"), None);
-    cluster.pass(1000);
+    cluster.advance(1000);
     assert!(!cluster.exists(followers[0], "/a"));
     cluster.cut_off(&[]);
-    cluster.pass(15_000);
+    cluster.advance(15_000);
     assert_eq!(received(&client), [(1, 0), (2, 0)]);
     assert!(cluster.exists(followers[0], "/a"));
 }
@@ -64,22 +64,22 @@ fn nothing_is_answered_without_a_leader_and_the_hold_ends_in_time() {
     cluster.kill(followers[1]);
     cluster.kill(leader);
     assert_eq!(watch(&mut cluster, &mut client, "/"), None);
-    assert_eq!(cluster.ask(&mut client, OpCode::Ping, &Asked::Ping), None);
-    cluster.pass(4900);
-    assert_eq!(client.conn.phase(), Phase::Established);
-    cluster.pass(200);
-    assert_eq!(client.conn.phase(), Phase::Closed);
+    assert_eq!(cluster.request(&mut client, OpCode::Ping, &Asked::Ping), None);
+    cluster.advance(4900);
+    assert_eq!(client.conn.phase(), ConnPhase::Established);
+    cluster.advance(200);
+    assert_eq!(client.conn.phase(), ConnPhase::Closed);
     assert_eq!(received(&client), []);
     assert_eq!(cluster.servers[&followers[0]].member.shared().outstanding(), 0);
 }
 
 #[test]
 fn a_hold_of_zero_closes_connections_with_the_role() {
-    let mut cluster = Cluster::new(3, |config| config.hold = Duration::ZERO);
+    let mut cluster = Cluster::new(3, |config| config.election_hold = Duration::ZERO);
     let leader = cluster.elect();
     let client = cluster.connect(leader % 3 + 1);
     cluster.kill(leader);
-    assert_eq!(client.conn.phase(), Phase::Closed);
+    assert_eq!(client.conn.phase(), ConnPhase::Closed);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_snapshot_ends_the_hold() {
     cluster.kill(leader);
     let next = cluster.elect();
     for client in clients {
-        let expected = if client.server == next { Phase::Established } else { Phase::Closed };
+        let expected = if client.server == next { ConnPhase::Established } else { ConnPhase::Closed };
         assert_eq!(client.conn.phase(), expected);
     }
 }
@@ -103,7 +103,7 @@ fn a_follower_that_returns_to_its_leader_still_owns_its_sessions() {
     assert_eq!(cluster.create(&mut client, "/a"), None);
     cluster.cut_off(&[]);
     assert_eq!(cluster.elect(), leader);
-    cluster.pass(10);
+    cluster.advance(10);
     assert_eq!(received(&client), [(1, 0)]);
 }
 
@@ -114,13 +114,13 @@ fn a_session_that_was_held_by_the_new_leader_lives_while_its_client_pings() {
     cluster.kill(leader);
     cluster.elect();
     for _ in 0..12 {
-        cluster.pass(5000);
+        cluster.advance(5000);
         for client in &mut clients {
             assert_eq!(watch(&mut cluster, client, "/"), Some(0));
         }
     }
-    cluster.pass(30_000);
-    assert!(clients.iter().all(|client| client.conn.phase() == Phase::Closed));
+    cluster.advance(30_000);
+    assert!(clients.iter().all(|client| client.conn.phase() == ConnPhase::Closed));
 }
 
 #[test]

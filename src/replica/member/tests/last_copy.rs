@@ -18,7 +18,7 @@ fn only_one_disk_left(voters: i64) -> Cluster {
     cluster.elect();
     let mut client = cluster.connect(1);
     assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
-    cluster.pass(2000);
+    cluster.advance(2000);
     // Copy the disk including its unsynced writes, as if the process were killed but the machine kept
     // running.
     let survivor = MemDisk::with(cluster.disks[&1].state());
@@ -27,23 +27,23 @@ fn only_one_disk_left(voters: i64) -> Cluster {
     cluster
 }
 
-fn warned(cluster: &Cluster, is: impl Fn(&Warning) -> bool) -> bool {
+fn warned(cluster: &Cluster, is: impl Fn(&LastCopyWarning) -> bool) -> bool {
     cluster.warnings.iter().any(|(_, warning)| is(warning))
 }
 
 #[test]
 fn a_new_ensemble_waits_only_for_voters_that_are_silent() {
     let mut cluster = Cluster::new(3, as_in_production);
-    cluster.pass(1000);
+    cluster.advance(1000);
     assert!(cluster.leader().is_some() && cluster.warnings.is_empty());
 
     let mut cluster = Cluster::new(3, as_in_production);
     cluster.kill(1);
-    cluster.pass(WAIT_MS - 100);
+    cluster.advance(WAIT_MS - 100);
     assert_eq!(cluster.leader(), None);
-    cluster.pass(1000);
+    cluster.advance(1000);
     assert!(cluster.leader().is_some());
-    assert!(warned(&cluster, |warning| *warning == Warning::NewEnsemble([ServerId(1)].into())));
+    assert!(warned(&cluster, |warning| *warning == LastCopyWarning::NewEnsemble([ServerId(1)].into())));
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn the_last_copy_is_elected_in_any_start_order() {
         let mut cluster = only_one_disk_left(order.len() as i64);
         for id in order {
             cluster.start(*id);
-            cluster.pass(2000);
+            cluster.advance(2000);
         }
         assert_eq!(cluster.elect(), 1, "{order:?}");
         assert!(order.iter().all(|id| cluster.exists(*id, "/kept")), "{order:?}");
-        assert!(warned(&cluster, |warning| matches!(warning, Warning::BestCopy(_))));
+        assert!(warned(&cluster, |warning| matches!(warning, LastCopyWarning::BestCopy(_))));
     }
 }
 
@@ -65,12 +65,12 @@ fn an_empty_member_that_has_heard_of_data_never_starts_a_new_ensemble() {
     let mut cluster = only_one_disk_left(3);
     cluster.start(1);
     cluster.start(2);
-    cluster.pass(2 * WAIT_MS);
+    cluster.advance(2 * WAIT_MS);
     assert_eq!(cluster.leader(), None, "member 3 may have more recent data");
-    assert!(warned(&cluster, |warning| *warning == Warning::WaitsForVoters([ServerId(3)].into())));
+    assert!(warned(&cluster, |warning| *warning == LastCopyWarning::WaitsForVoters([ServerId(3)].into())));
     cluster.kill(1);
     cluster.start(3);
-    cluster.pass(6 * WAIT_MS);
+    cluster.advance(6 * WAIT_MS);
     assert_eq!(cluster.leader(), None);
 }
 
@@ -81,7 +81,7 @@ fn damaged_files_may_be_the_better_copy_and_block_the_election() {
     assert!(damaged.damage("/data/version-2/currentEpoch".as_ref(), |bytes| bytes.fill(0)));
     cluster.disks.insert(2, damaged);
     (1..=3).for_each(|id| cluster.start(id));
-    cluster.pass(6 * WAIT_MS);
+    cluster.advance(6 * WAIT_MS);
     assert_eq!(cluster.leader(), None);
 }
 
@@ -92,10 +92,10 @@ fn a_leader_without_the_committed_data_is_refused_until_the_operator_decides() {
     cluster.start(3);
     cluster.elect();
     cluster.start(1);
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     let survivor = &cluster.servers[&1];
     assert!(survivor.member.refuses_leader() && !survivor.roles.iter().any(|role| role.serving));
-    assert!(warned(&cluster, |warning| matches!(warning, Warning::Refused(_))));
+    assert!(warned(&cluster, |warning| matches!(warning, LastCopyWarning::Refused(_))));
     assert!(cluster.disks[&1].exists("/data/before-resync-100000002/README".as_ref()).unwrap());
 
     for id in [2, 3] {
@@ -118,8 +118,8 @@ fn a_leader_whose_epoch_is_lower_than_that_of_the_data_is_reported_too() {
     cluster.elect();
     let mut client = cluster.connect(1);
     assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
-    cluster.pass(2000);
-    let last = *cluster.servers[&1].member.promises().last.get();
+    cluster.advance(2000);
+    let last = *cluster.servers[&1].member.promises().last_zxid.get();
     assert!(last.epoch() > 1);
     let survivor = MemDisk::with(cluster.disks[&1].state());
     (1..=3).for_each(|id| cluster.kill(id));
@@ -130,32 +130,32 @@ fn a_leader_whose_epoch_is_lower_than_that_of_the_data_is_reported_too() {
     cluster.start(3);
     cluster.elect();
     cluster.start(1);
-    cluster.pass(15_000);
+    cluster.advance(15_000);
     assert!(cluster.servers[&1].member.refuses_leader());
-    assert!(warned(&cluster, |warning| matches!(warning, Warning::Refused(_))));
+    assert!(warned(&cluster, |warning| matches!(warning, LastCopyWarning::Refused(_))));
     let readme = format!("/data/before-resync-{:x}/README", last.0);
     assert!(cluster.disks[&1].exists(readme.as_ref()).unwrap());
 }
 
 #[test]
 fn a_running_observer_refuses_wiped_voters_that_elect_the_same_leader_in_the_same_epoch() {
-    let mut cluster = Cluster::observed(3, 1, as_in_production);
+    let mut cluster = Cluster::with_observers(3, 1, as_in_production);
     let leader = cluster.elect();
     let mut client = cluster.connect(leader);
     assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
-    cluster.pass(2000);
+    cluster.advance(2000);
     for id in 1..=3 {
         cluster.kill(id);
         cluster.disks.remove(&id);
     }
     (1..=3).for_each(|id| cluster.start(id));
-    cluster.pass(15_000);
+    cluster.advance(15_000);
     assert!(cluster.servers[&4].member.refuses_leader() && cluster.exists(4, "/kept"));
     assert!(cluster.disks[&4].exists("/data/before-resync-100000002/README".as_ref()).unwrap());
 }
 
 #[test]
-fn a_history_that_a_much_later_epoch_replaces_is_copied() {
+fn a_history_is_copied_before_a_snapshot_of_a_much_later_epoch_replaces_it() {
     let mut cluster = Cluster::new(3, |config| {
         as_in_production(config);
         config.force_snapshot = true;
@@ -163,7 +163,7 @@ fn a_history_that_a_much_later_epoch_replaces_is_copied() {
     cluster.elect();
     let mut client = cluster.connect(1);
     assert_eq!(cluster.create(&mut client, "/kept"), Some(0));
-    cluster.pass(2000);
+    cluster.advance(2000);
     cluster.kill(1);
     for _ in 0..2 {
         let leader = cluster.elect();

@@ -14,19 +14,19 @@ impl Cluster {
     }
 
     fn sync(&mut self, client: &mut Client) -> Option<i32> {
-        self.ask(client, OpCode::Sync, &Asked::Sync { path: "/".into() })
+        self.request(client, OpCode::Sync, &Asked::Sync { path: "/".into() })
     }
 }
 
 #[test]
 fn every_member_sends_for_a_quarter_of_the_timeout_after_its_last_contact() {
     for adjust in [|_: &mut MemberConfig| {}, |config: &mut MemberConfig| config.relays = true] {
-        let mut cluster = Cluster::observed(3, 1, adjust);
+        let mut cluster = Cluster::with_observers(3, 1, adjust);
         cluster.elect();
         let clients: Vec<Client> = (1..=4).map(|server| cluster.connect(server)).collect();
-        cluster.pass(1000);
+        cluster.advance(1000);
         for _ in 0..20 {
-            cluster.pass(70);
+            cluster.advance(70);
             for client in &clients {
                 assert!(
                     cluster.may_send_after(client, LEASE - Duration::from_millis(500)),
@@ -48,7 +48,7 @@ fn a_connection_that_was_held_back_is_woken_by_the_next_confirmation() {
     let mut cluster = Cluster::new(3, |_| {});
     cluster.elect();
     let client = cluster.connect(1);
-    cluster.pass(1000);
+    cluster.advance(1000);
     let woken = |cluster: &mut Cluster| {
         let mut conns = Vec::new();
         cluster.servers.get_mut(&1).unwrap().member.take_dirty_conns(&mut conns);
@@ -59,7 +59,7 @@ fn a_connection_that_was_held_back_is_woken_by_the_next_confirmation() {
     assert!(!cluster.may_send_after(&client, LEASE));
     cluster.settle();
     assert_eq!(woken(&mut cluster), 0);
-    cluster.pass(200);
+    cluster.advance(200);
     assert_eq!(woken(&mut cluster), 1);
 }
 
@@ -71,11 +71,11 @@ fn held_output_stays_queued_until_the_connection_closes() {
     let ping = [(-2i32).to_be_bytes(), OpCode::Ping.number().to_be_bytes()].concat();
     cluster.feed(1, &client.conn, &ping);
     let mut bytes = Vec::new();
-    assert_eq!(client.conn.take_portion(&mut bytes, || false), None);
+    assert_eq!(client.conn.take_chunk(&mut bytes, || false), None);
     assert_eq!(client.conn.take_if_recorded(0, &mut bytes, || false), None);
     assert!(bytes.is_empty());
     client.conn.close_after_flush();
-    assert!(client.conn.take_portion(&mut bytes, || false).unwrap().close_after);
+    assert!(client.conn.take_chunk(&mut bytes, || false).unwrap().close_after);
     assert!(!bytes.is_empty());
 }
 
@@ -103,7 +103,7 @@ fn local_sessions_need_no_lease() {
 #[test]
 fn a_sync_is_answered_everywhere_without_a_transaction_or_a_timer() {
     for (voters, observers) in [(1, 0), (1, 1), (3, 1)] {
-        let mut cluster = Cluster::observed(voters, observers, |config| config.relays = true);
+        let mut cluster = Cluster::with_observers(voters, observers, |config| config.relays = true);
         let leader = cluster.elect();
         for server in 1..=voters + observers {
             let mut client = cluster.connect(server);

@@ -35,7 +35,7 @@ impl Cluster {
     fn feed(&mut self, server: i64, conn: &Arc<Conn>, body: &[u8]) {
         let shared = self.servers[&server].member.shared();
         match accept(&shared, conn, body, self.now.mono, self.now, false) {
-            Accepted::ToCore(input) => self.give(server, MemberInput::Client(input)),
+            Accepted::ToCore(input) => self.deliver(server, MemberInput::Client(input)),
             Accepted::Answered => {}
             other => panic!("{other:?}"),
         }
@@ -68,7 +68,7 @@ impl Cluster {
     }
 
     /// Sends one request, and returns the error code of its reply, or `None` if there is no reply yet.
-    fn ask(&mut self, client: &mut Client, op: OpCode, request: &Asked<'_>) -> Option<i32> {
+    fn request(&mut self, client: &mut Client, op: OpCode, request: &Asked<'_>) -> Option<i32> {
         client.xid += 1;
         let mut body = Vec::new();
         let mut w = crate::jute::Writer::new(&mut body);
@@ -86,7 +86,7 @@ impl Cluster {
         let acl = vec![Acl::open()];
         let kind = CreateKind::Create;
         let request = Asked::Create { kind, path: path.into(), data: Some(b"d"), acl, flags: 0 };
-        self.ask(client, OpCode::Create, &request)
+        self.request(client, OpCode::Create, &request)
     }
 
     fn exists(&self, server: i64, path: &str) -> bool {
@@ -94,8 +94,8 @@ impl Cluster {
     }
 
     /// Asserts that all members have the same last zxid, digest and number of sessions.
-    fn agree(&mut self) {
-        self.pass(50);
+    fn assert_converged(&mut self) {
+        self.advance(50);
         let shown = |s: &net::Server| {
             let shared = s.member.shared();
             let store = shared.store();
@@ -126,8 +126,8 @@ fn three_members_elect_write_through_followers_lose_the_leader_and_go_on() {
     assert_eq!(cluster.create(&mut one, "/a"), Some(0), "through a follower");
     assert_eq!(cluster.create(&mut three, "/b"), Some(0), "at the leader");
     assert_eq!(cluster.create(&mut one, "/b"), Some(-110));
-    assert_eq!(cluster.ask(&mut one, OpCode::Sync, &Asked::Sync { path: "/".into() }), Some(0));
-    cluster.agree();
+    assert_eq!(cluster.request(&mut one, OpCode::Sync, &Asked::Sync { path: "/".into() }), Some(0));
+    cluster.assert_converged();
     assert!(cluster.exists(2, "/a") && cluster.exists(2, "/b"));
 
     cluster.kill(3);
@@ -137,7 +137,7 @@ fn three_members_elect_write_through_followers_lose_the_leader_and_go_on() {
     assert_eq!(cluster.create(&mut one, "/c"), Some(0));
     cluster.start(3);
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     assert!(cluster.exists(3, "/a") && cluster.exists(3, "/c"), "the restarted member has caught up");
 }
 
@@ -148,14 +148,18 @@ fn a_new_leader_needs_no_timer() {
     let before = cluster.now.mono;
     cluster.kill(3);
     cluster.settle();
-    assert_eq!(cluster.leader(), Some(2), "after kill -9, the election needs only messages and syncs, and no timeout");
+    assert_eq!(
+        cluster.leader(),
+        Some(2),
+        "after kill -9, the election needs only messages and syncs, and no timeout"
+    );
     cluster.start(3);
     cluster.elect();
     let before_transfer = cluster.now.mono;
-    cluster.give(2, MemberInput::Transfer { to: Some(ServerId(1)) });
+    cluster.deliver(2, MemberInput::Transfer { to: Some(ServerId(1)) });
     cluster.settle();
     assert_eq!(cluster.leader(), Some(1), "after a leadership transfer with all members running");
-    cluster.give(1, MemberInput::Stop);
+    cluster.deliver(1, MemberInput::Stop);
     cluster.settle();
     cluster.kill(1);
     cluster.settle();
@@ -174,13 +178,13 @@ fn without_a_quorum_nothing_is_acknowledged() {
         cluster.kill(*id);
     }
     assert_eq!(cluster.create(&mut client, "/lost"), None);
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert_eq!(cluster.servers[&leader].member.role(), ServerRole::Looking, "it stepped down");
     for id in &others {
         cluster.start(*id);
     }
     let leader = cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     let mut client = cluster.connect(leader);
     // The old leader had logged the write durably, so it became part of the history. A write that was never
     // acknowledged may still take effect.
@@ -188,7 +192,7 @@ fn without_a_quorum_nothing_is_acknowledged() {
 }
 
 #[test]
-fn alone_it_leads() {
+fn a_single_voter_becomes_the_leader() {
     let mut cluster = Cluster::new(1, |_| {});
     assert_eq!(cluster.elect(), 1);
     let mut client = cluster.connect(1);
@@ -204,8 +208,8 @@ fn a_transfer_is_answered_when_the_role_ends_before_it_completes() {
     for request in [MemberInput::Transfer { to: None }, MemberInput::Stop] {
         let mut cluster = Cluster::new(3, |_| {});
         let leader = cluster.elect();
-        cluster.give(leader, request);
-        cluster.give(leader, MemberInput::Disk(DiskDone::Failed("I/O error".into())));
+        cluster.deliver(leader, request);
+        cluster.deliver(leader, MemberInput::Disk(DiskDone::Failed("I/O error".into())));
         cluster.settle();
         let expected = "the leader stepped down: the storage failed: I/O error";
         assert_eq!(cluster.servers[&leader].transferred, [Err(expected.to_owned())]);
@@ -218,23 +222,23 @@ fn the_leadership_is_handed_over_on_request_and_at_stop() {
     assert_eq!(cluster.elect(), 3);
     let mut client = cluster.connect(1);
     assert_eq!(cluster.create(&mut client, "/a"), Some(0));
-    cluster.give(3, MemberInput::Transfer { to: Some(ServerId(1)) });
+    cluster.deliver(3, MemberInput::Transfer { to: Some(ServerId(1)) });
     cluster.settle();
     assert_eq!(cluster.servers[&3].transferred, [Ok(())]);
     assert_eq!(cluster.elect(), 1, "the requested member leads, although it has the lowest id");
-    cluster.give(2, MemberInput::Transfer { to: None });
+    cluster.deliver(2, MemberInput::Transfer { to: None });
     cluster.settle();
     assert_eq!(cluster.servers[&2].transferred, [Err("this member does not lead".to_owned())]);
-    cluster.give(1, MemberInput::Stop);
+    cluster.deliver(1, MemberInput::Stop);
     cluster.settle();
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Stopped);
     cluster.kill(1);
     assert_ne!(cluster.elect(), 1);
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
-fn a_member_without_room_comes_back_when_its_log_can_go_on() {
+fn a_member_with_a_full_disk_rejoins_when_its_log_can_be_written_again() {
     let mut cluster = Cluster::new(3, |_| {});
     cluster.elect();
     let word = |waiting| {
@@ -247,17 +251,21 @@ fn a_member_without_room_comes_back_when_its_log_can_go_on() {
             waiting,
         })
     };
-    cluster.give(1, word(1));
+    cluster.deliver(1, word(1));
     cluster.settle();
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Stopped);
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Stopped, "nothing can be logged");
-    cluster.give(1, word(0));
-    cluster.pass(100);
-    assert_eq!(cluster.servers[&1].member.role(), ServerRole::Follower, "space is still low, but the log can be written, so the member follows");
+    cluster.deliver(1, word(0));
+    cluster.advance(100);
+    assert_eq!(
+        cluster.servers[&1].member.role(),
+        ServerRole::Follower,
+        "space is still low, but the log can be written, so the member follows"
+    );
     let mut one = cluster.connect(1);
     assert_eq!(cluster.create(&mut one, "/a"), Some(0));
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
@@ -267,9 +275,9 @@ fn a_leader_whose_disk_fails_leaves_and_others_go_on() {
     let mut client = cluster.connect(leader);
     assert_eq!(cluster.create(&mut client, "/a"), Some(0));
     let disk = cluster.disks[&leader].clone();
-    disk.fail_at(disk.ops() + 1, crate::disk::mem::Fault::Io, true);
+    disk.fail_at(disk.ops() + 1, crate::disk::mem::InjectedIoError::Io, true);
     cluster.create(&mut client, "/b");
-    cluster.pass(100);
+    cluster.advance(100);
     assert_eq!(cluster.servers[&leader].member.role(), ServerRole::Stopped);
     cluster.kill(leader);
     cluster.elect();
@@ -280,7 +288,7 @@ fn a_leader_whose_disk_fails_leaves_and_others_go_on() {
 }
 
 #[test]
-fn a_wiped_member_learns_before_it_votes() {
+fn a_wiped_member_synchronizes_before_it_votes() {
     let mut cluster = Cluster::new(3, |_| {});
     cluster.elect();
     let mut client = cluster.connect(1);
@@ -291,16 +299,16 @@ fn a_wiped_member_learns_before_it_votes() {
     cluster.disks.insert(1, crate::disk::mem::MemDisk::new());
     cluster.start(1);
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     assert!(cluster.exists(1, "/n19"));
     cluster.kill(1);
     cluster.start(1);
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
-fn members_that_lag_are_brought_up_from_the_log_and_by_snapshot() {
+fn lagging_members_catch_up_from_the_log_or_a_snapshot() {
     let mut cluster = Cluster::new(3, |c| c.window = 5);
     cluster.elect();
     let mut client = cluster.connect(2);
@@ -311,12 +319,12 @@ fn members_that_lag_are_brought_up_from_the_log_and_by_snapshot() {
     }
     cluster.start(1);
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     assert!(cluster.exists(1, "/n0") && cluster.exists(1, "/n29"));
 }
 
 /// Modifies the tree of one member directly, without a transaction in the log.
-fn falsify(cluster: &Cluster, server: i64) {
+fn corrupt_tree(cluster: &Cluster, server: i64) {
     let shared = cluster.servers[&server].member.shared();
     let tree = &mut shared.store_mut().tree;
     let header = crate::txn::TxnHeader { zxid: tree.last_zxid(), time: 7, ..Default::default() };
@@ -325,31 +333,35 @@ fn falsify(cluster: &Cluster, server: i64) {
 }
 
 #[test]
-fn a_member_whose_tree_differs_learns_it_anew() {
+fn a_member_with_a_diverged_tree_replaces_it() {
     let mut cluster = Cluster::new(3, |_| {});
     assert_eq!(cluster.elect(), 3);
     let mut client = cluster.connect(2);
     assert_eq!(cluster.create(&mut client, "/a"), Some(0));
-    falsify(&cluster, 1);
+    corrupt_tree(&cluster, 1);
     assert_eq!(cluster.create(&mut client, "/b"), Some(0));
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     let why = cluster.servers[&1].roles.iter().any(|r| r.why.contains("the digest here is"));
     assert!(why, "{:?}", cluster.servers[&1].roles);
 
     assert_eq!(cluster.create(&mut client, "/agreed"), Some(0));
     for server in 1..=3 {
-        falsify(&cluster, server);
+        corrupt_tree(&cluster, server);
     }
     cluster.create(&mut client, "/c");
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     let mut client = cluster.connect(1);
-    assert_eq!(cluster.create(&mut client, "/d"), Some(0), "the members serve again after reloading their trees from disk");
+    assert_eq!(
+        cluster.create(&mut client, "/d"),
+        Some(0),
+        "the members serve again after reloading their trees from disk"
+    );
 }
 
 #[test]
-fn an_uncommitted_tail_is_cut() {
+fn an_uncommitted_tail_is_truncated() {
     let mut cluster = Cluster::new(3, |_| {});
     let leader = cluster.elect();
     let mut client = cluster.connect(leader);
@@ -372,6 +384,6 @@ fn an_uncommitted_tail_is_cut() {
     assert_eq!(cluster.create(&mut client, "/after"), Some(0));
     cluster.start(leader);
     cluster.elect();
-    cluster.agree();
+    cluster.assert_converged();
     assert!(!cluster.exists(leader, "/cut") && cluster.exists(leader, "/after"));
 }

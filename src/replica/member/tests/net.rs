@@ -8,13 +8,13 @@ use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
 use crate::disk::mem::MemDisk;
 use crate::driver::{
-    MemberRules, MemberWorker, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
+    MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
 };
 use crate::peer::{Notification, Packet, PacketKind};
 use crate::replica::member::{LinkItem, MemberInput, MemberOutput};
-use crate::replica::{DiskDone, DiskOp, ReplicaConfig, Silent};
+use crate::replica::{DiskDone, DiskOp, NoopObserver, ReplicaConfig};
 use crate::storage::log::iter::LogIter;
-use crate::storage::{Dirs, Room, Rules};
+use crate::storage::{Dirs, SpaceThresholds, StorageRules};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
 use crate::zab::sites::PromotionReport;
 use bytes::BytesMut;
@@ -27,15 +27,18 @@ fn dirs() -> Dirs {
     Dirs::new(Path::new("/data"), Path::new("/log"))
 }
 
-fn rules() -> Rules {
-    let mut rules = Rules { room: Room { full_below: 0, good_from: 0, reserve: 0 }, ..Rules::default() };
+fn rules() -> StorageRules {
+    let mut rules = StorageRules {
+        room: SpaceThresholds { full_below: 0, good_from: 0, reserve: 0 },
+        ..StorageRules::default()
+    };
     rules.log.pre_alloc_size = 4096;
     rules
 }
 
 /// One end of a link.
 #[derive(Default)]
-struct End {
+struct LinkEnd {
     other: (i64, LinkId),
     bytes: BytesMut,
     receiver: Option<(SnapshotReceiver<MemDisk>, Zxid)>,
@@ -45,7 +48,7 @@ pub struct Server {
     pub member: Member,
     pub worker: MemberWorker<MemDisk>,
     ops: Vec<DiskOp>,
-    ends: BTreeMap<LinkId, End>,
+    ends: BTreeMap<LinkId, LinkEnd>,
     pub roles: Vec<RoleChange>,
     pub transferred: Vec<Result<(), String>>,
     tree: crate::tree::TreeConfig,
@@ -64,7 +67,7 @@ pub struct Cluster {
     /// The results of promotion requests.
     pub reports: Vec<PromotionReport>,
     /// The warnings of all members, each with the id of the member that logged it.
-    pub warnings: Vec<(i64, Warning)>,
+    pub warnings: Vec<(i64, LastCopyWarning)>,
     cut_off: Vec<i64>,
     next_accepted: u64,
     adjust: fn(&mut MemberConfig),
@@ -72,11 +75,11 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(voters: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
-        Cluster::observed(voters, 0, adjust)
+        Cluster::with_observers(voters, 0, adjust)
     }
 
     /// Starts an ensemble of voters and observers. The observers get the ids after those of the voters.
-    pub fn observed(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
+    pub fn with_observers(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
         let role = |i| if i > voters { "observer" } else { "participant" };
         let all = 1..=voters + observers;
         let lines: Vec<String> =
@@ -120,8 +123,9 @@ impl Cluster {
         (self.adjust)(&mut config);
         let found = start_member(&disk, &dirs(), &rules(), tree, config.window).unwrap();
         let policy = SnapshotPolicy::new(&Default::default(), 1);
-        let member_rules = MemberRules { tree, window: config.window, snapshot_size_factor: Some(0.33) };
-        let last = found.promises.last;
+        let member_rules =
+            MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
+        let last = found.promises.last_zxid;
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
         let worker = MemberWorker::new(found.start.storage, found.epochs, last, policy, member_rules);
@@ -132,7 +136,7 @@ impl Cluster {
             promises: found.promises,
             window: found.window,
         };
-        let member = Member::new(config, start, self.now, Arc::new(Silent));
+        let member = Member::new(config, start, self.now, Arc::new(NoopObserver));
         let server = Server {
             member,
             worker,
@@ -157,7 +161,7 @@ impl Cluster {
         }
         let others: Vec<i64> = self.servers.keys().copied().collect();
         for other in others {
-            self.give(other, MemberInput::PeerLost(ServerId(id)));
+            self.deliver(other, MemberInput::PeerLost(ServerId(id)));
         }
     }
 
@@ -176,11 +180,11 @@ impl Cluster {
     fn break_end(&mut self, (id, link): (i64, LinkId)) {
         let Some(server) = self.servers.get_mut(&id) else { return };
         if server.ends.remove(&link).is_some() {
-            self.give(id, MemberInput::LinkDown { link, why: "reset".into() });
+            self.deliver(id, MemberInput::LinkDown { link, why: "reset".into() });
         }
     }
 
-    pub fn give(&mut self, id: i64, input: MemberInput) {
+    pub fn deliver(&mut self, id: i64, input: MemberInput) {
         let now = self.now;
         if let Some(server) = self.servers.get_mut(&id) {
             server.member.handle(input, now);
@@ -202,7 +206,7 @@ impl Cluster {
                     if step > 19_980 {
                         last.push(format!("{id}: {output:?}"));
                     }
-                    self.carry(id, output);
+                    self.execute_output(id, output);
                 }
                 moved |= self.disk(id);
             }
@@ -221,13 +225,13 @@ impl Cluster {
             let reloaded = matches!(answer, DiskDone::Reloaded { .. });
             s.member.handle(MemberInput::Disk(answer), now);
             if reloaded {
-                s.worker.branch().adopt();
+                s.worker.history_lock().mark_tree_replaced();
             }
         }
         true
     }
 
-    fn carry(&mut self, id: i64, output: MemberOutput) {
+    fn execute_output(&mut self, id: i64, output: MemberOutput) {
         match output {
             MemberOutput::Notify { to, .. } | MemberOutput::Heartbeat { to, .. }
                 if !self.reaches(id, to.0) => {}
@@ -236,13 +240,13 @@ impl Cluster {
                 note.encode(&mut bytes);
                 match Notification::decode(&bytes).unwrap() {
                     Some(note) if self.servers.contains_key(&to.0) => {
-                        self.give(to.0, MemberInput::Notification { from: ServerId(id), note });
+                        self.deliver(to.0, MemberInput::Notification { from: ServerId(id), note });
                     }
-                    _ => self.give(id, MemberInput::PeerLost(to)),
+                    _ => self.deliver(id, MemberInput::PeerLost(to)),
                 }
             }
             MemberOutput::Heartbeat { to, heartbeat } => {
-                self.give(to.0, MemberInput::Heartbeat { from: ServerId(id), heartbeat });
+                self.deliver(to.0, MemberInput::Heartbeat { from: ServerId(id), heartbeat });
             }
             MemberOutput::Warning(warning) => self.warnings.push((id, warning)),
             MemberOutput::Promoted(report) => self.reports.push(report),
@@ -289,13 +293,16 @@ impl Cluster {
         let open = |s: &Server| reaches && (!relay || s.member.status().serves_observers);
         match self.servers.get_mut(&leader).filter(|s| open(s)) {
             Some(server) => {
-                server.ends.insert(accepted, End { other: (id, link), ..End::default() });
-                let end = End { other: (leader, accepted), ..End::default() };
+                server.ends.insert(accepted, LinkEnd { other: (id, link), ..LinkEnd::default() });
+                let end = LinkEnd { other: (leader, accepted), ..LinkEnd::default() };
                 self.servers.get_mut(&id).unwrap().ends.insert(link, end);
-                self.give(leader, MemberInput::LinkAccepted { link: accepted, from: format!("server.{id}") });
-                self.give(id, MemberInput::LinkUp { link });
+                self.deliver(
+                    leader,
+                    MemberInput::LinkAccepted { link: accepted, from: format!("server.{id}") },
+                );
+                self.deliver(id, MemberInput::LinkUp { link });
             }
-            None => self.give(id, MemberInput::LinkDown { link, why: "refused".into() }),
+            None => self.deliver(id, MemberInput::LinkDown { link, why: "refused".into() }),
         }
     }
 
@@ -325,7 +332,7 @@ impl Cluster {
         end.bytes.extend_from_slice(&bytes);
         self.receive(other.0, other.1);
         if stream {
-            self.give(id, MemberInput::Sent { link });
+            self.deliver(id, MemberInput::Sent { link });
         }
     }
 
@@ -355,7 +362,7 @@ impl Cluster {
     }
 
     /// Advances the clock by `ms`, firing each timeout at its deadline.
-    pub fn pass(&mut self, ms: u64) {
+    pub fn advance(&mut self, ms: u64) {
         let end = self.now.mono + Duration::from_millis(ms);
         self.settle();
         while self.now.mono < end {
@@ -382,7 +389,7 @@ impl Cluster {
     /// Advances the clock until there is a leader and every member is serving clients. Returns the leader.
     pub fn elect(&mut self) -> i64 {
         for _ in 0..600 {
-            self.pass(100);
+            self.advance(100);
             if let Some(leader) = self.leader()
                 && self.servers.values().all(|s| s.roles.last().is_some_and(|r| r.serving))
             {

@@ -12,12 +12,12 @@ fn master(cluster: &Cluster, observer: i64) -> i64 {
 }
 
 fn sync(cluster: &mut Cluster, client: &mut Client) -> Option<i32> {
-    cluster.ask(client, OpCode::Sync, &Asked::Sync { path: "/".into() })
+    cluster.request(client, OpCode::Sync, &Asked::Sync { path: "/".into() })
 }
 
 #[test]
 fn an_observer_learns_from_a_follower_and_its_clients_write_through_it() {
-    let mut cluster = Cluster::observed(3, 1, relays);
+    let mut cluster = Cluster::with_observers(3, 1, relays);
     let leader = cluster.elect();
     let through = master(&cluster, 4);
     assert_ne!(through, leader, "the observer is connected to a follower");
@@ -28,18 +28,18 @@ fn an_observer_learns_from_a_follower_and_its_clients_write_through_it() {
     assert_eq!(sync(&mut cluster, &mut four), Some(0));
     assert!(cluster.exists(4, "/a") && cluster.exists(4, "/b"));
     assert_eq!(cluster.create(&mut four, "/b"), Some(-110));
-    cluster.agree();
+    cluster.assert_converged();
     // The session of the observer's client stays alive only because the follower forwards its activity to the
     // leader.
     for round in 0..12 {
-        cluster.pass(2_000);
+        cluster.advance(2_000);
         assert_eq!(sync(&mut cluster, &mut four), Some(0), "{round}");
     }
 }
 
 #[test]
-fn when_its_follower_is_gone_an_observer_goes_to_another_one_and_at_last_to_the_leader() {
-    let mut cluster = Cluster::observed(3, 1, relays);
+fn an_observer_that_loses_its_follower_tries_another_one_and_finally_the_leader() {
+    let mut cluster = Cluster::with_observers(3, 1, relays);
     let leader = cluster.elect();
     let first = master(&cluster, 4);
     cluster.kill(first);
@@ -54,14 +54,14 @@ fn when_its_follower_is_gone_an_observer_goes_to_another_one_and_at_last_to_the_
     let leader = cluster.elect();
     let mut four = cluster.connect(4);
     assert_eq!(cluster.create(&mut four, "/b"), Some(0));
-    cluster.agree();
+    cluster.assert_converged();
     let follower = (1..4).find(|id| cluster.servers.contains_key(id) && *id != leader).unwrap();
     assert!([leader, follower].contains(&master(&cluster, 4)));
 }
 
 #[test]
-fn an_observer_that_was_away_is_brought_up_by_a_follower() {
-    let mut cluster = Cluster::observed(3, 1, |config| {
+fn a_restarted_observer_catches_up_from_a_follower() {
+    let mut cluster = Cluster::with_observers(3, 1, |config| {
         config.relays = true;
         config.window = 3;
     });
@@ -74,13 +74,13 @@ fn an_observer_that_was_away_is_brought_up_by_a_follower() {
     cluster.start(4);
     let leader = cluster.elect();
     assert_ne!(master(&cluster, 4), leader);
-    cluster.agree();
+    cluster.assert_converged();
     assert!(cluster.exists(4, "/19"));
 }
 
 #[test]
 fn without_the_port_observers_learn_from_the_leader() {
-    let mut cluster = Cluster::observed(3, 1, |_| {});
+    let mut cluster = Cluster::with_observers(3, 1, |_| {});
     let leader = cluster.elect();
     assert_eq!(master(&cluster, 4), leader);
 }

@@ -52,7 +52,7 @@ impl Cluster {
 
     /// Asserts that every member has the same active configuration, consisting of `members`, in its files, in
     /// `/zookeeper/config` and in memory, and that no other one is proposed. Returns its version.
-    fn configured(&self, members: &[u64]) -> u64 {
+    fn assert_configuration(&self, members: &[u64]) -> u64 {
         let mut version = None;
         for (id, server) in &self.servers {
             let (active, next) = &self.files[id];
@@ -81,21 +81,21 @@ const FOUR: &str = "server.4=h4:2888:3888:participant;2181";
 fn the_first_leader_gives_the_first_configuration_its_version() {
     let mut cluster = cluster(3);
     let leader = cluster.elect();
-    cluster.pass(50);
-    let version = cluster.configured(&[1, 2, 3]);
+    cluster.advance(50);
+    let version = cluster.assert_configuration(&[1, 2, 3]);
     assert_eq!(version, 1 << 32, "server.{leader}: the zxid of NEWLEADER");
     cluster.kill(leader);
     cluster.elect();
     cluster.start(leader);
     cluster.elect();
-    assert_eq!(cluster.configured(&[1, 2, 3]), version, "later leaders do not change the version");
+    assert_eq!(cluster.assert_configuration(&[1, 2, 3]), version, "later leaders do not change the version");
 }
 
 #[test]
 fn without_reconfig_the_configuration_stays_as_it_is() {
     let mut cluster = Cluster::new(3, |_| {});
     let leader = cluster.elect();
-    assert_eq!(cluster.configured(&[1, 2, 3]), 0);
+    assert_eq!(cluster.assert_configuration(&[1, 2, 3]), 0);
     let mut client = cluster.connect(leader);
     let refused = reconfig(&mut cluster, &mut client, "", "1");
     assert_eq!(refused, Some((-123, String::new())));
@@ -106,19 +106,19 @@ fn a_member_joins_and_leaves_by_request_through_any_member() {
     let mut cluster = cluster(3);
     let leader = cluster.elect();
     cluster.join(4, "participant");
-    cluster.pass(1000);
+    cluster.advance(1000);
     let mut one = cluster.connect(1);
     let answer = reconfig(&mut cluster, &mut one, FOUR, "").expect("a reply through a follower");
     assert_eq!(answer.0, 0);
-    cluster.pass(50);
-    let version = cluster.configured(&[1, 2, 3, 4]);
+    cluster.advance(50);
+    let version = cluster.assert_configuration(&[1, 2, 3, 4]);
     assert_eq!(answer.1, cluster.config(1));
     assert_eq!(answer.1.lines().last(), Some(format!("version={version:x}").as_str()));
     let mut at_leader = cluster.connect(leader);
     assert_eq!(reconfig(&mut cluster, &mut at_leader, "", "1").map(|a| a.0), Some(0));
-    cluster.pass(50);
-    assert!(cluster.configured(&[2, 3, 4]) > version);
-    cluster.agree();
+    cluster.advance(50);
+    assert!(cluster.assert_configuration(&[2, 3, 4]) > version);
+    cluster.assert_converged();
     // There are now three voters, so two of them form a quorum without the third.
     cluster.kill(1);
     cluster.kill(2);
@@ -135,7 +135,11 @@ fn a_joiner_that_lists_itself_as_an_observer_becomes_a_voter() {
         let leader = cluster.elect();
         cluster.join(joiner, "observer");
         cluster.elect();
-        assert_eq!(cluster.servers[&joiner].member.role(), ServerRole::Follower, "the joiner is a non-voting follower so far");
+        assert_eq!(
+            cluster.servers[&joiner].member.role(),
+            ServerRole::Follower,
+            "the joiner is a non-voting follower so far"
+        );
         let mut client = cluster.connect(leader);
         let line = format!("server.{joiner}=h{joiner}:2888:3888:participant;2181");
         assert_eq!(reconfig(&mut cluster, &mut client, &line, "").map(|answer| answer.0), Some(0));
@@ -143,7 +147,7 @@ fn a_joiner_that_lists_itself_as_an_observer_becomes_a_voter() {
             cluster.kill(1);
         }
         assert_eq!(cluster.create(&mut client, "/needs-the-joiner"), Some(0));
-        cluster.agree();
+        cluster.assert_converged();
     }
 }
 
@@ -153,10 +157,10 @@ fn a_leader_that_leaves_gives_the_leadership_to_a_voter_without_an_election() {
     assert_eq!(cluster.elect(), 3);
     let mut one = cluster.connect(1);
     assert_eq!(reconfig(&mut cluster, &mut one, "", "3").map(|a| a.0), Some(0));
-    cluster.pass(3000);
+    cluster.advance(3000);
     let leader = cluster.elect();
     assert_ne!(leader, 3);
-    cluster.configured(&[1, 2]);
+    cluster.assert_configuration(&[1, 2]);
     for (id, server) in &cluster.servers {
         assert_eq!(
             server.member.vote().unwrap().election_epoch,
@@ -166,7 +170,7 @@ fn a_leader_that_leaves_gives_the_leadership_to_a_voter_without_an_election() {
     }
     let mut two = cluster.connect(2);
     assert_eq!(cluster.create(&mut two, "/after"), Some(0));
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
@@ -176,20 +180,20 @@ fn a_voter_becomes_an_observer_and_a_voter_again() {
     let mut two = cluster.connect(2);
     let observer = "server.1=h1:2888:3888:observer;2181";
     assert_eq!(reconfig(&mut cluster, &mut two, observer, "").map(|a| a.0), Some(0));
-    cluster.pass(3000);
+    cluster.advance(3000);
     cluster.elect();
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Observer);
     let voter = "server.1=h1:2888:3888:participant;2181";
     assert_eq!(reconfig(&mut cluster, &mut two, voter, "").map(|a| a.0), Some(0));
-    cluster.pass(3000);
+    cluster.advance(3000);
     cluster.elect();
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Follower);
-    cluster.configured(&[1, 2, 3, 4]);
-    cluster.agree();
+    cluster.assert_configuration(&[1, 2, 3, 4]);
+    cluster.assert_converged();
 }
 
 #[test]
-fn a_configuration_without_a_quorum_in_step_is_refused() {
+fn a_configuration_without_a_synchronized_quorum_is_refused() {
     let mut cluster = cluster(3);
     cluster.elect();
     cluster.kill(2);
@@ -201,8 +205,8 @@ fn a_configuration_without_a_quorum_in_step_is_refused() {
     cluster.elect();
     let mut one = cluster.connect(1);
     assert_eq!(reconfig(&mut cluster, &mut one, FOUR, "").map(|a| a.0), Some(0));
-    cluster.pass(50);
-    cluster.configured(&[1, 2, 3, 4]);
+    cluster.advance(50);
+    cluster.assert_configuration(&[1, 2, 3, 4]);
 }
 
 #[test]
@@ -222,7 +226,7 @@ fn a_proposed_configuration_is_completed_by_the_next_leader() {
     }
     cluster.start(3);
     cluster.elect();
-    cluster.pass(3000);
-    assert!(cluster.configured(&[1, 2, 3, 4]) > 1 << 32);
-    cluster.agree();
+    cluster.advance(3000);
+    assert!(cluster.assert_configuration(&[1, 2, 3, 4]) > 1 << 32);
+    cluster.assert_converged();
 }

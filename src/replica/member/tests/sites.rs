@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disk::Disk as _;
-use crate::zab::sites::{Promotion, SiteState, Verdict};
+use crate::zab::sites::{Promotion, PromotionVerdict, SiteState};
 
 const FIRST: [i64; 3] = [1, 2, 3];
 const SECOND: [i64; 3] = [4, 5, 6];
@@ -11,7 +11,7 @@ const PLANNED: Promotion = Promotion { planned: true, ..PLAIN };
 const FORCED: Promotion = Promotion { force: true, ..PLAIN };
 
 fn two_sites() -> Cluster {
-    let mut cluster = Cluster::observed(3, 3, |config| {
+    let mut cluster = Cluster::with_observers(3, 3, |config| {
         config.second_site = [4, 5, 6].into();
         (config.relays, config.replica.read_only_mode) = (true, true);
     });
@@ -23,21 +23,21 @@ fn two_sites() -> Cluster {
 fn write(cluster: &mut Cluster, at: i64, path: &str) {
     let mut client = cluster.connect(at);
     assert_eq!(cluster.create(&mut client, path), Some(0));
-    cluster.pass(600);
+    cluster.advance(600);
 }
 
 fn kill(cluster: &mut Cluster, ids: &[i64]) {
     ids.iter().for_each(|id| cluster.kill(*id));
-    cluster.pass(600);
+    cluster.advance(600);
 }
 
 fn start(cluster: &mut Cluster, ids: &[i64]) {
     ids.iter().for_each(|id| cluster.start(*id));
-    cluster.pass(4000);
+    cluster.advance(4000);
 }
 
-fn promote(cluster: &mut Cluster, at: i64, asked: Promotion) -> Verdict {
-    cluster.give(at, MemberInput::Promote(asked));
+fn promote(cluster: &mut Cluster, at: i64, asked: Promotion) -> PromotionVerdict {
+    cluster.deliver(at, MemberInput::Promote(asked));
     cluster.settle();
     cluster.reports.last().expect("an answer").verdict.clone()
 }
@@ -45,14 +45,14 @@ fn promote(cluster: &mut Cluster, at: i64, asked: Promotion) -> Verdict {
 #[track_caller]
 fn refused(cluster: &mut Cluster, at: i64, asked: Promotion, because: &str) {
     let verdict = promote(cluster, at, asked);
-    assert!(matches!(&verdict, Verdict::Refused(why) if why.contains(because)), "{verdict:?}");
+    assert!(matches!(&verdict, PromotionVerdict::Refused(why) if why.contains(because)), "{verdict:?}");
 }
 
 #[track_caller]
 fn promoted(cluster: &mut Cluster, at: i64, asked: Promotion) {
-    assert_eq!(promote(cluster, at, asked), Verdict::UnderWay);
-    cluster.pass(3000);
-    assert_eq!(promote(cluster, at, PLAIN), Verdict::Serving);
+    assert_eq!(promote(cluster, at, asked), PromotionVerdict::UnderWay);
+    cluster.advance(3000);
+    assert_eq!(promote(cluster, at, PLAIN), PromotionVerdict::Serving);
 }
 
 fn has_served(cluster: &Cluster, ids: &[i64]) -> bool {
@@ -77,22 +77,22 @@ fn one_member_of_the_standby_site_relays_to_the_others() {
     start(&mut cluster, &[4]);
     assert_eq!(SECOND.map(|id| master(&cluster, id)), [5, leader, 5]);
     write(&mut cluster, 6, "/relayed");
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
-fn a_site_that_answers_is_replaced_by_plan_or_by_force_alone() {
+fn a_reachable_site_is_replaced_only_by_a_planned_or_forced_promotion() {
     let mut cluster = two_sites();
     refused(&mut cluster, 4, PLAIN, "still answers");
-    assert_eq!(promote(&mut cluster, 4, Promotion { dry_run: true, ..FORCED }), Verdict::Possible);
-    assert_eq!(promote(&mut cluster, 1, FORCED), Verdict::Serving);
+    assert_eq!(promote(&mut cluster, 4, Promotion { dry_run: true, ..FORCED }), PromotionVerdict::Possible);
+    assert_eq!(promote(&mut cluster, 1, FORCED), PromotionVerdict::Serving);
     assert_eq!(generation(&cluster, 4), 0);
     promoted(&mut cluster, 5, PLANNED);
     write(&mut cluster, 2, "/second");
     assert!(SECOND.contains(&cluster.elect()) && !FIRST.iter().any(|id| kept_history(&cluster, *id)));
     promoted(&mut cluster, 1, FORCED);
     assert!(FIRST.contains(&cluster.elect()) && cluster.exists(1, "/second"));
-    cluster.agree();
+    cluster.assert_converged();
 }
 
 #[test]
@@ -100,9 +100,9 @@ fn a_planned_switch_that_does_not_complete_lets_writes_go_on() {
     let mut cluster = two_sites();
     [5, 6].iter().for_each(|id| cluster.servers.get_mut(id).unwrap().stalled = true);
     let mut client = cluster.connect(1);
-    assert_eq!(promote(&mut cluster, 4, PLANNED), Verdict::UnderWay);
+    assert_eq!(promote(&mut cluster, 4, PLANNED), PromotionVerdict::UnderWay);
     assert_eq!(cluster.create(&mut client, "/waits"), None);
-    cluster.pass(6000);
+    cluster.advance(6000);
     assert!(cluster.exists(1, "/waits") && generation(&cluster, 1) == 0);
     refused(&mut cluster, 4, PLANNED, "lags");
     let lag = cluster.servers[&5].member.site_status().unwrap().lag.unwrap();
@@ -114,8 +114,8 @@ fn voters_that_miss_a_planned_switch_get_their_votes_back_and_lose_nothing() {
     let mut cluster = two_sites();
     assert_eq!(cluster.elect(), 3);
     cluster.cut_off(&[1, 2]);
-    assert_eq!(promote(&mut cluster, 4, PLANNED), Verdict::UnderWay);
-    cluster.pass(3000);
+    assert_eq!(promote(&mut cluster, 4, PLANNED), PromotionVerdict::UnderWay);
+    cluster.advance(3000);
     assert_eq!((generation(&cluster, 4), generation(&cluster, 1)), (1, 0));
     write(&mut cluster, 1, "/meanwhile");
     cluster.cut_off(&[]);
@@ -138,31 +138,31 @@ fn a_majority_is_needed_and_its_most_advanced_copy_leads() {
 }
 
 #[test]
-fn a_lesser_copy_than_the_one_that_was_reported_needs_force() {
+fn promoting_an_older_copy_than_the_reported_one_needs_force() {
     let mut cluster = two_sites();
     kill(&mut cluster, &[5, 6]);
     write(&mut cluster, 1, "/late");
     kill(&mut cluster, &FIRST);
     start(&mut cluster, &[5, 6]);
-    cluster.give(6, MemberInput::Promote(PLAIN));
+    cluster.deliver(6, MemberInput::Promote(PLAIN));
     kill(&mut cluster, &[4]);
-    cluster.pass(30_000);
+    cluster.advance(30_000);
     assert!(!has_served(&cluster, &[5, 6]));
     refused(&mut cluster, 6, PLAIN, "newest transactions");
-    assert_eq!(promote(&mut cluster, 6, FORCED), Verdict::UnderWay);
+    assert_eq!(promote(&mut cluster, 6, FORCED), PromotionVerdict::UnderWay);
     cluster.elect();
     start(&mut cluster, &[4]);
     assert!(!cluster.exists(4, "/late") && kept_history(&cluster, 4));
 }
 
 #[test]
-fn a_silent_site_is_waited_for_and_never_said_to_answer() {
+fn a_promotion_waits_for_a_silent_site_and_does_not_report_it_as_reachable() {
     let mut cluster = two_sites();
     cluster.cut_off(&FIRST);
     let mut waits_at = |at, because| {
         refused(&mut cluster, at, PLAIN, because);
         let is_temporary = cluster.reports.last().unwrap().is_temporary;
-        cluster.pass(800);
+        cluster.advance(800);
         is_temporary
     };
     assert!(!waits_at(5, "still answers"));
@@ -170,10 +170,10 @@ fn a_silent_site_is_waited_for_and_never_said_to_answer() {
     // Unlike the other members, one that starts now has never received a heartbeat from the active site.
     cluster.kill(4);
     cluster.start(4);
-    cluster.pass(600);
+    cluster.advance(600);
     refused(&mut cluster, 4, PLAIN, "connection to server.5, server.6 has not timed out");
     assert!(cluster.reports.last().unwrap().is_temporary);
-    cluster.pass(4000);
+    cluster.advance(4000);
     promoted(&mut cluster, 4, PLAIN);
 }
 
@@ -181,7 +181,7 @@ fn a_silent_site_is_waited_for_and_never_said_to_answer() {
 fn two_operators_begin_the_same_generation() {
     let mut cluster = two_sites();
     kill(&mut cluster, &FIRST);
-    [4, 6].iter().for_each(|id| cluster.give(*id, MemberInput::Promote(PLAIN)));
+    [4, 6].iter().for_each(|id| cluster.deliver(*id, MemberInput::Promote(PLAIN)));
     cluster.elect();
     assert_eq!(SECOND.map(|id| generation(&cluster, id)), [1; 3]);
 }
@@ -191,12 +191,12 @@ fn a_site_that_was_only_cut_off_steps_down_and_keeps_its_writes_aside() {
     let mut cluster = two_sites();
     cluster.cut_off(&FIRST);
     refused(&mut cluster, 4, PLAIN, "still answers");
-    cluster.pass(4000);
+    cluster.advance(4000);
     promoted(&mut cluster, 4, PLAIN);
     write(&mut cluster, 1, "/old");
     write(&mut cluster, 4, "/new");
     cluster.cut_off(&[]);
-    cluster.pass(300);
+    cluster.advance(300);
     assert!(SECOND.contains(&cluster.elect()));
     assert!(FIRST.iter().all(|id| cluster.exists(*id, "/new")
         && !cluster.exists(*id, "/old")
@@ -210,16 +210,16 @@ fn a_site_that_starts_again_serves_nothing_before_it_has_heard_the_other() {
     promoted(&mut cluster, 4, PLAIN);
     cluster.cut_off(&FIRST);
     start(&mut cluster, &FIRST);
-    cluster.pass(120_000);
+    cluster.advance(120_000);
     assert!(!has_served(&cluster, &FIRST) && cluster.servers[&1].member.site_status().unwrap().unconfirmed);
     refused(&mut cluster, 1, PLAIN, "may have been promoted");
     cluster.cut_off(&[]);
-    cluster.pass(2000);
+    cluster.advance(2000);
     assert!(FIRST.iter().all(|id| cluster.servers[id].member.role() == ServerRole::Observer));
 }
 
 #[test]
-fn without_its_standby_a_site_restarts_one_by_one_or_by_an_operators_word() {
+fn without_its_standby_a_site_needs_a_rolling_restart_or_a_forced_promotion() {
     let mut cluster = two_sites();
     kill(&mut cluster, &SECOND);
     for id in FIRST {
@@ -238,11 +238,11 @@ fn a_lone_survivor_does_not_bring_a_replaced_site_back() {
     let mut cluster = two_sites();
     cluster.cut_off(&FIRST);
     kill(&mut cluster, &[2, 3]);
-    cluster.pass(4000);
+    cluster.advance(4000);
     promoted(&mut cluster, 4, PLAIN);
     cluster.servers.get_mut(&1).unwrap().roles.clear();
     start(&mut cluster, &[2, 3]);
-    cluster.pass(60_000);
+    cluster.advance(60_000);
     assert!(!has_served(&cluster, &FIRST) && cluster.servers[&1].member.site_status().unwrap().unconfirmed);
 }
 
@@ -251,9 +251,9 @@ fn a_promotion_that_its_own_site_does_not_answer_changes_nothing() {
     let mut cluster = two_sites();
     kill(&mut cluster, &FIRST);
     cluster.cut_off(&[4]);
-    assert_eq!(promote(&mut cluster, 4, PLAIN), Verdict::UnderWay);
+    assert_eq!(promote(&mut cluster, 4, PLAIN), PromotionVerdict::UnderWay);
     assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Pending));
-    cluster.pass(1500);
+    cluster.advance(1500);
     promote(&mut cluster, 4, Promotion { dry_run: true, ..PLAIN });
     assert_eq!(cluster.reports.last().unwrap().site, Some(SiteState::Standby));
     start(&mut cluster, &FIRST);

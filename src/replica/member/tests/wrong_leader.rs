@@ -23,7 +23,7 @@ fn dialling_two() -> (Cluster, LinkId) {
     let mut cluster = Cluster::new(3, |_| {});
     cluster.kill(2);
     cluster.kill(3);
-    cluster.give(1, vote(2, 2, 1));
+    cluster.deliver(1, vote(2, 2, 1));
     let member = &mut cluster.servers.get_mut(&1).unwrap().member;
     let dial = std::iter::from_fn(|| member.poll_output()).find_map(|output| match output {
         MemberOutput::Dial { link, to: ServerId(2), .. } => Some(link),
@@ -40,10 +40,10 @@ fn role(cluster: &Cluster) -> ServerRole {
 fn a_leader_that_votes_for_another_member_is_left_at_once() {
     let (mut cluster, _) = dialling_two();
     for harmless in [vote(2, 2, 1), vote(2, 3, 0), vote(3, 3, 1)] {
-        cluster.give(1, harmless);
+        cluster.deliver(1, harmless);
         assert_eq!(role(&cluster), ServerRole::Follower);
     }
-    cluster.give(1, vote(2, 3, 1));
+    cluster.deliver(1, vote(2, 3, 1));
     assert_eq!(role(&cluster), ServerRole::Looking);
 }
 
@@ -52,17 +52,17 @@ fn a_dial_that_fails_late_is_not_repeated() {
     for (after_ms, expected) in [(1, ServerRole::Follower), (REDIAL_LEADER_MS, ServerRole::Looking)] {
         let (mut cluster, link) = dialling_two();
         cluster.now.mono = cluster.now.mono + Duration::from_millis(after_ms);
-        cluster.give(1, MemberInput::LinkDown { link, why: "refused".into() });
+        cluster.deliver(1, MemberInput::LinkDown { link, why: "refused".into() });
         assert_eq!(role(&cluster), expected);
     }
 }
 
 #[test]
 fn an_observer_keeps_dialling_a_follower_that_is_not_ready() {
-    let mut cluster = Cluster::observed(3, 1, |config| config.relays = true);
+    let mut cluster = Cluster::with_observers(3, 1, |config| config.relays = true);
     for (from, state) in [(1, PeerState::Following), (2, PeerState::Leading)] {
         let MemberInput::Notification { from, note } = vote(from, 2, 1) else { unreachable!() };
-        cluster.give(4, MemberInput::Notification { from, note: Notification { state, ..note } });
+        cluster.deliver(4, MemberInput::Notification { from, note: Notification { state, ..note } });
     }
     let member = &mut cluster.servers.get_mut(&4).unwrap().member;
     let dial = std::iter::from_fn(|| member.poll_output()).find_map(|output| match output {
@@ -70,6 +70,6 @@ fn an_observer_keeps_dialling_a_follower_that_is_not_ready() {
         _ => None,
     });
     cluster.now.mono = cluster.now.mono + Duration::from_millis(REDIAL_LEADER_MS);
-    cluster.give(4, MemberInput::LinkDown { link: dial.expect("a dial"), why: "refused".into() });
+    cluster.deliver(4, MemberInput::LinkDown { link: dial.expect("a dial"), why: "refused".into() });
     assert_eq!(cluster.servers[&4].member.role(), ServerRole::Observer);
 }

@@ -18,8 +18,8 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::keep_alive::{KeepAlive, Liveness, Reception};
 use super::meter::{Cost, Meter};
-use super::request::{Asked, operation};
-use super::rules::Rules;
+use super::request::{RequestDemand, operation};
+use super::rules::ActiveLimits;
 use super::watches::{Fit, NewWatches, PendingWatches, WatchUsage};
 use crate::auth::{Identities, Providers, is_super};
 use crate::limits::{
@@ -33,11 +33,11 @@ const OVERHEAD_BYTES: usize = 48;
 
 /// The limit-related state of one connection. The atomic fields can be accessed while `state` is locked.
 #[derive(Debug, Default)]
-pub struct Client {
-    state: Mutex<State>,
+pub struct LimitedClient {
+    state: Mutex<ClientState>,
     /// Bytes of replies that were sent but have not been charged yet. They are added to the cost of the next
     /// request.
-    answered: AtomicU64,
+    uncharged_reply_bytes: AtomicU64,
     /// The memory used by all queued requests, in bytes.
     waiting_bytes: AtomicUsize,
     /// Bytes of replies that the socket has not accepted yet.
@@ -47,9 +47,9 @@ pub struct Client {
 /// The part of a connection's state that depends on the order of its requests, and is therefore protected by
 /// a lock.
 #[derive(Debug, Default)]
-pub struct State {
+pub struct ClientState {
     /// The rules for which `meters` was computed.
-    rules: Option<Arc<Rules>>,
+    rules: Option<Arc<ActiveLimits>>,
     /// The identities for which `meters` was computed.
     identities: Option<Identities>,
     meters: Vec<Arc<Meter>>,
@@ -83,15 +83,15 @@ pub enum Turn {
     Disconnect,
 }
 
-impl Client {
+impl LimitedClient {
     /// Locks the connection's queue and the related state.
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub fn lock(&self) -> MutexGuard<'_, ClientState> {
         self.state.lock()
     }
 
     /// Records that `bytes` bytes of replies were sent. They are charged together with the next request.
-    pub fn answered(&self, bytes: usize) {
-        self.answered.fetch_add(bytes as u64, Ordering::Relaxed);
+    pub fn record_reply_bytes(&self, bytes: usize) {
+        self.uncharged_reply_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Returns the number of reply bytes that the socket has not accepted yet.
@@ -99,7 +99,7 @@ impl Client {
         self.unsent.load(Ordering::Relaxed)
     }
 
-    /// Updates [`Client::unsent`].
+    /// Updates [`LimitedClient::unsent`].
     pub fn set_unsent(&self, bytes: usize) {
         self.unsent.store(bytes, Ordering::Relaxed);
     }
@@ -115,9 +115,14 @@ impl Client {
     }
 
     /// Appends a request to the queue.
-    pub fn push(&self, state: &mut State, body: &[u8], now: Instant) {
+    pub fn push(&self, state: &mut ClientState, body: &[u8], now: Instant) {
         if let Some(meter) = &state.bottleneck {
-            meter.rule.met(&meter.who, "a rate limit was reached, so requests are being delayed", false, now);
+            meter.rule.record_reached(
+                &meter.who,
+                "a rate limit was reached, so requests are being delayed",
+                false,
+                now,
+            );
         }
         state.waiting.push_back(body.into());
         self.waiting_bytes.fetch_add(body.len() + OVERHEAD_BYTES, Ordering::Relaxed);
@@ -130,8 +135,8 @@ impl Client {
     /// error the request stays at the front of the queue. Returns `None` if the queue is empty.
     pub fn process_oldest<E>(
         &self,
-        state: &mut State,
-        process: impl FnOnce(&mut State, &[u8]) -> Result<(), E>,
+        state: &mut ClientState,
+        process: impl FnOnce(&mut ClientState, &[u8]) -> Result<(), E>,
     ) -> Option<Result<(), E>> {
         let body = state.waiting.pop_front()?;
         let outcome = process(state, &body);
@@ -148,13 +153,13 @@ impl Client {
     }
 
     /// Drops all queued requests.
-    pub fn forget_waiting(&self, state: &mut State) {
+    pub fn clear_queue(&self, state: &mut ClientState) {
         state.waiting.clear();
         self.waiting_bytes.store(0, Ordering::Relaxed);
     }
 
     /// Decides whether the session needs a ping, or should be left to expire, while its requests are queued.
-    pub fn liveness(&self, state: &mut State, session_timeout: Duration, now: Instant) -> Liveness {
+    pub fn liveness(&self, state: &mut ClientState, session_timeout: Duration, now: Instant) -> Liveness {
         let reception = if self.is_full() {
             Reception::Paused
         } else if state.queued_close().is_some() {
@@ -167,10 +172,10 @@ impl Client {
 
     /// Decides when the oldest request may proceed. The request is charged to its meters unless it has to
     /// wait for longer than [`RESERVED_AHEAD_MS`].
-    pub fn turn(
+    pub fn decide_turn(
         &self,
-        state: &mut State,
-        asked: &Asked,
+        state: &mut ClientState,
+        asked: &RequestDemand,
         watch_usage: impl FnOnce() -> WatchUsage,
         now: Instant,
     ) -> Turn {
@@ -184,7 +189,7 @@ impl Client {
             state.free_set_watches += 1;
             return state.admit(asked, Turn::Now);
         }
-        let answered = self.answered.load(Ordering::Relaxed);
+        let answered = self.uncharged_reply_bytes.load(Ordering::Relaxed);
         let cost = Cost { bytes: asked.cost.bytes + answered, ..asked.cost };
         let mut charges: Vec<(&Arc<Meter>, Cost)> = state.meters.iter().map(|meter| (meter, cost)).collect();
         // A superuser is exempt from the limits on paths, as it is from all other limits.
@@ -210,7 +215,7 @@ impl Client {
             turn = Turn::NotBefore(next_release(now + wait));
         }
         charges.iter().for_each(|(meter, cost)| meter.charge(cost, now));
-        self.answered.fetch_sub(answered, Ordering::Relaxed);
+        self.uncharged_reply_bytes.fetch_sub(answered, Ordering::Relaxed);
         state.admit(asked, turn)
     }
 }
@@ -221,7 +226,7 @@ pub fn next_release(earliest: Instant) -> Instant {
     Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
 }
 
-impl State {
+impl ClientState {
     /// Applies the limit on watches. Returns `None` if the request is within it.
     fn check_watches(
         &mut self,
@@ -229,22 +234,26 @@ impl State {
         usage: impl FnOnce() -> WatchUsage,
         now: Instant,
     ) -> Option<Turn> {
-        let limits = self.meters.iter().filter_map(|meter| Some((meter.rule.limit.figures.watches?, meter)));
+        let limits =
+            self.meters.iter().filter_map(|meter| Some((meter.rule.limit.allowances.watches?, meter)));
         let (limit, meter) = limits.min_by_key(|(limit, _)| *limit)?;
         let (turn, what) = match (self.pending_watches.fit(new, usage(), limit), new) {
             (Fit::Yes, _) => return None,
             (Fit::Undecided, _) => return Some(Turn::NotBefore(now + Duration::from_millis(BUSY_RETRY_MS))),
-            (Fit::No, NewWatches::Set { .. }) => (Turn::Refused, "refused a watch, because the session has reached its limit on watches"),
-            (Fit::No, NewWatches::Restored(_)) => {
-                (Turn::Disconnect, "closing a connection that tried to restore more watches than its limit allows")
+            (Fit::No, NewWatches::Set { .. }) => {
+                (Turn::Refused, "refused a watch, because the session has reached its limit on watches")
             }
+            (Fit::No, NewWatches::Restored(_)) => (
+                Turn::Disconnect,
+                "closing a connection that tried to restore more watches than its limit allows",
+            ),
         };
-        meter.rule.met(&meter.who, what, true, now);
+        meter.rule.record_reached(&meter.who, what, true, now);
         Some(*self.decision.insert(turn))
     }
 
     /// Records that the oldest request will be passed to the node.
-    fn admit(&mut self, asked: &Asked, turn: Turn) -> Turn {
+    fn admit(&mut self, asked: &RequestDemand, turn: Turn) -> Turn {
         if let Some(new) = asked.watches {
             self.pending_watches.add(new);
         }
@@ -272,7 +281,7 @@ impl State {
     }
 
     /// Records that the oldest request has been passed to the node.
-    pub fn passed_on(&mut self, now: Instant) {
+    pub fn mark_dispatched(&mut self, now: Instant) {
         self.decision = None;
         self.keep_alive.replied(now);
     }
@@ -284,9 +293,9 @@ impl State {
     ///
     /// Returns the meter whose connection limit this connection exceeds. That limit is enforced only when the
     /// client connects or gains an identity, so a newly configured limit does not close existing connections.
-    pub fn count_for(
+    pub fn update_meters(
         &mut self,
-        rules: &Arc<Rules>,
+        rules: &Arc<ActiveLimits>,
         identities: Identities,
         providers: &Providers,
         connects: bool,
@@ -305,7 +314,7 @@ impl State {
             let connections = meter.connections.fetch_add(1, Ordering::Relaxed) + 1;
             // If the rules are the same, the meter is new because the client has gained an identity.
             if (connects || same_rules)
-                && meter.rule.limit.figures.sessions.is_some_and(|most| connections > most)
+                && meter.rule.limit.allowances.sessions.is_some_and(|most| connections > most)
             {
                 over = Some(Arc::clone(meter));
             }
@@ -318,7 +327,7 @@ impl State {
     }
 }
 
-impl Drop for State {
+impl Drop for ClientState {
     fn drop(&mut self) {
         for meter in &self.meters {
             meter.connections.fetch_sub(1, Ordering::Relaxed);

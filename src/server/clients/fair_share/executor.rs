@@ -22,8 +22,8 @@ thread_local! {
 
 /// Handles to the runtime of the over-limit thread, and to the regular runtime that connections return to.
 pub struct OverLimitExecutor {
-    own: Handle,
-    usual: Handle,
+    over_limit: Handle,
+    regular: Handle,
 }
 
 impl OverLimitExecutor {
@@ -49,7 +49,7 @@ impl OverLimitExecutor {
             // Dropping a runtime from within another runtime panics.
             Err(_) => runtime.shutdown_background(),
         }
-        started.map(|_| OverLimitExecutor { own, usual: Handle::current() })
+        started.map(|_| OverLimitExecutor { over_limit: own, regular: Handle::current() })
     }
 
     /// Returns whether the caller is running on the over-limit thread.
@@ -60,14 +60,14 @@ impl OverLimitExecutor {
 
     /// Returns the runtime of the over-limit thread.
     pub fn handle(&self) -> &Handle {
-        &self.own
+        &self.over_limit
     }
 
     /// Returns the runtime that a connection should move to, or `None` if the caller is already running on
     /// the right one.
     pub fn destination(&self, is_over_limit: bool) -> Option<Handle> {
         (is_over_limit != Self::is_current())
-            .then(|| if is_over_limit { &self.own } else { &self.usual }.clone())
+            .then(|| if is_over_limit { &self.over_limit } else { &self.regular }.clone())
     }
 }
 

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::config::fair_share::Limit;
-use crate::limits::{BURST_MS, LIMIT_NAMED_EVERY_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
+use crate::limits::{BURST_MS, LIMIT_LOG_INTERVAL_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
 use crate::types::{Instant, OnceEvery};
 
 /// The cost of a request.
@@ -33,27 +33,27 @@ pub struct Cost {
 
 /// An active limit, with counters of how often it has been reached.
 #[derive(Debug)]
-pub struct Rule {
+pub struct ActiveLimit {
     pub limit: Limit,
     /// The number of requests that had to wait.
     pub delayed: AtomicU64,
     /// The number of requests and connections that were refused.
     pub refused: AtomicU64,
     /// Rate limiters for the log lines about delays (index 0) and about refusals (index 1).
-    named: [OnceEvery; 2],
+    log_limiters: [OnceEvery; 2],
 }
 
-impl Rule {
-    pub(super) fn new(limit: Limit) -> Arc<Rule> {
+impl ActiveLimit {
+    pub(super) fn new(limit: Limit) -> Arc<ActiveLimit> {
         let (delayed, refused) = (AtomicU64::new(0), AtomicU64::new(0));
-        Arc::new(Rule { limit, delayed, refused, named: Default::default() })
+        Arc::new(ActiveLimit { limit, delayed, refused, log_limiters: Default::default() })
     }
 
     /// Counts a delay or a refusal for the subject `who`, and logs the message `what` unless a line of the
     /// same kind was logged recently.
-    pub fn met(&self, who: &str, what: &str, refused: bool, now: Instant) {
+    pub fn record_reached(&self, who: &str, what: &str, refused: bool, now: Instant) {
         if refused { &self.refused } else { &self.delayed }.fetch_add(1, Ordering::Relaxed);
-        if !self.named[usize::from(refused)].passes(now, LIMIT_NAMED_EVERY_MS) {
+        if !self.log_limiters[usize::from(refused)].try_acquire(now, LIMIT_LOG_INTERVAL_MS) {
             return;
         }
         let (delayed, refused) = (self.delayed.load(Ordering::Relaxed), self.refused.load(Ordering::Relaxed));
@@ -80,13 +80,13 @@ impl UsedUntil {
 /// The costs that were charged in the current period of [`RATE_WINDOW_MS`] and in the previous one. They are
 /// used only to report rates.
 #[derive(Debug, Default)]
-struct Recent {
+struct RecentCosts {
     period: u64,
     current: Cost,
     previous: Cost,
 }
 
-impl Recent {
+impl RecentCosts {
     fn advance(&mut self, now: Instant) {
         let period = now.millis() / RATE_WINDOW_MS;
         if period > self.period {
@@ -98,8 +98,8 @@ impl Recent {
 }
 
 #[derive(Debug, Default)]
-struct Used {
-    recent: Recent,
+struct MeterState {
+    recent: RecentCosts,
     reads: UsedUntil,
     writes: UsedUntil,
     bytes: UsedUntil,
@@ -109,16 +109,16 @@ struct Used {
 #[derive(Debug)]
 pub struct Meter {
     /// The limit that this meter enforces.
-    pub rule: Arc<Rule>,
+    pub rule: Arc<ActiveLimit>,
     /// The name of the subject, for logs.
     pub who: String,
     /// The number of connections that currently count toward this subject.
     pub connections: AtomicU64,
-    used: Mutex<Used>,
+    used: Mutex<MeterState>,
 }
 
 impl Meter {
-    pub(super) fn new(rule: &Arc<Rule>, who: String) -> Arc<Meter> {
+    pub(super) fn new(rule: &Arc<ActiveLimit>, who: String) -> Arc<Meter> {
         let (rule, connections) = (Arc::clone(rule), AtomicU64::new(0));
         Arc::new(Meter { rule, who, connections, used: Mutex::default() })
     }
@@ -134,7 +134,7 @@ impl Meter {
 
     /// Returns whether the whole allowance is available, so that a new meter would behave the same as this
     /// one.
-    pub fn is_rested(&self, now: Instant) -> bool {
+    pub fn has_full_allowance(&self, now: Instant) -> bool {
         let used = self.used.lock();
         let latest = used.reads.0.max(used.writes.0).max(used.bytes.0);
         latest.millis() <= now.millis().saturating_sub(BURST_MS)
@@ -151,7 +151,7 @@ impl Meter {
 
     /// Charges a request that will proceed, either now or after its wait.
     pub fn charge(&self, cost: &Cost, now: Instant) {
-        let figures = &self.rule.limit.figures;
+        let figures = &self.rule.limit.allowances;
         let mut used = self.used.lock();
         used.recent.advance(now);
         used.recent.current.reads += cost.reads;
@@ -170,11 +170,14 @@ impl Meter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::fair_share::{Figures, Subject};
+    use crate::config::fair_share::{LimitAllowances, LimitSubject};
 
-    fn meter(figures: Figures) -> Arc<Meter> {
-        let subject = Subject::Each("sasl".to_owned());
-        Meter::new(&Rule::new(Limit { name: "a".to_owned(), subject, figures }), "sasl:x".to_owned())
+    fn meter(figures: LimitAllowances) -> Arc<Meter> {
+        let subject = LimitSubject::EachIdentity("sasl".to_owned());
+        Meter::new(
+            &ActiveLimit::new(Limit { name: "a".to_owned(), subject, allowances: figures }),
+            "sasl:x".to_owned(),
+        )
     }
 
     /// Charges requests until one has to wait, and returns how many passed without waiting (at most 10,000).
@@ -189,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_second_is_saved_up_and_then_the_rate_holds() {
-        let meter = meter(Figures { writes: Some(50), ..Figures::default() });
+        let meter = meter(LimitAllowances { writes: Some(50), ..LimitAllowances::default() });
         let (write, read) = (Cost { writes: 1, ..Cost::default() }, Cost { reads: 1, ..Cost::default() });
         let at = Instant::from_millis;
         assert_eq!(at_once(&meter, &write, at(60_000)), 51);
@@ -201,7 +204,7 @@ mod tests {
 
     #[test]
     fn rates_are_those_of_the_last_complete_period() {
-        let meter = meter(Figures::default());
+        let meter = meter(LimitAllowances::default());
         let period = |n| Instant::from_millis(n * RATE_WINDOW_MS);
         meter.charge(&Cost { writes: 20 * RATE_WINDOW_MS / 1000, ..Cost::default() }, period(7));
         assert_eq!([7, 8, 9].map(|n| meter.rates(period(n)).writes), [0, 20, 0]);
@@ -209,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_large_reply_delays_the_next_request_by_a_second_at_most() {
-        let meter = meter(Figures { bytes: Some(1000), ..Figures::default() });
+        let meter = meter(LimitAllowances { bytes: Some(1000), ..LimitAllowances::default() });
         let now = Instant::from_millis(60_000);
         meter.charge(&Cost { bytes: 1_000_000, ..Cost::default() }, now);
         let wait = meter.wait(&Cost { bytes: 1, ..Cost::default() }, now);

@@ -37,16 +37,16 @@ use tokio::sync::Notify;
 use crate::config::fair_share::Limit;
 use crate::replica::Conn;
 use crate::types::{ConnId, Instant};
-use client::Client;
+use client::LimitedClient;
 use executor::OverLimitExecutor;
-use rules::Rules;
+use rules::ActiveLimits;
 
 /// The number of shards of the connection table. Sharding reduces lock contention between threads.
-const PARTS: usize = 64;
+const SHARDS: usize = 64;
 
 /// The position of a connection in the schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Due {
+struct ScheduleKey {
     at: Instant,
     /// A pseudo-random tie-breaker for connections that are due at the same time. If they share a rate, the
     /// first one gets most of it, so a fixed order would always favour the same connection.
@@ -57,12 +57,12 @@ struct Due {
 /// The active limits, and the state of the connections that are checked against them.
 pub struct FairShare {
     is_on: AtomicBool,
-    rules: RwLock<Arc<Rules>>,
-    clients: [Mutex<HashMap<ConnId, Arc<Client>>>; PARTS],
+    rules: RwLock<Arc<ActiveLimits>>,
+    clients: [Mutex<HashMap<ConnId, Arc<LimitedClient>>>; SHARDS],
     /// The connections that have queued requests, ordered by the time at which each queue is next processed.
-    due: Mutex<BTreeMap<Due, Arc<Conn>>>,
+    due: Mutex<BTreeMap<ScheduleKey, Arc<Conn>>>,
     /// Notified when a newly scheduled connection is due before all others.
-    earlier: Notify,
+    deadline_moved: Notify,
     /// The thread for connections that are over a limit. It is started when a request has to wait for the
     /// first time.
     pub executor: OnceLock<OverLimitExecutor>,
@@ -72,10 +72,10 @@ impl FairShare {
     pub fn new(limits: &[Limit]) -> FairShare {
         FairShare {
             is_on: AtomicBool::new(!limits.is_empty()),
-            rules: RwLock::new(Arc::new(Rules::new(limits))),
+            rules: RwLock::new(Arc::new(ActiveLimits::new(limits))),
             clients: std::array::from_fn(|_| Mutex::default()),
             due: Mutex::default(),
-            earlier: Notify::new(),
+            deadline_moved: Notify::new(),
             executor: OnceLock::new(),
         }
     }
@@ -84,11 +84,11 @@ impl FairShare {
     ///
     /// Once any limit has been configured, [`FairShare::is_on`] stays true even if all limits are removed.
     /// Requests may still be queued, and later requests must not overtake them.
-    pub fn adopt(&self, limits: &[Limit]) {
+    pub fn set_limits(&self, limits: &[Limit]) {
         let mut rules = self.rules.write();
         // New rules start with fresh meters, so keep the current ones if nothing has changed.
         if !rules.all.iter().map(|rule| &rule.limit).eq(limits) {
-            *rules = Arc::new(Rules::new(limits));
+            *rules = Arc::new(ActiveLimits::new(limits));
         }
         if !limits.is_empty() {
             self.is_on.store(true, Ordering::Relaxed);
@@ -102,37 +102,37 @@ impl FairShare {
     }
 
     /// Returns the active limits.
-    pub fn rules(&self) -> Arc<Rules> {
+    pub fn rules(&self) -> Arc<ActiveLimits> {
         Arc::clone(&self.rules.read())
     }
 
-    fn part(&self, conn: ConnId) -> &Mutex<HashMap<ConnId, Arc<Client>>> {
-        &self.clients[conn.0 as usize % PARTS]
+    fn shard(&self, conn: ConnId) -> &Mutex<HashMap<ConnId, Arc<LimitedClient>>> {
+        &self.clients[conn.0 as usize % SHARDS]
     }
 
     /// Returns the state of a connection, creating it if necessary.
-    pub fn client(&self, conn: ConnId) -> Arc<Client> {
-        Arc::clone(self.part(conn).lock().entry(conn).or_default())
+    pub fn client(&self, conn: ConnId) -> Arc<LimitedClient> {
+        Arc::clone(self.shard(conn).lock().entry(conn).or_default())
     }
 
     /// Returns the state of a connection if it has any, without creating it.
-    pub fn known(&self, conn: ConnId) -> Option<Arc<Client>> {
-        self.part(conn).lock().get(&conn).cloned()
+    pub fn existing_client(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
+        self.shard(conn).lock().get(&conn).cloned()
     }
 
     /// Removes and returns the state of a connection that has closed.
-    pub fn forget(&self, conn: ConnId) -> Option<Arc<Client>> {
-        self.part(conn).lock().remove(&conn)
+    pub fn forget(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
+        self.shard(conn).lock().remove(&conn)
     }
 
     /// Schedules the queue of a connection to be processed at the time `at`.
     pub fn schedule(&self, at: Instant, conn: &Arc<Conn>) {
         let rank = BuildHasherDefault::<DefaultHasher>::default().hash_one((at, conn.id));
-        let key = Due { at, rank, conn: conn.id };
+        let key = ScheduleKey { at, rank, conn: conn.id };
         let mut due = self.due.lock();
         due.insert(key, Arc::clone(conn));
         if due.first_key_value().is_some_and(|(first, _)| *first == key) {
-            self.earlier.notify_one();
+            self.deadline_moved.notify_one();
         }
     }
 
@@ -142,8 +142,8 @@ impl FairShare {
     }
 
     /// Waits until a connection is scheduled earlier than the time that [`FairShare::next_due`] returned.
-    pub async fn is_earlier(&self) {
-        self.earlier.notified().await;
+    pub async fn wait_for_earlier_deadline(&self) {
+        self.deadline_moved.notified().await;
     }
 
     /// Removes the next connection that is due from the schedule, and returns it.

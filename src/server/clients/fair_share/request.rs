@@ -14,7 +14,7 @@ use crate::watch::WatchKind;
 
 /// The resources that one request uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Asked {
+pub struct RequestDemand {
     /// The cost that is charged to the client.
     pub cost: Cost,
     /// The cost that is charged to each path that the request refers to. This is empty unless there are
@@ -37,12 +37,12 @@ pub fn is_free(op: Option<OpCode>) -> bool {
 }
 
 /// Computes the demand of a frame. The costs for paths are included only if `with_paths` is set.
-pub fn asked(body: &[u8], with_paths: bool) -> Asked {
+pub fn demand_of(body: &[u8], with_paths: bool) -> RequestDemand {
     // The four additional bytes are the frame's length prefix.
     let bytes = body.len() as u64 + 4;
     let read = Cost { reads: 1, bytes, ..Cost::default() };
     let known = RequestHeader::split(body).and_then(|(h, record)| Some((OpCode::from_number(h.op)?, record)));
-    let Some((op, record)) = known else { return Asked { cost: read, ..Asked::default() } };
+    let Some((op, record)) = known else { return RequestDemand { cost: read, ..RequestDemand::default() } };
     if matches!(op, OpCode::Multi | OpCode::MultiRead) {
         return of_multi(op, record, bytes, with_paths);
     }
@@ -52,7 +52,7 @@ pub fn asked(body: &[u8], with_paths: bool) -> Asked {
     // Decoding a write allocates its ACL. Skip that unless the path is needed for a limit on paths.
     let request = if writes && !with_paths { None } else { Request::of_record(op, record) };
     let path = request.as_ref().and_then(Request::path).filter(|_| with_paths);
-    Asked {
+    RequestDemand {
         cost,
         paths: path.map(|path| (path.to_owned(), Cost { bytes: 0, ..cost })).into_iter().collect(),
         watches: request.as_ref().and_then(new_watches),
@@ -89,7 +89,7 @@ fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
 
 /// Computes the demand of a multi. Each operation counts as if it had been sent separately. A multi sets no
 /// watches, because the node ignores watch flags in it.
-fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
+fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> RequestDemand {
     let parts = match Request::of_record(op, record) {
         Some(Request::Multi(parts) | Request::MultiRead(parts)) => parts,
         _ => Vec::new(),
@@ -101,7 +101,7 @@ fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> Asked {
     let cost = Cost { bytes, ..of(parts.len().max(1) as u64) };
     let paths = parts.iter().filter(|_| with_paths);
     let paths = paths.filter_map(|part| Some((part.request.path()?.to_owned(), of(1)))).collect();
-    Asked { cost, paths, watches: None }
+    RequestDemand { cost, paths, watches: None }
 }
 
 #[cfg(test)]
@@ -117,7 +117,7 @@ mod tests {
     }
 
     fn of(op: OpCode, request: &Request<'_>) -> (u64, u64, Vec<String>, bool) {
-        let asked = asked(&frame(op, request), true);
+        let asked = demand_of(&frame(op, request), true);
         let paths = asked.paths.into_iter().map(|(path, _)| path).collect();
         (asked.cost.reads, asked.cost.writes, paths, asked.watches.is_some())
     }
@@ -141,7 +141,7 @@ mod tests {
             for (ending, is_watch) in [(&[2][..], true), (&[255], true), (&[1, 0], true), (&[0, 1], false)] {
                 let mut body = frame(op, &Request::GetAcl { path: "/a".into() });
                 body.extend_from_slice(ending);
-                assert_eq!(asked(&body, false).watches.is_some(), is_watch, "{op:?} {ending:?}");
+                assert_eq!(demand_of(&body, false).watches.is_some(), is_watch, "{op:?} {ending:?}");
             }
         }
     }
@@ -157,11 +157,11 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_one_read() {
+    fn an_undecodable_request_counts_as_one_operation() {
         for body in
             [&[][..], &[1, 2, 3], &[0, 0, 0, 1, 0, 0, 0, 14, 9], &[0, 0, 0, 1, 0, 0, 0, 4, 127, 0, 0, 0]]
         {
-            let asked = asked(body, true);
+            let asked = demand_of(body, true);
             assert_eq!((asked.cost.reads + asked.cost.writes, asked.paths.len()), (1, 0), "{body:?}");
         }
     }

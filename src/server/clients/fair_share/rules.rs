@@ -12,47 +12,47 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::meter::{Meter, Rule};
+use super::meter::{ActiveLimit, Meter};
 use crate::auth::{Identities, Providers, is_super};
-use crate::config::fair_share::{Limit, Subject};
+use crate::config::fair_share::{Limit, LimitSubject};
 use crate::os::clock;
 use crate::types::Id;
 use crate::types::path::is_at_or_below;
 
 /// The minimum number of meters at which the table is swept for meters that are no longer needed.
-const LOOKED_THROUGH_FROM: usize = 1024;
+const MIN_SWEEP_SIZE: usize = 1024;
 
 /// The set of active limits, with their meters.
 #[derive(Debug, Default)]
-pub struct Rules {
+pub struct ActiveLimits {
     /// All limits, sorted by name.
-    pub all: Vec<Arc<Rule>>,
+    pub all: Vec<Arc<ActiveLimit>>,
     /// The meter of each limit that has a single subject, at the same index as in `all`. The entry is `None`
     /// for other limits.
-    one: Vec<Option<Arc<Meter>>>,
+    single_meters: Vec<Option<Arc<Meter>>>,
     /// The meters of the limits that give each identity its own allowance.
-    each: Mutex<Table>,
+    per_identity_meters: Mutex<MeterTable>,
 }
 
 /// Meters that are created on demand, keyed by the index of the limit and by the identity.
 #[derive(Debug, Default)]
-struct Table {
+struct MeterTable {
     meters: HashMap<(usize, Id), Arc<Meter>>,
     /// The table size at which the next sweep takes place.
-    look_at: usize,
+    sweep_at: usize,
 }
 
-impl Table {
-    fn meter(&mut self, at: usize, rule: &Arc<Rule>, held: &Id) -> Arc<Meter> {
+impl MeterTable {
+    fn meter(&mut self, at: usize, rule: &Arc<ActiveLimit>, held: &Id) -> Arc<Meter> {
         if let Some(meter) = self.meters.get(&(at, held.clone())) {
             return Arc::clone(meter);
         }
-        if self.meters.len() >= self.look_at.max(LOOKED_THROUGH_FROM) {
+        if self.meters.len() >= self.sweep_at.max(MIN_SWEEP_SIZE) {
             let now = clock::mono();
             // Keep the meters that a connection still refers to, and those whose allowance is not full yet.
-            self.meters.retain(|_, meter| Arc::strong_count(meter) > 1 || !meter.is_rested(now));
+            self.meters.retain(|_, meter| Arc::strong_count(meter) > 1 || !meter.has_full_allowance(now));
             // Waiting until the table has doubled keeps the amortized cost of sweeping constant.
-            self.look_at = self.meters.len() * 2;
+            self.sweep_at = self.meters.len() * 2;
         }
         let meter = Meter::new(rule, held.to_string());
         self.meters.insert((at, held.clone()), Arc::clone(&meter));
@@ -60,16 +60,16 @@ impl Table {
     }
 }
 
-impl Rules {
+impl ActiveLimits {
     /// Activates `limits`, with a full allowance for every subject.
-    pub fn new(limits: &[Limit]) -> Rules {
-        let all: Vec<Arc<Rule>> = limits.iter().cloned().map(Rule::new).collect();
+    pub fn new(limits: &[Limit]) -> ActiveLimits {
+        let all: Vec<Arc<ActiveLimit>> = limits.iter().cloned().map(ActiveLimit::new).collect();
         let one = all.iter().map(|rule| match &rule.limit.subject {
-            Subject::Who(who) => Some(Meter::new(rule, who.to_string())),
-            Subject::Path(path) => Some(Meter::new(rule, path.clone())),
-            Subject::Each(_) => None,
+            LimitSubject::Identity(who) => Some(Meter::new(rule, who.to_string())),
+            LimitSubject::Path(path) => Some(Meter::new(rule, path.clone())),
+            LimitSubject::EachIdentity(_) => None,
         });
-        Rules { one: one.collect(), all, each: Mutex::default() }
+        ActiveLimits { single_meters: one.collect(), all, per_identity_meters: Mutex::default() }
     }
 
     /// Returns the meters that apply to a client with these identities.
@@ -80,18 +80,18 @@ impl Rules {
         let mut meters = Vec::new();
         for (at, rule) in self.all.iter().enumerate() {
             match &rule.limit.subject {
-                Subject::Who(who) => {
+                LimitSubject::Identity(who) => {
                     let mut held = identities.iter().filter(|held| held.scheme == who.scheme());
                     if held.any(|held| providers.matches(who.scheme(), &held.id, who.id().reveal())) {
-                        meters.extend(self.one.get(at).cloned().flatten());
+                        meters.extend(self.single_meters.get(at).cloned().flatten());
                     }
                 }
-                Subject::Each(scheme) => {
+                LimitSubject::EachIdentity(scheme) => {
                     let held = identities.iter().filter(|held| held.scheme == *scheme);
-                    let mut table = self.each.lock();
+                    let mut table = self.per_identity_meters.lock();
                     meters.extend(held.map(|held| table.meter(at, rule, held)));
                 }
-                Subject::Path(_) => {}
+                LimitSubject::Path(_) => {}
             }
         }
         meters
@@ -99,18 +99,23 @@ impl Rules {
 
     /// Returns the meters of all subjects.
     pub fn meters(&self) -> Vec<Arc<Meter>> {
-        self.one.iter().flatten().chain(self.each.lock().meters.values()).cloned().collect()
+        self.single_meters
+            .iter()
+            .flatten()
+            .chain(self.per_identity_meters.lock().meters.values())
+            .cloned()
+            .collect()
     }
 
     /// Returns whether any limit applies to a path.
     pub fn has_paths(&self) -> bool {
-        self.all.iter().any(|rule| matches!(rule.limit.subject, Subject::Path(_)))
+        self.all.iter().any(|rule| matches!(rule.limit.subject, LimitSubject::Path(_)))
     }
 
     /// Returns the meters of the limits that are set on `path` or on one of its ancestors.
     pub fn of_path<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Arc<Meter>> {
-        self.one.iter().flatten().filter(move |meter| match &meter.rule.limit.subject {
-            Subject::Path(top) => is_at_or_below(path, top),
+        self.single_meters.iter().flatten().filter(move |meter| match &meter.rule.limit.subject {
+            LimitSubject::Path(top) => is_at_or_below(path, top),
             _ => false,
         })
     }
@@ -120,24 +125,28 @@ impl Rules {
 mod tests {
     use super::*;
     use crate::config::ConfiguredId;
-    use crate::config::fair_share::Figures;
+    use crate::config::fair_share::LimitAllowances;
     use crate::server::clients::fair_share::meter::Cost;
 
-    fn limit(name: &str, subject: Subject) -> Limit {
-        Limit { name: name.to_owned(), subject, figures: Figures { writes: Some(5), ..Figures::default() } }
+    fn limit(name: &str, subject: LimitSubject) -> Limit {
+        Limit {
+            name: name.to_owned(),
+            subject,
+            allowances: LimitAllowances { writes: Some(5), ..LimitAllowances::default() },
+        }
     }
 
-    fn who(scheme: &str, id: &str) -> Subject {
-        Subject::Who(ConfiguredId::new(scheme, id))
+    fn who(scheme: &str, id: &str) -> LimitSubject {
+        LimitSubject::Identity(ConfiguredId::new(scheme, id))
     }
 
     #[test]
-    fn a_client_falls_under_what_matches_an_acl_entry_and_under_its_own() {
-        let rules = Rules::new(&[
+    fn a_client_gets_the_meters_of_matching_ids_and_its_per_identity_meter() {
+        let rules = ActiveLimits::new(&[
             limit("batch", who("sasl", "batch")),
-            limit("each", Subject::Each("sasl".to_owned())),
+            limit("each", LimitSubject::EachIdentity("sasl".to_owned())),
             limit("net", who("ip", "10.0.0.0/8")),
-            limit("path", Subject::Path("/a".to_owned())),
+            limit("path", LimitSubject::Path("/a".to_owned())),
         ]);
         let providers = Providers { sasl: true, ..Providers::default() };
         let of = |ids: &[(&str, &str)]| {
@@ -156,8 +165,9 @@ mod tests {
 
     #[test]
     fn a_path_falls_under_the_znodes_above_it() {
-        let rules =
-            Rules::new(&["/", "/a", "/a/b", "/ab"].map(|path| limit(path, Subject::Path(path.to_owned()))));
+        let rules = ActiveLimits::new(
+            &["/", "/a", "/a/b", "/ab"].map(|path| limit(path, LimitSubject::Path(path.to_owned()))),
+        );
         let of = |path| rules.of_path(path).map(|meter| meter.who.clone()).collect::<Vec<_>>();
         assert_eq!(of("/a/b/c"), ["/", "/a", "/a/b"]);
         assert_eq!(of("/ab"), ["/", "/ab"]);
@@ -166,24 +176,24 @@ mod tests {
 
     #[test]
     fn a_subject_keeps_its_debt_when_it_reconnects() {
-        let rules = Rules::new(&[limit("each", Subject::Each("sasl".to_owned()))]);
+        let rules = ActiveLimits::new(&[limit("each", LimitSubject::EachIdentity("sasl".to_owned()))]);
         let connect = |name: String| {
             let identities: Identities = Arc::from([Id::new("sasl", name)]);
             rules.of_client(&identities, &Providers::default()).remove(0)
         };
         let large_multi = Cost { writes: 50_000, ..Cost::default() };
         connect("batch".to_owned()).charge(&large_multi, clock::mono());
-        (0..2 * LOOKED_THROUGH_FROM).for_each(|n| drop(connect(n.to_string())));
+        (0..2 * MIN_SWEEP_SIZE).for_each(|n| drop(connect(n.to_string())));
         assert!(!connect("batch".to_owned()).wait(&large_multi, clock::mono()).is_zero());
     }
 
     #[test]
     fn subjects_that_are_gone_are_forgotten() {
-        let rules = Rules::new(&[limit("each", Subject::Each("ip".to_owned()))]);
-        for n in 0..10 * LOOKED_THROUGH_FROM {
+        let rules = ActiveLimits::new(&[limit("each", LimitSubject::EachIdentity("ip".to_owned()))]);
+        for n in 0..10 * MIN_SWEEP_SIZE {
             let identities: Identities = Arc::from([Id::new("ip", format!("10.0.{}.{}", n / 256, n % 256))]);
             assert_eq!(rules.of_client(&identities, &Providers::default()).len(), 1);
         }
-        assert!(rules.each.lock().meters.len() <= LOOKED_THROUGH_FROM);
+        assert!(rules.per_identity_meters.lock().meters.len() <= MIN_SWEEP_SIZE);
     }
 }

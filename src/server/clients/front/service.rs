@@ -23,24 +23,25 @@ use tokio::runtime::Handle;
 
 use super::super::handshakes;
 use super::Front;
-use crate::admin::{Answer, Word};
-use crate::auth::sasl::Refusal;
+use crate::admin::{Word, WordResponse};
+use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::limits::READ_SAMPLE;
 use crate::net::{
-    CloseReason, ConnectKind, FirstBytes, Flow, NetEvent, Outgoing, Peer, Service, TaskWaker, Verdict,
-    WordAnswer,
+    ClientEndpoint, CloseReason, ConnectKind, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus,
+    Service, TaskWaker, WordAnswer,
 };
 use crate::os::{clock, entropy};
 use crate::proto::ConnectRequest;
 use crate::replica::{
-    Accepted, Conn, Input, Phase, Shared, accept, is_proven, note_refusal, prepare, without_sasl,
+    Accepted, Conn, ConnPhase, Input, Shared, accept, meets_auth_requirement, note_refusal, prepare,
+    without_sasl,
 };
-use crate::server::auth::logins::Token;
+use crate::server::auth::logins::SaslRequest;
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
-use crate::server::telemetry::audit::Audit;
+use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::source::WordSource;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
@@ -53,7 +54,7 @@ thread_local! {
 
 /// Counts a frame, and returns true for one in every [`READ_SAMPLE`] frames on this thread.
 #[inline]
-fn is_sample() -> bool {
+fn next_frame_is_sampled() -> bool {
     FRAMES.with(|count| {
         let next = (count.get() + 1) % READ_SAMPLE;
         count.set(next);
@@ -65,26 +66,26 @@ impl Front {
     /// Returns the audit log if auditing is required. Messages for the core then have to be submitted through
     /// it.
     #[inline]
-    fn required_audit(&self) -> Option<&Audit> {
-        self.hold.as_ref().and(self.audit.as_ref())
+    fn required_audit(&self) -> Option<&Auditor> {
+        self.audit_hold.as_ref().and(self.audit.as_ref())
     }
 
     /// Returns the shared state if this server is an ensemble member, which needs a lease to send to its
     /// clients. Returns `None` on a standalone server, which can therefore skip reading the clock.
     #[inline]
-    fn leased(&self) -> Option<&Shared> {
+    fn shared_if_leased(&self) -> Option<&Shared> {
         self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
     }
 
     /// Answers a four-letter word, and records it as an administrative action if it changes something.
-    fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> Answer) -> Answer {
+    fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> WordResponse) -> WordResponse {
         let changes_state = matches!(word, Word::Crst | Word::Srst | Word::Stmk);
         let Some(audit) = self.audit().filter(|_| changes_state) else { return answer() };
         let address = Some(conn.peer.ip());
         let code = if !self.words.allows(word) {
             Code::NoAuth
         } else if let Err(why) = audit.begin_admin(None, address, word.name(), "four-letter word") {
-            return Answer {
+            return WordResponse {
                 text: format!("{} is not executed because {why}.\n", word.name()),
                 permit: None,
             };
@@ -99,7 +100,7 @@ impl Front {
     }
 
     /// Consults the connection throttle, and returns whether it admits this connect request.
-    fn passes(&self, body: &[u8], now: Now) -> bool {
+    fn throttle_admits(&self, body: &[u8], now: Now) -> bool {
         let Some(throttle) = &self.throttle else {
             self.count(NetEvent::Admitted { deficit: 0 });
             return true;
@@ -121,39 +122,39 @@ impl Front {
     /// Processes one frame without applying per-client limits. The frame is answered immediately, added to
     /// `batch` for the core, or passed to the SASL authenticator.
     #[inline]
-    pub(super) fn hand_on(
+    pub(super) fn dispatch(
         &self,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
         batch: &mut Vec<CoreMessage>,
-    ) -> Verdict {
+    ) -> FrameOutcome {
         let Some(serving) = self.serving_for(conn) else {
-            return Verdict::Close(CloseReason::NotServing);
+            return FrameOutcome::Close(CloseReason::NotServing);
         };
         // A large listing is encoded in several steps, and other connections get to run between them.
         if !prepare(&serving.shared, conn, body) {
-            return Verdict::Later;
+            return FrameOutcome::Deferred;
         }
         // `None` means that no budget is configured, and `Some(None)` that the budget has no room for this
         // request.
-        let guard = match self.large.as_ref().map(|large| large.take(body.len())) {
+        let guard = match self.large_request_budget.as_ref().map(|large| large.reserve(body.len())) {
             Some(None) => {
                 self.count(NetEvent::LargeRejected);
-                return Verdict::Close(CloseReason::LargeRequests);
+                return FrameOutcome::Close(CloseReason::LargeRequests);
             }
             guard => guard.flatten(),
         };
         self.metrics.stats.packets_received.inc();
         self.metrics.bytes_received_count.add(body.len() as u64 + 4);
         let accepted = match &self.unauthenticated {
-            Some(unauthenticated) if !is_proven(&serving.shared, conn) => {
-                self.accept_unproven(unauthenticated, &serving.shared, conn, body, now)
+            Some(unauthenticated) if !meets_auth_requirement(&serving.shared, conn) => {
+                self.accept_unauthenticated(unauthenticated, &serving.shared, conn, body, now)
             }
             _ => self.accept_timed(&serving.shared, conn, body, now),
         };
         match accepted {
-            Accepted::Answered => Verdict::Taken,
+            Accepted::Answered => FrameOutcome::Accepted,
             Accepted::ToCore(input) => {
                 if batch.capacity() == 0 {
                     *batch = BATCH.take();
@@ -162,19 +163,21 @@ impl Front {
                 // Send the reservation to the core as well, so that it is not released while the request is
                 // still queued.
                 batch.extend(guard.map(|guard| CoreMessage::Large(Arc::clone(conn), guard)));
-                Verdict::Taken
+                FrameOutcome::Accepted
             }
             Accepted::Sasl { xid, token } => {
                 let (shared, core) = (Arc::clone(&serving.shared), Arc::clone(&serving.core));
                 let conn = Arc::clone(conn);
                 match &self.logins {
-                    Some(logins) => logins.take(Token { shared, core, conn, xid, bytes: token }),
+                    Some(logins) => {
+                        logins.process_token(SaslRequest { shared, core, conn, xid, bytes: token })
+                    }
                     None => without_sasl(&conn, xid),
                 }
-                Verdict::Taken
+                FrameOutcome::Accepted
             }
-            Accepted::Close(why) => Verdict::Close(CloseReason::Malformed(why)),
-            Accepted::Finish => Verdict::Close(CloseReason::Answered),
+            Accepted::Close(why) => FrameOutcome::Close(CloseReason::Malformed(why)),
+            Accepted::FlushAndClose => FrameOutcome::Close(CloseReason::Answered),
         }
     }
 
@@ -183,14 +186,14 @@ impl Front {
     #[inline]
     pub(super) fn must_hold(&self, conn: &Conn) -> bool {
         match conn.phase() {
-            Phase::Connecting | Phase::Closed => true,
-            Phase::Fresh => false,
-            Phase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
-            Phase::Established => {
+            ConnPhase::Connecting | ConnPhase::Closed => true,
+            ConnPhase::Fresh => false,
+            ConnPhase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
+            ConnPhase::Established => {
                 let limit = || self.outstanding_limit.load(Relaxed);
                 // A connection with nothing in flight may always send one request, so that an overloaded
                 // server does not starve any client.
-                conn.in_flight() > 0 && self.present().is_some_and(|s| s.shared.is_full(limit()))
+                conn.in_flight() > 0 && self.running().is_some_and(|s| s.shared.is_full(limit()))
             }
         }
     }
@@ -199,7 +202,7 @@ impl Front {
     /// `read_final_proc_time_ms` metric.
     #[inline]
     fn accept_timed(&self, shared: &Arc<Shared>, conn: &Arc<Conn>, body: &[u8], now: Now) -> Accepted {
-        if self.ensemble_status().is_none() || !is_sample() {
+        if self.ensemble_status().is_none() || !next_frame_is_sampled() {
             return accept(shared, conn, body, now.mono, now, false);
         }
         let begun = clock::mono();
@@ -213,7 +216,7 @@ impl Front {
 
     /// Accepts a frame from a client that has not authenticated yet, on a server that requires
     /// authentication.
-    fn accept_unproven(
+    fn accept_unauthenticated(
         &self,
         unauthenticated: &UnauthenticatedSessions,
         shared: &Arc<Shared>,
@@ -223,17 +226,17 @@ impl Front {
     ) -> Accepted {
         let bytes = body.len() + 4;
         let place = match conn.phase() {
-            Phase::Fresh => unauthenticated.enter(conn, bytes),
+            ConnPhase::Fresh => unauthenticated.acquire_slot(conn, bytes),
             _ => unauthenticated.received(conn, bytes),
         };
         if let Err(refusal) = place {
             note_refusal(shared, conn, "", &refusal);
-            return Accepted::Finish;
+            return Accepted::FlushAndClose;
         }
         let accepted = accept(shared, conn, body, now.mono, now, false);
         // The client may be authenticated by now, for example if this frame was an addauth request.
-        if is_proven(shared, conn) {
-            unauthenticated.proven(conn);
+        if meets_auth_requirement(shared, conn) {
+            unauthenticated.authenticated(conn);
         }
         accepted
     }
@@ -247,7 +250,7 @@ impl Service for Front {
         clock::now()
     }
 
-    fn open(&self, id: ConnId, peer: Peer, waker: &Arc<TaskWaker>) -> Arc<Conn> {
+    fn open(&self, id: ConnId, peer: ClientEndpoint, waker: &Arc<TaskWaker>) -> Arc<Conn> {
         let address = SocketAddr::new(peer.ip, peer.port);
         let now = clock::now();
         let conn = Conn::new(id, address, peer.secure, now, waker.clone());
@@ -257,11 +260,11 @@ impl Service for Front {
         conn
     }
 
-    fn secured(&self, conn: &Arc<Conn>, identity: Option<&X509Identity>) {
+    fn tls_established(&self, conn: &Arc<Conn>, identity: Option<&X509Identity>) {
         handshakes::secured(self, conn, identity);
     }
 
-    fn tls_refused(&self, peer: Peer, refusal: &Refusal) {
+    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal) {
         handshakes::refused(self, peer, refusal);
     }
 
@@ -280,7 +283,7 @@ impl Service for Front {
             self.audited_word(conn, word, || self.words.answer(word, argument, &source, clock::mono()));
         WordAnswer {
             bytes: answer.text.into_bytes(),
-            until_sent: answer.permit.map(|permit| Box::new(permit) as Box<dyn Send>),
+            guard: answer.permit.map(|permit| Box::new(permit) as Box<dyn Send>),
         }
     }
 
@@ -288,34 +291,34 @@ impl Service for Front {
         self.serving().is_some() && !self.is_draining()
     }
 
-    fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> Verdict {
-        if !self.passes(body, now) {
-            return Verdict::Close(CloseReason::Throttled);
+    fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> FrameOutcome {
+        if !self.throttle_admits(body, now) {
+            return FrameOutcome::Close(CloseReason::Throttled);
         }
-        if self.fair_share.is_on() && !self.may_connect(conn, now) {
-            return Verdict::Close(CloseReason::Throttled);
+        if self.fair_share.is_on() && !self.admit_connection(conn, now) {
+            return FrameOutcome::Close(CloseReason::Throttled);
         }
-        self.hand_on(conn, body, now, batch)
+        self.dispatch(conn, body, now, batch)
     }
 
     #[inline]
-    fn request(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> Verdict {
+    fn request(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> FrameOutcome {
         // This connection has spent a lot of time on ACL checks, so let other connections run first.
         if conn.renew_spent_acl_budget() {
-            return Verdict::Later;
+            return FrameOutcome::Deferred;
         }
         if self.fair_share.is_on() {
-            return self.hand_on_in_turn(conn, body, now, batch);
+            return self.dispatch_with_limits(conn, body, now, batch);
         }
-        self.hand_on(conn, body, now, batch)
+        self.dispatch(conn, body, now, batch)
     }
 
     fn submit(&self, mut batch: Vec<CoreMessage>) {
-        if let Some(serving) = self.present() {
+        if let Some(serving) = self.running() {
             if let Some(audit) = self.required_audit() {
                 return audit.submit(batch, &serving.core);
             }
-            match &serving.short {
+            match &serving.fast_path {
                 // The fast path may run the core loop on this thread, which must not happen on the
                 // low-priority over-limit thread.
                 Some(short) if batch.len() == 1 && !OverLimitExecutor::is_current() => {
@@ -333,17 +336,19 @@ impl Service for Front {
     #[inline]
     fn flow(&self, conn: &Conn) -> Flow {
         let hold = self.must_hold(conn)
-            || self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|c| c.is_full());
+            || self.fair_share.is_on()
+                && self.fair_share.existing_client(conn.id).is_some_and(|c| c.is_full());
         if hold { Flow::Hold } else { Flow::Read }
     }
 
     #[inline]
     fn is_over_limit(&self, conn: &Conn) -> bool {
-        self.fair_share.is_on() && self.fair_share.known(conn.id).is_some_and(|client| client.has_waiting())
+        self.fair_share.is_on()
+            && self.fair_share.existing_client(conn.id).is_some_and(|client| client.has_waiting())
     }
 
     #[inline]
-    fn moves_to(&self, conn: &Conn) -> Option<Handle> {
+    fn target_runtime(&self, conn: &Conn) -> Option<Handle> {
         self.fair_share.executor.get()?.destination(self.is_over_limit(conn))
     }
 
@@ -354,37 +359,37 @@ impl Service for Front {
     #[inline]
     fn note_unsent(&self, conn: &Conn, bytes: usize) {
         if self.fair_share.is_on()
-            && let Some(client) = self.fair_share.known(conn.id)
+            && let Some(client) = self.fair_share.existing_client(conn.id)
         {
             client.set_unsent(bytes);
         }
     }
 
-    fn lend(&self, conn: &Conn, buffer: &mut Vec<u8>) {
-        conn.lend(buffer);
+    fn lend_buffer(&self, conn: &Conn, buffer: &mut Vec<u8>) {
+        conn.lend_buffer(buffer);
     }
 
-    fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> Outgoing {
-        let may_send = || self.leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
-        let taken = match &self.hold {
-            None => conn.take_portion(into, may_send),
+    fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> OutputStatus {
+        let may_send = || self.shared_if_leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
+        let taken = match &self.audit_hold {
+            None => conn.take_chunk(into, may_send),
             Some(hold) => hold.take_outgoing(conn, into, may_send),
         };
         match taken {
             Some(taken) => {
                 if self.fair_share.is_on()
                     && !into.is_empty()
-                    && let Some(client) = self.fair_share.known(conn.id)
+                    && let Some(client) = self.fair_share.existing_client(conn.id)
                 {
-                    client.answered(into.len());
+                    client.record_reply_bytes(into.len());
                 }
                 if taken.more {
                     conn.touch(clock::mono()); // The client's pings wait while it reads a long reply.
                 }
-                Outgoing { close_after: taken.close_after, held: false, more: taken.more }
+                OutputStatus { close_after: taken.close_after, withheld: false, has_more_chunks: taken.more }
             }
             // The output is held back, either for its audit records or for lack of a lease.
-            None => Outgoing { close_after: false, held: true, more: false },
+            None => OutputStatus { close_after: false, withheld: true, has_more_chunks: false },
         }
     }
 
@@ -394,38 +399,38 @@ impl Service for Front {
 
     fn is_busy(&self, conn: &Conn) -> bool {
         conn.in_flight() > 0
-            || conn.phase() == Phase::Connecting
+            || conn.phase() == ConnPhase::Connecting
             || conn.is_logging_in()
             || self.is_over_limit(conn)
     }
 
-    fn refuses(&self, conn: &Conn, length: usize) -> Option<CloseReason> {
+    fn check_frame_length(&self, conn: &Conn, length: usize) -> Option<CloseReason> {
         let unauthenticated = self.unauthenticated.as_ref()?;
         let serving = self.serving_for(conn)?;
-        if is_proven(&serving.shared, conn) || unauthenticated.has_room(conn, length) {
+        if meets_auth_requirement(&serving.shared, conn) || unauthenticated.has_room(conn, length) {
             return None;
         }
-        let refusal = unauthenticated.too_much(length);
+        let refusal = unauthenticated.budget_refusal(length);
         note_refusal(&serving.shared, conn, "", &refusal);
         Some(CloseReason::Ended(refusal.reason.cause()))
     }
 
     fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
         self.drop_queue(conn);
-        if let Some(shared) = self.leased() {
+        if let Some(shared) = self.shared_if_leased() {
             shared.stop_waiting_for_lease(conn);
         }
         if let Some(logins) = &self.logins {
-            logins.gone(conn);
+            logins.connection_closed(conn);
         }
         if let Some(unauthenticated) = &self.unauthenticated {
-            unauthenticated.gone(conn, clock::mono());
+            unauthenticated.connection_closed(conn, clock::mono());
         }
         // A connection that never sent a connect request is unknown to the core.
-        if conn.phase() != Phase::Fresh
-            && let Some(serving) = self.present()
+        if conn.phase() != ConnPhase::Fresh
+            && let Some(serving) = self.running()
         {
-            let gone = CoreMessage::Input(Input::Gone { conn: Arc::clone(conn) });
+            let gone = CoreMessage::Input(Input::Disconnected { conn: Arc::clone(conn) });
             match self.required_audit() {
                 // This message must not overtake the connection's writes, which may still be waiting for
                 // their audit records.

@@ -19,11 +19,11 @@ use tracing::warn;
 
 use super::Front;
 use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
-use crate::net::{CloseReason, Service as _, Verdict};
+use crate::net::{CloseReason, FrameOutcome, Service as _};
 use crate::os::clock;
 use crate::proto::{OpCode, xid};
-use crate::replica::{Accepted, Conn, accept, turn_away};
-use crate::server::clients::fair_share::client::{Client, State, Turn, next_release};
+use crate::replica::{Accepted, Conn, accept, mark_rejected};
+use crate::server::clients::fair_share::client::{ClientState, LimitedClient, Turn, next_release};
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::clients::fair_share::keep_alive::{KeepAlive, Liveness};
 use crate::server::clients::fair_share::request;
@@ -32,10 +32,10 @@ use crate::server::runtime::CoreMessage;
 use crate::types::{Instant, Now};
 
 /// How long the release loop sleeps when no connection is scheduled.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 /// The reason why the oldest request in a queue was not passed on.
-enum Blocked {
+enum QueueBlocked {
     /// The request can be tried again at this time.
     Until(Instant),
     /// The connection has to be closed.
@@ -45,35 +45,40 @@ enum Blocked {
 impl Front {
     /// Counts a new connection toward its client's limits, and returns whether it is within them. This is
     /// called before the connection gets a session.
-    pub(super) fn may_connect(&self, conn: &Arc<Conn>, now: Now) -> bool {
+    pub(super) fn admit_connection(&self, conn: &Arc<Conn>, now: Now) -> bool {
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
         state.keep_alive.replied(now.mono);
-        self.counts(&mut state, conn, now, true)
+        self.update_meters(&mut state, conn, now, true)
     }
 
     /// Updates the connection's meters to match its current identities. Returns false if the connection
     /// exceeds a limit on the number of connections.
-    fn counts(&self, state: &mut State, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
+    fn update_meters(&self, state: &mut ClientState, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
         let Some(serving) = self.serving_for(conn) else { return true };
         let providers = &serving.shared.config().providers;
         let rules = self.fair_share.rules();
-        let Err(meter) = state.count_for(&rules, conn.identities(), providers, connects) else {
+        let Err(meter) = state.update_meters(&rules, conn.identities(), providers, connects) else {
             return true;
         };
-        meter.rule.met(&meter.who, "closing a connection, because its client has reached its limit on connections", true, now.mono);
+        meter.rule.record_reached(
+            &meter.who,
+            "closing a connection, because its client has reached its limit on connections",
+            true,
+            now.mono,
+        );
         false
     }
 
     /// Processes a request while per-client limits are active. The request is either dispatched immediately
     /// or queued.
-    pub(super) fn hand_on_in_turn(
+    pub(super) fn dispatch_with_limits(
         &self,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
         batch: &mut Vec<CoreMessage>,
-    ) -> Verdict {
+    ) -> FrameOutcome {
         let client = self.fair_share.client(conn.id);
         let mut state = client.lock();
         state.keep_alive.heard(now.mono);
@@ -81,12 +86,12 @@ impl Front {
         if matches!(request::operation(body), Some(OpCode::Ping | OpCode::Sasl)) {
             state.keep_alive.replied(now.mono);
             drop(state);
-            return self.hand_on(conn, body, now, batch);
+            return self.dispatch(conn, body, now, batch);
         }
         if !state.has_waiting() {
-            match self.turn(&client, &mut state, conn, body, now) {
-                Err(why) => return Verdict::Close(why),
-                Ok(Turn::Now) => return self.pass_on(&mut state, conn, body, now, batch),
+            match self.decide_turn(&client, &mut state, conn, body, now) {
+                Err(why) => return FrameOutcome::Close(why),
+                Ok(Turn::Now) => return self.dispatch_admitted(&mut state, conn, body, now, batch),
                 // The request is queued below, and the release loop acts on the decision.
                 Ok(Turn::NotBefore(_) | Turn::Refused | Turn::Disconnect) => {}
             }
@@ -100,14 +105,14 @@ impl Front {
         if !std::mem::replace(&mut state.is_scheduled, true) {
             self.fair_share.schedule(now.mono, conn);
         }
-        Verdict::Taken
+        FrameOutcome::Accepted
     }
 
     /// Decides when the oldest request of a connection may proceed, under the limits that apply to it now.
-    fn turn(
+    fn decide_turn(
         &self,
-        client: &Client,
-        state: &mut State,
+        client: &LimitedClient,
+        state: &mut ClientState,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
@@ -117,15 +122,15 @@ impl Front {
         }
         let op = request::operation(body);
         // A client may always close its session, even if it has too many connections.
-        if op != Some(OpCode::CloseSession) && !self.counts(state, conn, now, false) {
-            turn_away(conn);
+        if op != Some(OpCode::CloseSession) && !self.update_meters(state, conn, now, false) {
+            mark_rejected(conn);
             return Err(CloseReason::Ended("the client has more connections than its limit allows"));
         }
         if request::is_free(op) {
             return Ok(Turn::Now);
         }
-        let asked = request::asked(body, self.fair_share.rules().has_paths());
-        Ok(client.turn(state, &asked, || self.watch_usage(conn), now.mono))
+        let asked = request::demand_of(body, self.fair_share.rules().has_paths());
+        Ok(client.decide_turn(state, &asked, || self.watch_usage(conn), now.mono))
     }
 
     fn watch_usage(&self, conn: &Conn) -> WatchUsage {
@@ -137,31 +142,31 @@ impl Front {
     }
 
     /// Dispatches a request whose turn has come.
-    fn pass_on(
+    fn dispatch_admitted(
         &self,
-        state: &mut State,
+        state: &mut ClientState,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
         batch: &mut Vec<CoreMessage>,
-    ) -> Verdict {
-        let verdict = self.hand_on(conn, body, now, batch);
+    ) -> FrameOutcome {
+        let verdict = self.dispatch(conn, body, now, batch);
         // After `Later` the same request is offered again. Keep its decision, so that it is not charged
         // twice.
-        if !matches!(verdict, Verdict::Later) {
-            state.passed_on(now.mono);
+        if !matches!(verdict, FrameOutcome::Deferred) {
+            state.mark_dispatched(now.mono);
         }
         verdict
     }
 
     /// Refuses a request that would set too many watches. The node produces the error, so that it keeps its
     /// position among the connection's replies.
-    fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
+    fn refuse_watch(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
             Accepted::ToCore(input) => batch.push(CoreMessage::Input(input)),
             Accepted::Answered | Accepted::Sasl { .. } => {}
-            Accepted::Close(_) | Accepted::Finish => conn.close_after_flush(),
+            Accepted::Close(_) | Accepted::FlushAndClose => conn.close_after_flush(),
         }
     }
 
@@ -174,16 +179,16 @@ impl Front {
         let mut state = client.lock();
         if let Some(close) = state.queued_close() {
             let mut batch = Vec::new();
-            self.hand_on(conn, close, clock::now(), &mut batch);
+            self.dispatch(conn, close, clock::now(), &mut batch);
             self.submit(batch);
         }
-        client.forget_waiting(&mut state);
+        client.clear_queue(&mut state);
     }
 
     /// Releases queued requests when their turn comes. This runs for as long as the server does.
     pub async fn release_delayed(self: Arc<Self>) {
         // Start the over-limit thread only when the first request has been queued.
-        self.fair_share.is_earlier().await;
+        self.fair_share.wait_for_earlier_deadline().await;
         match OverLimitExecutor::start() {
             Ok(executor) => {
                 let executor = self.fair_share.executor.get_or_init(|| executor);
@@ -205,11 +210,11 @@ impl Front {
 
     async fn release_loop(self: Arc<Self>) {
         loop {
-            let pause = self.fair_share.next_due().map_or(IDLE, |at| at.since(clock::mono()));
+            let pause = self.fair_share.next_due().map_or(IDLE_SLEEP, |at| at.since(clock::mono()));
             if !pause.is_zero() {
                 // Sleep until the next connection is due, or until another one is scheduled for an earlier
                 // time.
-                let _ = tokio::time::timeout(pause, self.fair_share.is_earlier()).await;
+                let _ = tokio::time::timeout(pause, self.fair_share.wait_for_earlier_deadline()).await;
             }
             while let Some(conn) = self.fair_share.take_due(clock::mono()) {
                 self.release(&conn);
@@ -221,7 +226,7 @@ impl Front {
     /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the queue
     /// again if it is not empty.
     fn release(&self, conn: &Arc<Conn>) {
-        let Some(client) = self.fair_share.known(conn.id) else { return };
+        let Some(client) = self.fair_share.existing_client(conn.id) else { return };
         let Some(timeout) = self.session_timeout(conn) else { return };
         let now = clock::now();
         let mut batch = Vec::new();
@@ -229,9 +234,9 @@ impl Front {
         let next = match self.release_batch(&client, &mut state, conn, timeout, now, &mut batch) {
             Ok(()) => now.mono,
             // Come back in time for the next keep-alive check, even if the request has to wait longer.
-            Err(Blocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
-            Err(Blocked::Closed) => {
-                client.forget_waiting(&mut state);
+            Err(QueueBlocked::Until(at)) => at.min(now.mono + KeepAlive::interval(timeout)),
+            Err(QueueBlocked::Closed) => {
+                client.clear_queue(&mut state);
                 conn.close_after_flush();
                 now.mono
             }
@@ -249,13 +254,13 @@ impl Front {
 
     fn release_batch(
         &self,
-        client: &Client,
-        state: &mut State,
+        client: &LimitedClient,
+        state: &mut ClientState,
         conn: &Arc<Conn>,
         session_timeout: Duration,
         now: Now,
         batch: &mut Vec<CoreMessage>,
-    ) -> Result<(), Blocked> {
+    ) -> Result<(), QueueBlocked> {
         // Check this before the keep-alive, so that a client that does not read its replies is not kept
         // alive.
         self.check_backpressure(client, conn, now)?;
@@ -263,15 +268,16 @@ impl Front {
             Liveness::Alive => {}
             Liveness::NeedsPing => {
                 let ping = [xid::PING.to_be_bytes(), OpCode::Ping.number().to_be_bytes()];
-                if let Verdict::Close(_) = self.hand_on(conn, ping.as_flattened(), now, batch) {
-                    return Err(Blocked::Closed);
+                if let FrameOutcome::Close(_) = self.dispatch(conn, ping.as_flattened(), now, batch) {
+                    return Err(QueueBlocked::Closed);
                 }
             }
-            Liveness::Silent => return Err(Blocked::Until(next_release(now.mono))),
+            Liveness::Silent => return Err(QueueBlocked::Until(next_release(now.mono))),
         }
         for _ in 0..RELEASED_AT_ONCE {
-            let process =
-                |state: &mut State, body: &[u8]| self.release_one(client, state, conn, body, now, batch);
+            let process = |state: &mut ClientState, body: &[u8]| {
+                self.release_one(client, state, conn, body, now, batch)
+            };
             let Some(outcome) = client.process_oldest(state, process) else { break };
             outcome?;
             self.check_backpressure(client, conn, now)?;
@@ -284,38 +290,38 @@ impl Front {
 
     fn release_one(
         &self,
-        client: &Client,
-        state: &mut State,
+        client: &LimitedClient,
+        state: &mut ClientState,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
         batch: &mut Vec<CoreMessage>,
-    ) -> Result<(), Blocked> {
+    ) -> Result<(), QueueBlocked> {
         // The reply to addauth is sent immediately, so wait until all earlier requests have been answered.
         // kazoo abandons its session if that reply overtakes earlier ones.
         if request::operation(body) == Some(OpCode::Auth) && conn.in_flight() > 0 {
-            return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
+            return Err(QueueBlocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
         }
-        match self.turn(client, state, conn, body, now).map_err(|_| Blocked::Closed)? {
-            Turn::NotBefore(at) => Err(Blocked::Until(at)),
-            Turn::Disconnect => Err(Blocked::Closed),
+        match self.decide_turn(client, state, conn, body, now).map_err(|_| QueueBlocked::Closed)? {
+            Turn::NotBefore(at) => Err(QueueBlocked::Until(at)),
+            Turn::Disconnect => Err(QueueBlocked::Closed),
             Turn::Refused => {
-                self.refuse(conn, body, now, batch);
-                state.passed_on(now.mono);
+                self.refuse_watch(conn, body, now, batch);
+                state.mark_dispatched(now.mono);
                 Ok(())
             }
-            Turn::Now => match self.pass_on(state, conn, body, now, batch) {
-                Verdict::Taken => Ok(()),
-                Verdict::Later => Err(Blocked::Until(now.mono)),
-                Verdict::Close(_) => Err(Blocked::Closed),
+            Turn::Now => match self.dispatch_admitted(state, conn, body, now, batch) {
+                FrameOutcome::Accepted => Ok(()),
+                FrameOutcome::Deferred => Err(QueueBlocked::Until(now.mono)),
+                FrameOutcome::Close(_) => Err(QueueBlocked::Closed),
             },
         }
     }
 
     /// Holds back queued requests under the same conditions that stop the server from reading the socket.
-    fn check_backpressure(&self, client: &Client, conn: &Conn, now: Now) -> Result<(), Blocked> {
+    fn check_backpressure(&self, client: &LimitedClient, conn: &Conn, now: Now) -> Result<(), QueueBlocked> {
         if self.must_hold(conn) || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER {
-            return Err(Blocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
+            return Err(QueueBlocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
         }
         Ok(())
     }

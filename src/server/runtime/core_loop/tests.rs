@@ -7,15 +7,15 @@ use parking_lot::Mutex;
 use super::*;
 use crate::config::Settings;
 use crate::disk::mem::MemDisk;
-use crate::driver::{MemberRules, MemberWorker, SnapshotPolicy, start};
+use crate::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use crate::limits::{CORE_BUDGET_MS, LOG_BATCH_BYTES};
 use crate::replica::member::MemberInput;
-use crate::replica::{Input, Node, ReplicaConfig, Request, Silent, Wake};
+use crate::replica::{Input, Node, NoopObserver, ReplicaConfig, Request, Wake};
 use crate::server::clients::tls::SecureClients;
 use crate::server::runtime::disk_thread::DiskThread;
 use crate::server::runtime::executor::Submit;
 use crate::server::telemetry::status::Facts;
-use crate::storage::{Dirs, Rules};
+use crate::storage::{Dirs, StorageRules};
 use crate::tree::TreeConfig;
 use crate::types::{ConnId, ServerId, SessionId, Zxid};
 use crate::zab::Proposal;
@@ -41,7 +41,7 @@ impl Recorder {
 
 impl StateMachine for Recorder {
     const APPENDS_INLINE: bool = false;
-    const RESTORES: bool = false;
+    const SUPPORTS_RESTORE: bool = false;
     const ON_FAILURE: &'static str = "";
 
     fn handle_client(&mut self, input: Input, _: Now) {
@@ -102,14 +102,14 @@ impl Rig {
         let dirs = Dirs::new(Path::new("/data"), Path::new("/data"));
         medium.create_dir_all(Path::new("/data")).expect("a folder");
         let tree = TreeConfig::default();
-        let found = start(&medium, &dirs, &Rules::default(), tree).expect("an empty database");
+        let found = start(&medium, &dirs, &StorageRules::default(), tree).expect("an empty database");
         let policy = SnapshotPolicy::new(&settings.storage, 1);
-        let rules = MemberRules { tree, window: 0, snapshot_size_factor: None };
+        let rules = MemberWorkerConfig { tree, window: 0, snapshot_size_factor: None };
         let worker = MemberWorker::standalone(found.storage, found.durable, policy, rules);
         let metrics = Arc::default();
         let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone());
         let config = ReplicaConfig::standalone(&settings, 1);
-        let node = Node::new(config, found.recovered, clock::now(), Arc::new(Silent));
+        let node = Node::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
         let tls = SecureClients::new(&settings).expect("no keys");
         let front = Front::new(&settings, Arc::clone(&metrics), Facts::new(&settings), tls);
         let (inbox, seen, due) = (Arc::new(Queue::default()), Arc::default(), Arc::default());
@@ -137,7 +137,7 @@ impl Rig {
 
     /// Runs one batch. Returns the recorded calls, and whether the loop may sleep afterwards.
     fn run_once(&mut self) -> (Vec<String>, bool) {
-        self.core.run_once(Caller::CoreThread);
+        self.core.run_once(LoopThread::CoreThread);
         let rests = self.core.deadline() > clock::mono();
         (std::mem::take(&mut *self.seen.lock()), rests)
     }
@@ -160,7 +160,7 @@ fn outputs_leave_when_the_budget_is_spent_and_other_members_go_before_clients() 
 }
 
 #[test]
-fn the_snapshot_thread_is_told_for_as_long_as_messages_are_left() {
+fn the_behind_flag_is_set_while_messages_are_left() {
     let mut rig = Rig::new();
     let behind = Arc::clone(&rig.core.core.behind);
     rig.client(HEAVY);
@@ -184,7 +184,7 @@ fn a_heavy_message_of_a_member_does_not_starve_clients() {
 }
 
 #[test]
-fn unfinished_work_goes_on_at_once_behind_the_messages_that_wait() {
+fn unfinished_work_resumes_right_after_queued_messages() {
     let mut rig = Rig::new();
     *rig.due.lock() = 2;
     let (seen, rests) = rig.run_once();
@@ -208,11 +208,11 @@ impl Wake for SlowWake {
 }
 
 #[test]
-fn a_crowd_is_woken_in_order_over_several_batches_and_before_the_end() {
+fn many_connections_are_woken_in_order_before_the_loop_finishes() {
     let (mut rig, woken) = (Rig::new(), Arc::<Mutex<Vec<u64>>>::default());
     let (crowd, peer) = (0..2 * WOKEN_AT_ONCE as u64, "127.0.0.1:1".parse().expect("an address"));
     let conn = |n| Conn::new(ConnId(n), peer, false, clock::now(), Arc::new(SlowWake(n, Arc::clone(&woken))));
-    rig.core.touched.extend(crowd.clone().map(conn));
+    rig.core.dirty_conns.extend(crowd.clone().map(conn));
     rig.inbox.close();
     assert!(!rig.run_once().1 && !rig.core.is_finished());
     assert_eq!(woken.lock().len(), WOKEN_AT_ONCE);
@@ -227,7 +227,7 @@ impl Submit for Queue<CoreMessage> {
 }
 
 #[test]
-fn each_write_of_a_long_group_is_acknowledged_by_itself() {
+fn each_write_of_a_long_group_is_acknowledged_separately() {
     let rig = Rig::new();
     let disk = Arc::clone(&rig.core.core.disk);
     let append = |(zxid, thirds): (i64, usize)| {

@@ -14,19 +14,19 @@ use flate2::write::GzEncoder;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-use super::{Scraper, only};
-use crate::auth::sasl::Refusal;
+use super::{Scraper, filter_samples};
+use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::limits::METRICS_IDLE_MS;
 use crate::net::http::{
-    HttpListener, HttpRequest, HttpWire, Method, Reply, ReplyBody, Site, StatusCode, header, serve,
+    HttpHandler, HttpListener, HttpRequest, HttpSecurity, Method, Reply, ReplyBody, StatusCode, header, serve,
 };
 use crate::net::{self, ListenAddress};
 use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
-use crate::server::failure::Failure;
-use crate::tls::{Role, ServerTls};
+use crate::server::failure::ServerFailure;
+use crate::tls::{ServerTls, TlsRole};
 
 /// The only path that is served.
 const PAGE: &str = "/metrics";
@@ -47,19 +47,19 @@ impl MetricsPorts {
     /// # Errors
     ///
     /// Fails if a port cannot be bound or the TLS stores cannot be used. The message includes the remedy.
-    pub fn bind(settings: &Settings) -> Result<MetricsPorts, Failure> {
+    pub fn bind(settings: &Settings) -> Result<MetricsPorts, ServerFailure> {
         let metrics = &settings.metrics;
         let mut ports = MetricsPorts { listeners: Vec::new(), tls: None };
         if !metrics.prometheus {
             return Ok(ports);
         }
         if let Some(port) = metrics.http_port {
-            ports.listeners.push(listen(settings, "httpPort", port, HttpWire::Plain)?);
+            ports.listeners.push(listen(settings, "httpPort", port, HttpSecurity::Plain)?);
         }
         if let Some(port) = metrics.https_port {
-            ports.tls = keys(settings)?;
+            ports.tls = load_tls(settings)?;
             if let Some(tls) = &ports.tls {
-                let wire = HttpWire::Tls(Arc::clone(tls));
+                let wire = HttpSecurity::Tls(Arc::clone(tls));
                 ports.listeners.push(listen(settings, "httpsPort", port, wire)?);
             }
         }
@@ -71,21 +71,21 @@ impl MetricsPorts {
     /// # Errors
     ///
     /// Fails if a socket cannot be registered with the runtime.
-    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, Failure> {
+    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
         let mut tasks = Vec::new();
         if self.listeners.is_empty() {
             return Ok(tasks);
         }
         let scraper = Arc::new(Scraper::new(settings, Arc::clone(front)));
         for listener in self.listeners {
-            let system = |e| Failure::new(ExitCode::Unexpected, format!("cannot serve metrics: {e}"));
+            let system = |e| ServerFailure::new(ExitCode::Unexpected, format!("cannot serve metrics: {e}"));
             if let Ok(address) = listener.local_addr() {
                 info!(%address, "listening for metrics requests");
             }
-            tasks.push(serve(listener, Arc::clone(&scraper) as Arc<dyn Site>).map_err(system)?);
+            tasks.push(serve(listener, Arc::clone(&scraper) as Arc<dyn HttpHandler>).map_err(system)?);
         }
         if let Some(tls) = self.tls {
-            front.has_keys("metrics", &tls);
+            front.register_http_tls("metrics", &tls);
             tasks.push(tokio::spawn(key_reload::reload(Arc::clone(front), "metrics", tls)));
         }
         Ok(tasks)
@@ -97,18 +97,23 @@ impl MetricsPorts {
 /// # Errors
 ///
 /// Fails if the stores cannot be loaded or are invalid.
-pub fn keys(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Failure> {
+pub fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure> {
     let metrics = &settings.metrics;
     if !metrics.prometheus || metrics.https_port.is_none() {
         return Ok(None);
     }
-    let tls = ServerTls::new(&metrics.tls, Role::Http { prefix: "metricsProvider.ssl." });
-    let (tls, notices) = tls.map_err(|e| Failure::new(ExitCode::Invocation, e.to_string()))?;
+    let tls = ServerTls::new(&metrics.tls, TlsRole::Http { prefix: "metricsProvider.ssl." });
+    let (tls, notices) = tls.map_err(|e| ServerFailure::new(ExitCode::Invocation, e.to_string()))?;
     notices.iter().for_each(|notice| warn!("tls: {notice}"));
     Ok(Some(Arc::new(tls)))
 }
 
-fn listen(settings: &Settings, key: &str, port: u16, wire: HttpWire) -> Result<HttpListener, Failure> {
+fn listen(
+    settings: &Settings,
+    key: &str,
+    port: u16,
+    wire: HttpSecurity,
+) -> Result<HttpListener, ServerFailure> {
     let idle = Duration::from_millis(METRICS_IDLE_MS);
     HttpListener::bind(&address(settings, port), wire, idle).map_err(|e| cannot_listen(key, &e))
 }
@@ -118,25 +123,25 @@ fn address(settings: &Settings, port: u16) -> ListenAddress {
     ListenAddress { host, port, backlog: None, stack: settings.ip_stack }
 }
 
-fn cannot_listen(key: &str, e: &std::io::Error) -> Failure {
+fn cannot_listen(key: &str, e: &std::io::Error) -> ServerFailure {
     let text = format!("system: {e}: free the port, or set metricsProvider.{key} to another one");
-    Failure::new(ExitCode::Unexpected, text)
+    ServerFailure::new(ExitCode::Unexpected, text)
 }
 
 /// Returns the metrics ports that cannot be bound at the moment, each with its configuration key.
-pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, Failure)> {
+pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
     let metrics = &settings.metrics;
     let ports = [
         ("metricsProvider.httpPort", "httpPort", metrics.http_port),
         ("metricsProvider.httpsPort", "httpsPort", metrics.https_port),
     ];
     ports.into_iter().filter(|_| metrics.prometheus).filter_map(|(key, short, port)| {
-        let why = net::unavailable(&address(settings, port?))?;
+        let why = net::bind_error(&address(settings, port?))?;
         Some((key, cannot_listen(short, &why)))
     })
 }
 
-impl Site for Scraper {
+impl HttpHandler for Scraper {
     fn answer(&self, asked: HttpRequest) -> Reply {
         let status = |status| Reply::text(status, "").with(header::ALLOW, ALLOWED);
         if asked.path != PAGE {
@@ -155,8 +160,8 @@ impl Site for Scraper {
             .filter(|(name, _)| name == "name[]")
             .map(|(_, value)| value.as_str())
             .collect();
-        let text = if names.is_empty() { self.text() } else { only(&self.text(), &names) };
-        let packed = takes_gzip(asked.header(header::ACCEPT_ENCODING)).then(|| packed(&text)).flatten();
+        let text = if names.is_empty() { self.text() } else { filter_samples(&self.text(), &names) };
+        let packed = accepts_gzip(asked.header(header::ACCEPT_ENCODING)).then(|| gzip(&text)).flatten();
         match packed {
             Some(bytes) => Reply::new(StatusCode::OK, FORMAT, ReplyBody::Bytes(bytes.into()))
                 .with(header::CONTENT_ENCODING, "gzip"),
@@ -164,13 +169,13 @@ impl Site for Scraper {
         }
     }
 
-    fn tls_refused(&self, _peer: SocketAddr, refusal: &Refusal) {
+    fn tls_refused(&self, _peer: SocketAddr, refusal: &AuthRefusal) {
         self.metrics().tls.refused(refusal.reason);
     }
 }
 
 /// Returns whether this `Accept-Encoding` header allows gzip.
-fn takes_gzip(accepted: Option<&str>) -> bool {
+fn accepts_gzip(accepted: Option<&str>) -> bool {
     accepted.unwrap_or_default().split(',').any(|coding| {
         let mut parts = coding.split(';').map(str::trim);
         let named = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
@@ -179,7 +184,7 @@ fn takes_gzip(accepted: Option<&str>) -> bool {
     })
 }
 
-fn packed(text: &str) -> Option<Vec<u8>> {
+fn gzip(text: &str) -> Option<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(text.as_bytes()).ok()?;
     encoder.finish().ok()
@@ -190,12 +195,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzip_is_sent_to_those_who_take_it() {
+    fn accept_encoding_decides_whether_gzip_is_used() {
         for yes in ["gzip", "deflate, GZIP;q=0.5", "br;q=1.0, gzip; q=1"] {
-            assert!(takes_gzip(Some(yes)), "{yes}");
+            assert!(accepts_gzip(Some(yes)), "{yes}");
         }
         for no in [None, Some(""), Some("identity"), Some("gzip;q=0"), Some("xgzip")] {
-            assert!(!takes_gzip(no), "{no:?}");
+            assert!(!accepts_gzip(no), "{no:?}");
         }
     }
 }

@@ -10,7 +10,7 @@ const ENTRY: usize = 36;
 fn writing() -> Rig {
     let mut rig = Rig::serving(&[1, 2, 3]);
     assert_eq!(entry(z(5, 1)).bytes.len(), ENTRY);
-    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 2 * ENTRY as u64, ..Pace::default() });
+    rig.leader.set_lag_limits(LagLimits { queue: 2 * ENTRY, gap: 2 * ENTRY as u64, ..LagLimits::default() });
     rig
 }
 
@@ -20,7 +20,7 @@ impl Rig {
         let mut out = Vec::new();
         for counter in counters {
             out.extend(self.propose(z(5, counter)));
-            out.extend(self.say(LeaderInput::Logged(durable(z(5, counter)))));
+            out.extend(self.feed(LeaderInput::Logged(durable(z(5, counter)))));
             out.extend(self.ack(A, z(5, counter)));
         }
         out.retain(|line| line.starts_with("4"));
@@ -28,12 +28,12 @@ impl Rig {
     }
 
     fn sent(&mut self) -> Vec<String> {
-        self.say(LeaderInput::Sent { link: B })
+        self.feed(LeaderInput::Sent { link: B })
     }
 }
 
 #[test]
-fn what_is_written_during_a_snapshot_comes_from_the_log_and_newleader_behind_it() {
+fn writes_during_a_snapshot_are_sent_from_the_log_before_newleader() {
     let mut rig = writing();
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, Zxid(-1)), ["4< snapshot 0x300000002"]);
     assert_eq!(rig.write(1..=90), [""; 0], "nothing waits for it in memory");
@@ -51,18 +51,22 @@ fn what_is_written_during_a_snapshot_comes_from_the_log_and_newleader_behind_it(
     assert_eq!(rig.sent(), rest);
     assert_eq!(rig.propose(z(5, 96)), ["2< Proposal 0x500000060", "4< Proposal 0x500000060"]);
     assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
-    rig.say(LeaderInput::Logged(durable(z(5, 96))));
-    assert_eq!(rig.ack(B, z(5, 96)).last().unwrap(), "commit 0x500000060", "the ACKs of the new follower count");
+    rig.feed(LeaderInput::Logged(durable(z(5, 96))));
+    assert_eq!(
+        rig.ack(B, z(5, 96)).last().unwrap(),
+        "commit 0x500000060",
+        "the ACKs of the new follower count"
+    );
 }
 
 #[test]
-fn who_does_not_read_behind_newleader_gets_the_rest_from_the_log_and_serves_after_it() {
+fn a_learner_that_lags_after_newleader_catches_up_from_the_log_before_uptodate() {
     let mut rig = writing();
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
     for counter in 1..=4 {
         rig.propose(z(5, counter));
     }
-    rig.say(LeaderInput::Logged(durable(z(5, 4))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 4))));
     let commits: Vec<String> = rig.ack(A, z(5, 4)).into_iter().filter(|line| line.starts_with('4')).collect();
     let expected = [
         "4< Commit 0x500000001",
@@ -85,7 +89,7 @@ fn who_does_not_read_behind_newleader_gets_the_rest_from_the_log_and_serves_afte
 }
 
 #[test]
-fn who_has_read_everything_before_newleader_needs_no_log() {
+fn a_learner_without_a_backlog_goes_live_when_it_acknowledges_newleader() {
     let mut rig = writing();
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
     assert_eq!(rig.write(1..=3).len(), 6, "the queue is full, and nothing is written any more");
@@ -110,15 +114,15 @@ fn observers_that_lag_are_informed_later() {
 
 /// A commit that is read from the log does not name the designated leader.
 #[test]
-fn a_new_configuration_ends_the_connection_of_who_is_behind() {
+fn a_reconfiguration_disconnects_a_lagging_learner() {
     let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 2, 3], &[9], 0x500000005));
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
-    rig.leader.set_pace(Pace { queue: 2 * ENTRY, gap: 0, ..Pace::default() });
+    rig.leader.set_lag_limits(LagLimits { queue: 2 * ENTRY, gap: 0, ..LagLimits::default() });
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
     rig.write(1..=4);
     rig.leader.propose(&reconfiguration(z(5, 5), &new), rig.now);
-    rig.say(LeaderInput::Logged(durable(z(5, 5))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 5))));
     let out = rig.ack(A, z(5, 5));
     assert!(out.contains(&"4 closed: the configuration changed while it was behind".to_owned()), "{out:?}");
 }

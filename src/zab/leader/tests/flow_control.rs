@@ -27,14 +27,14 @@ impl Rig {
         let mut bytes = entry(zxid).bytes.to_vec();
         bytes.resize(length, 0);
         assert!(self.leader.propose(&Proposal { zxid, bytes: bytes.into() }, self.now));
-        self.say(LeaderInput::Logged(durable(zxid)));
+        self.feed(LeaderInput::Logged(durable(zxid)));
         self.ack(A, zxid);
         self.leader.committed() == zxid
     }
 }
 
 #[test]
-fn a_large_transaction_waits_until_the_follower_is_near_again() {
+fn a_large_transaction_waits_until_the_follower_has_caught_up_enough() {
     let mut rig = Rig::with_lagging(PacketKind::FollowerInfo, 3);
     assert!(rig.commits(4, SMALL));
     assert!(!rig.commits(5, LARGE) && !rig.commits(6, LARGE) && !rig.commits(7, SMALL));
@@ -46,7 +46,7 @@ fn a_large_transaction_waits_until_the_follower_is_near_again() {
 }
 
 #[test]
-fn the_wait_has_a_limit_also_while_the_follower_works() {
+fn the_wait_is_limited_even_while_the_follower_makes_progress() {
     let mut rig = Rig::with_lagging(PacketKind::FollowerInfo, 3);
     rig.pass(FLOW_CONTROL_MS);
     assert!(rig.commits(4, LARGE) && rig.commits(5, LARGE), "it has stopped");

@@ -78,22 +78,26 @@ impl Rig {
             max_diff_syncs: 1,
             epoch_end: Zxid::EPOCH_END,
             reconfig: false,
-            disloyal_after: None,
+            max_epoch_wait: None,
         };
         adjust(&mut config);
-        let promises = Promises { last: durable(z(3, 2)), current: durable(3), accepted: durable(4) };
-        let window = Window::new(500, z(3, 2), vec![entry(z(3, 1)), entry(z(3, 2))]);
+        let promises = DurableState {
+            last_zxid: durable(z(3, 2)),
+            current_epoch: durable(3),
+            accepted_epoch: durable(4),
+        };
+        let window = CommitWindow::new(500, z(3, 2), vec![entry(z(3, 1)), entry(z(3, 2))]);
         let now = Instant::from_millis(1000);
         Rig { leader: Leader::new(config, quorums, promises, window, now), now }
     }
 
-    fn say(&mut self, input: LeaderInput) -> Vec<String> {
+    fn feed(&mut self, input: LeaderInput) -> Vec<String> {
         self.leader.handle(input, self.now);
         self.out()
     }
 
     fn packet(&mut self, link: LinkId, packet: Packet) -> Vec<String> {
-        self.say(LeaderInput::Packet { link, packet })
+        self.feed(LeaderInput::Packet { link, packet })
     }
 
     fn out(&mut self) -> Vec<String> {
@@ -112,7 +116,7 @@ impl Rig {
         accepted: u32,
         version: i64,
     ) -> Vec<String> {
-        self.say(LeaderInput::Linked { link });
+        self.feed(LeaderInput::Linked { link });
         let info = LearnerInfo::ours(ServerId(id), version).encode();
         self.packet(link, Packet::with(kind, z(accepted, 0), info))
     }
@@ -142,11 +146,11 @@ impl Rig {
         for (link, id) in followers {
             self.introduce(*link, *id, 4);
         }
-        self.say(LeaderInput::Accepted(durable(5)));
+        self.feed(LeaderInput::Accepted(durable(5)));
         for (link, _) in followers {
             self.ack_epoch(*link, 3, z(3, 2));
         }
-        self.say(LeaderInput::Current(durable(5)));
+        self.feed(LeaderInput::Current(durable(5)));
         for (link, _) in followers {
             self.ack(*link, z(5, 0));
         }
@@ -198,7 +202,7 @@ fn show(output: LeaderOutput) -> String {
         }
         LeaderOutput::HandedOver { to } => format!("handed over to {to}"),
         LeaderOutput::SyncConfirmed => "sync confirmed".to_owned(),
-        LeaderOutput::Kept(why) => format!("kept: {why}"),
+        LeaderOutput::HandOverFailed(why) => format!("kept: {why}"),
         LeaderOutput::StepDown(why) => format!("down: {why}"),
     }
 }
@@ -208,7 +212,7 @@ fn an_epoch_is_opened_and_established() {
     let mut rig = Rig::new(&[1, 2, 3]);
     assert_eq!(rig.out(), [""; 0]);
     assert_eq!(rig.introduce(A, 2, 6), ["accepted 7"], "one more than the highest accepted epoch");
-    assert_eq!(rig.say(LeaderInput::Accepted(durable(7))), ["2< LeaderInfo 0x700000000"]);
+    assert_eq!(rig.feed(LeaderInput::Accepted(durable(7))), ["2< LeaderInfo 0x700000000"]);
     assert_eq!(
         rig.ack_epoch(A, 3, z(3, 1)),
         [
@@ -221,29 +225,29 @@ fn an_epoch_is_opened_and_established() {
     );
     assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the leader's own epoch is not durable");
     assert_eq!(
-        rig.say(LeaderInput::Current(durable(7))),
+        rig.feed(LeaderInput::Current(durable(7))),
         ["established 7", "2< UpToDate 0xffffffffffffffff", "2< Ping 0x1"]
     );
     assert_eq!(rig.ack(A, z(7, 0)), [""; 0], "the second ACK of NEWLEADER is ignored");
 }
 
 #[test]
-fn alone_it_needs_only_its_disk() {
+fn a_single_voter_waits_only_for_its_own_disk() {
     let mut rig = Rig::new(&[1]);
     assert_eq!(rig.out(), ["accepted 5"]);
-    assert_eq!(rig.say(LeaderInput::Accepted(durable(5))), ["current 5"]);
-    assert_eq!(rig.say(LeaderInput::Current(durable(5))), ["established 5"]);
+    assert_eq!(rig.feed(LeaderInput::Accepted(durable(5))), ["current 5"]);
+    assert_eq!(rig.feed(LeaderInput::Current(durable(5))), ["established 5"]);
     assert_eq!(rig.propose(z(5, 1)), [""; 0]);
-    assert_eq!(rig.say(LeaderInput::Logged(durable(z(5, 1)))), ["commit 0x500000001"]);
+    assert_eq!(rig.feed(LeaderInput::Logged(durable(z(5, 1)))), ["commit 0x500000001"]);
 }
 
 #[test]
-fn whoever_knows_more_is_not_led_and_is_not_counted() {
+fn a_learner_that_is_ahead_is_disconnected_and_not_counted() {
     let mut rig = Rig::new(&[1, 2, 3, 4, 5]);
     for (link, id) in [(A, 2), (B, 3), (C, 4)] {
         rig.introduce(link, id, 4);
     }
-    rig.say(LeaderInput::Accepted(durable(5)));
+    rig.feed(LeaderInput::Accepted(durable(5)));
     let newer = "knows more: 0x300000003 of epoch 3, here 0x300000002 of 3";
     assert_eq!(rig.ack_epoch(A, 3, z(3, 3)), [format!("2 closed: it {newer}")]);
     assert_eq!(rig.ack_epoch(B, -1, z(3, 2)), [""; 0], "accepted before: not counted");
@@ -260,12 +264,12 @@ fn whoever_knows_more_is_not_led_and_is_not_counted() {
 }
 
 #[test]
-fn who_may_not_be_a_learner() {
+fn invalid_and_duplicate_learners_are_disconnected() {
     let mut rig = Rig::new(&[1, 2, 3]);
     let later = rig.introduce_as(A, PacketKind::FollowerInfo, 2, 4, 0x300000009);
     assert_eq!(later, ["2 closed: it knows a later configuration"]);
     assert_eq!(rig.introduce(A, 1, 4), ["2 closed: it calls itself server.1, as this member does"]);
-    rig.say(LeaderInput::Linked { link: B });
+    rig.feed(LeaderInput::Linked { link: B });
     assert_eq!(
         rig.packet(B, Packet::bare(PacketKind::Request, Zxid(-1))),
         ["4 closed: its first packet is Request"]
@@ -288,7 +292,7 @@ fn a_proposal_goes_to_every_learner_whose_stream_has_begun() {
         ["2< Proposal 0x500000002", "4< Proposal 0x500000002"],
         "before it acknowledged NEWLEADER"
     );
-    rig.say(LeaderInput::Logged(durable(z(5, 2))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 2))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"]);
     assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     let both = ["2< Commit 0x500000002", "4< Commit 0x500000002", "commit 0x500000002"];
@@ -304,8 +308,12 @@ fn commits_need_a_quorum_and_go_in_order() {
     assert_eq!(rig.ack(A, z(5, 3)), [""; 0]);
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0], "two of five");
     let first = ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"];
-    assert_eq!(rig.say(LeaderInput::Logged(durable(z(5, 2)))), first);
-    assert_eq!(rig.ack(B, z(5, 3)).last().unwrap(), "commit 0x500000002", "commits stop at the last zxid that three members have");
+    assert_eq!(rig.feed(LeaderInput::Logged(durable(z(5, 2)))), first);
+    assert_eq!(
+        rig.ack(B, z(5, 3)).last().unwrap(),
+        "commit 0x500000002",
+        "commits stop at the last zxid that three members have"
+    );
     let beyond = "4 closed: it acknowledges 0x500000004, which was never proposed";
     assert_eq!(rig.ack(B, z(5, 4)), [beyond]);
 }
@@ -317,7 +325,7 @@ fn observers_are_informed_and_not_counted() {
     assert_eq!(rig.ack(B, z(5, 0)), ["4< UpToDate 0xffffffffffffffff", "2< Ping 0x2", "4< Ping 0x2"]);
     assert_eq!(rig.propose(z(5, 1)), ["2< Proposal 0x500000001"]);
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0]);
-    rig.say(LeaderInput::Logged(durable(z(5, 1))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 1))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "4< Inform 0x500000001", "commit 0x500000001"]);
 }
 
@@ -327,7 +335,7 @@ fn streams_from_disk_and_snapshots() {
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, z(2, 7)), ["4 find 0x200000007"]);
     let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
     assert_eq!(
-        rig.say(LeaderInput::Found { link: B, view }),
+        rig.feed(LeaderInput::LogSearched { link: B, view }),
         [
             "4< Diff 0x300000002",
             "4< log (0x200000007, 0x300000001]",
@@ -335,13 +343,13 @@ fn streams_from_disk_and_snapshots() {
             "4< Commit 0x300000002"
         ]
     );
-    assert_eq!(rig.say(LeaderInput::Sent { link: B }), ["4< NewLeader 0x500000000"]);
+    assert_eq!(rig.feed(LeaderInput::Sent { link: B }), ["4< NewLeader 0x500000000"]);
     assert_eq!(
         rig.join(B, PacketKind::FollowerInfo, 3, z(4, 7)),
         ["4< Trunc 0x300000002", "4< NewLeader 0x500000000"]
     );
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, Zxid(-1)), ["4< snapshot 0x300000002"]);
-    assert_eq!(rig.say(LeaderInput::Sent { link: B }), ["4< NewLeader 0x500000000"]);
+    assert_eq!(rig.feed(LeaderInput::Sent { link: B }), ["4< NewLeader 0x500000000"]);
     assert_eq!(
         rig.join(C, PacketKind::ObserverInfo, 9, Zxid(-1)),
         ["6 closed: 1 learners are being brought up already"],
@@ -350,16 +358,16 @@ fn streams_from_disk_and_snapshots() {
 }
 
 #[test]
-fn a_voter_that_looks_again_ends_the_wait_for_a_quorum_only_after_its_time() {
+fn a_looking_supporter_deposes_the_leader_only_after_max_epoch_wait() {
     let disloyal = |after: Option<u64>| {
         let quorums = Quorums::from(quorum(&[1, 2, 3], &[], 0));
-        let mut rig = Rig::with(quorums, |c| c.disloyal_after = after.map(Duration::from_millis));
-        rig.leader.supported_by([1, 2].map(ServerId).into());
+        let mut rig = Rig::with(quorums, |c| c.max_epoch_wait = after.map(Duration::from_millis));
+        rig.leader.set_supporters([1, 2].map(ServerId).into());
         rig
     };
     let looks = |rig: &mut Rig, voter: i64, ms: u64| {
         rig.now = rig.now + Duration::from_millis(ms);
-        let _gave_up = rig.leader.voter_looks(ServerId(voter), rig.now);
+        let _gave_up = rig.leader.report_looking_voter(ServerId(voter), rig.now);
         rig.out()
     };
     let mut rig = disloyal(Some(500));

@@ -1,12 +1,12 @@
 //! Tests of ping rounds, and of a quorum that goes silent.
 
 use super::*;
-use crate::peer::{Ping, Pong, Round};
+use crate::peer::{Ping, PingRound, Pong};
 
 impl Rig {
     /// Answers a round, and returns the pings that this causes.
     fn pong(&mut self, link: LinkId, round: u64, is_native: bool) -> Vec<(LinkId, Ping)> {
-        let zxid = Pong { round: Round(round), is_native }.to_zxid();
+        let zxid = Pong { round: PingRound(round), is_native }.to_zxid();
         let packet = Packet::with(PacketKind::Ping, zxid, Bytes::new());
         self.leader.handle(LeaderInput::Packet { link, packet }, self.now);
         self.pings()
@@ -23,7 +23,7 @@ impl Rig {
     }
 
     /// Starts the next regular round, and returns the round that its ping on link `A` vouches for.
-    fn next_vouched(&mut self) -> Option<Round> {
+    fn next_vouched(&mut self) -> Option<PingRound> {
         self.now = self.now + TICK / 2;
         self.leader.timeout(self.now);
         self.pings()[0].1.vouched
@@ -44,7 +44,7 @@ fn a_round_is_confirmed_by_a_quorum_with_the_time_of_its_sending() {
     rig.pong(B, 3, false);
     assert_eq!(rig.confirmed_round(), 0, "round 3 has not begun");
     rig.pong(B, 2, false);
-    assert_eq!(rig.leader.confirmed_round(), Some(ConfirmedRound { round: Round(2), sent }));
+    assert_eq!(rig.leader.confirmed_round(), Some(ConfirmedRound { round: PingRound(2), sent }));
 }
 
 #[test]
@@ -60,13 +60,13 @@ fn an_observer_confirms_nothing() {
 fn requests_share_the_round_after_the_one_in_flight() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.pong(A, 1, true);
-    assert_eq!(rig.leader.request_round(rig.now), Round(2));
+    assert_eq!(rig.leader.request_round(rig.now), PingRound(2));
     assert_eq!(rig.pings().len(), 1);
     for _ in 0..2 {
-        assert_eq!(rig.leader.request_round(rig.now), Round(3));
+        assert_eq!(rig.leader.request_round(rig.now), PingRound(3));
         assert_eq!(rig.pings(), []);
     }
-    assert_eq!(rig.pong(A, 2, true)[0].1.round, Round(3));
+    assert_eq!(rig.pong(A, 2, true)[0].1.round, PingRound(3));
     assert_eq!(rig.pong(A, 3, true), []);
     assert_eq!(rig.confirmed_round(), 3);
 }
@@ -76,12 +76,15 @@ fn an_answer_is_vouched_for_once_a_later_round_is_confirmed() {
     let mut rig = Rig::serving(&[1, 2, 3, 4, 5]);
     assert_eq!(rig.pong(A, 1, true), []);
     let first = rig.pong(B, 1, true);
-    assert_eq!(first.iter().map(|(_, ping)| ping.vouched).collect::<Vec<_>>(), [Some(Round::NEWLEADER); 2]);
-    assert_eq!(rig.next_vouched(), Some(Round::NEWLEADER));
+    assert_eq!(
+        first.iter().map(|(_, ping)| ping.vouched).collect::<Vec<_>>(),
+        [Some(PingRound::NEWLEADER); 2]
+    );
+    assert_eq!(rig.next_vouched(), Some(PingRound::NEWLEADER));
     rig.pong(A, 2, true);
-    assert_eq!(rig.next_vouched(), Some(Round::NEWLEADER), "round 2 has no quorum");
+    assert_eq!(rig.next_vouched(), Some(PingRound::NEWLEADER), "round 2 has no quorum");
     rig.pong(B, 2, true);
-    assert_eq!(rig.next_vouched(), Some(Round(1)));
+    assert_eq!(rig.next_vouched(), Some(PingRound(1)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, Forwarded, Touch};
+use crate::peer::{Activation, ForwardedRequest, Touch};
 use crate::types::SessionId;
 
 #[test]
@@ -13,7 +13,7 @@ fn syncs_wait_for_what_was_proposed() {
     rig.propose(z(5, 1));
     rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.out(), [""; 0]);
-    rig.say(LeaderInput::Logged(durable(z(5, 1))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 1))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "2< Sync 0x0", "commit 0x500000001"]);
 }
 
@@ -25,7 +25,7 @@ fn a_sync_is_answered_between_the_commits_of_its_neighbours() {
     rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 0));
     rig.leader.sync_unconfirmed(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.out(), ["2< Sync 0x0"], "the first one was admitted before both proposals");
-    rig.say(LeaderInput::Logged(durable(z(5, 2))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 2))));
     let expected = ["2< Commit 0x500000001", "2< Sync 0x0", "2< Commit 0x500000002", "commit 0x500000002"];
     assert_eq!(rig.ack(A, z(5, 2)), expected);
 }
@@ -38,7 +38,7 @@ fn a_sync_does_not_overtake_a_transaction_that_was_never_proposed() {
 }
 
 #[test]
-fn learners_ask_and_answer() {
+fn pings_revalidations_and_requests_of_learners_are_handled() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     let touch = Touch { session: SessionId(7), timeout: 4000 };
     let pong = Packet::with(PacketKind::Ping, z(5, 0), Touch::encode_list(&[touch, touch]));
@@ -47,7 +47,7 @@ fn learners_ask_and_answer() {
     assert_eq!(rig.packet(A, asked), ["2 revalidates 0x7"]);
     rig.leader.revalidated(A, Revalidation { session: SessionId(7), valid: true }, Zxid::ZERO);
     assert_eq!(rig.out(), ["2< Revalidate 0xffffffffffffffff"]);
-    let request = Forwarded { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
+    let request = ForwardedRequest { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
     let request = Packet::with(PacketKind::Request, Zxid(-1), request.encode());
     assert_eq!(rig.packet(A, request), ["2 asks 5"]);
     let cut = Packet::with(PacketKind::Request, Zxid(-1), Bytes::from_static(b"short"));
@@ -61,7 +61,7 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
     rig.join(B, PacketKind::FollowerInfo, 3, z(3, 2));
-    rig.say(LeaderInput::Logged(durable(z(5, 1))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 1))));
     assert_eq!(rig.ack(B, z(5, 1)), [""; 0], "it has not adopted the epoch");
     let counted = [
         "4< UpToDate 0xffffffffffffffff",
@@ -78,7 +78,7 @@ fn a_proposal_may_be_acknowledged_before_newleader_and_counts_after_it() {
 }
 
 #[test]
-fn a_pause_of_the_leader_is_no_silence_of_its_learners() {
+fn a_pause_of_the_leader_does_not_count_as_silence_of_its_learners() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     rig.propose(z(5, 1));
     assert_eq!(rig.pass(60_000), ["2< Ping 0x2"], "the leader sent no pings during its pause");
@@ -119,35 +119,35 @@ fn silence_ends_connections_and_a_lost_quorum_ends_the_leader() {
 }
 
 #[test]
-fn stages_end_unless_a_stream_moves() {
+fn stages_time_out_unless_a_sync_stream_makes_progress() {
     let mut rig = Rig::new(&[1, 2, 3]);
     assert_eq!(rig.pass(9_999), [""; 0]);
     assert_eq!(rig.pass(1), ["down: no quorum of voters connected within initLimit"]);
 
     let mut rig = Rig::new(&[1, 2, 3]);
     rig.introduce(A, 2, 4);
-    rig.say(LeaderInput::Accepted(durable(5)));
-    rig.say(LeaderInput::Current(durable(5)));
+    rig.feed(LeaderInput::Accepted(durable(5)));
+    rig.feed(LeaderInput::Current(durable(5)));
     assert!(rig.ack_epoch(A, 0, z(1, 7)).contains(&"2 find 0x100000007".to_owned()));
     let view = LogView { floor: None, next: None, affordable: false };
-    rig.say(LeaderInput::Found { link: A, view });
+    rig.feed(LeaderInput::LogSearched { link: A, view });
     for _ in 0..5 {
         assert_eq!(rig.wait(6_000), [""; 0], "the snapshot is making progress");
-        rig.say(LeaderInput::Progress { link: A });
+        rig.feed(LeaderInput::Progress { link: A });
     }
     assert_eq!(rig.wait(39_500), [""; 0], "a snapshot that took 30 s to send may take as long to install");
     assert!(rig.wait(500).contains(&"down: no quorum was brought up within initLimit".to_owned()));
 }
 
 #[test]
-fn the_leadership_goes_to_the_one_that_has_one_transaction_more() {
+fn a_hand_over_sends_an_extra_transaction_to_the_successor() {
     let mut rig = Rig::serving(&[1, 2, 3, 4, 5]);
     rig.propose(z(5, 1));
     rig.leader.hand_over(Some(ServerId(2)), 0, rig.now).unwrap();
     assert_eq!(rig.out(), [""; 0], "not everything is committed");
-    rig.say(LeaderInput::Logged(durable(z(5, 1))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 1))));
     rig.ack(B, z(5, 1));
-    let request = Forwarded { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
+    let request = ForwardedRequest { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
     let request = Packet::with(PacketKind::Request, Zxid(-1), request.encode());
     assert_eq!(rig.packet(B, request), [""; 0], "nothing is admitted");
     let committed = ["2< Commit 0x500000001", "4< Commit 0x500000001", "commit 0x500000001"];
@@ -168,9 +168,9 @@ fn a_hand_over_that_fails_early_changes_nothing() {
     assert_eq!(nobody, Err("server.7 is no follower with a vote".to_owned()));
     rig.propose(z(5, 1));
     rig.leader.hand_over(None, 0, rig.now).unwrap();
-    let request = Forwarded { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
+    let request = ForwardedRequest { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
     rig.packet(A, Packet::with(PacketKind::Request, Zxid(-1), request.encode()));
-    let lost = rig.say(LeaderInput::LinkLost { link: A });
+    let lost = rig.feed(LeaderInput::LinkLost { link: A });
     assert_eq!(lost, ["2 asks 5", "kept: server.2 could not take over: its connection was lost"]);
     assert!(!rig.leader.is_paused());
 }
@@ -185,7 +185,7 @@ fn a_reconfiguration_needs_both_quorums() {
     rig.leader.propose(&reconfiguration(z(5, 1), &new), rig.now);
     assert_eq!(rig.out(), ["config 500000001 seen", "2< Proposal 0x500000001", "4< Proposal 0x500000001"]);
     rig.propose(z(5, 2));
-    rig.say(LeaderInput::Logged(durable(z(5, 2))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 2))));
     assert_eq!(rig.ack(A, z(5, 2)), [""; 0], "a quorum of the old one");
     assert_eq!(
         rig.ack(B, z(5, 1)),
@@ -201,7 +201,7 @@ fn a_reconfiguration_needs_both_quorums() {
 
 /// Removed servers may be stopped as soon as the reconfiguration is committed.
 #[test]
-fn what_was_proposed_behind_a_reconfiguration_does_not_wait_for_who_has_left() {
+fn proposals_after_a_reconfiguration_do_not_wait_for_removed_members() {
     let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 4, 5], &[], 0x500000001));
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
@@ -209,15 +209,15 @@ fn what_was_proposed_behind_a_reconfiguration_does_not_wait_for_who_has_left() {
     rig.ack(B, z(5, 0));
     rig.leader.propose(&reconfiguration(z(5, 1), &new), rig.now);
     rig.propose(z(5, 2));
-    rig.say(LeaderInput::Logged(durable(z(5, 2))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 2))));
     rig.ack(A, z(5, 1));
     assert_eq!(rig.ack(B, z(5, 1)).last().unwrap(), "commit 0x500000001");
-    rig.say(LeaderInput::LinkLost { link: A });
+    rig.feed(LeaderInput::LinkLost { link: A });
     assert_eq!(rig.ack(B, z(5, 2)).last().unwrap(), "commit 0x500000002");
 }
 
 #[test]
-fn payloads_of_activations_are_javas() {
+fn activation_payloads_match_zookeeper() {
     assert_eq!(encode_designated(ServerId(3))[..], [0, 0, 0, 0, 0, 0, 0, 3]);
     let both = Activation { leader: ServerId(3), txn: Bytes::from_static(b"txn") }.encode();
     assert_eq!(both[8..], *b"txn");
@@ -227,24 +227,24 @@ fn payloads_of_activations_are_javas() {
 fn a_first_configuration_is_numbered_by_the_epoch() {
     let mut rig = Rig::with(Quorums::from(quorum(&[1], &[], 0)), |c| c.reconfig = true);
     assert_eq!(rig.out(), ["accepted 5"]);
-    let numbered = rig.say(LeaderInput::Accepted(durable(5)));
+    let numbered = rig.feed(LeaderInput::Accepted(durable(5)));
     assert_eq!(numbered, ["config 500000000 seen", "current 5"]);
-    let established = rig.say(LeaderInput::Current(durable(5)));
+    let established = rig.feed(LeaderInput::Current(durable(5)));
     assert_eq!(established, ["established 5", "config 500000000 active"]);
 }
 
 /// A log written by ZooKeeper may have a gap where that server received a snapshot. The gap is discovered
 /// only while the log is being sent, and the link is then closed.
 #[test]
-fn who_was_lost_while_the_log_was_read_for_it_gets_a_snapshot() {
+fn a_learner_gets_a_snapshot_after_a_failed_sync_from_the_log() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     let view = LogView { floor: Some(z(2, 7)), next: Some(z(3, 1)), affordable: true };
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, z(2, 7)), ["4 find 0x200000007"]);
-    rig.say(LeaderInput::Found { link: B, view });
-    rig.say(LeaderInput::LinkLost { link: B });
+    rig.feed(LeaderInput::LogSearched { link: B, view });
+    rig.feed(LeaderInput::LinkLost { link: B });
     assert_eq!(rig.join(C, PacketKind::FollowerInfo, 3, z(2, 7)), ["6< snapshot 0x300000002"]);
-    rig.say(LeaderInput::Sent { link: C });
+    rig.feed(LeaderInput::Sent { link: C });
     rig.ack(C, z(5, 0));
-    rig.say(LeaderInput::LinkLost { link: C });
+    rig.feed(LeaderInput::LinkLost { link: C });
     assert_eq!(rig.join(B, PacketKind::FollowerInfo, 3, z(2, 7)), ["4 find 0x200000007"], "once");
 }

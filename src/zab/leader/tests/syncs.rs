@@ -55,7 +55,7 @@ fn a_minority_confirms_no_sync() {
 fn a_confirmed_sync_still_waits_for_earlier_writes() {
     let mut rig = Rig::confirmed(&[1, 2, 3]);
     rig.propose(z(5, 1));
-    rig.say(LeaderInput::Logged(durable(z(5, 1))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 1))));
     rig.sync(SyncOrigin::Learner(A), z(5, 1));
     assert_eq!(rig.echo(A, 2), [""; 0]);
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "2< Sync 0x0", "commit 0x500000001"]);
@@ -68,7 +68,7 @@ fn only_a_later_proposal_confirms_a_sync_and_its_commit_follows_the_answer() {
     rig.sync(SyncOrigin::Learner(A), z(5, 1));
     rig.sync(SyncOrigin::Leader, z(5, 1));
     rig.propose(z(5, 2));
-    rig.say(LeaderInput::Logged(durable(z(5, 2))));
+    rig.feed(LeaderInput::Logged(durable(z(5, 2))));
     assert_eq!(rig.ack(A, z(5, 1)), ["2< Commit 0x500000001", "commit 0x500000001"]);
     let expected = ["2< Sync 0x0", "sync confirmed", "2< Commit 0x500000002", "commit 0x500000002"];
     assert_eq!(rig.ack(A, z(5, 2)), expected);
