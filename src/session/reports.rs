@@ -10,7 +10,7 @@
 //! leader does not know for certain where a client is connected, so this applies to all sessions.
 
 use crate::limits::LEADER_LINKS;
-use crate::types::{Instant, ServerId};
+use crate::types::{Instant, ServerId, mutant};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -38,7 +38,8 @@ pub struct Reports {
 impl Reports {
     pub fn record(&mut self, learner: ServerId, report: Report) {
         let known = self.learners.entry(learner).or_insert(report);
-        if report.complete_until.is_none() && known.complete_until.is_some() {
+        let has_rejoined = report.complete_until.is_none() && known.complete_until.is_some();
+        if has_rejoined && !mutant::on("rejoin-closes-report-gap") {
             if self.interrupted.len() == INTERRUPTIONS_KEPT {
                 self.interrupted.pop_front();
             }

@@ -45,6 +45,13 @@ pub const ALL: &[(&str, &str)] = &[
     ("deaf-leader-stands-again", "a leader that cannot hear its followers is elected again"),
     ("moved-session-writes", "a session writes from where it was before it moved"),
     ("learner-read-overtakes", "a learner answers a read before an earlier write of its session"),
+    ("moved-session-closes", "a delayed closeSession ends a session that has moved to another member"),
+    (
+        "longer-timeout-unlogged",
+        "the next leader does not know that a session was resumed with a longer timeout",
+    ),
+    ("stale-touch-shortens", "a report from a session's earlier connection restores its shorter timeout"),
+    ("rejoin-closes-report-gap", "a restarted learner's reports hide the activity that it never reported"),
     ("ack-before-sync", "a follower acknowledges a proposal before it is durable (ZOOKEEPER-4646)"),
     ("newleader-acked-early", "NEWLEADER is acknowledged before the history is durable (ZOOKEEPER-3911)"),
     ("epoch-before-history", "currentEpoch is written before the history of its leader (ZOOKEEPER-4643)"),

@@ -58,6 +58,12 @@ pub fn cut_off_voters(plan: &mut Plan) {
     idle_clients(plan, &[&[0], &[1], &[2]]);
 }
 
+/// As [`cut_off_voters`], but every session has been resumed with a longer timeout than it was opened with.
+pub fn cut_off_with_longer_timeouts(plan: &mut Plan) {
+    cut_off_voters(plan);
+    plan.shape.timeouts_grow = true;
+}
+
 /// Only observers are cut off. In four seeds of five they learn from followers, so the leader does not see it happen.
 pub fn cut_off_observers(plan: &mut Plan) {
     small(plan, 2);
@@ -86,7 +92,7 @@ pub fn deposed_leader(plan: &mut Plan) {
 
 #[test]
 fn clients_of_a_member_that_is_cut_off_give_up_before_their_sessions_expire() {
-    run_each(&[cut_off_voters, cut_off_observers]);
+    run_each(&[cut_off_voters, cut_off_with_longer_timeouts, cut_off_observers]);
 }
 
 #[test]

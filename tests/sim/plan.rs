@@ -109,6 +109,8 @@ pub struct Shape {
     pub single_writer: bool,
     /// From then until the faults end, all clients but the first only ping.
     pub idle_from: Option<Time>,
+    /// Clients open their sessions with a short timeout and resume them with a long one.
+    pub timeouts_grow: bool,
     /// Mean delay of the network.
     pub way: Time,
     /// Mean time of a sync.
@@ -178,6 +180,7 @@ impl Shape {
             think: clients as Time * SECOND / (10 + rng.below(20)),
             single_writer: false,
             idle_from: None,
+            timeouts_grow: false,
             way: [MS / 10, MS, 5 * MS][rng.below(3) as usize],
             sync: [MS / 5, 2 * MS, 10 * MS][rng.below(3) as usize],
             mix: Mix { writes: 50 + rng.below(40), watches: rng.below(50), registers: 2 + rng.below(5) },

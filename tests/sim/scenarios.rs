@@ -10,7 +10,7 @@ use crate::crowds::{
     closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
     long_acl, long_multi, sequence_overflow,
 };
-use crate::cut_off::{cut_off_observers, cut_off_voters, deposed_leader};
+use crate::cut_off::{cut_off_observers, cut_off_voters, cut_off_with_longer_timeouts, deposed_leader};
 use crate::dialling::{
     last_copy_sleeps_unawaited, silent_address, silent_address_and_late_leader, wrong_leader,
 };
@@ -517,6 +517,22 @@ pub const ALL: &[Scenario] = &[
         10,
     )
     .shaped(cut_off_observers),
+    row("the next leader expires a resumed session too early", "longer-timeout-unlogged", &["I16"], 0)
+        .shaped(cut_off_with_longer_timeouts),
+    row(
+        "a late report shortens the timeout of a resumed session",
+        "stale-touch-shortens",
+        &["I10", "I16"],
+        0,
+    )
+    .shaped(cut_off_with_longer_timeouts),
+    row(
+        "a restarted learner hides activity that it never reported",
+        "rejoin-closes-report-gap",
+        &["I16"],
+        11815,
+    ),
+    row("a delayed close ends a session that has moved", "moved-session-closes", &["I11"], 14894),
     row("ZOOKEEPER-2136: a deposed leader answers a sync", "sync-unconfirmed", &["I12"], 0)
         .shaped(deposed_leader),
     row(

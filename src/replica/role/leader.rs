@@ -79,7 +79,7 @@ impl LeaderState {
     }
 
     pub fn is_owned_elsewhere(&self, session: SessionId, server: Owner) -> bool {
-        self.owners.get(&session).is_some_and(|owner| *owner != server)
+        self.owners.get(&session).is_some_and(|owner| *owner != server) && !mutant::on("moved-session-closes")
     }
 
     pub fn set_owner(&mut self, session: SessionId, server: Owner) {
@@ -116,7 +116,11 @@ impl LeaderState {
         }
         self.reported.insert(server, now);
         for touch in touches {
-            renew(sessions, touch, now);
+            // A touch never shortens the timeout. It may describe an earlier connection of a client that has since resumed
+            // its session with a longer timeout, and now relies on that.
+            let current = sessions.get(touch.session).filter(|_| !mutant::on("stale-touch-shortens"));
+            let timeout_ms = requested_timeout(touch).max(current.map_or(0, |session| session.timeout_ms));
+            renew(sessions, touch.session, timeout_ms, now);
         }
     }
 
@@ -129,7 +133,7 @@ impl LeaderState {
         touch: &Touch,
         now: Instant,
     ) -> bool {
-        let valid = renew(sessions, touch, now);
+        let valid = renew(sessions, touch.session, requested_timeout(touch), now);
         if valid {
             self.set_owner(touch.session, Owner::Learner(server));
         }
@@ -170,7 +174,11 @@ impl LeaderState {
 }
 
 /// Restarts the timeout of a global session. Returns false if there is no such session, or if it is closing.
-fn renew(sessions: &mut Tracker, touch: &Touch, now: Instant) -> bool {
-    sessions.get(touch.session).is_some_and(|session| !session.is_local)
-        && sessions.retime(touch.session, touch.timeout.max(0).unsigned_abs(), now).is_some()
+fn renew(sessions: &mut Tracker, id: SessionId, timeout_ms: u32, now: Instant) -> bool {
+    sessions.get(id).is_some_and(|session| !session.is_local)
+        && sessions.retime(id, timeout_ms, now).is_some()
+}
+
+fn requested_timeout(touch: &Touch) -> u32 {
+    touch.timeout.max(0).unsigned_abs()
 }

@@ -182,7 +182,7 @@ fn record_move(
     // timeout in the log, and must not expire the session earlier. Creating a session that exists changes its timeout.
     let timeout = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
     let is_longer = cx.shared.store().sessions.get(&id.0).is_some_and(|logged| timeout > *logged);
-    if is_longer {
+    if is_longer && !mutant::on("longer-timeout-unlogged") {
         admitter.open_session(cx, applier, id, timeout, Source::Elsewhere);
     }
     admitter.propose_move(cx, applier, id, source);

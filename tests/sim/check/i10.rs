@@ -16,7 +16,7 @@ use oxkeeper::proto::OpCode;
 use oxkeeper::session::EXPIRED;
 use oxkeeper::txn::{Txn, decode};
 use oxkeeper::types::ServerRole;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 #[derive(Default)]
 pub struct Sessions {
@@ -26,8 +26,8 @@ pub struct Sessions {
     leads: HashMap<Who, Time>,
     /// The epoch that it leads, or led last, and when that was over.
     led: HashMap<Who, (u32, Option<Time>)>,
-    /// Sessions that history opened.
-    opened: HashSet<i64>,
+    /// Sessions that the history opened, with their first timeouts.
+    opened: HashMap<i64, i32>,
     /// Up to here the history was looked at.
     place: usize,
 }
@@ -61,7 +61,7 @@ impl Check for Sessions {
                 if let Some(ghost) = ghost.filter(|s| view.history.closed[s] <= at) {
                     return Err(format!("{} keeps ephemerals of the closed session {ghost:x}", id(*who)));
                 }
-                if let Some(nobody) = tree.ephemeral_sessions().find(|s| !self.opened.contains(s)) {
+                if let Some(nobody) = tree.ephemeral_sessions().find(|s| !self.opened.contains_key(s)) {
                     return Err(format!("{} has ephemerals of {nobody:x}, no session ever", id(*who)));
                 }
             }
@@ -115,9 +115,15 @@ impl Sessions {
             self.place += 1;
             let header = known.record.header;
             let session = header.client_id;
-            let opens = matches!(known.record.txn, Txn::CreateSession { timeout } if timeout != EXPIRED);
-            if opens && !self.opened.insert(session) {
-                return Err(format!("session {session:x} is opened twice, again at {}", header.zxid));
+            if let Txn::CreateSession { timeout } = known.record.txn
+                && timeout != EXPIRED
+            {
+                // The leader logs the creation of a live session again when it is resumed with a longer timeout.
+                let is_closed = view.history.closed.get(&session).is_some_and(|at| *at < header.zxid.0);
+                if self.opened.get(&session).is_some_and(|first| is_closed || timeout <= *first) {
+                    return Err(format!("session {session:x} is opened twice, again at {}", header.zxid));
+                }
+                self.opened.entry(session).or_insert(timeout);
             }
             match known.record.txn {
                 Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. } => {}

@@ -120,6 +120,7 @@ pub struct Client {
     /// Session and password, once it has one.
     pub session: Option<(i64, Vec<u8>)>,
     pub timeout: i32,
+    timeout_grows: bool,
     pub last_zxid: i64,
     pub sent: VecDeque<Sent>,
     /// Watches, and the zxid up to which nothing was to be told.
@@ -158,6 +159,7 @@ impl Client {
             at: 0,
             session: None,
             timeout,
+            timeout_grows: false,
             last_zxid: 0,
             sent: VecDeque::new(),
             watches: BTreeMap::new(),
@@ -179,12 +181,20 @@ impl Client {
         }
     }
 
+    /// Makes the client ask for a longer timeout when it resumes a session than when it opens one.
+    pub fn with_growing_timeout(self, timeout_grows: bool) -> Client {
+        Client { timeout_grows, ..self }
+    }
+
     /// The first frame of a connection, without its length.
     pub fn connect(&mut self, at: Who, wire: u64, now: Time) -> Vec<u8> {
         (self.at, self.wire, self.heard, self.spoke) = (at, wire, now, now);
         self.phase = Phase::Connecting;
         self.peeking = self.peeks && self.rng.below(3) == 0;
         let held = self.session.clone().filter(|_| !self.peeking);
+        if self.timeout_grows {
+            self.timeout = if held.is_some() { 20_000 } else { 2000 };
+        }
         let (session_id, password) = held.unwrap_or((0, vec![0; 16]));
         let request = ConnectRequest {
             protocol_version: 0,

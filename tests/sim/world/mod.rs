@@ -224,6 +224,7 @@ impl World {
         let mut seed = || seeds.below(u64::MAX);
         let clients = (0..plan.shape.clients)
             .map(|n| Client::new(n, seed(), [3000, 4000, 8000][seed() as usize % 3]))
+            .map(|client| client.with_growing_timeout(plan.shape.timeouts_grow))
             .collect();
         let members = plan.shape.members();
         let left = plan.shape.left;
