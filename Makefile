@@ -88,8 +88,8 @@ sim-long:   ## 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5
 	OXKEEPER_SIM_IMAGES=30 $(CARGO) test --release --locked --test sim images -- --nocapture
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(CARGO) test --release --locked --test sim sites:: -- --nocapture
 
-bench:      ## Java ZooKeeper beside Oxkeeper, the table of speed and memory
-	@packaging/setup.sh all
+bench:      ## compare speed and memory with Java ZooKeeper and etcd; a full run writes docs/benchmarks.md
+	@packaging/setup.sh bench
 	$(CARGO) build --release --locked
 	$(CARGO) bench --locked --bench bench -- $(ARGS)
 

@@ -4,6 +4,7 @@
 #   packaging/setup.sh build          compiler and libraries (what `make run` needs)
 #   packaging/setup.sh test           the real peers: JDK, Apache ZooKeeper, kazoo, Curator, MIT Kerberos
 #   packaging/setup.sh all            both (default)
+#   packaging/setup.sh bench          both, and etcd for `make bench`
 #   packaging/setup.sh package        what `make package` needs besides its own toolchain
 #   packaging/setup.sh package-test   all of the above, and the emulators and package tools of `make package-test`
 #
@@ -29,7 +30,7 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|test|all|package|package-test) ;; *) sed -n '4,8p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|test|all|bench|package|package-test) ;; *) sed -n '4,9p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
@@ -258,6 +259,22 @@ kazoo() {
     rm -rf "$tmp"
 }
 
+# --- etcd, a second peer for the benchmark: Debian's package, unpacked into the cache ----------------------
+
+etcd_server() {
+    local tmp
+    has etcd || [ -x "$CACHE/etcd/etcd" ] && return 0
+    [ $FAMILY = debian ] || { not_had etcd "etcd is not on this machine"; return 0; }
+    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had etcd "offline"; return 0; }
+    say "fetching etcd"
+    tmp=$(mktemp -d "$CACHE/.etcd.XXXXXX") || return 1
+    if (cd "$tmp" && timeout 300 apt-get -q download etcd-server && dpkg -x etcd-server_*.deb all) < /dev/null > "$CACHE/etcd.log" 2>&1
+    then rm -rf "$CACHE/etcd" && mv "$tmp/all/usr/bin" "$CACHE/etcd"
+    else not_had etcd "its package could not be fetched, see $CACHE/etcd.log"
+    fi
+    rm -rf "$tmp"
+}
+
 # --- Prometheus and promtool: Debian's package, unpacked beside the system and never started ---------------
 
 prometheus_tools() {
@@ -384,6 +401,7 @@ if for_tests; then
     rust_client
     prometheus_tools
     old_kerberos
+    [ "$MODE" != bench ] || etcd_server
     [ -x /usr/share/zookeeper/bin/zkCli.sh ] || not_had debian-zkcli "Debian's zookeeper package is not installed"
     [ -x /usr/lib/zookeeper/bin/cli_mt ]     || not_had c-client "Debian's zookeeper-bin package is not installed"
     has krb5kdc || [ -x /usr/sbin/krb5kdc ]  || not_had kdc "MIT Kerberos' KDC is not installed"

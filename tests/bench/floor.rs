@@ -1,27 +1,28 @@
-//! The echo floor: the smallest server that these rows can be run against.
+//! The echo floor: the smallest server that the rows can be run against.
 //!
-//! It frames requests, looks at the operation and sends a canned reply of the
-//! right size. It has no tree, no sessions, no checks; writes go through one log
-//! thread with one write and one `fdatasync` for all that has piled up. What it
-//! costs is what sockets, wake-ups and the disk cost on this machine: no server
-//! built on the same runtime can be cheaper.
+//! It splits the input into frames, looks at each operation code and sends a canned reply of the right size. It has no
+//! tree, sessions or checks, so its cost is that of sockets and syncs on this machine.
+//!
+//! To be a lower bound it must use every saving that Oxkeeper uses. So it writes its log through Oxkeeper's disk code,
+//! and does everything on one thread, which avoids all handoffs between threads.
 //!
 //! # Invariants
 //!
 //! * A reply to a write is sent after the sync that covers it.
 //! * Replies leave in the order of the requests.
 
-use std::fs::File;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::rc::Rc;
 
+use oxkeeper::disk::{Disk, DiskFile};
+use oxkeeper::os::disk::RealDisk;
 use tokio::io::AsyncReadExt;
-use tokio::net::tcp::OwnedWriteHalf;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::task::LocalSet;
 
 use crate::wire::{Out, op};
 
@@ -43,30 +44,32 @@ struct Bodies {
 /// What all connections share.
 struct Shared {
     bodies: Bodies,
-    log: mpsc::Sender<(Vec<u8>, oneshot::Sender<()>)>,
-    watchers: Mutex<Vec<Arc<OwnedWriteHalf>>>,
+    log: RefCell<Log>,
+    watchers: RefCell<Vec<Rc<OwnedWriteHalf>>>,
+    /// Number of open connections.
+    connections: Cell<usize>,
 }
 
 /// Runs the floor until it is killed.
 pub fn run(port: u16, log: &Path) -> io::Result<()> {
-    let (sender, receiver) = mpsc::channel();
-    let file = File::create(log)?;
-    std::thread::spawn(move || {
-        if let Err(e) = write_log(&file, &receiver) {
-            eprintln!("the floor's log failed: {e}");
-            std::process::exit(1);
-        }
+    let log = Log { file: RealDisk::default().create_log(log)?, pending: Vec::new(), end: 0, allocated: 0 };
+    let shared = Rc::new(Shared {
+        bodies: bodies(),
+        log: RefCell::new(log),
+        watchers: RefCell::default(),
+        connections: Cell::new(0),
     });
-    let shared = Arc::new(Shared { bodies: bodies(), log: sender, watchers: Mutex::new(Vec::new()) });
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(async move {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    LocalSet::new().block_on(&runtime, async move {
         let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
         loop {
             let (stream, _) = listener.accept().await?;
-            let shared = Arc::clone(&shared);
-            tokio::spawn(async move {
-                // A client that leaves ends its task: nothing to report.
+            let shared = Rc::clone(&shared);
+            tokio::task::spawn_local(async move {
+                shared.connections.update(|count| count + 1);
+                // An error closes the connection, which the load generator reports.
                 let _ = serve(stream, &shared).await;
+                shared.connections.update(|count| count - 1);
             });
         }
     })
@@ -96,32 +99,31 @@ fn bodies() -> Bodies {
     Bodies { get: get.0, stat, children: children.0, multi: multi.0, path: path.0, event: event.0 }
 }
 
-/// Writes and syncs whatever has piled up, then answers all of it.
-fn write_log(file: &File, queue: &mpsc::Receiver<(Vec<u8>, oneshot::Sender<()>)>) -> io::Result<()> {
-    let (mut at, mut size) = (0u64, 0u64);
-    let mut batch = Vec::new();
-    let mut waiting = Vec::new();
-    while let Ok((bytes, done)) = queue.recv() {
-        batch.extend_from_slice(&bytes);
-        waiting.push(done);
-        while let Ok((bytes, done)) = queue.try_recv() {
-            batch.extend_from_slice(&bytes);
-            waiting.push(done);
+struct Log {
+    file: <RealDisk as Disk>::File,
+    /// Requests that have not been written yet.
+    pending: Vec<u8>,
+    end: u64,
+    allocated: u64,
+}
+
+impl Log {
+    /// Writes and syncs the pending requests of all connections, if there are any.
+    fn flush(&mut self) -> io::Result<()> {
+        if self.pending.is_empty() {
+            return Ok(());
         }
-        if at + batch.len() as u64 > size {
-            size += PREALLOCATE;
-            file.set_len(size)?;
+        let end = self.end + self.pending.len() as u64;
+        if end > self.allocated {
+            self.allocated += PREALLOCATE;
+            self.file.preallocate(self.allocated)?;
         }
-        file.write_all_at(&batch, at)?;
-        at += batch.len() as u64;
-        file.sync_data()?;
-        for done in waiting.drain(..) {
-            // The connection may be gone.
-            let _ = done.send(());
-        }
-        batch.clear();
+        self.file.write_all_at(&self.pending, self.end)?;
+        let _synced = self.file.sync()?;
+        self.end = end;
+        self.pending.clear();
+        Ok(())
     }
-    Ok(())
 }
 
 /// What a read of the socket turned into.
@@ -136,20 +138,31 @@ struct Round {
 
 async fn serve(stream: TcpStream, shared: &Shared) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (mut reader, writer) = stream.into_split();
-    let stream = Arc::new(writer);
+    let (reader, writer) = stream.into_split();
+    let stream = Rc::new(writer);
+    let result = answer_requests(reader, &stream, shared).await;
+    // A watcher that stayed on the list would make every later set pay for an event.
+    if Rc::strong_count(&stream) > 1 {
+        shared.watchers.borrow_mut().retain(|watcher| !Rc::ptr_eq(watcher, &stream));
+    }
+    result
+}
+
+async fn answer_requests(
+    mut reader: OwnedReadHalf,
+    stream: &Rc<OwnedWriteHalf>,
+    shared: &Shared,
+) -> io::Result<()> {
     let mut input: Vec<u8> = Vec::new();
-    let mut chunk = vec![0u8; READ];
     let mut connected = false;
     let mut round = Round::default();
     loop {
-        let n = reader.read(&mut chunk).await?;
-        if n == 0 {
+        input.reserve(READ);
+        if reader.read_buf(&mut input).await? == 0 {
             return Ok(());
         }
-        input.extend_from_slice(chunk.get(..n).unwrap_or_default());
         if !connected && input.starts_with(b"srvr") {
-            write_all(&stream, b"Mode: echo\n").await?;
+            write_all(stream, b"Mode: echo\n").await?;
             return Ok(());
         }
         let mut rest = input.as_slice();
@@ -167,7 +180,7 @@ async fn serve(stream: TcpStream, shared: &Shared) -> io::Result<()> {
         }
         let used = input.len() - rest.len();
         input.drain(..used);
-        finish(&stream, shared, &mut round).await?;
+        finish(stream, shared, &mut round).await?;
         if round.close {
             return Ok(());
         }
@@ -175,17 +188,18 @@ async fn serve(stream: TcpStream, shared: &Shared) -> io::Result<()> {
 }
 
 /// Syncs what the round wrote, then sends what it answers.
-async fn finish(stream: &Arc<OwnedWriteHalf>, shared: &Shared, round: &mut Round) -> io::Result<()> {
+async fn finish(stream: &Rc<OwnedWriteHalf>, shared: &Shared, round: &mut Round) -> io::Result<()> {
     if !round.log.is_empty() {
-        let (done, wait) = oneshot::channel();
-        let bytes = std::mem::take(&mut round.log);
-        if shared.log.send((bytes, done)).is_err() || wait.await.is_err() {
-            return Err(io::Error::other("the log thread is gone"));
+        shared.log.borrow_mut().pending.append(&mut round.log);
+        // Group commit: let other connections add their writes. The first task to continue syncs for all of them.
+        if shared.connections.get() > 1 {
+            tokio::task::yield_now().await;
         }
+        shared.log.borrow_mut().flush()?;
     }
     let fire = std::mem::take(&mut round.fire);
     if fire > 0 {
-        let held = shared.watchers.lock().unwrap_or_else(PoisonError::into_inner);
+        let held = shared.watchers.borrow();
         let events = shared.bodies.event.repeat(fire);
         for watcher in held.iter() {
             // Small and rare against the socket's buffer; a full one is a lost event.
@@ -193,8 +207,7 @@ async fn finish(stream: &Arc<OwnedWriteHalf>, shared: &Shared, round: &mut Round
         }
     }
     if std::mem::take(&mut round.watch) {
-        let mut held = shared.watchers.lock().unwrap_or_else(PoisonError::into_inner);
-        held.push(Arc::clone(stream));
+        shared.watchers.borrow_mut().push(Rc::clone(stream));
     }
     write_all(stream, &round.out).await?;
     round.out.clear();

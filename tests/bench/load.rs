@@ -148,7 +148,8 @@ pub fn run_over(
     Ok(Outcome { windows, latency, operations })
 }
 
-fn sample(
+/// Waits for the warm-up to pass, then records the CPU time and the rate of each window.
+pub fn sample(
     pids: &[u32],
     times: Times,
     stop: &AtomicBool,

@@ -24,6 +24,8 @@ pub struct Line {
     pub oxkeeper: Option<f64>,
     /// Median of the floor's windows.
     pub floor: Option<f64>,
+    etcd: Option<f64>,
+    etcd_rate: Option<f64>,
     /// Spread of Java's runs among themselves, as a share.
     pub spread: Option<f64>,
     rates: [Option<f64>; 3],
@@ -39,6 +41,8 @@ pub struct Facts {
     pub leaves: u64,
     /// How long everything took.
     pub took: Duration,
+    /// The name and version of etcd, if it ran.
+    pub etcd: Option<String>,
 }
 
 /// A finished comparison.
@@ -46,6 +50,7 @@ pub struct Report {
     /// All rows that were measured.
     pub lines: Vec<Line>,
     head: Vec<String>,
+    etcd: Option<String>,
     failures: Vec<String>,
 }
 
@@ -67,7 +72,7 @@ pub fn progress(id: &'static str, kind: Kind, seen: &Seen) {
     let value = number(median(&seen.values));
     let rate = median(&seen.rates).map_or(String::new(), |r| format!("{}/s", number(Some(r))));
     let latency = seen.latency.as_ref().map_or(String::new(), latency_text);
-    println!("  {:<10} {:<42} {value:>9} {:<12} {rate:>12} {latency}", kind.name(), row.title, row.unit);
+    println!("  {:<10} {:<52} {value:>9} {:<12} {rate:>12} {latency}", kind.name(), row.title, row.unit);
 }
 
 fn latency_text(h: &Histogram) -> String {
@@ -122,12 +127,14 @@ impl Line {
             java: median(&all(Kind::Java)),
             oxkeeper: median(&all(Kind::Oxkeeper)),
             floor: median(&all(Kind::Floor)),
+            etcd: median(&all(Kind::Etcd)),
+            etcd_rate: median(&rates(Kind::Etcd)),
             spread: spread(&per_run(|s| &s.values)),
             rates: KINDS.map(|k| median(&rates(k))),
             rate_spread: spread(&per_run(|s| &s.rates)),
             latency: KINDS.map(merged),
         };
-        let empty = line.java.is_none() && line.oxkeeper.is_none() && line.floor.is_none();
+        let empty = [line.java, line.oxkeeper, line.floor, line.etcd].iter().all(Option::is_none);
         (!empty).then_some(line)
     }
 
@@ -180,20 +187,20 @@ impl Report {
             format!("Data directories: {}, every commit synced", machine.filesystem),
             format!("{} on {}, {}", programs.java_version, java(), JVM.join(" ")),
             format!("Oxkeeper {}", env!("CARGO_PKG_VERSION")),
-            format!("The large tree: {} leaves", number(Some(facts.leaves as f64))),
+            format!("Large tree: {} leaf znodes", number(Some(facts.leaves as f64))),
             format!(
-                "{} run of {minutes:.1} minutes; generator and server share the cores",
+                "{} run of {minutes:.1} minutes; the load generator and the servers share the cores",
                 if facts.quick { "Quick" } else { "Full" }
             ),
             if alone::possible() {
-                "Rows of latency: generator and server in the real-time class and no processor asleep, so that neither other processes nor the host decide them"
+                "Latency rows: the generator and the server run in the real-time scheduling class, and processors are kept from sleeping"
             } else {
-                "Rows of latency: in the ordinary class; other processes of the machine count too"
+                "Latency rows: normal scheduling class, so other processes on the machine affect the results"
             }
             .to_owned(),
         ];
         let lines = ROWS.iter().filter_map(|row| Line::new(row, results)).collect();
-        Self { lines, head, failures: results.failures.clone() }
+        Self { lines, head, etcd: facts.etcd.clone(), failures: results.failures.clone() }
     }
 
     fn summary(&self) -> String {
@@ -214,13 +221,13 @@ impl Report {
         t.push('\n');
         let _ = writeln!(
             t,
-            "\n{:<42} {:<14} {:>9} {:>9} {:>9} {:>7} {:<16} {:<16} {:>6}  throughput",
+            "\n{:<52} {:<14} {:>9} {:>9} {:>9} {:>7} {:<16} {:<16} {:>6}  throughput",
             "row", "unit", "Java", "Oxkeeper", "floor", "ratio", "target", "verdict", "A/A"
         );
         for l in &self.lines {
             let _ = writeln!(
                 t,
-                "{:<42} {:<14} {:>9} {:>9} {:>9} {:>7} {:<16} {:<16} {:>6}  {}",
+                "{:<52} {:<14} {:>9} {:>9} {:>9} {:>7} {:<16} {:<16} {:>6}  {}",
                 l.row.title,
                 l.row.unit,
                 number(l.java),
@@ -234,6 +241,9 @@ impl Report {
             );
         }
         t.push_str(&self.summary());
+        t.push('\n');
+        t.push_str(&self.floor_faults());
+        t.push_str(&self.etcd_section());
         for failure in &self.failures {
             let _ = write!(t, "\nFAILED {failure}");
         }
@@ -242,11 +252,17 @@ impl Report {
 
     /// The report as it stands in `docs/`.
     pub fn markdown(&self) -> String {
-        let mut m = String::from("# Benchmarks\n\nWritten by `make bench`; do not edit.\n\n");
+        let mut m = String::from(
+            "# Benchmarks\n\n`make bench` generates this page. [Performance](performance.md) explains what limits each row.\n\n",
+        );
         for line in &self.head {
             let _ = writeln!(m, "* {line}");
         }
-        let _ = writeln!(m, "\n**{}.**\n\n![Oxkeeper over Java](benchmarks.svg)\n", self.summary());
+        let _ = writeln!(
+            m,
+            "\n**{}.**\n\nLower is better in every row, and the ratio is Oxkeeper divided by Java. The [method](#method) is described below.\n\n![Ratio of Oxkeeper to Java for each row](benchmarks.svg)\n",
+            self.summary()
+        );
         m.push_str(
             "| row | unit | Java | Oxkeeper | echo floor | ratio | target | verdict | A/A spread |\n\
              |---|---|---:|---:|---:|---:|---|---|---:|\n",
@@ -266,10 +282,11 @@ impl Report {
                 percent(l.spread),
             );
         }
+        m.push_str(&self.floor_faults());
         m.push_str("\n## Throughput and latency\n\n");
         m.push_str(
-            "Operations a second, and p50 / p99 / p99.9 in µs: of a request at depth 1, of a block of\n\
-             requests where they are pipelined, of a whole fan-out or a connect-and-close pair.\n\n\
+            "Throughput is in operations per second, and latency is p50 / p99 / p99.9 in µs. A latency covers one request\n\
+             at depth 1, one block of requests in the pipelined rows, one whole fan-out, or one connect and close.\n\n\
              | row | Java ops/s | Oxkeeper ops/s | floor ops/s | verdict | Java µs | Oxkeeper µs | floor µs |\n\
              |---|---:|---:|---:|---|---|---|---|\n",
         );
@@ -280,41 +297,83 @@ impl Report {
             let title = l.row.title;
             let _ = writeln!(m, "| {title} | {java} | {ox} | {floor} | {verdict} | {lj} | {lo} | {lf} |");
         }
+        m.push_str(&self.etcd_section());
         for failure in &self.failures {
             let _ = writeln!(m, "\nNot measured: {failure}");
         }
         m.push_str(NOTES);
         m
     }
+
+    /// Names the rows in which the echo floor is not a lower bound, so that no reader takes it for one.
+    fn floor_faults(&self) -> String {
+        let is_above = |line: &&Line| match (line.floor, line.oxkeeper) {
+            (Some(floor), Some(oxkeeper)) => floor > oxkeeper * (1.0 + line.spread.unwrap_or(0.0)),
+            _ => false,
+        };
+        let titles: Vec<_> = self.lines.iter().filter(is_above).map(|line| line.row.title).collect();
+        if titles.is_empty() {
+            return String::new();
+        }
+        format!(
+            "\nThe echo floor exceeded Oxkeeper by more than the A/A spread, and so is not a lower bound, in these \
+             rows: {}.\n",
+            titles.join("; ")
+        )
+    }
+
+    fn etcd_section(&self) -> String {
+        let Some(version) = &self.etcd else { return String::new() };
+        let mut text = format!(
+            "\n## Comparison with etcd\n\n\
+             These rows also ran on {version} with its default settings, through its gRPC interface. A get is a \
+             serializable range request for one key, and a set is a put. etcd does more for each write, because it \
+             keeps earlier revisions in a database on disk. It notices a lost leader through its election timeout, \
+             which is one second by default.\n\n\
+             | row | unit | Java | etcd | Oxkeeper | Java ops/s | etcd ops/s | Oxkeeper ops/s |\n\
+             |---|---|---:|---:|---:|---:|---:|---:|\n"
+        );
+        for line in self.lines.iter().filter(|line| line.etcd.is_some()) {
+            let [java_rate, oxkeeper_rate, _] = line.rates;
+            let etcd_rate = line.etcd_rate.filter(|_| oxkeeper_rate.is_some());
+            let cells =
+                [line.java, line.etcd, line.oxkeeper, java_rate, etcd_rate, oxkeeper_rate].map(number);
+            let _ = writeln!(text, "| {} | {} | {} |", line.row.title, line.row.unit, cells.join(" | "));
+        }
+        text
+    }
 }
 
 const NOTES: &str = "
-## How to read this
+## Method
 
-* CPU is the server process's own, from the scheduler's account, per million operations (of the fan-out: per
-  million events; of multi: per million multis). It includes garbage collection and compilation on Java's side.
-* The echo floor frames requests, sends canned replies of the right size and syncs writes in groups, on the same
-  runtime as Oxkeeper. It has no tree, no sessions and no checks: what it costs is what sockets and disk cost here.
-* The A/A spread is (max - min) / median over the runs of Java alone.
-* Depth 1 is one request in flight on each of 32 connections, held by one client thread. Pipelined rows keep 800
-  requests in flight over 4 connections (getChildren 200, multi 160). A block is 100 requests (25, 20).
-* Open-loop latencies: requests leave on a schedule that no server can hold back, over 16 connections, for half a minute (gets)
-  or a minute (sets). Of a single server that is in six turns: all servers are up, and each has its turn while the others rest.
-  A latency counts from the call that sends the request until the kernel has the reply, so it lacks the generator's own
-  wake-ups. Requests that were under way while the host stopped this machine are left out: a thread above all others in the
-  real-time class hears when that is.
-* The flood: 10,000 half-open connections, opened again when the server closes them, and 500 bad logins a second,
-  all from one address; beside it 16 sessions that are logged in by Kerberos read, and 100 are idle. A session that is
-  lost is a failure of the row. The figure is the p99 of the whole flood over that of the median second just before it.
-* Fan-out: persistent watches of 1,000 sessions on one node; CPU and rate are per event, the set included.
-* Three servers: an ensemble on this one machine, all of it on loopback, data directories on one disk. CPU is that
-  of the three processes together; sessions are spread over all of them, one writer and the open loop are on a follower.
-  From a kill: a client that connects again at once, to whichever server takes it. Rejoin: from the start of a follower
-  that missed 2,000 sets until it follows. A silent leader is one that got SIGSTOP, with `tickTime=2000` and `syncLimit=10`.
-  Disconnects: of 100 idle sessions at the followers, those whose connection is closed when the leader is killed.
-* RSS per znode is resident memory with the tree minus that of an empty server, over the leaves alone.
-* Start to READY: from the start of the process until it tells systemd so. A scrape is what Prometheus asks for, packed, on a
-  connection of its own; its CPU is the server's.
+* **CPU** is the time that the kernel accounts to the server process, in seconds per million operations. For Java it includes garbage
+  collection and compilation. In the fan-out rows an operation is one event, and in the multi row it is one multi.
+* **The echo floor** is a minimal server that sends canned replies of the right size, and appends writes to a file through Oxkeeper's own disk
+  code before it answers them. It has no tree, sessions or checks, so it shows what sockets and syncs cost on this machine. It has a single
+  thread, so it is a lower bound for CPU time and latency but not an upper bound for throughput.
+* **The A/A spread** estimates the noise. It is (max - min) / median over the runs of Java alone.
+* **Depth 1** means one request in flight on each of 32 connections, all served by one client thread.
+* **Pipelined** rows keep 800 requests in flight over 4 connections, in blocks of 100. For getChildren it is 200 in blocks of 25, and for
+  multi 160 in blocks of 20.
+* **Rows with a fixed rate** send requests on schedule over 16 connections, whether or not earlier ones have been answered. Gets run for 30 seconds
+  and sets for 60. For a single server this time is divided into six turns, which alternate between the servers. A latency runs from the send call
+  until the kernel has received the reply, so it excludes the generator's own wake-up. Requests that were in flight while the hypervisor paused
+  the machine are left out; a thread at the highest real-time priority detects those pauses.
+* **The flood** comes from one address. It keeps 10,000 connections open without authenticating, and makes 500 failed authentications per second.
+  Meanwhile 16 Kerberos sessions read and 100 are idle; losing any of them fails the row. The figure is the p99 during the flood, divided by the
+  median of the per-second p99 values just before it.
+* **The rate-limited writer** offers ten times the load that its [limit](fair-share.md) allows, while other clients read.
+* **Fan-out** uses persistent watches of 1,000 sessions on one znode. The cost of the triggering set is included.
+* **Three servers** form an ensemble on this one machine, over loopback and with all data on one disk. CPU is the sum of the three processes.
+  Sessions are spread over all members, except that the single writer and the fixed-rate row use a follower.
+* **Loss of the leader** is measured by a client that retries at once, on the other members in turn. A silent leader is one that has been
+  stopped with SIGSTOP, with `tickTime=2000` and `syncLimit=10`. The disconnects row counts how many of 100 idle connections to the followers
+  are closed when the leader is killed.
+* **Rejoin** is the time from starting a follower that has missed 2,000 sets until it follows the leader.
+* **RSS per znode** is the resident memory with the large tree, minus that of an empty server, divided by the number of leaf znodes.
+* **Start to READY** is the time from starting the process until it notifies systemd.
+* **A scrape** is one compressed Prometheus request on a new connection.
 ";
 
 fn percent(share: Option<f64>) -> String {

@@ -15,6 +15,7 @@ mod arrival;
 mod big;
 mod compare;
 mod crowd;
+mod etcd;
 mod floor;
 mod fresh;
 mod greedy;
@@ -58,7 +59,7 @@ usage: cargo bench --bench bench -- [options] [rows]
   rows            names of rows (see --list); none means all
   --list          list the rows with their targets
   --quick         short windows, one run a server: for developers
-  --only a,b      servers: java, oxkeeper, floor
+  --only a,b      servers: java, oxkeeper, floor, etcd
   --runs N        runs of each server (default 2, and one more of Java; 1 with --quick, 6 with --before)
   --perf          attach perf during the rows of CPU and print the hot spots
   --leaves N      size of the large tree (default 1000000)
@@ -130,7 +131,7 @@ fn main() -> ExitCode {
 
 fn list_rows() {
     for row in ROWS {
-        println!("{:<12} {:<42} {:<14} {}", row.id, row.title, row.unit, report::target(row));
+        println!("{:<12} {:<52} {:<14} {}", row.id, row.title, row.unit, report::target(row));
     }
 }
 
@@ -143,7 +144,7 @@ fn parse(args: &[&str]) -> io::Result<Options> {
         write: false,
         perf: false,
         runs: None,
-        kinds: vec![Kind::Java, Kind::Oxkeeper, Kind::Floor],
+        kinds: vec![Kind::Java, Kind::Oxkeeper, Kind::Floor, Kind::Etcd],
         leaves: 1_000_000,
         dir: target.join("bench-data"),
         oxkeeper: base.to_path_buf(),
@@ -181,6 +182,7 @@ fn kinds(list: &str) -> Option<Vec<Kind>> {
             "java" => Some(Kind::Java),
             "oxkeeper" => Some(Kind::Oxkeeper),
             "floor" => Some(Kind::Floor),
+            "etcd" => Some(Kind::Etcd),
             _ => None,
         })
         .collect()
@@ -211,7 +213,7 @@ impl Options {
         self.runs.unwrap_or(usual)
     }
 
-    /// Which server runs when: A B A B, the floor once, and A once more for the A/A
+    /// Which server runs when: A B A B, the floor after each B, and A once more for the A/A
     /// spread where a run is short.
     fn order(&self, group: Group) -> Vec<Kind> {
         let runs = match group {
@@ -220,9 +222,9 @@ impl Options {
             _ => self.runs(),
         };
         let mut order = Vec::new();
-        for round in 0..runs {
+        for _ in 0..runs {
             order.extend([Kind::Java, Kind::Before, Kind::Oxkeeper]);
-            if round == 0 && group == Group::Main {
+            if group == Group::Main {
                 order.push(Kind::Floor);
             }
         }
@@ -299,10 +301,11 @@ fn run(options: &Options) -> io::Result<()> {
         println!("\n{}", compare::text(&results));
         return ended(&results);
     }
-    let facts = report::Facts { quick: options.quick, leaves: options.leaves, took: begun.elapsed() };
+    let etcd = etcd_rows(options, &programs, &mut results)?;
+    let facts = report::Facts { quick: options.quick, leaves: options.leaves, took: begun.elapsed(), etcd };
     let report = report::Report::new(&programs, &facts, &results);
     println!("\n{}", report.text());
-    let full = options.rows.is_empty() && !options.quick && options.kinds.len() == 3;
+    let full = options.rows.is_empty() && !options.quick && options.kinds.len() == 4;
     if (options.write || full) && !options.perf {
         let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
         std::fs::create_dir_all(&docs)?;
@@ -371,6 +374,24 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
         std::fs::remove_file(seed)?;
     }
     Ok(())
+}
+
+/// Runs the rows that etcd has. Returns its version, or `None` if it is not wanted or not installed.
+fn etcd_rows(options: &Options, programs: &Programs, results: &mut Results) -> io::Result<Option<String>> {
+    if !options.kinds.contains(&Kind::Etcd) {
+        return Ok(None);
+    }
+    let Ok(program) = support::cache::etcd().inspect_err(|why| println!("not run: {why}")) else {
+        return Ok(None);
+    };
+    for _ in 0..options.runs() {
+        println!("{}", Kind::Etcd.name());
+        match etcd::run(&program, &programs.base, options.pace().times, &|id| options.wants(id)) {
+            Ok(found) => add_wanted(options, Kind::Etcd, found, results),
+            Err(e) => results.fail("rows", Kind::Etcd, &e),
+        }
+    }
+    etcd::version(&program).map(Some)
 }
 
 fn latency_group(options: &Options, programs: &Programs, results: &mut Results) {

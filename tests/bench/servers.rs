@@ -29,6 +29,8 @@ pub enum Kind {
     Before,
     /// The smallest thing that speaks the protocol: see `floor.rs`.
     Floor,
+    /// etcd, which has a protocol and a runner of its own: see [`crate::etcd`].
+    Etcd,
 }
 
 impl Kind {
@@ -39,6 +41,7 @@ impl Kind {
             Self::Oxkeeper => "Oxkeeper",
             Self::Before => "before",
             Self::Floor => "echo floor",
+            Self::Etcd => "etcd",
         }
     }
 }
@@ -193,6 +196,7 @@ pub fn command(
             c.arg("--floor").arg(port.to_string()).arg(dir.join("data/floor.log"));
             c
         }
+        Kind::Etcd => unreachable!("etcd is not configured by a zoo.cfg"),
     })
 }
 

@@ -84,7 +84,7 @@ pub fn run(
     results: &mut Results,
 ) {
     let mut running = Vec::new();
-    for kind in kinds {
+    for kind in kinds.iter().filter(|kind| **kind != Kind::Etcd) {
         match start(programs, *kind, pace) {
             Ok(server) => running.push(server),
             Err(e) => results.fail("rows of latency", *kind, &e),

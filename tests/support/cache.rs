@@ -74,9 +74,18 @@ pub fn kazoo_source() -> Result<PathBuf, String> {
 
 /// `prometheus` or `promtool`: the machine's, or those of Debian's package in the cache.
 pub fn prometheus(tool: &str) -> Result<PathBuf, String> {
+    installed_or_cached("prometheus", tool)
+}
+
+/// The etcd server: the machine's, or that of Debian's package in the cache.
+pub fn etcd() -> Result<PathBuf, String> {
+    installed_or_cached("etcd", "etcd")
+}
+
+fn installed_or_cached(package: &str, program: &str) -> Result<PathBuf, String> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let dirs = env::split_paths(&path).chain([root().join("prometheus")]);
-    dirs.map(|dir| dir.join(tool)).find(|file| file.is_file()).ok_or_else(|| why_not("prometheus"))
+    let dirs = env::split_paths(&path).chain([root().join(package)]);
+    dirs.map(|dir| dir.join(program)).find(|file| file.is_file()).ok_or_else(|| why_not(package))
 }
 
 /// Why the set-up script could not get `what`.

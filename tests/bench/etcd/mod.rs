@@ -1,0 +1,186 @@
+//! Runs the rows that have an equivalent in etcd: plain reads, plain writes and the loss of a leader.
+//!
+//! A get is a serializable range request for one key, which the member answers from its own state as a ZooKeeper
+//! server does. A set is a put. Each row keeps as many requests in flight, on as many connections, as it does for the
+//! other servers.
+
+mod client;
+mod cluster;
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+
+use crate::alone::Alone;
+use crate::load::{self, Times, Window};
+use crate::rows::Seen;
+use crate::stats::Histogram;
+use client::Client;
+use cluster::Cluster;
+
+pub use cluster::version;
+
+/// The rows that run on one member.
+const SINGLE: [&str; 4] = ["get", "get-pipe", "set-pipe", "writer"];
+/// The rows that run on three members.
+const ENSEMBLE: [&str; 5] = ["3-set", "3-sync", "3-writer", "3-kill", "3-silent"];
+
+const READ_KEY: &str = "/bench/get";
+const READ_BYTES: usize = 1024;
+const WRITE_BYTES: usize = 100;
+/// Number of times that the leader is killed or stopped.
+const LEADER_LOSSES: usize = 5;
+/// Time after which the client gives up on a write and tries the next member, as it does for the other servers.
+const ATTEMPT: Duration = Duration::from_millis(200);
+const LONGEST_OUTAGE: Duration = Duration::from_secs(60);
+
+/// Runs the rows that `wanted` selects, on fresh members below `base`.
+pub fn run(
+    program: &Path,
+    base: &Path,
+    times: Times,
+    wanted: &dyn Fn(&str) -> bool,
+) -> io::Result<Vec<(&'static str, Seen)>> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let mut results = Vec::new();
+    for (members, rows) in [(1, &SINGLE[..]), (3, &ENSEMBLE[..])] {
+        if !rows.iter().any(|id| wanted(id)) {
+            continue;
+        }
+        let mut cluster = Cluster::start(program, base, members)?;
+        let leader = runtime.block_on(cluster.leader())?;
+        runtime.block_on(async {
+            Client::connect(cluster.address(leader)).await?.put(READ_KEY, &[b'g'; READ_BYTES]).await
+        })?;
+        for id in rows.iter().filter(|id| wanted(id)) {
+            results.push((*id, row(&runtime, &mut cluster, times, id)?));
+        }
+    }
+    Ok(results)
+}
+
+fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::Result<Seen> {
+    let (operation, connections, depth) = match id {
+        "3-kill" => return runtime.block_on(leader_losses(cluster, Signal::KILL)),
+        "3-silent" => return runtime.block_on(leader_losses(cluster, Signal::STOP)),
+        "get" => (Operation::Get, 32, 1),
+        "get-pipe" => (Operation::Get, 4, 200),
+        "set-pipe" => (Operation::Set, 4, 200),
+        "3-set" => (Operation::Set, 6, 200),
+        "3-sync" => (Operation::Set, 16, 1),
+        "writer" | "3-writer" => (Operation::Set, 1, 1),
+        _ => unreachable!("{id} has no equivalent in etcd"),
+    };
+    // A single connection goes to a follower, if there is one.
+    let first = runtime.block_on(cluster.leader())? + 1;
+    let addresses: Vec<_> = (first..first + connections).map(|n| cluster.address(n)).collect();
+    let pids = cluster.pids();
+    let _alone = (id == "3-writer").then(|| Alone::with(&pids));
+    let (windows, latency) = closed_loop(runtime, &addresses, &pids, operation, depth, times)?;
+    let rates: Vec<f64> = windows.iter().map(|window| window.rate).collect();
+    let values = match id {
+        "3-sync" => rates.iter().map(|rate| 1e6 / rate).collect(),
+        "3-writer" => latency.quantile_us(0.5).into_iter().collect(),
+        _ => windows.iter().map(|window| window.cpu_per_million).collect(),
+    };
+    Ok(Seen { values, rates, latency: Some(latency) })
+}
+
+#[derive(Clone, Copy)]
+enum Operation {
+    Get,
+    Set,
+}
+
+/// State that the request loops share with the thread that samples the windows.
+#[derive(Default)]
+struct Progress {
+    stop: AtomicBool,
+    measuring: AtomicBool,
+    completed: AtomicU64,
+    latency: Mutex<Histogram>,
+}
+
+/// Keeps `depth` requests in flight on one connection to each of `addresses`.
+fn closed_loop(
+    runtime: &Runtime,
+    addresses: &[SocketAddr],
+    pids: &[u32],
+    operation: Operation,
+    depth: usize,
+    times: Times,
+) -> io::Result<(Vec<Window>, Histogram)> {
+    let progress = Arc::new(Progress::default());
+    let mut loops = JoinSet::new();
+    for (n, address) in addresses.iter().enumerate() {
+        let client = runtime.block_on(Client::connect(*address))?;
+        for _ in 0..depth {
+            let requests = repeat(client.clone(), operation, format!("/bench/s{n}"), progress.clone());
+            loops.spawn_on(requests, runtime.handle());
+        }
+    }
+    let mut windows = Vec::new();
+    let completed = || progress.completed.load(Relaxed);
+    let sampled = load::sample(pids, times, &progress.stop, &progress.measuring, &completed, &mut windows);
+    progress.stop.store(true, Relaxed);
+    runtime.block_on(loops.join_all()).into_iter().collect::<io::Result<()>>()?;
+    sampled?;
+    let latency = progress.latency.lock().expect("no request loop panics").clone();
+    Ok((windows, latency))
+}
+
+async fn repeat(
+    client: Client,
+    operation: Operation,
+    key: String,
+    progress: Arc<Progress>,
+) -> io::Result<()> {
+    while !progress.stop.load(Relaxed) {
+        let sent = Instant::now();
+        match operation {
+            Operation::Get if client.get(READ_KEY).await?.len() == READ_BYTES => {}
+            Operation::Get => return Err(io::Error::other("etcd returned a value of the wrong length")),
+            Operation::Set => client.put(&key, &[b's'; WRITE_BYTES]).await?,
+        }
+        progress.completed.fetch_add(1, Relaxed);
+        if progress.measuring.load(Relaxed) {
+            progress.latency.lock().expect("no request loop panics").record(sent.elapsed());
+        }
+    }
+    Ok(())
+}
+
+/// Measures the milliseconds from sending `signal` to the leader until the next write is acknowledged.
+async fn leader_losses(cluster: &mut Cluster, signal: Signal) -> io::Result<Seen> {
+    let mut values = Vec::new();
+    for _ in 0..LEADER_LOSSES {
+        let leader = cluster.leader().await?;
+        let followers = [
+            Client::connect(cluster.address(leader + 1)).await?,
+            Client::connect(cluster.address(leader + 2)).await?,
+        ];
+        let lost = Instant::now();
+        cluster.signal(leader, signal)?;
+        // The signal takes effect a moment later, and a write that slipped through would measure nothing.
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        for client in followers.iter().cycle() {
+            match tokio::time::timeout(ATTEMPT, client.put("/gap", b"")).await {
+                Ok(Ok(())) => break,
+                _ if lost.elapsed() > LONGEST_OUTAGE => {
+                    return Err(io::Error::other("etcd elects no leader"));
+                }
+                _ => tokio::time::sleep(Duration::from_millis(1)).await,
+            }
+        }
+        values.push(lost.elapsed().as_secs_f64() * 1e3);
+        cluster.restart(leader)?;
+    }
+    Ok(Seen { values, ..Seen::default() })
+}
