@@ -145,9 +145,8 @@ fn a_reload_takes_over_what_can_change_and_names_the_rest() {
     manager.until("READY=1");
     assert!(server.ask("wchs").contains("Total watches"), "{}", server.ask("wchs"));
     assert!(server.ask("conf").contains("maxClientCnxns=7"), "{}", server.ask("conf"));
-    let log = server.log();
-    assert!(log.contains("in force now: 4lw.commands.whitelist, maxClientCnxns"), "{log}");
-    assert!(log.contains("at the next start only: tickTime"), "{log}");
+    server.logged("in force now: 4lw.commands.whitelist, maxClientCnxns");
+    server.logged("at the next start only: tickTime");
     // What cannot be used changes nothing, and the server serves on.
     fs::write(&config, "clientPort=nonsense\n").expect("written");
     fs::write(&logging, "levels=info\n").expect("written");
@@ -155,8 +154,7 @@ fn a_reload_takes_over_what_can_change_and_names_the_rest() {
     manager.until("RELOADING=1");
     manager.until("READY=1");
     assert!(server.ask("wchs").contains("Total watches"));
-    let log = server.log();
-    assert!(log.contains("the configuration has errors; what was in use stays in use"), "{log}");
-    assert!(log.contains("levels is no key of this file"), "{log}");
+    server.logged("the configuration has errors; what was in use stays in use");
+    server.logged("levels is no key of this file");
     assert_eq!(server.stop().and_then(|status| status.code()), Some(0));
 }

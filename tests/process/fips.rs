@@ -63,7 +63,7 @@ fn a_started_fips_build_says_and_does_what_it_refuses() {
         .cfg("ssl.clientAuth=none")
         .flag(&format!("-Djava.security.auth.login.config={}", jaas.display()));
     let server = ox::start(&spec).expect("the FIPS build serves");
-    let log = server.log();
+    let log = server.logged("DIGEST-MD5 logins are refused");
     assert!(log.contains("FIPS build") && log.contains("DIGEST-MD5 logins are refused"), "{log}");
     assert!(handshake(secure, &["-tls1_3"]), "{}", server.log());
     assert!(handshake(secure, &["-tls1_2", "-cipher", "ECDHE-RSA-AES256-GCM-SHA384"]), "{}", server.log());
