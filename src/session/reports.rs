@@ -14,7 +14,7 @@
 //! to, so this rule applies to all global sessions.
 
 use crate::limits::LEADER_LINKS;
-use crate::types::{Instant, ServerId};
+use crate::types::{Instant, ServerId, mutant};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -45,9 +45,9 @@ pub struct LearnerReports {
 impl LearnerReports {
     pub fn record(&mut self, learner: ServerId, report: LearnerReport) {
         let known = self.learners.entry(learner).or_insert(report);
-        // The learner has reported before and is now joining again, so keep its last report as the start of a
-        // gap.
-        if report.complete_until.is_none() && known.complete_until.is_some() {
+        // Keep the last report of a learner that is joining again, because it marks the start of a gap.
+        let has_rejoined = report.complete_until.is_none() && known.complete_until.is_some();
+        if has_rejoined && !mutant::on("rejoin-closes-report-gap") {
             if self.interrupted.len() == INTERRUPTIONS_KEPT {
                 self.interrupted.pop_front();
             }

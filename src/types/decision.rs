@@ -49,7 +49,7 @@ macro_rules! operations {
                 }
             }
 
-            const fn audit(self) -> Audit {
+            const fn audit(self) -> AuditRule {
                 match self {
                     $(Operation::$operation => $audit,)*
                 }

@@ -278,7 +278,10 @@ impl<'a> Assessment<'a> {
             [] => return Some("no member reports that it is the leader".to_owned()),
             [leader] => leader,
             _ => {
-                return Some(format!("members {} each report that they are the leader", format_ids(&leaders)));
+                return Some(format!(
+                    "members {} each report that they are the leader",
+                    format_ids(&leaders)
+                ));
             }
         };
         if let MemberSource::Unconfirmed(why) = &self.survey.source {

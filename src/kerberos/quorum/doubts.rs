@@ -10,7 +10,7 @@
 use super::config::{
     allowed_principals, learner_login, learner_principal, section, server_logins, with_realm,
 };
-use super::{AuthLearner, AuthServer, LearnerStep, ServerStep, judge};
+use super::{AuthLearner, AuthServer, LearnerStep, ServerStep, token_verifier};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::jaas::LoginModuleKind;

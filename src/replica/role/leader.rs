@@ -87,7 +87,7 @@ impl LeaderState {
     /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this
     /// never assigns an owner.
     pub fn is_owned_elsewhere(&self, session: SessionId, server: SessionOwner) -> bool {
-        self.owners.get(&session).is_some_and(|owner| *owner != server)
+        self.owners.get(&session).is_some_and(|owner| *owner != server) && !mutant::on("moved-session-closes")
     }
 
     pub fn set_owner(&mut self, session: SessionId, server: SessionOwner) {
@@ -132,7 +132,11 @@ impl LeaderState {
         }
         self.reported.insert(server, now);
         for touch in touches {
-            renew(sessions, touch, now);
+            // A touch never shortens the timeout. It may describe an earlier connection of a client that has since resumed
+            // its session with a longer timeout, and now relies on that.
+            let current = sessions.get(touch.session).filter(|_| !mutant::on("stale-touch-shortens"));
+            let timeout_ms = requested_timeout(touch).max(current.map_or(0, |session| session.timeout_ms));
+            renew(sessions, touch.session, timeout_ms, now);
         }
     }
 
@@ -145,7 +149,7 @@ impl LeaderState {
         touch: &Touch,
         now: Instant,
     ) -> bool {
-        let valid = renew(sessions, touch, now);
+        let valid = renew(sessions, touch.session, requested_timeout(touch), now);
         if valid {
             self.set_owner(touch.session, SessionOwner::Learner(server));
         }
@@ -188,10 +192,12 @@ impl LeaderState {
     }
 }
 
-/// Restarts the timeout of a global session, using the timeout value in `touch`. Returns false if there is no
-/// such session or if it is closing.
-fn renew(sessions: &mut SessionTracker, touch: &Touch, now: Instant) -> bool {
+/// Restarts the timeout of a global session. Returns false if there is no such session, or if it is closing.
+fn renew(sessions: &mut SessionTracker, id: SessionId, timeout_ms: u32, now: Instant) -> bool {
     // A local session of the leader cannot be used through another server.
-    sessions.get(touch.session).is_some_and(|session| !session.is_local)
-        && sessions.renew(touch.session, touch.timeout.max(0).unsigned_abs(), now).is_some()
+    sessions.get(id).is_some_and(|session| !session.is_local) && sessions.renew(id, timeout_ms, now).is_some()
+}
+
+fn requested_timeout(touch: &Touch) -> u32 {
+    touch.timeout.max(0).unsigned_abs()
 }
