@@ -1,20 +1,20 @@
-//! The modules and who may import whom, as data.
+//! Checks the structure of the crate by scanning its source files.
 //!
-//! # Invariants
+//! The tests enforce these rules:
 //!
-//! * A module imports only what its row lists; below the sans-IO line nobody touches clocks,
-//!   files, threads, sockets or entropy.
-//! * Files of the modules in [`ACYCLIC`] import each other without circles: each can be read without the next.
-//! * Proofs of syncs are made by implementations of the disk alone.
+//! * A module imports only the modules that its entry in `ALLOWED` lists, and those in `COMMON`.
+//! * A sans-IO module does not use clocks, files, threads, sockets or entropy directly.
+//! * There are no import cycles between the files of a module in `ACYCLIC`.
+//! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Modules that everybody may use.
+/// Modules that any module may import.
 const COMMON: &[&str] = &["types", "limits", "error", "config"];
 
-/// A module, and the modules that it may import beside [`COMMON`].
+/// Each module, with the modules that it may import in addition to [`COMMON`].
 const ALLOWED: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("limits", &[]),
@@ -60,17 +60,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Modules whose files import each other in one direction only.
+/// Modules whose files must not form an import cycle.
 const ACYCLIC: &[&str] = &["server", "replica", "client", "cli"];
 
-/// Modules below the sans-IO line.
-const PURE: &[&str] = &[
+/// The sans-IO modules, which must not perform any I/O themselves.
+const SANS_IO: &[&str] = &[
     "types", "limits", "error", "disk", "jute", "proto", "peer", "txn", "config", "tree", "watch", "session",
     "auth", "zab", "replica", "storage", "driver",
 ];
 
-/// What a pure module must not name, and what it asks the I/O layer for instead.
-const WORLD: &[(&str, &str)] = &[
+/// Names that must not appear in a sans-IO module, each with a hint about what to use instead.
+const IO_NAMES: &[(&str, &str)] = &[
     ("std::time::Instant", "time comes in as types::Instant"),
     ("std::time::SystemTime", "wall time comes in as types::Now"),
     ("Instant::now", "time comes in as an argument"),
@@ -102,7 +102,7 @@ fn lines(module: &str) -> Vec<Line> {
     if single.exists() {
         files.push(single);
     }
-    collect(&src.join(module), &mut files);
+    collect_rust_files(&src.join(module), &mut files);
     assert!(!files.is_empty(), "the module {module} has no files");
     files.sort();
     let read = |file: &Path| fs::read_to_string(file).expect("a source file");
@@ -119,9 +119,10 @@ fn lines(module: &str) -> Vec<Line> {
     out
 }
 
-/// The numbered lines of a file, without comments and without the modules that are marked `#[cfg(test)]`.
+/// Returns the lines of a file with their line numbers, leaving out comments and `#[cfg(test)]` modules.
 ///
-/// This relies on rustfmt: an inline module ends with the first closing brace that has its indentation.
+/// This relies on rustfmt: an inline module ends at the first closing brace with the same indentation as its
+/// declaration.
 fn production_lines(text: &str) -> Vec<(usize, &str)> {
     let mut kept = Vec::new();
     let mut lines = (1..).zip(text.lines());
@@ -144,14 +145,14 @@ fn production_lines(text: &str) -> Vec<(usize, &str)> {
     kept
 }
 
-/// The name of the module that a line declares.
+/// Returns the module name if the line is a `mod` declaration.
 fn declared_module(code: &str) -> Option<&str> {
     let (visibility, rest) = code.split_once("mod ")?;
     let is_declaration = visibility.is_empty() || visibility.starts_with("pub");
     is_declaration.then(|| rest.trim_end_matches([';', '{', ' ']))
 }
 
-/// The files and folders, without extension, of the test modules that `file` declares.
+/// Returns the paths, without extension, of the test modules that `file` declares.
 fn test_modules(file: &Path, text: &str) -> Vec<PathBuf> {
     let folder = file.parent().expect("a folder");
     let children = if file.ends_with("mod.rs") { folder.to_owned() } else { file.with_extension("") };
@@ -192,20 +193,20 @@ fn only_test_modules_are_left_unchecked() {
     assert_eq!(test_modules(Path::new("a/b.rs"), &text), ["a/b/tests", "a/other_tests"].map(PathBuf::from));
 }
 
-fn collect(dir: &Path, out: &mut Vec<PathBuf>) {
+fn collect_rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries {
         let path = entry.expect("a directory entry").path();
         if path.is_dir() {
-            collect(&path, out);
+            collect_rust_files(&path, out);
         } else if path.extension().is_some_and(|e| e == "rs") {
             out.push(path);
         }
     }
 }
 
-/// Names of modules that a line mentions as `crate::module`, braces included.
-fn mentioned(text: &str) -> Vec<String> {
+/// Returns the modules that a line refers to as `crate::module` or `crate::{a, b}`.
+fn referenced_modules(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     for (at, _) in text.match_indices("crate::") {
         let rest = &text[at + "crate::".len()..];
@@ -223,12 +224,12 @@ fn mentioned(text: &str) -> Vec<String> {
     found
 }
 
-fn fail(problems: &[String]) {
+fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "not allowed:\n{}", problems.join("\n"));
 }
 
 #[test]
-fn every_module_has_a_row_and_every_row_a_module() {
+fn import_table_lists_exactly_the_modules_of_the_crate() {
     let lib = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/lib.rs")).expect("lib.rs");
     let mut modules: Vec<&str> =
         lib.lines().filter_map(|l| l.strip_prefix("pub mod ")?.strip_suffix(';')).collect();
@@ -243,7 +244,7 @@ fn imports_follow_the_graph() {
     let mut problems = Vec::new();
     for (module, allowed) in ALLOWED {
         for line in lines(module) {
-            for name in mentioned(&line.text) {
+            for name in referenced_modules(&line.text) {
                 let fine = name == *module
                     || COMMON.contains(&name.as_str())
                     || allowed.contains(&name.as_str())
@@ -258,15 +259,15 @@ fn imports_follow_the_graph() {
             }
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
-fn below_the_line_nobody_touches_the_world() {
+fn sans_io_modules_perform_no_io() {
     let mut problems = Vec::new();
-    for module in PURE {
+    for module in SANS_IO {
         for line in lines(module) {
-            for (word, instead) in WORLD {
+            for (word, instead) in IO_NAMES {
                 if line.text.contains(word) {
                     let (file, n) = (line.file.display(), line.number);
                     problems.push(format!("{file}:{n}: {word} in {module}; {instead}"));
@@ -274,11 +275,11 @@ fn below_the_line_nobody_touches_the_world() {
             }
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
-fn proofs_of_syncs_are_minted_by_disks_alone() {
+fn only_disk_implementations_construct_synced() {
     let mut problems = Vec::new();
     for (module, _) in ALLOWED.iter().filter(|(module, _)| !["disk", "os"].contains(module)) {
         for line in lines(module) {
@@ -291,7 +292,7 @@ fn proofs_of_syncs_are_minted_by_disks_alone() {
             }
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]
@@ -305,13 +306,14 @@ fn unsafe_code_is_confined_to_kerberos() {
             }
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
-/// `cli::output` escapes control characters, which a handle from the standard library would pass on.
+/// `cli::output` escapes control characters. Writing directly to stdout or stderr would send them to the
+/// terminal unchanged.
 #[test]
 fn commands_print_through_the_output_module() {
-    // `progress` needs a carriage return. The others escape what they print themselves.
+    // `progress` has to print a carriage return. The other exempt modules escape their own output.
     let exempt = ["output", "progress", "acl", "audit"];
     let mut problems = Vec::new();
     for line in lines("cli") {
@@ -321,10 +323,11 @@ fn commands_print_through_the_output_module() {
             problems.push(format!("{}:{}: print through cli::output", line.file.display(), line.number));
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
-/// Cargo finds test programs by themselves, `make test` names them.
+/// Cargo discovers test binaries automatically, but `make test` lists them by name in `tests/run` and could
+/// miss a new one.
 #[test]
 fn make_test_runs_every_test_program() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -340,7 +343,7 @@ fn make_test_runs_every_test_program() {
 }
 
 #[test]
-fn signs_of_life_come_from_the_core_loop_alone() {
+fn only_the_core_loop_feeds_the_watchdog() {
     let beats = lines("server").into_iter().filter(|line| line.text.contains("watchdog.beat("));
     let files: Vec<_> = beats.map(|line| line.file).collect();
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
@@ -348,20 +351,20 @@ fn signs_of_life_come_from_the_core_loop_alone() {
 }
 
 #[test]
-fn every_module_opens_with_what_it_is() {
+fn every_source_file_has_module_documentation() {
     let mut problems = Vec::new();
     let mut files = Vec::new();
-    collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut files);
+    collect_rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut files);
     for file in files {
         let text = fs::read_to_string(&file).expect("a source file");
         if !text.starts_with("//!") {
             problems.push(format!("{}: no module documentation", file.display()));
         }
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }
 
-/// The module that a source file is, from the root of the crate.
+/// Returns the module path of a source file, relative to the crate root.
 fn module_of(file: &Path) -> Vec<String> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let inside = file.strip_prefix(src).expect("a source file").with_extension("");
@@ -370,8 +373,8 @@ fn module_of(file: &Path) -> Vec<String> {
     path
 }
 
-/// The paths that a `use` names, braces taken apart.
-fn leaves(tree: &str, prefix: &[&str], found: &mut Vec<Vec<String>>) {
+/// Expands the braces of a `use` tree and appends each full path to `found`.
+fn expand_use_tree(tree: &str, prefix: &[&str], found: &mut Vec<Vec<String>>) {
     let Some(open) = tree.find('{') else {
         let path = tree.split(" as ").next().unwrap_or(tree).split("::").map(str::trim);
         found.push(prefix.iter().copied().chain(path).map(str::to_owned).collect());
@@ -389,27 +392,28 @@ fn leaves(tree: &str, prefix: &[&str], found: &mut Vec<Vec<String>>) {
             '{' => depth += 1,
             '}' => depth -= 1,
             ',' if depth == 0 => {
-                leaves(&inner[from..at], &prefix, found);
+                expand_use_tree(&inner[from..at], &prefix, found);
                 from = at + 1;
             }
             _ => {}
         }
     }
-    leaves(&inner[from..], &prefix, found);
+    expand_use_tree(&inner[from..], &prefix, found);
 }
 
-/// The other files that a file imports from. What it exports again is no import.
+/// Returns the other members of `modules` that `module` imports from, given its source `text`. A `pub use` of
+/// a child module is a re-export and does not count.
 fn imports(module: &[String], text: &str, modules: &BTreeSet<Vec<String>>) -> BTreeSet<Vec<String>> {
     let mut paths = Vec::new();
     for (at, _) in text.match_indices("use ").filter(|(at, _)| *at == 0 || text[..*at].ends_with('\n')) {
-        leaves(text[at + 4..].split(';').next().unwrap_or_default(), &[], &mut paths);
+        expand_use_tree(text[at + 4..].split(';').next().unwrap_or_default(), &[], &mut paths);
     }
     for start in ["crate::", "super::"] {
-        // Who may use something, `pub(in crate::server)`, is no import.
+        // A visibility such as `pub(in crate::server)` is not an import.
         let is_path = |at: usize| !text[..at].ends_with(':') && !text[..at].ends_with("(in ");
         for (at, _) in text.match_indices(start).filter(|(at, _)| is_path(*at)) {
             let end = text[at..].find(|c: char| !c.is_alphanumeric() && !"_:".contains(c)).unwrap_or(0);
-            leaves(text[at..at + end].trim_end_matches(':'), &[], &mut paths);
+            expand_use_tree(text[at..at + end].trim_end_matches(':'), &[], &mut paths);
         }
     }
     let from_root = |path: Vec<String>| -> Vec<String> {
@@ -425,8 +429,8 @@ fn imports(module: &[String], text: &str, modules: &BTreeSet<Vec<String>>) -> BT
     paths.into_iter().map(from_root).filter_map(file_of).filter(|other| other != module).collect()
 }
 
-/// A circle that can be reached from `at`, if there is one.
-fn circle(
+/// Searches depth-first from `at` and describes the first import cycle that it finds.
+fn find_cycle(
     at: &Vec<String>,
     graph: &BTreeMap<Vec<String>, BTreeSet<Vec<String>>>,
     way: &mut Vec<Vec<String>>,
@@ -440,13 +444,13 @@ fn circle(
         return None;
     }
     way.push(at.clone());
-    let found = graph.get(at).into_iter().flatten().find_map(|next| circle(next, graph, way, done));
+    let found = graph.get(at).into_iter().flatten().find_map(|next| find_cycle(next, graph, way, done));
     way.pop();
     found
 }
 
 #[test]
-fn files_import_each_other_without_circles() {
+fn files_have_no_import_cycles() {
     let mut problems = Vec::new();
     for module in ACYCLIC {
         let mut texts: BTreeMap<Vec<String>, String> = BTreeMap::new();
@@ -458,7 +462,7 @@ fn files_import_each_other_without_circles() {
             texts.iter().map(|(path, text)| (path.clone(), imports(path, text, &modules))).collect();
         assert!(graph.values().any(|others| !others.is_empty()), "{module}: no imports were found");
         let mut done = BTreeSet::new();
-        problems.extend(graph.keys().filter_map(|path| circle(path, &graph, &mut Vec::new(), &mut done)));
+        problems.extend(graph.keys().filter_map(|path| find_cycle(path, &graph, &mut Vec::new(), &mut done)));
     }
-    fail(&problems);
+    assert_no_problems(&problems);
 }

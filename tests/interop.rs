@@ -1,4 +1,5 @@
-//! Oxkeeper beside ZooKeeper: clients, ensembles of both, answers, names and configuration compared with Java's server.
+//! Interoperability tests: existing ZooKeeper clients, mixed ensembles, and comparisons of replies, names and
+//! configuration with the Java server.
 
 mod clients;
 #[path = "support/ensemble/mod.rs"]

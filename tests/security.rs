@@ -1,4 +1,5 @@
-//! Who comes in and who does not: logins, tickets, certificates, forged identities, and what `doctor` says of them.
+//! Security tests: authentication with passwords, Kerberos tickets and certificates, rejection of forged
+//! identities, and the diagnoses of `oxkeeper doctor`.
 
 mod checked;
 mod cves;
@@ -12,6 +13,6 @@ mod login;
 mod outward;
 mod support;
 mod tls;
-#[allow(dead_code)] // others use the rest
+#[allow(dead_code)] // other test binaries use the rest of this module
 #[path = "process/wire.rs"]
 mod wire;

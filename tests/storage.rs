@@ -1,4 +1,5 @@
-//! What lies on disk: crashes and damage, backups and archives, data directories of ZooKeeper.
+//! Storage tests: recovery from crashes and corruption, backups and archives, and taking over ZooKeeper's
+//! data directories.
 
 mod crash;
 mod disk;

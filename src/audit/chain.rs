@@ -1,42 +1,47 @@
-//! The hash chain through the records of audit files.
+//! The hash chain that makes changes to audit files detectable.
 //!
-//! Every line of a file ends with a field `chain=<number>:<hash>`. The hash is SHA-256 over
-//! the hash of the line before (32 bytes) and every byte of the line in front of the hash.
+//! Every line of a file ends with the field `chain=<number>:<hash>`, which is called its *link*. The hash is
+//! the SHA-256 of the previous line's hash (32 bytes), followed by every byte of this line that precedes the
+//! hash.
+//!
+//! The chain has no secret key, so a chain that was rewritten completely can only be detected by comparing it
+//! with a link stored elsewhere. For this reason the server also writes links to its main log.
 //!
 //! # Invariants
 //!
-//! * Numbers count up by one, over files and restarts.
-//! * Whoever knows one link and the bytes of a line knows the next link; nothing else goes in.
-//! * The chain shows changes to whoever keeps a later link. Who can rewrite all files and
-//!   every copy of the last link can make a new chain: the server's own log holds links too.
+//! * Record numbers increase by one, also across files and restarts.
+//! * A link depends only on the previous link and the bytes of its line, so the files are all that is needed
+//!   to verify the chain.
 
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use sha2::{Digest as _, Sha256};
 
-use super::fields::Fields;
+use super::fields::RecordFields;
 use super::layout::Layout;
 use crate::limits::AUDIT_LINE;
 
-/// Where a chain stands: the number of a record, and its hash.
+/// A position in the hash chain: the number and the hash of one record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Link {
-    /// Number of the record, from 1; 0 before the first.
+pub struct ChainLink {
+    /// The number of the record. The first record has the number 1.
     pub number: u64,
-    /// Its hash; zeros before the first.
+    /// The SHA-256 hash, which covers this record and, indirectly, all earlier ones.
     pub hash: [u8; 32],
 }
 
-impl Link {
-    /// Before the first record.
-    pub const START: Link = Link { number: 0, hash: [0; 32] };
+impl ChainLink {
+    /// The link that precedes the first record.
+    pub const START: ChainLink = ChainLink { number: 0, hash: [0; 32] };
 
-    /// Reads `<number>:<hash>`.
-    pub fn parse(text: &str) -> Option<Link> {
+    /// Parses `<number>:<hash>`. Only the exact form that `Display` writes is accepted: the number has no
+    /// leading zeros, and the hash is in lower-case hexadecimal.
+    pub fn parse(text: &str) -> Option<ChainLink> {
         let (number, hash) = text.split_once(':')?;
         let plain = number.bytes().all(|b| b.is_ascii_digit()) && (number == "0" || !number.starts_with('0'));
-        // Each byte is tested: reading numbers lets a sign pass, and `+a` is not what was written for `0a`.
+        // Check every digit here, because `from_str_radix` accepts a sign. The hash does not cover its own
+        // text, so a change from `0a` to `+a` would otherwise go unnoticed.
         let digits = hash.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
         if !plain || hash.len() != 64 || !digits {
             return None;
@@ -45,25 +50,26 @@ impl Link {
         for (byte, pair) in bytes.iter_mut().zip(hash.as_bytes().chunks_exact(2)) {
             *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
         }
-        Some(Link { number: number.parse().ok()?, hash: bytes })
+        Some(ChainLink { number: number.parse().ok()?, hash: bytes })
     }
 
-    /// The link of the next record, and the end of its line; `front` is the line up to the hash.
-    fn after(&self, front: &[u8]) -> Link {
+    /// Computes the link of the next record. `front` is the part of that record's line that precedes the
+    /// hash.
+    fn successor(&self, front: &[u8]) -> ChainLink {
         let hash = Sha256::new().chain_update(self.hash).chain_update(front).finalize();
-        Link { number: self.number.saturating_add(1), hash: hash.into() }
+        ChainLink { number: self.number.saturating_add(1), hash: hash.into() }
     }
 }
 
-impl fmt::Display for Link {
+impl fmt::Display for ChainLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:", self.number)?;
         self.hash.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
-/// What stands between a record and its number, and behind its hash.
-const fn field(layout: Layout) -> (&'static str, &'static str) {
+/// Returns the text that precedes the link in a line of this layout, and the text that follows it.
+const fn link_delimiters(layout: Layout) -> (&'static str, &'static str) {
     match layout {
         Layout::Java => ("\tchain=", ""),
         Layout::Mrs => ("?chain=", ""),
@@ -71,10 +77,11 @@ const fn field(layout: Layout) -> (&'static str, &'static str) {
     }
 }
 
-/// Makes a record the next one of the chain behind `last`: appends the line with its end to
-/// `out`, and moves `last` on.
-pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut Link) {
-    let (before, behind) = field(layout);
+/// Appends `record` to `out` as a complete line, with its link and a newline. `last` is the link of the
+/// previous record, and is updated to the new link.
+pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut ChainLink) {
+    let (before, behind) = link_delimiters(layout);
+    // In JSON the link becomes the last key of the object, so the closing brace moves to the end of the line.
     let record = match layout {
         Layout::Json => record.strip_suffix('}').unwrap_or(record),
         Layout::Java | Layout::Mrs => record,
@@ -83,7 +90,7 @@ pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut Link) 
     out.extend_from_slice(record.as_bytes());
     out.extend_from_slice(before.as_bytes());
     out.extend_from_slice(format!("{}:", last.number.saturating_add(1)).as_bytes());
-    let link = last.after(out.get(start..).unwrap_or_default());
+    let link = last.successor(out.get(start..).unwrap_or_default());
     let text = link.to_string();
     let hash = text.split_once(':').map_or("", |(_, hash)| hash);
     out.extend_from_slice(hash.as_bytes());
@@ -92,51 +99,55 @@ pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut Link) 
     *last = link;
 }
 
-/// A line of an audit file, taken apart.
+/// A line of an audit file, split into the record and its link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Line<'a> {
-    /// The record without its chain field.
+pub struct ChainedLine<'a> {
+    /// The record without its `chain` field. A JSON record also lacks its closing brace.
     pub record: &'a str,
-    /// What the line says of itself.
-    pub link: Link,
-    front: &'a str,
+    /// The link that is written in the line. It has not been verified.
+    pub link: ChainLink,
+    /// The part of the line that the hash covers, which is everything before the hash.
+    hashed_text: &'a str,
 }
 
-impl<'a> Line<'a> {
-    /// Takes a line apart; none if it does not end with a chain field, or is no text.
-    pub fn parse(line: &'a [u8]) -> Option<Line<'a>> {
+impl<'a> ChainedLine<'a> {
+    /// Parses a line without its newline. Returns `None` if it is not valid UTF-8 or does not end with a
+    /// `chain` field.
+    pub fn parse(line: &'a [u8]) -> Option<ChainedLine<'a>> {
         let line = std::str::from_utf8(line).ok()?;
-        // The end of the line has a fixed form, so only that is looked at.
-        let json = line.strip_suffix(field(Layout::Json).1);
+        // Parse backwards from the end of the line, where the format is fixed. The content of the record then
+        // cannot affect the result.
+        let json = line.strip_suffix(link_delimiters(Layout::Json).1);
         let inner = json.unwrap_or(line);
         let front = inner.get(..inner.len().checked_sub(64)?)?;
         let before_link = front.strip_suffix(':')?.trim_end_matches(|c: char| c.is_ascii_digit());
-        let link = Link::parse(inner.get(before_link.len()..)?)?;
-        let without_field = |layout| before_link.strip_suffix(field(layout).0);
+        let link = ChainLink::parse(inner.get(before_link.len()..)?)?;
+        let without_field = |layout| before_link.strip_suffix(link_delimiters(layout).0);
         let record = match json {
             Some(_) => without_field(Layout::Json)?,
             None => without_field(Layout::Java).or_else(|| without_field(Layout::Mrs))?,
         };
-        Some(Line { record, link, front })
+        Some(ChainedLine { record, link, hashed_text: front })
     }
 
-    /// What its link must be if it follows `last`.
-    pub fn behind(&self, last: &Link) -> Link {
-        last.after(self.front.as_bytes())
+    /// Computes the link that this line must have if it follows `last`.
+    pub fn expected_link(&self, last: &ChainLink) -> ChainLink {
+        last.successor(self.hashed_text.as_bytes())
     }
 
-    /// Is it the untouched successor of `last`?
-    pub fn follows(&self, last: &Link) -> bool {
-        self.behind(last) == self.link
+    /// Returns whether this line is unmodified and directly follows `last`.
+    pub fn follows(&self, last: &ChainLink) -> bool {
+        self.expected_link(last) == self.link
     }
 
-    /// The value of a field, still escaped.
+    /// Returns the value of a field, without unescaping it.
     pub fn value(&self, key: &str) -> Option<&'a str> {
-        Fields::of(self.record).value(key)
+        RecordFields::of(self.record).value(key)
     }
 }
 
-/// Calls `visit` with each line of `input`, without its line end. Memory is bounded by [`AUDIT_LINE`].
+/// Calls `visit` with each line of `input`, without the newline. To bound memory use, a line longer than
+/// [`AUDIT_LINE`] is passed in pieces.
 pub(super) fn for_each_line(
     input: impl Read,
     mut visit: impl FnMut(&[u8]) -> io::Result<()>,
@@ -164,17 +175,17 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_taken_apart_and_follow_each_other() {
+    fn appended_lines_parse_and_form_a_chain() {
         for layout in LAYOUTS {
-            let (mut out, mut last) = (Vec::new(), Link::START);
+            let (mut out, mut last) = (Vec::new(), ChainLink::START);
             records(layout).iter().for_each(|record| append(&mut out, layout, record, &mut last));
-            let mut link = Link::START;
+            let mut link = ChainLink::START;
             for (line, text) in out.split(|b| *b == b'\n').zip(["one", "two", "three"]) {
-                let line = Line::parse(line).expect("a line");
+                let line = ChainedLine::parse(line).expect("a line");
                 assert!(line.follows(&link), "{layout:?} {text}");
                 assert_eq!(line.value("a"), Some(text));
-                assert!(!line.follows(&Link { number: link.number + 1, ..link }));
-                assert!(!line.follows(&Link { hash: [1; 32], ..link }));
+                assert!(!line.follows(&ChainLink { number: link.number + 1, ..link }));
+                assert!(!line.follows(&ChainLink { hash: [1; 32], ..link }));
                 link = line.link;
             }
             assert_eq!((link, link.number), (last, 3));
@@ -188,14 +199,14 @@ mod tests {
     #[test]
     fn every_changed_byte_is_noticed() {
         for layout in LAYOUTS {
-            let (mut out, mut last) = (Vec::new(), Link::START);
+            let (mut out, mut last) = (Vec::new(), ChainLink::START);
             append(&mut out, layout, &records(layout)[0], &mut last);
             out.pop();
             for at in 0..out.len() {
                 for flip in 1..=255 {
                     let mut line = out.clone();
                     line[at] ^= flip;
-                    let fits = Line::parse(&line).is_some_and(|l| l.follows(&Link::START));
+                    let fits = ChainedLine::parse(&line).is_some_and(|l| l.follows(&ChainLink::START));
                     assert!(!fits, "{layout:?}: byte {at} ^ {flip}");
                 }
             }
@@ -204,16 +215,16 @@ mod tests {
 
     #[test]
     fn links_are_read_strictly() {
-        let text = Link { number: 7, hash: [0xab; 32] }.to_string();
-        assert_eq!(Link::parse(&text).map(|l| l.number), Some(7));
-        assert_eq!(Link::parse(&Link::START.to_string()), Some(Link::START));
+        let text = ChainLink { number: 7, hash: [0xab; 32] }.to_string();
+        assert_eq!(ChainLink::parse(&text).map(|l| l.number), Some(7));
+        assert_eq!(ChainLink::parse(&ChainLink::START.to_string()), Some(ChainLink::START));
         let hash = "ab".repeat(32);
         for bad in ["", "7", "7:", "07:", "+7:", ":"].map(|n| format!("{n}{hash}")) {
-            assert_eq!(Link::parse(&bad).filter(|_| bad != format!("7:{hash}")), None, "{bad}");
+            assert_eq!(ChainLink::parse(&bad).filter(|_| bad != format!("7:{hash}")), None, "{bad}");
         }
-        assert_eq!(Link::parse(&text.to_uppercase()), None);
-        assert_eq!(Link::parse(&format!("{text}0")), None);
-        let signed = Link { number: 7, hash: [0x0a; 32] }.to_string().replacen("0a", "+a", 1);
-        assert_eq!(Link::parse(&signed), None);
+        assert_eq!(ChainLink::parse(&text.to_uppercase()), None);
+        assert_eq!(ChainLink::parse(&format!("{text}0")), None);
+        let signed = ChainLink { number: 7, hash: [0x0a; 32] }.to_string().replacen("0a", "+a", 1);
+        assert_eq!(ChainLink::parse(&signed), None);
     }
 }

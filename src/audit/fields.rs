@@ -1,45 +1,51 @@
-//! Reads the fields of a record, in any layout.
+//! Parses the fields of an audit record in any of the three layouts.
 //!
-//! The layout and the start of the fields are recognised from the beginning of the line, which no client can
-//! influence. Separators are escaped in values, so a value can neither imitate a field nor hide one.
+//! The layout and the position of the first field are detected from the beginning of the line, which contains
+//! no text from a client. Separators inside values are escaped, so a value can neither imitate a field nor
+//! hide one.
 
 use super::layout::Layout;
 
-/// Length of a time such as `2026-12-21 20:55:00,619`.
-const TIME: usize = 23;
+/// The length of a timestamp such as `2026-12-21 20:55:00,619`.
+const TIMESTAMP_LEN: usize = 23;
 
-/// A record, with or without its chain field.
+/// A view of the fields of one record. The record may or may not include its `chain` field.
 #[derive(Clone, Copy, Debug)]
-pub struct Fields<'a> {
+pub struct RecordFields<'a> {
     layout: Layout,
     record: &'a str,
 }
 
-impl<'a> Fields<'a> {
-    pub fn of(record: &'a str) -> Fields<'a> {
+impl<'a> RecordFields<'a> {
+    /// Wraps a record and detects its layout.
+    pub fn of(record: &'a str) -> RecordFields<'a> {
         let layout = if record.starts_with('{') {
             Layout::Json
-        } else if record.get(TIME..).is_some_and(|rest| rest.starts_with(" | ")) {
+        } else if record.get(TIMESTAMP_LEN..).is_some_and(|rest| rest.starts_with(" | ")) {
             Layout::Mrs
         } else {
             Layout::Java
         };
-        Fields { layout, record }
+        RecordFields { layout, record }
     }
 
     pub fn layout(self) -> Layout {
         self.layout
     }
 
-    /// When the record was made, in UTC, in one notation for all layouts. Times sort as text.
+    /// Returns the record's timestamp in UTC. All layouts yield the format `2026-12-21 20:55:00,619`, so
+    /// timestamps can be compared as strings.
     pub fn time(self) -> Option<String> {
         match self.layout {
-            Layout::Json => Some(self.value("time")?.get(..TIME)?.replace('T', " ").replace('.', ",")),
-            Layout::Java | Layout::Mrs => self.record.get(..TIME).map(str::to_owned),
+            Layout::Json => {
+                Some(self.value("time")?.get(..TIMESTAMP_LEN)?.replace('T', " ").replace('.', ","))
+            }
+            Layout::Java | Layout::Mrs => self.record.get(..TIMESTAMP_LEN).map(str::to_owned),
         }
     }
 
-    /// The first value of `key`, still escaped. In JSON it ends at the first quotation mark, even an escaped one.
+    /// Returns the value of the first field named `key`, without unescaping it. A JSON value is cut off at
+    /// its first quotation mark, even if that is escaped.
     pub fn value(self, key: &str) -> Option<&'a str> {
         if self.layout != Layout::Json {
             return self.pairs().find(|(name, _)| *name == key).map(|(_, value)| value);
@@ -48,7 +54,7 @@ impl<'a> Fields<'a> {
         rest.split('"').next()
     }
 
-    /// Keys and escaped values of a record in the layout `java` or `mrs`.
+    /// Returns the keys and the escaped values of a record. Only the `java` and `mrs` layouts are supported.
     pub fn pairs(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let (logger, separator) = match self.layout {
             Layout::Mrs => (" | audit | ", '?'),

@@ -1,16 +1,20 @@
-//! The files of the audit log: chained, rotated, and repaired after a crash.
+//! Writes the audit files: appends records to the hash chain, rotates the files, and repairs them after a
+//! crash.
 //!
-//! The newest is `path`, older ones are `path.1`, `path.2`, … The file `path.head` holds the
-//! last link, so that a cut at the end is noticed. `path.kept` is a second chain of the same form, for
-//! records that a flood would have pushed out (see `retention`).
+//! | file | content |
+//! |---|---|
+//! | `<path>` | the current file |
+//! | `<path>.1`, `<path>.2`, ... | the rotated files, from newest to oldest |
+//! | `<path>.head` | the last link written, which reveals records missing from the end |
+//! | `<path>.kept` | a second chain, for records saved from a flood (see `retention`) |
 //!
 //! # Invariants
 //!
-//! * A record is written whole, or the file is as it was before.
-//! * The chain goes on over rotation and restart: the first record of a file names the last
-//!   link of the file before.
-//! * Bytes that a crash left behind the last record stay where they are; the next record names
-//!   them. Nothing is repaired silently.
+//! * If a write fails, the file is restored to its previous length, so it does not keep part of a record.
+//! * The chain continues across rotations and restarts. Each file starts with a header record (`auditFile`)
+//!   that contains the last link of the previous file.
+//! * A partial line left by a crash is never removed. The next record (`auditRepair`) gives its length and
+//!   hash, so that verification can distinguish it from a later modification.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions, remove_file, rename};
@@ -20,104 +24,125 @@ use std::path::{Path, PathBuf};
 
 use tracing::{error, info, warn};
 
-use super::chain::{Line, Link, append};
-use super::fields::Fields;
+use super::chain::{ChainLink, ChainedLine, append};
+use super::fields::RecordFields;
 use super::layout::Layout;
-use super::retention::{Claim, Flood, Usage};
-use super::scan::{Scan, fragment, scan};
+use super::retention::{Flood, KeepReason, UsageByCause};
+use super::scan::{Scan, fragment_fingerprint, scan};
 use crate::error::Code;
 use crate::limits::{AUDIT_BATCH, AUDIT_LINE};
 use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
 
-/// About the bytes that the chain adds to a record.
-const CHAIN_FIELD: usize = 96;
+/// The approximate number of bytes that the `chain` field adds to a record.
+const CHAIN_FIELD_BYTES: usize = 96;
 
-/// Where the files are and how large they become.
+/// The location, layout and rotation settings of the audit files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilesConfig {
-    /// The newest file.
+    /// The path of the current file. The names of the other files are derived from it.
     pub path: PathBuf,
-    /// How records look.
+    /// The layout of the records that this module writes itself, such as the header of a file.
     pub layout: Layout,
-    /// A file is left when its next record would pass this size, bytes.
+    /// The maximum size of a file, in bytes. The file is rotated when the next record would exceed it.
     pub max_bytes: u64,
-    /// Older files that are kept.
+    /// The number of rotated files to keep, in addition to the current file.
     pub keep: u32,
 }
 
-/// The open files.
+/// The writer of one chain of audit files.
 #[derive(Debug)]
-pub struct Files {
+pub struct AuditFiles {
     config: FilesConfig,
-    /// `None` between a rotation's renaming and the new file.
+    /// The current file. `None` during a rotation, and after a failed rotation until the next attempt
+    /// succeeds.
     file: Option<File>,
+    /// The `<path>.head` file.
     head: File,
+    /// The size of the current file, which is also the offset of the next write.
     size: u64,
-    /// Its size when only its first record stood in it.
-    fresh: u64,
-    last: Link,
-    /// Numbers of records that are gone, to be told by the next one.
-    gone: Option<(u64, u64)>,
+    /// The size of the current file when it contained only its header record. It is 0 for a file that already
+    /// existed at startup.
+    header_size: u64,
+    /// The link of the last record written.
+    last: ChainLink,
+    /// The first and last number of the records that were found to be missing at startup. Cleared once an
+    /// `auditLost` record has reported them.
+    missing_records: Option<(u64, u64)>,
     retention: Retention,
 }
 
-/// What happens to the oldest file at a rotation.
+/// What happens to the records in the oldest file when a rotation removes that file.
 #[derive(Debug)]
 enum Retention {
-    /// It is removed.
+    /// The records are discarded. The kept files use this policy.
     Plain,
-    /// If there is a flood, the other records are moved to the second chain first.
+    /// If one client has flooded the files, the records of everyone else are first copied to the kept files.
     Fair {
-        /// Of the newest file, since it was opened.
-        usage: Usage,
-        /// Opened by the first flood.
-        kept: Option<Box<Files>>,
+        /// Who caused the records that were appended to the current file since it was opened.
+        usage: UsageByCause,
+        /// The writer of the kept files. It is opened when the first flood is detected.
+        kept: Option<Box<AuditFiles>>,
     },
 }
 
-impl Files {
-    /// Opens or creates the newest file and goes on where it ends.
+impl AuditFiles {
+    /// Opens or creates the current file, and continues the chain from its last record.
     ///
     /// # Errors
     ///
-    /// A file cannot be read or written: the text names it.
-    pub fn open(config: FilesConfig) -> io::Result<Files> {
-        Files::open_with(config, Retention::Fair { usage: Usage::default(), kept: None })
+    /// Fails if a file cannot be read or written. The error message includes the path.
+    pub fn open(config: FilesConfig) -> io::Result<AuditFiles> {
+        AuditFiles::open_with(config, Retention::Fair { usage: UsageByCause::default(), kept: None })
     }
 
-    fn open_with(config: FilesConfig, retention: Retention) -> io::Result<Files> {
+    fn open_with(config: FilesConfig, retention: Retention) -> io::Result<AuditFiles> {
         let named = |path: &Path, e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
         let head_path = head_path(&config.path);
-        let head = create(&head_path).map_err(|e| named(&head_path, e))?;
-        let mut files =
-            Files { config, file: None, head, size: 0, fresh: 0, last: Link::START, gone: None, retention };
+        let head = open_or_create(&head_path).map_err(|e| named(&head_path, e))?;
+        let mut files = AuditFiles {
+            config,
+            file: None,
+            head,
+            size: 0,
+            header_size: 0,
+            last: ChainLink::START,
+            missing_records: None,
+            retention,
+        };
         files.resume().map_err(|e| named(&files.config.path, e))?;
         Ok(files)
     }
 
-    /// The last record.
-    pub fn last(&self) -> Link {
+    /// Returns the link of the last record written.
+    pub fn last_link(&self) -> ChainLink {
         self.last
     }
 
-    /// Appends records in their order and takes them out of the queue as they are written.
+    /// Appends `records` in order, rotating the files as needed, and removes each record from the queue once
+    /// it is written. It does not sync the current file.
     ///
     /// # Errors
     ///
-    /// The disk; what is left in the queue was not written.
+    /// Fails on an I/O error. The records that remain in the queue were not written, so the caller can retry
+    /// with them.
     pub fn append(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
+        // An earlier rotation failed before it could start the new file.
         if self.file.is_none() {
-            self.begin()?;
+            self.start_new_file()?;
         }
         while !records.is_empty() {
+            // Collect as many records as fit into the current file and into one write.
             let (mut out, mut last, mut taken) = (Vec::new(), self.last, 0);
             for record in records.iter() {
                 let (before, at) = (out.len(), last);
-                // A kept record may have been written before `audit.layout` was changed.
-                append(&mut out, Fields::of(record).layout(), record, &mut last);
+                // Use each record's own layout, because a record that is copied to the kept files may predate
+                // a change of `audit.layout`.
+                append(&mut out, RecordFields::of(record).layout(), record, &mut last);
                 let full = self.size + out.len() as u64 > self.config.max_bytes;
-                let alone = taken == 0 && self.holds_only_its_head();
+                // The first record after the header is written even if it exceeds the size limit. Otherwise
+                // an oversized record would cause rotations forever.
+                let alone = taken == 0 && self.has_only_header();
                 if full && !alone {
                     out.truncate(before);
                     last = at;
@@ -142,40 +167,47 @@ impl Files {
         Ok(())
     }
 
-    /// Everything written is on the disk.
+    /// Syncs the current file, which makes all records written so far durable.
     ///
     /// # Errors
     ///
-    /// The disk.
+    /// Fails on an I/O error.
     pub fn sync(&self) -> io::Result<()> {
         self.file.as_ref().map_or(Ok(()), File::sync_data)
     }
 
-    /// A record larger than a file stands in one of its own, whatever its size.
-    fn holds_only_its_head(&self) -> bool {
-        self.size == self.fresh
+    /// Returns whether the current file contains nothing but its header record.
+    fn has_only_header(&self) -> bool {
+        self.size == self.header_size
     }
 
-    /// Writes whole lines, or leaves the file as it was.
-    fn write(&mut self, bytes: &[u8], last: Link) -> io::Result<()> {
+    /// Writes complete lines, of which the last has the link `last`. On failure, the file is truncated to its
+    /// previous length.
+    fn write(&mut self, bytes: &[u8], last: ChainLink) -> io::Result<()> {
         let Some(file) = &self.file else { return Err(ErrorKind::NotFound.into()) };
         if let Err(e) = file.write_all_at(bytes, self.size) {
-            let _ = file.set_len(self.size); // what is left of it is overwritten by the next try
+            // If this fails too, the next write overwrites the leftover bytes.
+            let _ = file.set_len(self.size);
             return Err(e);
         }
         self.size += bytes.len() as u64;
         self.last = last;
-        self.note_head();
+        self.update_head_file();
         Ok(())
     }
 
-    /// Fixed width, written in place. It only serves to notice a cut: a failure is no harm.
-    fn note_head(&self) {
+    /// Stores the last link in the head file, padded to a fixed width so that it can be overwritten in place.
+    /// Errors are ignored, because the head file is only used to detect truncation.
+    fn update_head_file(&self) {
         let _ = self.head.write_all_at(format!("{:<86}\n", self.last.to_string()).as_bytes(), 0);
     }
 
-    /// Writes one record of the audit log's own.
-    fn own(&mut self, operation: Operation, extra: &[(&'static str, &str)]) -> io::Result<()> {
+    /// Writes a record about the audit log itself, such as a file header or a report of lost records.
+    fn write_internal_record(
+        &mut self,
+        operation: Operation,
+        extra: &[(&'static str, &str)],
+    ) -> io::Result<()> {
         let decision = Decision {
             extra,
             ..Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms())
@@ -185,7 +217,8 @@ impl Files {
         self.write(&out, last)
     }
 
-    /// Goes on with the file that is there.
+    /// Continues the chain in the existing files. It scans the current file, marks a partial last line, and
+    /// reports any records that are missing from the end.
     fn resume(&mut self) -> io::Result<()> {
         let path = self.config.path.clone();
         let found = match File::open(&path) {
@@ -195,37 +228,41 @@ impl Files {
         };
         let found_empty = found.as_ref().is_some_and(|scan| scan.bytes == 0);
         let Some(found) = found.filter(|scan| scan.bytes > 0) else {
+            // An empty file has no header record. Remove it, so that it is recreated instead of being
+            // rotated.
             if found_empty {
                 remove_file(&path)?;
             }
-            self.last = last_link(&numbered(&path, 1))?.unwrap_or(Link::START);
-            self.look_at_head();
-            return self.begin();
+            self.last = read_last_link(&numbered(&path, 1))?.unwrap_or(ChainLink::START);
+            self.check_head_file();
+            return self.start_new_file();
         };
+        // If the current file has no complete record, the chain ends in the previous file.
         self.last = match found.last {
             Some(last) => last,
-            None => last_link(&numbered(&path, 1))?.unwrap_or(Link::START),
+            None => read_last_link(&numbered(&path, 1))?.unwrap_or(ChainLink::START),
         };
-        let file = create(&path)?;
+        let file = open_or_create(&path)?;
         self.size = found.bytes;
         self.file = Some(file);
-        report(&path, &found);
-        if found.bytes > found.sound_bytes {
-            self.mark_fragment(&found)?;
+        log_first_problem(&path, &found);
+        if found.bytes > found.records_end {
+            self.repair_partial_line(&found)?;
         }
-        self.look_at_head();
-        self.tell_gone()
+        self.check_head_file();
+        self.report_missing_records()
     }
 
-    /// Ends the line that a crash cut, and names it.
-    fn mark_fragment(&mut self, found: &Scan) -> io::Result<()> {
+    /// Terminates the partial line that a crash left at the end of the file, and appends an `auditRepair`
+    /// record with its length and hash.
+    fn repair_partial_line(&mut self, found: &Scan) -> io::Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
-        let length = usize::try_from(found.bytes - found.sound_bytes).unwrap_or(usize::MAX);
+        let length = usize::try_from(found.bytes - found.records_end).unwrap_or(usize::MAX);
         let mut rest = vec![0; length.min(AUDIT_LINE)];
-        read_up_to(&self.config.path, found.sound_bytes, &mut rest)?;
+        read_up_to(&self.config.path, found.records_end, &mut rest)?;
         let ended = rest.last() == Some(&b'\n');
-        if let Some(line) = Line::parse(&rest).filter(|line| line.follows(&self.last)) {
-            // Nothing but the end of the line was cut.
+        if let Some(line) = ChainedLine::parse(&rest).filter(|line| line.follows(&self.last)) {
+            // Only the newline is missing. The record itself is intact, so it needs no repair record.
             file.write_all_at(b"\n", self.size)?;
             self.size += 1;
             self.last = line.link;
@@ -235,56 +272,62 @@ impl Files {
             file.write_all_at(b"\n", self.size)?;
             self.size += 1;
         }
-        let cut = fragment(rest.strip_suffix(b"\n").unwrap_or(&rest));
+        let cut = fragment_fingerprint(rest.strip_suffix(b"\n").unwrap_or(&rest));
         warn!(
             file = %self.config.path.display(),
             bytes = length,
-            "the audit file ended in the middle of a line, as after a crash: the line stays, marked"
+            "the audit file ended with an incomplete line, probably because of a crash; the line was \
+             kept and marked with an auditRepair record"
         );
-        self.own(Operation::AuditRepair, &[("cut", &cut)])
+        self.write_internal_record(Operation::AuditRepair, &[("cut", &cut)])
     }
 
-    /// Were more records written than are there?
-    fn look_at_head(&mut self) {
+    /// Compares the head file with the last record that was found. If the head file has a later link, records
+    /// are missing from the end: this is logged and noted in `missing_records`.
+    fn check_head_file(&mut self) {
         let mut text = [0; 86];
         let read = self.head.read_at(&mut text, 0).unwrap_or(0);
         let text = text.get(..read).and_then(|t| std::str::from_utf8(t).ok()).unwrap_or_default();
-        if let Some(head) = Link::parse(text.trim_end())
+        if let Some(head) = ChainLink::parse(text.trim_end())
             && head.number > self.last.number
         {
             error!(
                 file = %self.config.path.display(),
-                "audit records {} to {} were written and are not there; find out who or what cut the file",
+                "audit records {} to {} were written but are missing from the audit file; find out why \
+                 the file was truncated",
                 self.last.number + 1,
                 head.number
             );
-            self.gone = Some((self.last.number + 1, head.number));
+            self.missing_records = Some((self.last.number + 1, head.number));
         }
     }
 
-    fn tell_gone(&mut self) -> io::Result<()> {
-        let Some((from, to)) = self.gone else { return Ok(()) };
+    /// Writes an `auditLost` record if `check_head_file` has found records to be missing.
+    fn report_missing_records(&mut self) -> io::Result<()> {
+        let Some((from, to)) = self.missing_records else { return Ok(()) };
         let (from, to) = (from.to_string(), to.to_string());
-        self.own(Operation::AuditLost, &[("from", &from), ("to", &to), ("why", "cut")])?;
-        self.gone = None;
+        self.write_internal_record(Operation::AuditLost, &[("from", &from), ("to", &to), ("why", "cut")])?;
+        self.missing_records = None;
         Ok(())
     }
 
     fn rotate(&mut self) -> io::Result<()> {
+        // `sync` only covers the current file, so this is the last chance to make the old file durable.
         self.sync()?;
         self.file = None;
-        self.begin()?;
-        info!(file = %self.config.path.display(), "the audit log goes on in a new file, at link {}", self.last);
+        self.start_new_file()?;
+        info!(file = %self.config.path.display(), "rotated the audit log; the new file continues the hash chain at link {}", self.last);
         Ok(())
     }
 
-    /// Begins a new file. One that is there becomes an older one first.
-    fn begin(&mut self) -> io::Result<()> {
+    /// Starts a new current file and writes its header record. If a current file exists, it is rotated first.
+    fn start_new_file(&mut self) -> io::Result<()> {
         let path = self.config.path.clone();
         if path.try_exists()? {
-            self.keep_bystanders();
+            self.preserve_records_from_flood();
+            // Rename from oldest to newest, so that only the oldest file is overwritten.
             for n in (1..self.config.keep).rev() {
-                let _ = rename(numbered(&path, n), numbered(&path, n + 1)); // not every number exists
+                let _ = rename(numbered(&path, n), numbered(&path, n + 1)); // Some numbers may not exist yet.
             }
             match self.config.keep {
                 0 => remove_file(&path)?,
@@ -292,46 +335,53 @@ impl Files {
             }
         }
         let file = options().create_new(true).open(&path)?;
+        // Sync the directory, so that the renames and the new file survive a power failure.
         if let Some(folder) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
             File::open(folder)?.sync_all()?;
         }
         self.size = 0;
         self.file = Some(file);
         let previous = self.last.to_string();
+        // The header stores the usage summary of the previous file, which flood detection needs later.
         let usage = match &mut self.retention {
             Retention::Fair { usage, .. } => Some(std::mem::take(usage).summary()),
             Retention::Plain => None,
         };
         let mut extra = vec![("previous", previous.as_str())];
         extra.extend(usage.as_deref().map(|usage| ("usage", usage)));
-        let begun = self.own(Operation::AuditFile, &extra);
+        let begun = self.write_internal_record(Operation::AuditFile, &extra);
         if begun.is_err() {
             self.file = None;
-            remove_file(&path)?; // else the next try would take it for an older one
+            remove_file(&path)?; // Otherwise the next attempt would rotate this empty file.
         }
-        self.fresh = self.size;
-        begun.and_then(|()| self.tell_gone())
+        self.header_size = self.size;
+        begun.and_then(|()| self.report_missing_records())
     }
 
-    /// Called before a rotation removes the oldest file. A failure does not stop the rotation, because removing that file
-    /// may be the only way to make room on the disk.
-    fn keep_bystanders(&mut self) {
+    /// If one client has flooded the files, copies the other records from the oldest file to the kept files.
+    /// Called before a rotation removes the oldest file.
+    ///
+    /// A failure is logged but does not stop the rotation, because removing that file may be the only way to
+    /// free space on the disk.
+    fn preserve_records_from_flood(&mut self) {
         let Retention::Fair { usage, kept } = &mut self.retention else { return };
         let config = &self.config;
-        let oldest = of_age(&config.path, config.keep);
+        let oldest = path_by_age(&config.path, config.keep);
         if !oldest.exists() {
             return;
         }
+        // Add up the usage of all files. The current file's usage is in memory, and each header holds the
+        // summary of the next older file.
         let mut usage = usage.clone();
         for age in 0..config.keep {
-            usage.add_summary_in(&of_age(&config.path, age));
+            usage.add_summary_in(&path_by_age(&config.path, age));
         }
         let Some(flood) = usage.flood() else { return };
         let opened = kept.take().map_or_else(
             || {
                 let config =
                     FilesConfig { path: kept_path(&config.path), keep: config.keep.div_ceil(2), ..*config };
-                Files::open_with(config, Retention::Plain).map(Box::new)
+                AuditFiles::open_with(config, Retention::Plain).map(Box::new)
             },
             Ok,
         );
@@ -341,28 +391,32 @@ impl Files {
                 info!(
                     address,
                     records,
-                    "one client fills the audit files; records of others were moved to the kept files"
+                    "one client is flooding the audit log; copied the records of other clients from the \
+                     oldest file to the .kept files"
                 );
             }
             Err(e) => error!(
                 address,
-                "disk: one client fills the audit files, and the records of others cannot be kept: {e}; check the disk"
+                "disk: one client is flooding the audit log, and the records of other clients could not \
+                 be copied to the .kept files: {e}; check the disk"
             ),
         }
     }
 
-    /// Appends the records of `file` that are not part of `flood`, and syncs them. Returns their number.
+    /// Appends the records of `file` that should survive `flood`, and syncs them. Returns the number of
+    /// records copied.
     fn copy_from(&mut self, file: &Path, flood: &Flood) -> io::Result<u64> {
         let mut batch = VecDeque::new();
         let mut batch_bytes = 0;
         let mut copied = 0;
         let damaged = flood.select(file, |record, claim| {
-            // Light users get only the first half of a file. So a flood under ever new names cannot rotate these files.
-            if claim == Claim::LightUser && self.size + batch_bytes > self.config.max_bytes / 2 {
+            // Records of light users may fill only the first half of a kept file. A flood that keeps changing
+            // its user name therefore cannot make the kept files rotate.
+            if claim == KeepReason::LightUser && self.size + batch_bytes > self.config.max_bytes / 2 {
                 return Ok(());
             }
             batch.push_back(record.to_owned());
-            batch_bytes += (record.len() + CHAIN_FIELD) as u64;
+            batch_bytes += (record.len() + CHAIN_FIELD_BYTES) as u64;
             copied += 1;
             if batch_bytes >= AUDIT_BATCH as u64 {
                 batch_bytes = 0;
@@ -372,28 +426,35 @@ impl Files {
         })?;
         self.append(&mut batch)?;
         if damaged > 0 {
-            // The copies get new hashes, which must not make a changed record look sound.
-            self.own(Operation::AuditLost, &[("count", &damaged.to_string()), ("why", "damaged")])?;
+            // The copies get new, valid hashes. Record the damage, or a modified record would appear to be
+            // intact.
+            self.write_internal_record(
+                Operation::AuditLost,
+                &[("count", &damaged.to_string()), ("why", "damaged")],
+            )?;
         }
         self.sync()?;
         Ok(copied)
     }
 }
 
-fn report(path: &Path, found: &Scan) {
-    let rest = found.bytes > found.sound_bytes;
+/// Logs the first problem that the scan of the current file found. A partial last line alone is not logged
+/// here, because it is expected after a crash and is repaired separately.
+fn log_first_problem(path: &Path, found: &Scan) {
+    let rest = found.bytes > found.records_end;
     let inside = found.problems.iter().filter(|_| !rest || found.problems.len() > 1);
     if let Some((line, problem)) = inside.clone().next() {
         error!(
             file = %path.display(),
             line,
-            "the audit file does not fit its chain: {problem}; look with `oxkeeper audit verify`"
+            "the audit file does not match its hash chain ({problem}); run `oxkeeper audit verify` for \
+             details"
         );
     }
 }
 
-/// The last link of an older file, if it is there.
-fn last_link(path: &Path) -> io::Result<Option<Link>> {
+/// Returns the last link in a file, or `None` if the file does not exist or has no records.
+fn read_last_link(path: &Path) -> io::Result<Option<ChainLink>> {
     match File::open(path) {
         Ok(file) => Ok(scan(BufReader::with_capacity(1 << 18, file))?.last),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
@@ -401,39 +462,41 @@ fn last_link(path: &Path) -> io::Result<Option<Link>> {
     }
 }
 
+/// Reads at most `bytes.len()` bytes at offset `at`, and truncates `bytes` to the number of bytes read.
 fn read_up_to(path: &Path, at: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
     let read = File::open(path)?.read_at(bytes, at)?;
     bytes.truncate(read);
     Ok(())
 }
 
-/// Opens for writing in place; only the owner may read what is in it.
-fn create(path: &Path) -> io::Result<File> {
+/// Opens a file for reading and writing without truncating it, and creates it if it does not exist.
+fn open_or_create(path: &Path) -> io::Result<File> {
     options().create(true).truncate(false).open(path)
 }
 
+/// Returns the options for opening an audit file. A newly created file is accessible only to its owner.
 fn options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).mode(0o600);
     options
 }
 
-/// `path.N`.
+/// Returns `<path>.<n>`.
 fn numbered(path: &Path, n: u32) -> PathBuf {
     with_suffix(path, &n.to_string())
 }
 
-/// The file that was the newest `age` rotations ago.
-pub(super) fn of_age(path: &Path, age: u32) -> PathBuf {
+/// Returns the path of the file that was current `age` rotations ago. Age 0 is the current file.
+pub(super) fn path_by_age(path: &Path, age: u32) -> PathBuf {
     if age == 0 { path.to_owned() } else { numbered(path, age) }
 }
 
-/// `path.kept`: the newest file of the second chain.
+/// Returns `<path>.kept`, the current file of the second chain.
 pub(super) fn kept_path(path: &Path) -> PathBuf {
     with_suffix(path, "kept")
 }
 
-/// `path.head`: the last link that was written.
+/// Returns `<path>.head`, the file that stores the last link written.
 pub fn head_path(path: &Path) -> PathBuf {
     with_suffix(path, "head")
 }

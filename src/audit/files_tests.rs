@@ -1,4 +1,4 @@
-//! Files of the audit log: order, rotation, restart, crash.
+//! Tests of the audit files: record order, rotation, restarts, crashes and floods.
 
 use super::super::verify::verify;
 use super::*;
@@ -18,32 +18,33 @@ fn record(layout: Layout, n: usize) -> String {
     }
 }
 
-fn write(files: &mut Files, layout: Layout, numbers: std::ops::Range<usize>) {
+fn write(files: &mut AuditFiles, layout: Layout, numbers: std::ops::Range<usize>) {
     let mut records = numbers.map(|n| record(layout, n)).collect();
     files.append(&mut records).expect("written");
     assert!(records.is_empty());
 }
 
-fn sound(folder: &Path) -> super::super::verify::Report {
+/// Verifies the files in `folder`, asserts that they have no problems, and returns the report.
+fn verify_intact(folder: &Path) -> super::super::verify::VerificationReport {
     let report = verify(&[folder.to_owned()]).expect("read");
     assert_eq!(report.findings, []);
     report
 }
 
 #[test]
-fn the_chain_goes_on_over_rotation_and_restart_in_every_layout() {
+fn the_chain_continues_across_rotation_and_restart_in_every_layout() {
     for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
         let home = tempfile::tempdir().expect("a directory");
         let config = config(home.path(), layout, 3000);
         for round in 0..5 {
-            let mut files = Files::open(config.clone()).expect("opened");
+            let mut files = AuditFiles::open(config.clone()).expect("opened");
             write(&mut files, layout, round * 40..round * 40 + 40);
         }
-        let report = sound(home.path());
+        let report = verify_intact(home.path());
         assert!(report.files > 5, "{layout:?}: {}", report.files);
-        // Each file has a first record of its own.
+        // Each file also has a header record.
         assert_eq!(report.records, 200 + report.files as u64);
-        let mut texts: Vec<(Link, String)> = Vec::new();
+        let mut texts: Vec<(ChainLink, String)> = Vec::new();
         for entry in fs::read_dir(home.path()).expect("a directory").flatten() {
             let path = entry.path();
             assert!(path.metadata().expect("a file").len() <= 3000);
@@ -51,7 +52,7 @@ fn the_chain_goes_on_over_rotation_and_restart_in_every_layout() {
                 continue;
             }
             for line in fs::read(path).expect("bytes").split(|b| *b == b'\n').filter(|l| !l.is_empty()) {
-                let line = super::super::chain::Line::parse(line).expect("a line");
+                let line = super::super::chain::ChainedLine::parse(line).expect("a line");
                 texts.extend(line.value("n").map(|n| (line.link, n.to_owned())));
             }
         }
@@ -62,36 +63,38 @@ fn the_chain_goes_on_over_rotation_and_restart_in_every_layout() {
 }
 
 #[test]
-fn only_so_many_files_are_kept_and_they_verify() {
+fn rotation_keeps_the_configured_number_of_files_and_they_verify() {
     let home = tempfile::tempdir().expect("a directory");
     let config = FilesConfig { keep: 2, ..config(home.path(), Layout::Java, 2000) };
-    let mut files = Files::open(config).expect("opened");
+    let mut files = AuditFiles::open(config).expect("opened");
     write(&mut files, Layout::Java, 0..200);
-    let report = sound(home.path());
+    let report = verify_intact(home.path());
     assert_eq!(report.files, 3);
-    assert_eq!(report.ends[0].1, files.last());
+    assert_eq!(report.ends[0].1, files.last_link());
 }
 
 #[test]
-fn a_line_that_a_crash_cut_stays_and_is_marked_wherever_it_was_cut() {
+fn a_line_truncated_at_any_offset_is_kept_and_marked() {
     let home = tempfile::tempdir().expect("a directory");
     let config = config(home.path(), Layout::Java, 1 << 20);
-    let mut files = Files::open(config.clone()).expect("opened");
+    let mut files = AuditFiles::open(config.clone()).expect("opened");
     write(&mut files, Layout::Java, 0..3);
     drop(files);
     let whole = fs::read(&config.path).expect("bytes");
     let before: usize = whole.split_inclusive(|b| *b == b'\n').take(3).map(<[u8]>::len).sum();
     for cut in before + 1..whole.len() {
         fs::write(&config.path, &whole[..cut]).expect("written");
+        // After a real crash, the head file would not yet contain the link of the partial record.
         let _ = fs::remove_file(head_path(&config.path));
         let report = verify(std::slice::from_ref(&config.path)).expect("read");
         assert_eq!(
             report.findings.iter().map(|f| (f.line, &f.problem)).collect::<Vec<_>>(),
-            [(4, &super::super::scan::Problem::Cut)]
+            [(4, &super::super::scan::ChainProblem::IncompleteLine)]
         );
-        let mut files = Files::open(config.clone()).expect("opened");
+        let mut files = AuditFiles::open(config.clone()).expect("opened");
         write(&mut files, Layout::Java, 3..5);
-        let report = sound(home.path());
+        let report = verify_intact(home.path());
+        // If only the newline is missing, the record is intact and is not marked.
         let marked = if cut + 1 == whole.len() { vec![] } else { vec![(config.path.clone(), 4)] };
         assert_eq!(report.marked, marked, "cut at {cut}");
         assert!(fs::read(&config.path).expect("bytes").starts_with(&whole[..cut]));
@@ -99,36 +102,36 @@ fn a_line_that_a_crash_cut_stays_and_is_marked_wherever_it_was_cut() {
 }
 
 #[test]
-fn records_that_were_written_and_are_gone_are_told() {
+fn records_missing_from_the_end_are_reported() {
     let home = tempfile::tempdir().expect("a directory");
     let config = config(home.path(), Layout::Java, 1 << 20);
-    let mut files = Files::open(config.clone()).expect("opened");
+    let mut files = AuditFiles::open(config.clone()).expect("opened");
     write(&mut files, Layout::Java, 0..5);
     drop(files);
     let whole = fs::read(&config.path).expect("bytes");
     let kept: usize = whole.split_inclusive(|b| *b == b'\n').take(3).map(<[u8]>::len).sum();
     fs::write(&config.path, &whole[..kept]).expect("written");
     let report = verify(&[home.path().to_owned()]).expect("read");
-    assert_eq!(report.findings[0].problem, super::super::scan::Problem::CutBehind(6));
-    drop(Files::open(config.clone()).expect("opened"));
+    assert_eq!(report.findings[0].problem, super::super::scan::ChainProblem::MissingAfter(6));
+    drop(AuditFiles::open(config.clone()).expect("opened"));
     let text = fs::read_to_string(&config.path).expect("text");
     assert!(text.contains("operation=auditLost\tfrom=4\tto=6\twhy=cut"), "{text}");
 }
 
 #[test]
-fn a_disk_that_fails_leaves_what_was_not_written_in_the_queue() {
+fn a_failed_write_leaves_the_unwritten_records_in_the_queue() {
     let home = tempfile::tempdir().expect("a directory");
     let config = config(home.path(), Layout::Java, 1 << 20);
-    let mut files = Files::open(config.clone()).expect("opened");
+    let mut files = AuditFiles::open(config.clone()).expect("opened");
     write(&mut files, Layout::Java, 0..2);
-    let last = files.last();
+    let last = files.last_link();
     let good = files.file.replace(File::options().write(true).open("/dev/full").expect("a device"));
     let mut records: VecDeque<String> = [record(Layout::Java, 2)].into();
     assert!(files.append(&mut records).is_err());
-    assert_eq!((records.len(), files.last()), (1, last));
+    assert_eq!((records.len(), files.last_link()), (1, last));
     files.file = good;
     files.append(&mut records).expect("written");
-    assert_eq!(sound(home.path()).records, 4);
+    assert_eq!(verify_intact(home.path()).records, 4);
 }
 
 #[test]
@@ -136,21 +139,21 @@ fn nobody_else_may_read_the_files() {
     use std::os::unix::fs::PermissionsExt as _;
     let home = tempfile::tempdir().expect("a directory");
     let config = config(home.path(), Layout::Java, 1 << 20);
-    drop(Files::open(config.clone()).expect("opened"));
+    drop(AuditFiles::open(config.clone()).expect("opened"));
     for path in [head_path(&config.path), config.path] {
         assert_eq!(fs::metadata(path).expect("a file").permissions().mode() & 0o777, 0o600);
     }
 }
 
 #[test]
-fn a_place_that_cannot_be_written_is_named() {
+fn the_error_for_an_unwritable_location_names_the_path() {
     let home = tempfile::tempdir().expect("a directory");
-    let why = Files::open(config(&home.path().join("no/such"), Layout::Java, 1)).expect_err("refused");
+    let why = AuditFiles::open(config(&home.path().join("no/such"), Layout::Java, 1)).expect_err("refused");
     assert!(why.to_string().contains("no/such/audit.log.head"), "{why}");
 }
 
 #[test]
-fn a_record_of_the_longest_lists_is_read_back() {
+fn a_record_with_acls_of_the_maximum_size_can_be_read_back() {
     let user = "\u{1}".repeat(DEFAULT_JUTE_MAX_BUFFER);
     let acl = [Acl { perms: perms::ALL, id: Id::new("digest", format!("{user}:h")) }];
     let lists = Some(acl.as_slice());
@@ -161,14 +164,16 @@ fn a_record_of_the_longest_lists_is_read_back() {
         ..Decision::new(AuditSubject::default(), Operation::SetAcl, Code::Ok, 0)
     };
     let home = tempfile::tempdir().expect("a directory");
-    let mut files = Files::open(config(home.path(), Layout::Json, 1 << 30)).expect("opened");
+    let mut files = AuditFiles::open(config(home.path(), Layout::Json, 1 << 30)).expect("opened");
     files.append(&mut [Layout::Json.line(&decision)].into()).expect("written");
-    assert_eq!(sound(home.path()).records, 2);
+    assert_eq!(verify_intact(home.path()).records, 2);
 }
 
-/// Writes `count` records of a client into files of 10 kB, of which four are kept.
+/// Writes `count` records of one client, with rotation set to four files of 10 kB. A `#` in `user` is
+/// replaced by the index of the record.
 fn write_as(folder: &Path, layout: Layout, address: Option<u8>, user: &str, count: usize) {
-    let mut files = Files::open(FilesConfig { keep: 3, ..config(folder, layout, 10_000) }).expect("opened");
+    let mut files =
+        AuditFiles::open(FilesConfig { keep: 3, ..config(folder, layout, 10_000) }).expect("opened");
     for n in 0..count {
         let user = user.replace('#', &n.to_string());
         let who = AuditSubject {
@@ -181,6 +186,7 @@ fn write_as(folder: &Path, layout: Layout, address: Option<u8>, user: &str, coun
     }
 }
 
+/// Counts the records of `user` in all files. `write_as` gives each user a znode with the same name.
 fn records_of(folder: &Path, user: &str) -> usize {
     let found =
         crate::audit::records::of_znode_in_all_files(&folder.join("audit.log"), &format!("/{user}"), 1000);
@@ -189,7 +195,8 @@ fn records_of(folder: &Path, user: &str) -> usize {
 
 #[test]
 fn a_flood_pushes_out_only_its_own_records() {
-    // One name, a new name for each record, and deletions by the server, which have no address.
+    // Three kinds of flood: one user name, a new name for each record, and deletions by the server, which
+    // have no address.
     for (address, flood) in [(Some(2), "flood"), (Some(2), "flood#"), (None, "flood")] {
         for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
             let home = tempfile::tempdir().expect("a directory");
@@ -200,7 +207,7 @@ fn a_flood_pushes_out_only_its_own_records() {
             let case = format!("{layout:?}, {flood} from {address:?}");
             assert_eq!(records_of(home.path(), "bystander"), 30, "{case}");
             assert!(records_of(home.path(), "flood") < 250, "{case}");
-            let report = sound(home.path());
+            let report = verify_intact(home.path());
             assert_eq!(report.files, 5, "{case}");
             assert!(report.coverage[0].earlier_records > 300, "{case}");
         }
@@ -215,8 +222,8 @@ fn without_a_flood_rotation_removes_the_oldest_file() {
         let who = AuditSubject { address: Some([10, 0, 0, (n % 3) as u8].into()), ..AuditSubject::default() };
         Layout::Java.line(&Decision::new(who, Operation::Delete, Code::Ok, 0).at("/a"))
     };
-    Files::open(config).expect("opened").append(&mut (0..600).map(line).collect()).expect("written");
-    let report = sound(home.path());
+    AuditFiles::open(config).expect("opened").append(&mut (0..600).map(line).collect()).expect("written");
+    let report = verify_intact(home.path());
     assert_eq!((report.files, report.coverage.len()), (4, 1));
 }
 

@@ -1,21 +1,21 @@
-//! A decision as a JSON object: everything that is known of it.
+//! The `json` layout, which is the most detailed one. It formats a decision as a JSON object.
 //!
 //! # Invariants
 //!
-//! * The object is one line; keys stand in a fixed order, absent ones are left out.
-//! * The hash of a digest identity is written as `x`.
+//! * The object is written on one line. Its keys have a fixed order, and keys without a value are omitted.
+//! * The password hash of a digest identity is replaced by `x`.
 
 use serde::Serialize;
 
-use super::layout::{push_entry, result, shown_id, znode_type};
+use super::layout::{push_entry, redacted_id, result, znode_type};
 use crate::types::Acl;
 use crate::types::decision::Decision;
 use crate::types::java::{java_ip, rfc3339};
 use crate::types::text::is_control;
 
-/// The keys, in their order.
+/// The JSON object of one record. The keys are written in the order of these fields.
 #[derive(Serialize)]
-struct Event<'a> {
+struct JsonRecord<'a> {
     time: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<String>,
@@ -41,7 +41,7 @@ struct Event<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     zxid: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    parts: Vec<Part<'a>>,
+    parts: Vec<JsonPart<'a>>,
     #[serde(flatten)]
     extra: serde_json::Map<String, serde_json::Value>,
     result: &'static str,
@@ -49,20 +49,20 @@ struct Event<'a> {
     code: i32,
 }
 
-/// One part of a multi that failed.
+/// One operation of a multi.
 #[derive(Serialize)]
-struct Part<'a> {
+struct JsonPart<'a> {
     operation: &'static str,
     znode: &'a str,
     code: i32,
 }
 
-/// The object.
+/// Formats `decision` as a JSON object on one line.
 pub(super) fn event(decision: &Decision<'_>) -> String {
     let who = &decision.who;
-    let shown = |scheme: &str, id: &str| format!("{scheme}:{}", shown_id(scheme, id));
+    let shown = |scheme: &str, id: &str| format!("{scheme}:{}", redacted_id(scheme, id));
     let extra = decision.extra.iter().map(|(k, v)| ((*k).to_owned(), (*v).into()));
-    let event = Event {
+    let event = JsonRecord {
         time: rfc3339(decision.wall_ms),
         session: who.session.map(|id| id.to_string()),
         user: who.user,
@@ -82,14 +82,15 @@ pub(super) fn event(decision: &Decision<'_>) -> String {
         outcome: decision.outcome.name(),
         code: decision.code.number(),
     };
-    // Nothing in it can fail to become JSON: keys are texts, numbers are whole.
-    escaped(serde_json::to_string(&event).unwrap_or_default())
+    // Serialization cannot fail, because all keys are strings and all numbers are integers.
+    escape_controls(serde_json::to_string(&event).unwrap_or_default())
 }
 
-fn part<'a>(part: &crate::types::decision::AuditedPart<'a>) -> Part<'a> {
-    Part { operation: part.operation.record_name(), znode: part.path, code: part.code.number() }
+fn part<'a>(part: &crate::types::decision::AuditedPart<'a>) -> JsonPart<'a> {
+    JsonPart { operation: part.operation.record_name(), znode: part.path, code: part.code.number() }
 }
 
+/// Formats each entry of an ACL as `scheme:id:perms`.
 fn entries(acl: &[Acl]) -> Vec<String> {
     let text = |entry: &Acl| {
         let mut text = String::new();
@@ -99,9 +100,10 @@ fn entries(acl: &[Acl]) -> Vec<String> {
     acl.iter().map(text).collect()
 }
 
-/// JSON escapes the first 32 characters by itself; other controls (they stand inside texts
-/// only) are escaped here, so that a line is a line for everybody.
-fn escaped(json: String) -> String {
+/// Escapes the control characters that `serde_json` leaves as they are, so that no tool sees a line break
+/// inside the record. JSON itself only requires escapes for U+0000 to U+001F. The other control characters
+/// can only occur inside strings, so the result is still valid JSON.
+fn escape_controls(json: String) -> String {
     use std::fmt::Write as _;
     if !json.contains(is_control) {
         return json;

@@ -1,12 +1,13 @@
-//! A decision as one line of the audit log, in three layouts.
+//! Formats a decision as one line of the audit log, in the `java`, `mrs` or `json` layout.
 //!
 //! # Invariants
 //!
-//! * One record is one line, and its fields stay apart: control characters, and in the
-//!   layout of MRS the separator `?`, are written as `\uXXXX` wherever a peer chose the text.
-//! * What ZooKeeper records is recorded in its layout as `AuditEvent` prints it, to the byte;
-//!   but the hash of a digest entry in an ACL is written as `x`.
-//! * A line holds no data of a znode, no password and no token.
+//! * Each record is exactly one line, and a value never contains the field separator. Control characters in
+//!   values are written as `\uXXXX`, and so is the separator `?` in the `mrs` layout.
+//! * In the `java` layout, an event that ZooKeeper also audits is identical, byte for byte, to the output of
+//!   ZooKeeper's `AuditEvent`. The exception is that the password hash of a digest entry in an ACL is
+//!   replaced by `x`.
+//! * A line never contains znode data, a password or a token.
 
 use std::fmt::Write as _;
 
@@ -16,20 +17,20 @@ use crate::types::java::{java_ip, java_iso8601};
 use crate::types::text::is_control;
 use crate::types::{Acl, CreateMode, perms};
 
-/// How records look (`audit.layout`).
+/// The format of audit records (`audit.layout`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Layout {
-    /// ZooKeeper's: `key=value` between tabs.
+    /// ZooKeeper's format: `key=value` fields separated by tabs.
     #[default]
     Java,
-    /// FusionInsight MRS's: `key=value` between question marks.
+    /// The format of FusionInsight MRS: `key=value` fields separated by question marks.
     Mrs,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 impl Layout {
-    /// The layout of that name.
+    /// Parses a value of `audit.layout`.
     pub fn from_name(name: &str) -> Option<Layout> {
         Some(match name {
             "java" => Layout::Java,
@@ -39,17 +40,19 @@ impl Layout {
         })
     }
 
-    /// The record without time and level: what goes into the server's own log.
+    /// Formats a record for the server's main log, without the timestamp and level that the logger adds.
     pub fn event(self, decision: &Decision<'_>) -> String {
         match self {
-            Layout::Java => Fields::new('\t').event(decision),
-            Layout::Mrs => Fields::new('?').event(decision),
+            Layout::Java => FieldWriter::new('\t').event(decision),
+            Layout::Mrs => FieldWriter::new('?').event(decision),
             Layout::Json => json::event(decision),
         }
     }
 
-    /// The whole line of a file, without its end: time and level, as ZooKeeper's sample
-    /// configuration and as MRS lay them out, then the record.
+    /// Formats a record as a line of an audit file, without the `chain` field and the newline.
+    ///
+    /// The line starts with the timestamp and the level, in the format of ZooKeeper's sample logging
+    /// configuration or of MRS. A JSON record has no such prefix.
     pub fn line(self, decision: &Decision<'_>) -> String {
         let time = java_iso8601(decision.wall_ms);
         let level = if is_error(decision) { "ERROR" } else { "INFO" };
@@ -62,12 +65,14 @@ impl Layout {
     }
 }
 
-/// Is the event logged as an error (`Slf4jAuditLogger`)?
+/// Returns whether the record is logged at the `ERROR` level. Like ZooKeeper's `Slf4jAuditLogger`, this
+/// applies to every failure.
 pub fn is_error(decision: &Decision<'_>) -> bool {
     result(decision.outcome) == "failure"
 }
 
-/// ZooKeeper knows no difference between refused and impossible.
+/// Returns the value of the `result` field. ZooKeeper does not distinguish an operation that was denied from
+/// one that failed.
 pub(super) fn result(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "success",
@@ -76,7 +81,7 @@ pub(super) fn result(outcome: Outcome) -> &'static str {
     }
 }
 
-/// The name of a create mode in lower case.
+/// Returns the value of the `znode_type` field, which is the name of Java's `CreateMode` in lower case.
 pub(super) fn znode_type(mode: CreateMode) -> &'static str {
     match mode {
         CreateMode::Persistent => "persistent",
@@ -89,9 +94,9 @@ pub(super) fn znode_type(mode: CreateMode) -> &'static str {
     }
 }
 
-/// One entry as `scheme:id:perms`.
+/// Appends one ACL entry in the form `scheme:id:perms`.
 pub(super) fn push_entry(text: &mut String, entry: &Acl) {
-    let id = shown_id(&entry.id.scheme, &entry.id.id);
+    let id = redacted_id(&entry.id.scheme, &entry.id.id);
     let _ = write!(text, "{}:{id}:", entry.id.scheme);
     let letters = [
         (perms::CREATE, 'c'),
@@ -104,16 +109,18 @@ pub(super) fn push_entry(text: &mut String, entry: &Acl) {
     text.extend(given.map(|(_, letter)| letter));
 }
 
-/// An id as it may be shown. Passwords can be guessed from the hash of a digest, and users often write
-/// `auth:<user>:<password>` in an ACL although the server ignores the id of that scheme.
-pub(super) fn shown_id<'a>(scheme: &str, id: &'a str) -> std::borrow::Cow<'a, str> {
+/// Returns an id with its secret part replaced by `x`.
+///
+/// This applies to two schemes. The hash in a `digest` id allows the password to be guessed. An `auth` id is
+/// ignored by the server, but users often write `auth:<user>:<password>` in an ACL anyway.
+pub(super) fn redacted_id<'a>(scheme: &str, id: &'a str) -> std::borrow::Cow<'a, str> {
     match id.split_once(':') {
         Some((user, _)) if matches!(scheme, "digest" | "auth") => format!("{user}:x").into(),
         _ => id.into(),
     }
 }
 
-/// A value as it stands between separators.
+/// Appends `value` to `line`, writing control characters and `separator` as `\uXXXX`.
 fn push_escaped(line: &mut String, value: &str, separator: char) {
     for c in value.chars() {
         if c == separator || is_control(c) {
@@ -124,22 +131,22 @@ fn push_escaped(line: &mut String, value: &str, separator: char) {
     }
 }
 
-/// `value` with its control characters and `separator` escaped.
+/// Returns `value` with control characters and `separator` written as `\uXXXX`.
 pub fn escaped(value: &str, separator: char) -> String {
     let mut text = String::with_capacity(value.len());
     push_escaped(&mut text, value, separator);
     text
 }
 
-/// A line of fields between separators.
-struct Fields {
+/// Builds a record in the `java` or `mrs` layout, as `key=value` fields with a separator between them.
+struct FieldWriter {
     separator: char,
     line: String,
 }
 
-impl Fields {
-    fn new(separator: char) -> Fields {
-        Fields { separator, line: String::with_capacity(192) }
+impl FieldWriter {
+    fn new(separator: char) -> FieldWriter {
+        FieldWriter { separator, line: String::with_capacity(192) }
     }
 
     fn put(&mut self, key: &str, value: &str) {
@@ -151,9 +158,8 @@ impl Fields {
         push_escaped(&mut self.line, value, self.separator);
     }
 
-    /// Fields in ZooKeeper's order: session, user, ip, operation, znode, znode_type, acl,
-    /// result; absent ones are left out. What ZooKeeper does not record tells more, before
-    /// the result.
+    /// Formats `decision` with the fields in ZooKeeper's order: `session`, `user`, `ip`, `operation`,
+    /// `znode`, `znode_type`, `acl` and `result`. Fields without a value are omitted.
     fn event(mut self, decision: &Decision<'_>) -> String {
         let java = decision.operation.audit_name().is_some();
         let mrs = self.separator == '?';
@@ -181,10 +187,13 @@ impl Fields {
             self.put("znode_type", znode_type(mode));
         }
         if let Some(acl) = decision.acl {
+            // ZooKeeper writes the entries of an ACL with no separator between them.
             let mut text = String::new();
             acl.iter().for_each(|entry| push_entry(&mut text, entry));
             self.put("acl", &text);
         }
+        // An operation that ZooKeeper does not audit has no format to match, so its record can have
+        // additional fields.
         if !java {
             if let Some(principal) = who.principal {
                 self.put("principal", principal);
@@ -199,8 +208,8 @@ impl Fields {
     }
 }
 
-/// What MRS calls an operation: its manual shows `create znode`; the other operations on
-/// znodes are called likewise.
+/// Returns the name of an operation in the `mrs` layout. The MRS manual shows `create znode`, and the other
+/// operations on znodes follow that pattern.
 fn mrs_name(operation: Operation) -> &'static str {
     match operation {
         Operation::Create => "create znode",

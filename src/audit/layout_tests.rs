@@ -1,11 +1,11 @@
-//! Records as lines, compared with lines of the reference.
+//! Tests of the record layouts, including comparisons with the output of ZooKeeper and with the MRS manual.
 
 use super::*;
 use crate::error::Code;
 use crate::types::decision::{AuditSubject, AuditedPart, Operation};
 use crate::types::{Id, SessionId, Zxid};
 
-/// Lines of a Java ZooKeeper 3.9.5 without the logger's prefix.
+/// Audit records written by Apache ZooKeeper 3.9.5, without the logger's prefix.
 const JAVA: &str = include_str!("../../tests/data/audit.txt");
 
 fn who(session: i64) -> AuditSubject<'static> {
@@ -18,7 +18,7 @@ fn who(session: i64) -> AuditSubject<'static> {
 }
 
 #[test]
-fn lines_are_those_of_zookeeper() {
+fn the_java_layout_matches_zookeeper() {
     let (one, two) = (0x0100_001e_7c71_0000, 0x0100_001e_7c71_0001);
     let account = AuditSubject { user: Some("root"), ..AuditSubject::default() };
     let done = |who, operation| Decision::new(who, operation, Code::Ok, 0);
@@ -38,7 +38,7 @@ fn lines_are_those_of_zookeeper() {
         with(CreateMode::Ephemeral, created("/ns/e2")),
         with(CreateMode::Ephemeral, exists.at("/ns/e2")),
         Decision { acl: Some(&open), ..done(who(one), Operation::SetAcl).at("/ns") },
-        done(who(two), Operation::Create).at("/m0000000001"), // sequential, in a multi
+        done(who(two), Operation::Create).at("/m0000000001"), // A sequential create inside a multi.
         done(who(two), Operation::SetData).at("/ns"),
         failed(two, Operation::Delete, Code::NoNode).at("/nothing"),
         failed(two, Operation::Delete, Code::NoNode).at("/m0000000003"),
@@ -80,7 +80,7 @@ fn a_name_cannot_forge_a_field_or_a_line() {
 }
 
 #[test]
-fn the_layout_of_mrs_is_that_of_its_manual() {
+fn the_mrs_layout_matches_the_mrs_manual() {
     let who = AuditSubject {
         session: Some(SessionId(0x1200_0007_553b_4903)),
         user: Some("10.177.223.78,zkcli/hadoop.hadoop.com@HADOOP.COM"),
@@ -96,7 +96,7 @@ fn the_layout_of_mrs_is_that_of_its_manual() {
 }
 
 #[test]
-fn json_tells_everything_and_no_hash() {
+fn json_has_all_details_but_no_password_hash() {
     let bob = [Id::new("ip", "10.0.0.1"), Id::new("digest", "bob:aGFzaA==")];
     let (before, after) = ([Acl::open()], [Acl { perms: perms::ALL, id: bob[1].clone() }]);
     let mut decision = Decision::new(who(1), Operation::SetAcl, Code::Ok, 0).at("/a");
@@ -122,7 +122,7 @@ fn json_tells_everything_and_no_hash() {
 }
 
 #[test]
-fn a_failed_multi_tells_its_parts_in_json() {
+fn json_lists_the_operations_of_a_failed_multi() {
     let parts = [
         AuditedPart { operation: Operation::Create, path: "/a", code: Code::Ok },
         AuditedPart { operation: Operation::Check, path: "/b", code: Code::BadVersion },

@@ -1,24 +1,27 @@
-//! Who did what: the audit log (`audit.enable`).
+//! The audit log (`audit.enable`), which records who did what.
 //!
-//! Decisions ([`crate::types::decision`]) come from where requests are answered; here they
-//! become records, in the server's own log as ZooKeeper writes them, or in files of their own.
+//! The code that handles a request describes its outcome as a `Decision` (see [`crate::types::decision`]).
+//! This module turns each decision into a record. Records go either to the server's main log, as in
+//! ZooKeeper, or to separate files that are protected by a hash chain (`audit.file`).
 //!
-//! | module | |
+//! | module | purpose |
 //! |---|---|
-//! | [`layout`], `json` | a record as a line |
-//! | [`shorten`] | limits on the text that a client puts into a record |
-//! | `fields` | a line, read back |
-//! | [`chain`] | the hash chain through the lines of files |
-//! | [`files`] | the files: chained, rotated, repaired |
-//! | `retention` | which records are kept when one client fills the files |
-//! | [`queue`], [`trail`] | on the way to the thread that writes them |
-//! | [`scan`], [`verify`] | what `oxkeeper audit verify` finds |
-//! | [`records`] | the records of one znode |
+//! | [`trail`] | accepts decisions in a running server, and owns the writer thread |
+//! | [`queue`] | passes records to the writer thread |
+//! | [`layout`], `json` | format a record as one line |
+//! | [`shorten`] | limits the length of the text that a client can put into a record |
+//! | `fields` | parses the fields of a record |
+//! | [`chain`] | computes the hash chain that links the lines of the files |
+//! | [`files`] | appends to the files, rotates them and repairs them after a crash |
+//! | `retention` | selects the records to preserve when one client fills the files |
+//! | [`scan`], [`verify`] | check the files for `oxkeeper audit verify` |
+//! | [`records`] | finds the records of one znode |
 //!
 //! # Invariants
 //!
-//! * What ZooKeeper records is recorded, and recorded once.
-//! * A record never holds data, passwords or tokens, and no peer can forge one.
+//! * Every event that ZooKeeper audits is recorded exactly once.
+//! * A record never contains znode data, passwords or tokens.
+//! * Text from a client is escaped, so it can never be mistaken for another field or record.
 
 pub mod chain;
 mod fields;
@@ -34,4 +37,4 @@ pub mod trail;
 pub mod verify;
 
 pub use layout::Layout;
-pub use trail::{Notices, Trail};
+pub use trail::{Trail, TrailListener};

@@ -1,11 +1,15 @@
-//! Records between the threads that make them and the one that writes them.
+//! The bounded queue between the threads that produce audit records and the thread that writes them.
+//!
+//! Each accepted record gets a sequence number, starting at 1. With `audit.required`, the writer uses these
+//! numbers to report which records are durable. They are independent of the record numbers in the hash chain.
 //!
 //! # Invariants
 //!
-//! * At most [`AUDIT_QUEUE`] bytes wait. Past it, makers wait or the record is counted as
-//!   lost, as the operator chose; nobody waits for a file that cannot be written.
-//! * Records leave in the order in which they came, each with a place: the count of records
-//!   taken up to it.
+//! * The queue holds at most [`AUDIT_QUEUE`] bytes. When it is full, a producer either blocks or drops its
+//!   record, depending on `audit.whenFull`. There are two exceptions to the limit: an empty queue accepts a
+//!   record of any size, and `push_awaited` never drops a record for lack of space.
+//! * A producer never blocks while the audit file is unwritable.
+//! * Records leave the queue in the order in which they were added.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,69 +18,78 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::limits::AUDIT_QUEUE;
 
-/// What happens to a record that finds the queue full (`audit.whenFull`).
+/// What happens to a new record when the queue is full (`audit.whenFull`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WhenFull {
-    /// Its maker waits for room.
+    /// The producer blocks until there is space.
     #[default]
     Block,
-    /// It is counted as lost, and a record says so as soon as there is room.
+    /// The record is dropped and counted. The writer later adds an `auditLost` record with the count.
     Drop,
 }
 
 #[derive(Default)]
-struct State {
+struct AuditQueueState {
     records: VecDeque<String>,
+    /// The total size of `records`.
     bytes: usize,
-    /// Records that were ever taken.
-    place: u64,
+    /// The sequence number of the last record accepted.
+    last_sequence: u64,
+    /// The number of records dropped since the writer took the last batch.
     lost: u64,
-    /// The file cannot be written at the moment.
-    stuck: bool,
+    /// Whether the audit file is currently unwritable.
+    unwritable: bool,
     closed: bool,
 }
 
-pub struct Queue {
-    state: Mutex<State>,
+/// A queue of formatted records, with many producers and one consumer.
+pub struct AuditQueue {
+    state: Mutex<AuditQueueState>,
+    /// Wakes the writer when a record is added or the queue is closed.
     filled: Condvar,
+    /// Wakes blocked producers when there is space, or when they must stop waiting for it.
     emptied: Condvar,
     when_full: WhenFull,
 }
 
-/// What the writer takes out at once.
+/// The records that the writer takes from the queue at one time.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Batch {
-    /// Records, oldest first.
+pub struct RecordBatch {
+    /// The records, oldest first.
     pub records: VecDeque<String>,
-    /// Place of the last one.
-    pub upto: u64,
-    /// Records lost since the batch before.
+    /// The sequence number of the last record in this or an earlier batch.
+    pub last_sequence: u64,
+    /// The number of records dropped since the previous batch.
     pub lost: u64,
-    /// Nothing more will come.
+    /// Whether the queue is closed, which makes this the last batch.
     pub closed: bool,
 }
 
-impl Queue {
-    /// An empty queue.
-    pub fn new(when_full: WhenFull) -> Queue {
-        Queue { state: Mutex::default(), filled: Condvar::new(), emptied: Condvar::new(), when_full }
+impl AuditQueue {
+    /// Creates an empty queue.
+    pub fn new(when_full: WhenFull) -> AuditQueue {
+        AuditQueue { state: Mutex::default(), filled: Condvar::new(), emptied: Condvar::new(), when_full }
     }
 
-    /// Takes a record; its place, `None` if it is lost.
+    /// Adds a record and returns its sequence number, or `None` if the record was dropped. May block if the
+    /// queue is full.
     pub fn push(&self, record: String) -> Option<u64> {
         self.insert(record, false)
     }
 
-    /// Like [`Queue::push`], but the record is kept even if the queue is full and the file cannot be written. The caller
-    /// bounds the number of such records: no request is accepted in that state.
+    /// Like `push`, but keeps the record even if the queue is full and the file is unwritable.
+    ///
+    /// This is for a record that a write request is waiting for. The number of such records is bounded,
+    /// because the server accepts no new requests while the file is unwritable.
     pub fn push_awaited(&self, record: String) -> Option<u64> {
         self.insert(record, true)
     }
 
     fn insert(&self, record: String, may_exceed: bool) -> Option<u64> {
         let mut state = self.state.lock();
-        let fits = |state: &State| state.bytes == 0 || state.bytes + record.len() <= AUDIT_QUEUE;
-        while self.when_full == WhenFull::Block && !fits(&state) && !state.stuck && !state.closed {
+        // An empty queue accepts any record. Otherwise a record larger than the limit would block forever.
+        let fits = |state: &AuditQueueState| state.bytes == 0 || state.bytes + record.len() <= AUDIT_QUEUE;
+        while self.when_full == WhenFull::Block && !fits(&state) && !state.unwritable && !state.closed {
             self.emptied.wait(&mut state);
         }
         if !(may_exceed || fits(&state)) || state.closed {
@@ -85,41 +98,45 @@ impl Queue {
         }
         state.bytes += record.len();
         state.records.push_back(record);
-        state.place += 1;
+        state.last_sequence += 1;
         self.filled.notify_one();
-        Some(state.place)
+        Some(state.last_sequence)
     }
 
-    /// Everything that waits; waits itself until there is something.
-    pub fn take(&self) -> Batch {
+    /// Removes and returns all queued records. Blocks until there is a record, a loss to report, or the queue
+    /// is closed.
+    pub fn take(&self) -> RecordBatch {
         let mut state = self.state.lock();
         while state.records.is_empty() && state.lost == 0 && !state.closed {
             self.filled.wait(&mut state);
         }
         state.bytes = 0;
         self.emptied.notify_all();
-        Batch {
+        RecordBatch {
             records: std::mem::take(&mut state.records),
-            upto: state.place,
+            last_sequence: state.last_sequence,
             lost: std::mem::take(&mut state.lost),
             closed: state.closed,
         }
     }
 
-    /// Can the file be written? While it cannot, nobody waits for room.
-    pub fn stuck(&self, stuck: bool) {
-        self.state.lock().stuck = stuck;
+    /// Sets whether the audit file is unwritable. While it is, producers do not block on a full queue,
+    /// because space might never become available.
+    pub fn set_unwritable(&self, stuck: bool) {
+        self.state.lock().unwritable = stuck;
         self.emptied.notify_all();
     }
 
-    /// Nothing more is taken; what waits is still given out.
+    /// Closes the queue. New records are dropped, but the writer still receives those that are already
+    /// queued.
     pub fn close(&self) {
         self.state.lock().closed = true;
         self.filled.notify_all();
         self.emptied.notify_all();
     }
 
-    /// Sleeps for `patience`, or until the queue is closed; is it?
+    /// Sleeps for at most `patience`, and returns whether the queue is closed. Adding a record or closing the
+    /// queue ends the sleep early.
     pub fn pause(&self, patience: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.closed {
@@ -134,29 +151,32 @@ mod tests {
     use super::*;
     use std::sync::Arc;
 
-    fn full(queue: &Queue) {
+    fn fill(queue: &AuditQueue) {
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE)), Some(1));
     }
 
     #[test]
-    fn records_leave_in_their_order_with_their_place() {
-        let queue = Queue::new(WhenFull::Block);
+    fn records_leave_in_order_with_their_sequence_numbers() {
+        let queue = AuditQueue::new(WhenFull::Block);
         assert_eq!(queue.push("a".into()), Some(1));
         assert_eq!(queue.push("b".into()), Some(2));
         let batch = queue.take();
-        assert_eq!((batch.records.len(), batch.upto, batch.lost), (2, 2, 0));
+        assert_eq!((batch.records.len(), batch.last_sequence, batch.lost), (2, 2, 0));
         queue.push("c".into());
         queue.close();
         assert_eq!(queue.push("d".into()), None);
         let batch = queue.take();
-        assert_eq!((batch.records.into_iter().collect::<Vec<_>>(), batch.upto), (vec!["c".to_owned()], 3));
+        assert_eq!(
+            (batch.records.into_iter().collect::<Vec<_>>(), batch.last_sequence),
+            (vec!["c".to_owned()], 3)
+        );
         assert!(batch.closed && queue.pause(Duration::from_secs(60)));
     }
 
     #[test]
-    fn a_full_queue_drops_and_counts_where_the_operator_wants_that() {
-        let queue = Queue::new(WhenFull::Drop);
-        full(&queue);
+    fn a_full_queue_in_drop_mode_drops_and_counts_records() {
+        let queue = AuditQueue::new(WhenFull::Drop);
+        fill(&queue);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.take().lost, 2);
@@ -165,16 +185,16 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_makes_others_wait_but_not_for_a_file_that_cannot_be_written() {
-        let queue = Arc::new(Queue::new(WhenFull::Block));
-        full(&queue);
+    fn a_full_queue_blocks_producers_unless_the_file_is_unwritable() {
+        let queue = Arc::new(AuditQueue::new(WhenFull::Block));
+        fill(&queue);
         let other = Arc::clone(&queue);
         let waiting = std::thread::spawn(move || other.push("y".into()));
         let first = queue.take();
-        assert!(first.upto >= 1);
+        assert!(first.last_sequence >= 1);
         assert_eq!(waiting.join().expect("no panic"), Some(2));
         queue.take();
-        queue.stuck(true);
+        queue.set_unwritable(true);
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE)), Some(3));
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push_awaited("y".into()), Some(4));

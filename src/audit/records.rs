@@ -1,6 +1,7 @@
-//! Finds the records of one znode in audit files, the newest first.
+//! Searches the audit files for the records of one znode. Used by `oxkeeper audit znode` and by the console.
 //!
-//! Lines that are not records are skipped: checking the files is the job of `oxkeeper audit verify`.
+//! The search skips lines that are not records and does not check the hash chain. Use `oxkeeper audit verify`
+//! for that.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -9,52 +10,56 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::chain::{Line, for_each_line};
-use super::fields::Fields;
-use super::files::{kept_path, of_age};
+use super::chain::{ChainedLine, for_each_line};
+use super::fields::RecordFields;
+use super::files::{kept_path, path_by_age};
 use super::layout::{Layout, escaped};
 use super::shorten;
 use crate::limits::AUDIT_SEARCHED;
 use crate::types::decision::{ParsedAuditRecord, ZnodeAuditRecords};
 use crate::types::java::iso8601_to_rfc3339;
 
-/// Up to `most` records of a znode from the last [`AUDIT_SEARCHED`] bytes of the files.
+/// Returns up to `most` records of `znode`, newest first. Only the most recent [`AUDIT_SEARCHED`] bytes of
+/// the audit files are searched.
 ///
 /// # Errors
 ///
-/// A file cannot be read.
+/// Fails if a file cannot be read.
 pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
-    Search::new(znode, most, AUDIT_SEARCHED).run(file)
+    RecordSearch::new(znode, most, AUDIT_SEARCHED).run(file)
 }
 
-/// Up to `most` records of a znode from `file`, the older files and the kept files.
+/// Returns up to `most` records of `znode`, newest first. It searches the current file `file`, then its
+/// rotated files, and then the kept files.
 ///
 /// # Errors
 ///
-/// A file cannot be read.
+/// Fails if a file cannot be read.
 pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
-    Search::new(znode, most, u64::MAX).run(file)
+    RecordSearch::new(znode, most, u64::MAX).run(file)
 }
 
-struct Search {
-    znode: Znode,
+/// The state of a search that goes through the files from newest to oldest.
+struct RecordSearch {
+    znode: PathSpellings,
     most: usize,
-    /// Bytes that may still be read.
+    /// The number of bytes that the search may still read.
     budget: u64,
     found: ZnodeAuditRecords,
 }
 
-impl Search {
-    fn new(znode: &str, most: usize, budget: u64) -> Search {
-        Search { znode: Znode::new(znode), most, budget, found: ZnodeAuditRecords::default() }
+impl RecordSearch {
+    fn new(znode: &str, most: usize, budget: u64) -> RecordSearch {
+        RecordSearch { znode: PathSpellings::new(znode), most, budget, found: ZnodeAuditRecords::default() }
     }
 
     fn run(mut self, newest: &Path) -> io::Result<ZnodeAuditRecords> {
         for chain in [newest, &kept_path(newest)] {
-            for path in (0..).map(|age| of_age(chain, age)) {
+            for path in (0..).map(|age| path_by_age(chain, age)) {
                 match File::open(&path).and_then(|file| self.search(file)) {
                     Ok(()) if self.found.truncated => return Ok(self.found),
                     Ok(()) => {}
+                    // The first missing file marks the end of a chain. Only the current file must exist.
                     Err(e) if e.kind() == ErrorKind::NotFound && path != newest => break,
                     Err(e) => return Err(io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
                 }
@@ -63,6 +68,7 @@ impl Search {
         Ok(self.found)
     }
 
+    /// Searches one file, or only its end if the remaining budget does not cover all of it.
     fn search(&mut self, mut file: File) -> io::Result<()> {
         let size = file.metadata()?.len();
         let length = size.min(self.budget);
@@ -70,6 +76,7 @@ impl Search {
         self.found.truncated |= length < size;
         file.seek(SeekFrom::Start(size - length))?;
         let room = self.most - self.found.newest.len();
+        // The file is read from oldest to newest record, so keep only the last `room` matches.
         let mut matches = VecDeque::new();
         for_each_line(file.take(length), |line| {
             matches.extend(self.znode.record_in(line));
@@ -84,33 +91,38 @@ impl Search {
     }
 }
 
-/// The ways in which records spell one path.
-struct Znode {
-    /// The whole path, as earlier releases record it, and the shortened one.
+/// All the forms in which one znode path can appear in a record.
+struct PathSpellings {
+    /// The unescaped forms, for JSON records: the full path, which earlier releases recorded, and the
+    /// shortened path.
     plain: [String; 2],
+    /// The escaped forms in the `java` layout: full, shortened, and as earlier releases escaped the path.
     java: [String; 3],
+    /// The same three forms in the `mrs` layout.
     mrs: [String; 3],
-    /// A start of the path that is the same in all spellings. Lines without it need not be parsed.
-    start: String,
+    /// A prefix that all forms have in common. The fields of a line that does not contain it need not be
+    /// parsed.
+    common_prefix: String,
 }
 
-impl Znode {
-    fn new(path: &str) -> Znode {
+impl PathSpellings {
+    fn new(path: &str) -> PathSpellings {
         let plain = [path.to_owned(), shorten::path(path).into_owned()];
         let spelled = |separator| {
-            [escaped(&plain[0], separator), escaped(&plain[1], separator), as_in_old_files(path, separator)]
+            [escaped(&plain[0], separator), escaped(&plain[1], separator), legacy_escaped(path, separator)]
         };
         let is_never_escaped = |c: &char| c.is_ascii_alphanumeric() || "/._-".contains(*c);
         let start = path.chars().take_while(is_never_escaped).take(200).collect();
-        Znode { java: spelled('\t'), mrs: spelled('?'), plain, start }
+        PathSpellings { java: spelled('\t'), mrs: spelled('?'), plain, common_prefix: start }
     }
 
+    /// Returns the record in `line` if it concerns this znode.
     fn record_in(&self, line: &[u8]) -> Option<ParsedAuditRecord> {
-        let record = Line::parse(line)?.record;
-        if !record.contains(&self.start) {
+        let record = ChainedLine::parse(line)?.record;
+        if !record.contains(&self.common_prefix) {
             return None;
         }
-        let fields = Fields::of(record);
+        let fields = RecordFields::of(record);
         match fields.layout() {
             Layout::Java => text_record(fields, &self.java),
             Layout::Mrs => text_record(fields, &self.mrs),
@@ -119,8 +131,8 @@ impl Znode {
     }
 }
 
-/// Earlier releases did not escape the characters that control the direction of text.
-fn as_in_old_files(path: &str, separator: char) -> String {
+/// Escapes `path` as earlier releases did. They did not escape Unicode's bidirectional control characters.
+fn legacy_escaped(path: &str, separator: char) -> String {
     let spell = |c: char| match c {
         '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => c.to_string(),
         c => escaped(&c.to_string(), separator),
@@ -128,7 +140,9 @@ fn as_in_old_files(path: &str, separator: char) -> String {
     path.chars().map(spell).collect()
 }
 
-fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<ParsedAuditRecord> {
+/// Returns a record in the `java` or `mrs` layout if it concerns the znode, either directly or through an
+/// operation of a multi.
+fn text_record(fields: RecordFields<'_>, spellings: &[String]) -> Option<ParsedAuditRecord> {
     let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
     let parts = fields.pairs().filter(|(key, _)| *key == "part").filter_map(|(_, part)| part.split_once(' '));
     let requested = match fields.value("znode") {
@@ -146,8 +160,11 @@ fn text_record(fields: Fields<'_>, spellings: &[String]) -> Option<ParsedAuditRe
     ))
 }
 
+/// Returns a record in the `json` layout if it concerns the znode, either directly or through an operation of
+/// a multi.
 fn json_record(record: &str, spellings: &[String]) -> Option<ParsedAuditRecord> {
     let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
+    // Removing the `chain` field also removed the closing brace, so add it back.
     let record: Value = serde_json::from_str(&format!("{record}}}")).ok()?;
     let parts = record["parts"].as_array().into_iter().flatten();
     let parts = parts.filter_map(|part| part["operation"].as_str().zip(part["znode"].as_str()));
@@ -164,7 +181,7 @@ fn json_record(record: &str, spellings: &[String]) -> Option<ParsedAuditRecord> 
     })
 }
 
-/// What the parts of a multi do to the wanted znode, each operation once.
+/// Returns the distinct operations of a multi that apply to the wanted znode.
 fn operations_on<'a>(
     parts: impl Iterator<Item = (&'a str, &'a str)>,
     is_wanted: impl Fn(&str) -> bool,
@@ -178,7 +195,8 @@ fn operations_on<'a>(
     operations
 }
 
-/// Everything is escaped, even what the server escaped already: the file may have been changed since.
+/// Builds a search result that is safe to print. Every value is escaped, even though the server escaped it
+/// when writing, because the file may have been modified since.
 fn printable(
     time: &str,
     who: &str,
@@ -199,17 +217,17 @@ fn printable(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::files::{Files, FilesConfig};
+    use crate::audit::files::{AuditFiles, FilesConfig};
     use crate::error::Code;
     use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation};
 
     #[test]
-    fn records_are_found_in_every_layout_and_over_rotation() {
+    fn records_are_found_in_every_layout_and_in_rotated_files() {
         for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
             let home = tempfile::tempdir().unwrap();
             let path = home.path().join("audit.log");
             let config = FilesConfig { path: path.clone(), layout, max_bytes: 2000, keep: 9 };
-            let mut files = Files::open(config).unwrap();
+            let mut files = AuditFiles::open(config).unwrap();
             for n in 0..20 {
                 let user = format!("user{n}");
                 let who = AuditSubject { user: Some(&user), ..AuditSubject::default() };
@@ -242,14 +260,17 @@ mod tests {
     }
 
     #[test]
-    fn a_direction_control_is_found_as_earlier_releases_wrote_it() {
+    fn a_path_with_a_bidi_control_is_found_in_files_of_earlier_releases() {
         let path = "/a\u{202e}b";
         let line = Layout::Java
             .line(&Decision::new(AuditSubject::default(), Operation::SetData, Code::Ok, 0).at(path));
         let old = line.replace("\\u202e", "\u{202e}");
         assert_ne!(old, line);
         for record in [line, old] {
-            assert!(text_record(Fields::of(&record), &Znode::new(path).java).is_some(), "{record}");
+            assert!(
+                text_record(RecordFields::of(&record), &PathSpellings::new(path).java).is_some(),
+                "{record}"
+            );
         }
     }
 
@@ -271,7 +292,7 @@ mod tests {
             let home = tempfile::tempdir().unwrap();
             let path = home.path().join("audit.log");
             let config = FilesConfig { path: path.clone(), layout, max_bytes: 1 << 20, keep: 1 };
-            let mut files = Files::open(config).unwrap();
+            let mut files = AuditFiles::open(config).unwrap();
             for text in texts {
                 let znode = format!("/{text}");
                 let who = AuditSubject { user: Some(text), principal: Some(text), ..AuditSubject::default() };
@@ -291,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_bounded_search_stops_early_and_it_says_so() {
+    fn only_the_bounded_search_stops_early_and_reports_it() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("audit.log");
         let config = FilesConfig { path: path.clone(), layout: Layout::Java, max_bytes: 1 << 30, keep: 1 };
@@ -300,7 +321,7 @@ mod tests {
                 .line(&Decision::new(AuditSubject::default(), Operation::Delete, Code::Ok, 0).at(znode))
         };
         let filler = "/x".repeat(AUDIT_SEARCHED as usize / 2);
-        Files::open(config).unwrap().append(&mut VecDeque::from([line("/a"), line(&filler)])).unwrap();
+        AuditFiles::open(config).unwrap().append(&mut VecDeque::from([line("/a"), line(&filler)])).unwrap();
         assert_eq!(
             of_znode(&path, "/a", 10).unwrap(),
             ZnodeAuditRecords { newest: Vec::new(), truncated: true }

@@ -1,12 +1,13 @@
-//! Keeps one client from rotating the records of others away.
+//! Prevents one busy client from rotating the records of other clients out of the audit files.
 //!
-//! The audit files hold every record in order, and a busy client is never slowed down or left out for their sake. The
-//! protection applies when rotation is about to remove the oldest file. If one address caused more than half of the
-//! bytes in all files, that address is the reason why the file has to go, so everybody else's records are first copied
-//! to a second chain of files, `<audit.file>.kept`.
+//! The audit files receive every record in order, and a busy client is neither throttled nor left out. The
+//! protection only applies when a rotation is about to remove the oldest file. If one client has caused more
+//! than half of the bytes in all files, its records count as a *flood*. The other records in the oldest file
+//! are then copied to a second chain of files, `<audit.file>.kept`, before the file is removed.
 //!
-//! A client is an address, because sessions and digest names cost nothing to make. Deletions of ephemerals and expiries
-//! have no address although clients cause them, so they count towards the flood as *cleanup*.
+//! Clients are identified by IP address, because a client can create any number of sessions and digest user
+//! names. When the server expires a session or deletes a znode by itself, the record has no address, although
+//! a client caused it. Such records are called *cleanup*, and they count as part of the flood.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,24 +15,27 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
-use super::chain::{Line, Link, for_each_line};
-use super::fields::Fields;
+use super::chain::{ChainLink, ChainedLine, for_each_line};
+use super::fields::RecordFields;
 use crate::limits::{AUDIT_LIGHT_USER, AUDIT_TEXT};
 use crate::types::decision::Operation;
 
-/// What caused a record.
+/// Who caused a record.
 enum Cause<'a> {
+    /// The client at this IP address.
     Address(&'a str),
+    /// The server, when it expired a session or deleted a znode that a client had created.
     Cleanup,
-    /// The server itself, or root on its machine.
+    /// The server itself, or the root user on its machine.
     Local,
 }
 
-fn cause(fields: Fields<'_>) -> Cause<'_> {
+fn cause(fields: RecordFields<'_>) -> Cause<'_> {
     if let Some(address) = fields.value("ip") {
         return Cause::Address(address);
     }
     let is_about_a_client = fields.value("session").or_else(|| fields.value("znode")).is_some();
+    // A rescue record can name a session, but it is caused by the local root user and not by that client.
     if is_about_a_client && fields.value("operation") != Some(Operation::Rescue.record_name()) {
         Cause::Cleanup
     } else {
@@ -39,19 +43,20 @@ fn cause(fields: Fields<'_>) -> Cause<'_> {
     }
 }
 
-/// Bytes of records by their cause.
+/// The number of bytes of records, broken down by who caused them.
 #[derive(Debug, Default, Clone)]
-pub struct Usage {
+pub struct UsageByCause {
     by_address: HashMap<String, u64>,
     cleanup: u64,
     total: u64,
 }
 
-impl Usage {
+impl UsageByCause {
+    /// Adds the size of `record` to the total and to the count of its cause.
     pub fn count(&mut self, record: &str) {
         let bytes = record.len() as u64;
         self.total += bytes;
-        match cause(Fields::of(record)) {
+        match cause(RecordFields::of(record)) {
             Cause::Address(address) => self.add(address, bytes),
             Cause::Cleanup => self.cleanup += bytes,
             Cause::Local => {}
@@ -65,24 +70,29 @@ impl Usage {
         }
     }
 
+    /// Returns the address that caused the most bytes and their number, or `("-", 0)` if there is none.
     fn busiest(&self) -> (&str, u64) {
         let all = self.by_address.iter().map(|(address, bytes)| (address.as_str(), *bytes));
         all.max_by_key(|(address, bytes)| (*bytes, *address)).unwrap_or(("-", 0))
     }
 
-    /// `<busiest address>,<its bytes>,<bytes of cleanup>,<all bytes>`. The first record of the next file stores this as
-    /// `usage`, so that it survives a restart and no file has to be read for it.
+    /// Returns the summary `<busiest address>,<its bytes>,<cleanup bytes>,<total bytes>`.
+    ///
+    /// The header record of the next file stores it in the `usage` field. The summary thus survives a
+    /// restart, and flood detection only has to read the first line of each file.
     pub fn summary(&self) -> String {
         let (address, bytes) = self.busiest();
         format!("{address},{bytes},{},{}", self.cleanup, self.total)
     }
 
-    /// Adds the summary at the start of a file. A missing file, or one of an earlier release, adds nothing.
+    /// Adds the summary from the header record of the file at `path`. Returns `None` and adds nothing if the
+    /// file is missing or has no valid summary, as in files from earlier releases.
     pub fn add_summary_in(&mut self, path: &Path) -> Option<()> {
         let mut first = String::new();
         BufReader::new(File::open(path).ok()?.take(AUDIT_TEXT as u64)).read_line(&mut first).ok()?;
-        let mut items = Fields::of(&first).value("usage")?.split(',');
+        let mut items = RecordFields::of(&first).value("usage")?.split(',');
         let address = items.next()?;
+        // Reject implausibly large numbers, so that a damaged header cannot overflow the sums.
         let mut number = || items.next()?.parse::<u64>().ok().filter(|bytes| *bytes < 1 << 40);
         let (bytes, cleanup, total) = (number()?, number()?, number()?);
         self.add(address, bytes);
@@ -91,33 +101,36 @@ impl Usage {
         Some(())
     }
 
-    /// The flood that fills the files, if there is one.
+    /// Returns the flood if the busiest address and cleanup together account for more than half of all bytes.
     pub fn flood(&self) -> Option<Flood> {
         let (address, bytes) = self.busiest();
-        // If the flood is nearly all cleanup, its client is connected to another member and no address here is at fault.
+        // Blame the address only if it has a substantial share. If the flood is mostly cleanup, the client
+        // that causes it is connected to another member, and none of this server's clients is responsible.
         let address = (bytes > self.total / 4).then(|| address.to_owned());
         (bytes + self.cleanup > self.total / 2).then_some(Flood { address })
     }
 }
 
-/// Records of one address, and cleanup, that take more than half of the files.
+/// A flood: cleanup records and the records of at most one address, which together fill more than half of the
+/// audit files.
 #[derive(Debug)]
 pub struct Flood {
+    /// The address that causes the flood, or `None` if the flood is mostly cleanup.
     pub address: Option<String>,
 }
 
-/// Why a record of a file that is being removed deserves to be kept.
+/// The reason for preserving a record from a file that is about to be removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Claim {
-    /// It is not part of the flood.
+pub enum KeepReason {
+    /// The record is not part of the flood.
     Bystander,
-    /// It has the flood's address, but its user wrote little. This may be another user of the same machine, or the
-    /// flooding client under another name.
+    /// The record belongs to the flood, but its user caused only a small share of the file. This may be
+    /// another user on the same machine, or the flooding client under a different name.
     LightUser,
 }
 
 impl Flood {
-    fn includes(&self, fields: Fields<'_>) -> bool {
+    fn includes(&self, fields: RecordFields<'_>) -> bool {
         match cause(fields) {
             Cause::Address(address) => self.address.as_deref() == Some(address),
             Cause::Cleanup => true,
@@ -125,42 +138,46 @@ impl Flood {
         }
     }
 
-    /// Calls `keep` for each record of `file` that has a claim. Returns the number of lines that do not fit the chain.
+    /// Calls `keep` for each record in `file` that should be preserved. Returns the number of lines that do
+    /// not match the hash chain.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, or `keep` fails.
+    /// Fails if the file cannot be read or `keep` fails.
     pub fn select(
         &self,
         file: &Path,
-        mut keep: impl FnMut(&str, Claim) -> io::Result<()>,
+        mut keep: impl FnMut(&str, KeepReason) -> io::Result<()>,
     ) -> io::Result<u64> {
+        // The first pass adds up the bytes of each user within the flood. Users are keyed by a hash of their
+        // name, so memory use does not depend on the length of the names.
         let hasher = RandomState::new();
-        let user = |fields: Fields<'_>| hasher.hash_one(fields.value("user"));
+        let user = |fields: RecordFields<'_>| hasher.hash_one(fields.value("user"));
         let mut by_user = HashMap::<u64, u64>::new();
         for_each_line(File::open(file)?, |bytes| {
-            let fields = Line::parse(bytes).map(|line| Fields::of(line.record));
+            let fields = ChainedLine::parse(bytes).map(|line| RecordFields::of(line.record));
             if let Some(fields) = fields.filter(|fields| self.includes(*fields)) {
                 *by_user.entry(user(fields)).or_default() += bytes.len() as u64;
             }
             Ok(())
         })?;
         let light = file.metadata()?.len() / AUDIT_LIGHT_USER;
-        let mut previous: Option<Link> = None;
+        // The second pass checks the hash chain and selects the records.
+        let mut previous: Option<ChainLink> = None;
         let mut damaged = 0;
         for_each_line(File::open(file)?, |bytes| {
-            let Some(line) = Line::parse(bytes) else {
+            let Some(line) = ChainedLine::parse(bytes) else {
                 damaged += 1;
                 return Ok(());
             };
-            // The first record only links the file to the one before.
+            // Skip the header record, which only links this file to the previous one.
             let Some(previous) = previous.replace(line.link) else { return Ok(()) };
             damaged += u64::from(!line.follows(&previous));
-            let fields = Fields::of(line.record);
+            let fields = RecordFields::of(line.record);
             if !self.includes(fields) {
-                keep(line.record, Claim::Bystander)
+                keep(line.record, KeepReason::Bystander)
             } else if by_user.get(&user(fields)).is_some_and(|bytes| *bytes <= light) {
-                keep(line.record, Claim::LightUser)
+                keep(line.record, KeepReason::LightUser)
             } else {
                 Ok(())
             }

@@ -1,55 +1,69 @@
-//! One audit file, read from its first byte to its last: what fits the chain and what does not.
+//! Reads one audit file from start to end and checks every line against the hash chain.
+//!
+//! The server scans its current file at startup to continue the chain, and `oxkeeper audit verify` scans
+//! every file.
 //!
 //! # Invariants
 //!
-//! * Memory is bounded by the longest line, and that by [`AUDIT_LINE`].
-//! * A file is sound only if each of its bytes is covered by a link that fits, or by a repair
-//!   record that names exactly the bytes in front of it.
+//! * Only a few lines are held in memory at a time, each of at most [`AUDIT_LINE`] bytes.
+//! * A file is reported as intact only if every line either has a valid link, or is directly followed by an
+//!   `auditRepair` record with that line's exact length and hash.
 
 use std::fmt;
 use std::io::{self, BufRead, Read as _};
 
 use sha2::{Digest as _, Sha256};
 
-use super::chain::{Line, Link};
-use super::fields::Fields;
+use super::chain::{ChainLink, ChainedLine};
+use super::fields::RecordFields;
 use crate::limits::{AUDIT_LINE, AUDIT_PROBLEMS};
 use crate::types::decision::Operation;
 
-/// What is wrong at one place.
+/// A problem found at one line of an audit file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Problem {
-    /// The line's bytes are not those that were written.
+pub enum ChainProblem {
+    /// The line does not match its hash, so it was modified after it was written.
     Changed,
-    /// It does not end with a chain field, or is no text.
-    NoRecord,
-    /// Records are missing in front of it: the first and the last number.
+    /// The line is not valid UTF-8 or does not end with a `chain` field.
+    NotARecord,
+    /// Records are missing before this line. Holds the first and the last missing number.
     Missing(u64, u64),
-    /// Its number was there before: a line was put in, or lines changed places.
+    /// The chain has already passed this record number, so a line was inserted or lines were reordered.
     OutOfOrder(u64),
     /// The file ends in the middle of this line.
-    Cut,
-    /// Records up to this number were written behind this line and are gone.
-    CutBehind(u64),
+    IncompleteLine,
+    /// The records after this line, up to the given number, were written but are missing.
+    MissingAfter(u64),
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for ChainProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Problem::Changed => f.write_str("changed: the line is not what was written"),
-            Problem::NoRecord => f.write_str("changed: the line is no record of this chain"),
-            Problem::Missing(one, last) if one == last => write!(f, "missing: record {one} in front of it"),
-            Problem::Missing(from, to) => write!(f, "missing: records {from} to {to} in front of it"),
-            Problem::OutOfOrder(number) => {
-                write!(f, "out of order: record {number} stands before it already")
+            ChainProblem::Changed => f.write_str("changed: this line was modified after it was written"),
+            ChainProblem::NotARecord => f.write_str("changed: this line is not a valid audit record"),
+            ChainProblem::Missing(one, last) if one == last => {
+                write!(f, "missing: record {one} should come before this line")
             }
-            Problem::Cut => f.write_str("cut: the file ends in the middle of the line"),
-            Problem::CutBehind(upto) => write!(f, "cut: records up to {upto} were written behind it"),
+            ChainProblem::Missing(from, to) => {
+                write!(f, "missing: records {from} to {to} should come before this line")
+            }
+            ChainProblem::OutOfOrder(number) => {
+                write!(
+                    f,
+                    "out of order: this line has record {number}, but the chain has already passed that \
+                     number"
+                )
+            }
+            ChainProblem::IncompleteLine => f.write_str("cut: the file ends in the middle of this line"),
+            ChainProblem::MissingAfter(upto) => write!(
+                f,
+                "cut: the records after this line, up to record {upto}, were written but are missing"
+            ),
         }
     }
 }
 
-/// The earliest and the latest time of some records, in UTC.
+/// The earliest and the latest timestamp of a set of records, in UTC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Period {
     pub from: String,
@@ -57,7 +71,7 @@ pub struct Period {
 }
 
 impl Period {
-    /// The period that covers both.
+    /// Returns the smallest period that covers both `self` and `other`.
     pub fn union(self, other: Option<Period>) -> Period {
         match other {
             Some(other) => Period { from: self.from.min(other.from), to: self.to.max(other.to) },
@@ -66,51 +80,59 @@ impl Period {
     }
 }
 
-/// What a file turned out to be.
+/// The result of scanning one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// The link in front of the first record, as that names it.
-    pub previous: Option<Link>,
+    /// The last link of the previous file, according to this file's header record.
+    pub previous: Option<ChainLink>,
     /// The number of the first record.
     pub first: Option<u64>,
-    /// The last record's link.
-    pub last: Option<Link>,
-    /// The times of its records.
+    /// The link of the last record.
+    pub last: Option<ChainLink>,
+    /// The period that the records cover, not counting the header record.
     pub period: Option<Period>,
-    /// Lines of the file.
+    /// The number of lines in the file.
     pub lines: u64,
-    /// Records that fit the chain.
+    /// The number of records that match the hash chain.
     pub records: u64,
-    /// Bytes up to the end of the last record.
-    pub sound_bytes: u64,
-    /// Bytes of the file.
+    /// The offset of the end of the last complete record, whether or not that record matches the chain.
+    pub records_end: u64,
+    /// The size of the file, in bytes.
     pub bytes: u64,
-    /// SHA-256 of the bytes behind the last record, without a line end at their end.
-    pub rest: Option<[u8; 32]>,
-    /// Lines that a crash had cut and a restart marked.
+    /// The SHA-256 of the bytes after the last record (at most two lines), without a final newline. `None` if
+    /// the file ends with a record.
+    pub tail_hash: Option<[u8; 32]>,
+    /// The numbers of the lines that a crash left incomplete and that an `auditRepair` record accounts for.
     pub marked: Vec<u64>,
-    /// What is wrong: line (from 1) and problem; at most [`AUDIT_PROBLEMS`].
-    pub problems: Vec<(u64, Problem)>,
+    /// The problems found, each with its line number (starting at 1). At most [`AUDIT_PROBLEMS`] are kept.
+    pub problems: Vec<(u64, ChainProblem)>,
 }
 
-/// Where the reading stands.
-struct Reader {
+/// The state of a scan in progress.
+struct ChainScanner {
     scan: Scan,
-    /// The link of the record in front, as it says itself.
-    at: Option<Link>,
-    /// Behind a record that did not fit: the link that it may have had instead.
-    or_at: Option<Link>,
-    /// Lines without a link since the last record.
-    loose: Vec<(u64, Vec<u8>)>,
+    /// The link of the previous record, as written in the file.
+    previous_link: Option<ChainLink>,
+    /// After a record that did not match: the link it would have had if only its `chain` field was modified.
+    /// The next record may follow either link, so that one modification is reported only once.
+    alternative_link: Option<ChainLink>,
+    /// The lines since the last record that are not records themselves, with their line numbers. They are not
+    /// reported yet, because the next record may be an `auditRepair` that accounts for them.
+    unparsed_lines: Vec<(u64, Vec<u8>)>,
 }
 
-/// Reads a whole file.
+/// Scans a whole file.
 ///
 /// # Errors
 ///
-/// It cannot be read.
+/// Fails if the file cannot be read. Problems with its content are returned in the result instead.
 pub fn scan(mut input: impl BufRead) -> io::Result<Scan> {
-    let mut reader = Reader { scan: Scan::default(), at: None, or_at: None, loose: Vec::new() };
+    let mut reader = ChainScanner {
+        scan: Scan::default(),
+        previous_link: None,
+        alternative_link: None,
+        unparsed_lines: Vec::new(),
+    };
     let mut line = Vec::new();
     loop {
         line.clear();
@@ -121,111 +143,129 @@ pub fn scan(mut input: impl BufRead) -> io::Result<Scan> {
         }
         reader.scan.bytes += read as u64;
         reader.scan.lines += 1;
-        reader.take(&line);
+        reader.process_line(&line);
     }
     Ok(reader.finish())
 }
 
-impl Reader {
-    fn wrong(&mut self, line: u64, problem: Problem) {
+impl ChainScanner {
+    fn add_problem(&mut self, line: u64, problem: ChainProblem) {
         if self.scan.problems.len() < AUDIT_PROBLEMS {
             self.scan.problems.push((line, problem));
         }
     }
 
-    fn take(&mut self, bytes: &[u8]) {
+    /// Processes the next line, including its newline if it has one.
+    fn process_line(&mut self, bytes: &[u8]) {
         let number = self.scan.lines;
         let whole = bytes.strip_suffix(b"\n");
-        match whole.and_then(Line::parse) {
+        match whole.and_then(ChainedLine::parse) {
             Some(line) => {
-                self.loose_ends(&line);
-                self.record(number, &line);
-                self.scan.sound_bytes = self.scan.bytes;
+                self.resolve_unparsed_lines(&line);
+                self.check_record(number, &line);
+                self.scan.records_end = self.scan.bytes;
             }
-            None if self.loose.len() < 2 => self.loose.push((number, bytes.to_vec())),
-            None => self.wrong(number, Problem::NoRecord),
+            // A repair record accounts for exactly one line, so holding two is enough to know that none can
+            // apply. Further lines are reported immediately.
+            None if self.unparsed_lines.len() < 2 => self.unparsed_lines.push((number, bytes.to_vec())),
+            None => self.add_problem(number, ChainProblem::NotARecord),
         }
     }
 
-    /// Lines without a link are fine if this record says that a crash left them.
-    fn loose_ends(&mut self, line: &Line<'_>) {
-        let loose = std::mem::take(&mut self.loose);
+    /// Resolves the unparsed lines that precede the record `line`. A single line is accepted if `line` is an
+    /// `auditRepair` record with its length and hash. Otherwise each one is a problem.
+    fn resolve_unparsed_lines(&mut self, line: &ChainedLine<'_>) {
+        let loose = std::mem::take(&mut self.unparsed_lines);
         if let [(number, bytes)] = loose.as_slice()
             && line.value("operation") == Some(Operation::AuditRepair.record_name())
-            && line.value("cut") == Some(fragment(bytes.strip_suffix(b"\n").unwrap_or(bytes)).as_str())
+            && line.value("cut")
+                == Some(fragment_fingerprint(bytes.strip_suffix(b"\n").unwrap_or(bytes)).as_str())
         {
             self.scan.marked.push(*number);
             return;
         }
         for (number, _) in loose {
-            self.wrong(number, Problem::NoRecord);
+            self.add_problem(number, ChainProblem::NotARecord);
         }
     }
 
-    fn record(&mut self, number: u64, line: &Line<'_>) {
-        let Some(at) = self.at else {
-            return self.first(number, line);
+    /// Checks the record on line `number` against the previous link.
+    fn check_record(&mut self, number: u64, line: &ChainedLine<'_>) {
+        let Some(at) = self.previous_link else {
+            return self.check_first_record(number, line);
         };
-        // The first record is left out: in a kept file it is younger than the records that follow.
-        if let Some(time) = Fields::of(line.record).time() {
+        // The header record does not count towards the period, because in a kept file it is newer than the
+        // records that follow it.
+        if let Some(time) = RecordFields::of(line.record).time() {
             self.scan.period = Some(Period { from: time.clone(), to: time }.union(self.scan.period.take()));
         }
-        let fits = |link: &Link| line.follows(link);
-        if fits(&at) || self.or_at.as_ref().is_some_and(fits) {
+        let fits = |link: &ChainLink| line.follows(link);
+        if fits(&at) || self.alternative_link.as_ref().is_some_and(fits) {
             self.scan.records += 1;
-            self.go_on(line.link, None);
+            self.advance(line.link, None);
         } else if line.link.number <= at.number {
-            self.wrong(number, Problem::OutOfOrder(line.link.number));
+            // Do not advance the chain, so that the records after an inserted line still match.
+            self.add_problem(number, ChainProblem::OutOfOrder(line.link.number));
         } else if line.link.number > at.number + 1 {
-            self.wrong(number, Problem::Missing(at.number + 1, line.link.number - 1));
-            // Or nothing is missing and its number was changed.
-            self.go_on(line.link, Some(Link { number: at.number + 1, ..line.link }));
+            self.add_problem(number, ChainProblem::Missing(at.number + 1, line.link.number - 1));
+            // It is also possible that nothing is missing and only this record's number was modified.
+            self.advance(line.link, Some(ChainLink { number: at.number + 1, ..line.link }));
         } else {
-            self.wrong(number, Problem::Changed);
-            // Either its record was changed, or its hash: the next line fits one of the two.
-            self.go_on(line.link, Some(line.behind(&at)));
+            self.add_problem(number, ChainProblem::Changed);
+            // Either the record or its hash was modified. The next line follows the written link in the first
+            // case, and the recomputed link in the second.
+            self.advance(line.link, Some(line.expected_link(&at)));
         }
     }
 
-    /// The first record names the link in front of it.
-    fn first(&mut self, number: u64, line: &Line<'_>) {
-        let named = line.value("previous").and_then(Link::parse);
+    /// Checks the first record of the file. It should be a header record, whose `previous` field holds the
+    /// link that it follows.
+    fn check_first_record(&mut self, number: u64, line: &ChainedLine<'_>) {
+        let named = line.value("previous").and_then(ChainLink::parse);
         self.scan.previous = named;
         self.scan.first = Some(line.link.number);
         match named {
             Some(previous) if line.follows(&previous) => self.scan.records += 1,
             Some(previous) => {
-                self.wrong(number, Problem::Changed);
-                return self.go_on(line.link, Some(line.behind(&previous)));
+                self.add_problem(number, ChainProblem::Changed);
+                return self.advance(line.link, Some(line.expected_link(&previous)));
             }
-            None if line.link.number > 1 => self.wrong(number, Problem::Missing(1, line.link.number - 1)),
-            None => self.wrong(number, Problem::Changed),
+            None if line.link.number > 1 => {
+                self.add_problem(number, ChainProblem::Missing(1, line.link.number - 1))
+            }
+            None => self.add_problem(number, ChainProblem::Changed),
         }
-        self.go_on(line.link, None);
+        self.advance(line.link, None);
     }
 
-    fn go_on(&mut self, link: Link, or: Option<Link>) {
-        self.at = Some(link);
-        self.or_at = or;
+    /// Moves on to the next record, which must follow `link` or the alternative `or`.
+    fn advance(&mut self, link: ChainLink, or: Option<ChainLink>) {
+        self.previous_link = Some(link);
+        self.alternative_link = or;
         self.scan.last = Some(link);
     }
 
+    /// Reports the unparsed lines at the end of the file and returns the result.
     fn finish(mut self) -> Scan {
         let mut rest = Sha256::new();
-        let count = self.loose.len();
-        for (i, (number, bytes)) in std::mem::take(&mut self.loose).into_iter().enumerate() {
+        let count = self.unparsed_lines.len();
+        for (i, (number, bytes)) in std::mem::take(&mut self.unparsed_lines).into_iter().enumerate() {
             let ended = bytes.strip_suffix(b"\n");
             rest.update(if i + 1 == count { ended.unwrap_or(&bytes) } else { &bytes });
-            self.wrong(number, if ended.is_some() { Problem::NoRecord } else { Problem::Cut });
+            self.add_problem(
+                number,
+                if ended.is_some() { ChainProblem::NotARecord } else { ChainProblem::IncompleteLine },
+            );
         }
         if count > 0 {
-            self.scan.rest = Some(rest.finalize().into());
+            self.scan.tail_hash = Some(rest.finalize().into());
         }
         self.scan
     }
 }
 
-/// How a repair record names the bytes that a crash left: their number and SHA-256.
-pub fn fragment(bytes: &[u8]) -> String {
-    Link { number: bytes.len() as u64, hash: Sha256::digest(bytes).into() }.to_string()
+/// Returns the value with which an `auditRepair` record identifies a partial line: `<length>:<SHA-256>`.
+pub fn fragment_fingerprint(bytes: &[u8]) -> String {
+    // This is not a link of the chain. It only uses the same text format.
+    ChainLink { number: bytes.len() as u64, hash: Sha256::digest(bytes).into() }.to_string()
 }

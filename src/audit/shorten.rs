@@ -1,8 +1,8 @@
-//! Limits on the text that a client can put into a record.
+//! Limits the length of the text that a client can put into an audit record.
 //!
-//! A client chooses its digest names, its paths and its ACLs, and a record repeats them. Without limits, a small
-//! request could cause records thousands of times its size. Lengths are counted after escaping, and whatever is
-//! shortened says so.
+//! A client chooses its digest user names, its paths and its ACLs, and records repeat them. Without limits, a
+//! small request could produce records thousands of times its own size. Lengths are measured after escaping,
+//! and shortened text is marked as such.
 
 use std::borrow::Cow;
 
@@ -16,58 +16,65 @@ use crate::types::decision::{AuditedPart, Decision};
 use crate::types::text::is_control;
 use crate::types::{Acl, Id};
 
-/// The most bytes that any layout needs for a character.
-fn width(c: char) -> usize {
+/// Returns the largest number of bytes that `c` takes in any layout, after escaping.
+fn escaped_width(c: char) -> usize {
     if is_control(c) || matches!(c, '?' | '"' | '\\') { "\\u0000".len() } else { c.len_utf8() }
 }
 
 fn escaped_len(text: &str) -> usize {
-    text.chars().map(width).sum()
+    text.chars().map(escaped_width).sum()
 }
 
-/// The part of `text` that fits into `limit`, unless all of it does.
-fn overlong(text: &str, limit: usize) -> Option<&str> {
+/// Returns the longest prefix of `text` whose escaped length is within `limit`, or `None` if the whole text
+/// fits.
+fn prefix_if_too_long(text: &str, limit: usize) -> Option<&str> {
     let mut used = 0;
     let (end, _) = text.char_indices().find(|(_, c)| {
-        used += width(*c);
+        used += escaped_width(*c);
         used > limit
     })?;
     Some(&text[..end])
 }
 
-fn text(text: &str, limit: usize) -> Cow<'_, str> {
-    match overlong(text, limit) {
+/// Truncates `text` to `limit`, and appends its original length if anything was removed.
+fn truncate_text(text: &str, limit: usize) -> Cow<'_, str> {
+    match prefix_if_too_long(text, limit) {
         None => text.into(),
         Some(start) => format!("{start}...({} bytes)", text.len()).into(),
     }
 }
 
-/// A path as it is recorded. A long one ends with the hash of the whole path, so different znodes never share a name.
+/// Returns a path in the form in which it is recorded. A long path is truncated and followed by the hash of
+/// the full path, so that different znodes remain distinguishable.
 pub fn path(path: &str) -> Cow<'_, str> {
-    let Some(start) = overlong(path, AUDIT_PATH) else { return path.into() };
+    let Some(start) = prefix_if_too_long(path, AUDIT_PATH) else { return path.into() };
     let hash: String = Sha256::digest(path).iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{start}...(sha256 {hash})").into()
 }
 
-/// An identity with a name of bounded length, and without the hash of a digest.
+/// Returns a copy of `id` in which the name is shortened and the password hash of a digest identity is
+/// replaced by `x`.
 fn identity(id: &Id, digest_name_limit: usize) -> Id {
     let name = match id.id.rsplit_once(':') {
-        Some((user, _)) if id.scheme == "digest" => format!("{}:x", text(user, digest_name_limit)),
-        _ => text(&id.id, AUDIT_TEXT).into_owned(),
+        Some((user, _)) if id.scheme == "digest" => format!("{}:x", truncate_text(user, digest_name_limit)),
+        _ => truncate_text(&id.id, AUDIT_TEXT).into_owned(),
     };
-    Id { scheme: text(&id.scheme, AUDIT_DIGEST_NAME).into_owned(), id: name }
+    Id { scheme: truncate_text(&id.scheme, AUDIT_DIGEST_NAME).into_owned(), id: name }
 }
 
-/// The identities that a record names, in their original order.
+/// Selects and shortens the identities to list in a record, keeping their original order.
 ///
-/// Anybody can add digest identities, so they have their own allowance and cannot displace an identity that was proven
-/// by SASL or TLS. Up to [`AUDIT_DIGEST_IDENTITIES`] share that allowance equally, so they cannot displace each other
-/// either. Beyond that the newest are named, so every identity appears at least in the record of its authentication.
+/// Any client can add digest identities without verification. They therefore have a separate size allowance,
+/// and cannot displace an identity that was verified by SASL or TLS. Up to [`AUDIT_DIGEST_IDENTITIES`] digest
+/// identities share that allowance equally, so they cannot displace each other either. If there are more,
+/// only the newest are listed, which ensures that every identity appears at least in the record of its own
+/// authentication.
 pub fn identities(all: &[Id]) -> Vec<Id> {
     let mut digests = all.iter().filter(|id| id.scheme == "digest").count().min(AUDIT_DIGEST_IDENTITIES);
     let name_limit = (AUDIT_DIGEST_NAMES / digests.max(1)).min(AUDIT_DIGEST_NAME);
     let mut proven_room = AUDIT_PROVEN_NAMES;
     let mut named = Vec::new();
+    // Go from newest to oldest, so that the oldest identities are the ones omitted.
     for id in all.iter().rev() {
         if id.scheme == "digest" && digests > 0 {
             digests -= 1;
@@ -82,7 +89,8 @@ pub fn identities(all: &[Id]) -> Vec<Id> {
     named
 }
 
-/// The first entries of an ACL, followed by `omitted:<count>:` if there are more.
+/// Returns the entries of an ACL that fit into the size limit. If there are more, a final entry
+/// `omitted:<count>:` gives their number.
 fn acl(entries: &[Acl]) -> Vec<Acl> {
     const PUNCTUATION_AND_PERMISSIONS: usize = "\"::cdrwa\",".len();
     let mut room = AUDIT_ACL;
@@ -101,18 +109,21 @@ fn acl(entries: &[Acl]) -> Vec<Acl> {
     shown
 }
 
-/// Calls `format` with a copy of `decision` in which every text is within its limit. The identities are the caller's
-/// job, because the user names are derived from them: see [`identities`].
+/// Calls `format` with a copy of `decision` in which all text is within its limits.
+///
+/// The list of identities is not shortened here. The caller must apply [`identities`] first, because it
+/// derives the user names from the result.
 pub fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) -> R) -> R {
-    let user = decision.who.user.map(|user| text(user, 2 * AUDIT_PROVEN_NAMES));
-    let principal = decision.who.principal.map(|principal| text(principal, AUDIT_TEXT));
+    let user = decision.who.user.map(|user| truncate_text(user, 2 * AUDIT_PROVEN_NAMES));
+    let principal = decision.who.principal.map(|principal| truncate_text(principal, AUDIT_TEXT));
     let znode = decision.path.map(path);
     let [asked, before, after] =
         [decision.acl, decision.acl_before, decision.acl_after].map(|list| list.map(acl));
     let paths: Vec<_> = decision.parts.iter().map(|part| path(part.path)).collect();
     let parts: Vec<_> =
         decision.parts.iter().zip(&paths).map(|(part, path)| AuditedPart { path, ..*part }).collect();
-    let values: Vec<_> = decision.extra.iter().map(|(key, value)| (*key, text(value, AUDIT_TEXT))).collect();
+    let values: Vec<_> =
+        decision.extra.iter().map(|(key, value)| (*key, truncate_text(value, AUDIT_TEXT))).collect();
     let extra: Vec<_> = values.iter().map(|(key, value)| (*key, &**value)).collect();
     let mut bounded = Decision {
         path: znode.as_deref(),
@@ -136,7 +147,7 @@ mod tests {
     use crate::types::decision::{AuditSubject, Operation};
 
     #[test]
-    fn a_record_is_bounded_whatever_its_texts_are() {
+    fn the_size_of_a_record_is_bounded_for_any_input() {
         for filler in ["x", "\u{1b}", "?", "\"", "\u{2028}", "é"] {
             let long = filler.repeat(100_000);
             let ids = vec![Id::new("digest", format!("{long}:hash")); 50];
@@ -188,7 +199,11 @@ mod tests {
         let one = format!("{start}/1");
         let shortened = path(&one);
         assert_ne!(shortened, path(&format!("{start}/2")));
-        assert_ne!(shortened, path(&shortened), "a znode can be named like another one's record");
+        assert_ne!(
+            shortened,
+            path(&shortened),
+            "a znode named like the shortened form of another path must be recorded differently"
+        );
         assert_eq!(path("/short"), "/short");
     }
 }

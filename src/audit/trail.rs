@@ -1,12 +1,19 @@
-//! The audit log of a running server: takes decisions, and has a thread that writes them.
+//! The audit log of a running server. It turns decisions into records, and owns the thread that writes them
+//! to the audit files.
+//!
+//! What happens when the files cannot be written depends on `audit.required`:
+//!
+//! * Without it, the records are counted as lost and the server continues to serve requests.
+//! * With it, a reply must wait until its record is durable. The caller gets a sequence number for each
+//!   record, and the writer thread reports up to which number the records have been synced. If a write fails,
+//!   the writer tells the server to stop serving, keeps the records and retries until it succeeds. After a
+//!   failed sync, the server must be restarted.
 //!
 //! # Invariants
 //!
-//! * A decision that ZooKeeper or we audit becomes one record; making it writes no file.
-//! * With "no audit, no service" the place of a record is told, and later that everything up
-//!   to a place is on the disk; when the disk fails, that is told too, once, and again when it
-//!   is well. Nothing that waits is given up then.
-//! * Without it, what cannot be written is counted, and the requests go on.
+//! * Each audited decision produces exactly one record.
+//! * Only the writer thread writes to the audit files. Other threads only add records to its queue.
+//! * The listener is notified once when the files become unwritable, and once when they are writable again.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -17,9 +24,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::{error, info};
 
-use super::files::{Files, FilesConfig};
+use super::files::{AuditFiles, FilesConfig};
 use super::layout::{Layout, is_error};
-use super::queue::{Batch, Queue, WhenFull};
+use super::queue::{AuditQueue, RecordBatch, WhenFull};
 use super::shorten::bounded;
 use crate::config::settings;
 use crate::error::Code;
@@ -28,45 +35,52 @@ use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
 
-/// The target of audit events in the server's own log.
+/// The `tracing` target of audit records in the server's main log.
 pub const TARGET: &str = "audit";
 
-/// Who is told what becomes of records ("no audit, no service" alone).
-pub trait Notices: Send + Sync {
-    /// Everything up to this place is on the disk.
-    fn safe(&self, upto: u64);
-    /// Records can (again), or cannot be written: serve only while they can.
-    fn service(&self, may: bool);
+/// Receives progress reports from the writer thread. It is only called with `audit.required`.
+pub trait TrailListener: Send + Sync {
+    /// Reports that all records up to the sequence number `upto` are durable.
+    fn on_durable(&self, upto: u64);
+    /// Reports that the audit files have become writable (`true`) or unwritable (`false`). The server may
+    /// only serve clients while they are writable.
+    fn on_writable_changed(&self, may: bool);
 }
 
-/// The audit log.
+/// The audit log of a running server.
 pub struct Trail {
     layout: Layout,
-    /// The account that runs the server, or its principal: who acts when nobody asked.
+    /// The server's operating system account or its principal. It is recorded as the user of the actions that
+    /// the server takes by itself.
     account: String,
     metrics: Arc<Metrics>,
-    files: Option<ToFiles>,
+    /// `None` if records go to the server's main log.
+    files: Option<WriterHandle>,
 }
 
-struct ToFiles {
+/// The handle to the writer thread, used when `audit.file` is set.
+struct WriterHandle {
     path: PathBuf,
-    queue: Arc<Queue>,
+    queue: Arc<AuditQueue>,
     required: bool,
-    /// Disconnected when the thread is over.
-    over: Mutex<Receiver<()>>,
+    /// A channel that carries no messages and is disconnected when the writer thread exits. Unlike a
+    /// `JoinHandle`, it can be waited on with a timeout.
+    thread_exited: Mutex<Receiver<()>>,
 }
 
 impl Trail {
-    /// Opens the log as the settings say. `account` is who acts when the server acts by itself.
+    /// Opens the audit log, and starts the writer thread if `audit.file` is set. `account` is recorded as the
+    /// user of the server's own actions.
     ///
     /// # Errors
     ///
-    /// A file cannot be opened: the text names it, and the cure.
+    /// Fails if a file cannot be opened or the thread cannot be started. For a file, the message gives the
+    /// path and a remedy.
     pub fn start(
         audit: &settings::AuditSettings,
         account: String,
         metrics: Arc<Metrics>,
-        notices: Arc<dyn Notices>,
+        notices: Arc<dyn TrailListener>,
     ) -> Result<Trail, String> {
         let layout = Layout::from_name(&audit.layout).unwrap_or_default();
         let files = match &audit.file {
@@ -79,18 +93,21 @@ impl Trail {
                     keep: audit.file_max_count.saturating_sub(1),
                 };
                 let when_full = if audit.drop_when_full { WhenFull::Drop } else { WhenFull::Block };
-                Some(ToFiles::start(config, when_full, audit.required, &metrics, notices)?)
+                Some(WriterHandle::start(config, when_full, audit.required, &metrics, notices)?)
             }
         };
         Ok(Trail { layout, account, metrics, files })
     }
 
-    /// The newest file, where records go into files.
+    /// Returns the path of the current audit file, or `None` if records go to the server's main log.
     pub fn file(&self) -> Option<&Path> {
         self.files.as_ref().map(|files| files.path.as_path())
     }
 
-    /// Takes a decision. Where the reply has to wait for the record: its place.
+    /// Records a decision if it is one that is audited.
+    ///
+    /// With `audit.required`, returns the record's sequence number, and the caller must hold back the reply
+    /// until that record is durable. Otherwise returns `None`.
     pub fn record(&self, decision: &Decision<'_>) -> Option<u64> {
         if !decision.is_audited() {
             return None;
@@ -109,49 +126,56 @@ impl Trail {
             return None;
         };
         let line = bounded(&decision, |decision| self.layout.line(decision));
-        // A write waits for this record, and all later requests wait behind that write.
+        // A write cannot start until its `writeRequest` record is durable, and later requests queue up after
+        // that write. Dropping the record would block them all.
         let is_awaited = decision.operation == Operation::WriteRequest;
         let place = if is_awaited { files.queue.push_awaited(line) } else { files.queue.push(line) };
         match place {
             Some(_) => self.metrics.own.audit_records.inc(),
             None => self.metrics.own.audit_lost.inc(),
         }
-        // A lost record never becomes safe: its reply is not to leave before service ends.
+        // A dropped record never becomes durable. The sequence number `u64::MAX` is never reached, so the
+        // reply is never sent.
         files.required.then(|| place.unwrap_or(u64::MAX))
     }
 
-    /// What the server does by itself.
-    pub fn server(&self, operation: Operation, decided: impl FnOnce(&mut Decision<'_>)) {
+    /// Records an action of the server itself. `decided` can add details to the decision before it is
+    /// recorded.
+    pub fn record_server_action(&self, operation: Operation, decided: impl FnOnce(&mut Decision<'_>)) {
         let mut decision = Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms());
         decided(&mut decision);
         self.record(&decision);
     }
 
-    /// Writes what waits, and ends; waits at most for `patience`.
+    /// Closes the queue, and waits for at most `patience` until the writer thread has written the remaining
+    /// records.
     pub fn stop(&self, patience: Duration) {
         if let Some(files) = &self.files {
             files.queue.close();
-            let _ = files.over.lock().recv_timeout(patience); // late: what waits is lost with the process
+            // After a timeout, unwritten records are lost when the process exits.
+            let _ = files.thread_exited.lock().recv_timeout(patience);
         }
     }
 }
 
-impl ToFiles {
+impl WriterHandle {
+    /// Opens the audit files and starts the writer thread.
     fn start(
         config: FilesConfig,
         when_full: WhenFull,
         required: bool,
         metrics: &Arc<Metrics>,
-        notices: Arc<dyn Notices>,
-    ) -> Result<ToFiles, String> {
+        notices: Arc<dyn TrailListener>,
+    ) -> Result<WriterHandle, String> {
         let path = config.path.clone();
-        let cure = "create its directory, owned by the account of the server, or correct audit.file";
+        let cure = "create the directory and make the server's user its owner, or correct audit.file";
         let layout = config.layout;
-        let files = Files::open(config).map_err(|e| format!("config: audit.file: {e}: {cure}"))?;
-        info!(file = %path.display(), "the audit log goes on behind link {}", files.last());
-        let queue = Arc::new(Queue::new(when_full));
+        let files =
+            AuditFiles::open(config).map_err(|e| format!("config: cannot open audit.file: {e}; {cure}"))?;
+        info!(file = %path.display(), "opened the audit log; the hash chain continues after link {}", files.last_link());
+        let queue = Arc::new(AuditQueue::new(when_full));
         let (alive, over) = channel::<()>();
-        let mut writer = Writer {
+        let mut writer = AuditWriter {
             queue: Arc::clone(&queue),
             files,
             layout,
@@ -159,128 +183,139 @@ impl ToFiles {
             metrics: Arc::clone(metrics),
             notices,
             failing: false,
-            unsure: false,
+            sync_failed: false,
         };
         let run = move || {
             let _alive = alive;
             writer.run();
         };
         let spawned = std::thread::Builder::new().name("audit".to_owned()).spawn(run);
-        spawned.map_err(|e| format!("cannot start a thread: {e}"))?;
-        Ok(ToFiles { path, queue, required, over: Mutex::new(over) })
+        spawned.map_err(|e| format!("cannot start the audit writer thread: {e}"))?;
+        Ok(WriterHandle { path, queue, required, thread_exited: Mutex::new(over) })
     }
 }
 
-/// The thread that writes.
-struct Writer {
-    queue: Arc<Queue>,
-    files: Files,
+/// The state of the writer thread.
+struct AuditWriter {
+    queue: Arc<AuditQueue>,
+    files: AuditFiles,
     layout: Layout,
     required: bool,
     metrics: Arc<Metrics>,
-    notices: Arc<dyn Notices>,
+    notices: Arc<dyn TrailListener>,
+    /// Whether the last attempt to write failed. It ensures that each failure and each recovery is reported
+    /// only once.
     failing: bool,
-    /// A sync failed: what the disk holds is not known any more, and a second sync that
-    /// succeeds would not tell. Only a restart reads the file again.
-    unsure: bool,
+    /// Whether a sync has failed. The content of the file on disk is then unknown, and a later successful
+    /// sync would not prove that the earlier data was stored. The flag is never cleared, because only a
+    /// restart reads the file again.
+    sync_failed: bool,
 }
 
-impl Writer {
+impl AuditWriter {
     fn run(&mut self) {
         loop {
             let mut batch = self.queue.take();
             if batch.lost > 0 {
-                batch.records.push_back(self.lost(batch.lost));
+                batch.records.push_back(self.lost_record(batch.lost));
             }
             self.write(&mut batch);
             if batch.closed {
                 if let Err(e) = self.files.sync() {
-                    error!("disk: the end of the audit log may not be on the disk: {e}");
+                    error!(
+                        "disk: the final sync of the audit log failed, so its last records may not be \
+                         on disk: {e}"
+                    );
                 }
-                info!("the audit log ends with link {}", self.files.last());
+                info!("closed the audit log; the hash chain ends with link {}", self.files.last_link());
                 return;
             }
         }
     }
 
-    /// A record of how many records are gone.
-    fn lost(&self, count: u64) -> String {
+    /// Builds the `auditLost` record for `count` records that the queue dropped.
+    fn lost_record(&self, count: u64) -> String {
         let (count, now) = (count.to_string(), clock::wall_ms());
         let lost = Decision::new(AuditSubject::default(), Operation::AuditLost, Code::SystemError, now);
         self.layout.line(&Decision { extra: &[("count", &count), ("why", "full")], ..lost })
     }
 
-    /// Until it is written; or given up, where that is allowed.
-    fn write(&mut self, batch: &mut Batch) {
+    /// Writes a batch. With `audit.required`, it retries until the write succeeds or the server stops.
+    /// Without that setting, or after a failed sync, it counts the unwritten records as lost.
+    fn write(&mut self, batch: &mut RecordBatch) {
         loop {
             match self.try_write(&mut batch.records) {
                 Ok(()) => {
-                    self.works();
+                    self.on_write_success();
                     if self.required {
-                        self.notices.safe(batch.upto);
+                        self.notices.on_durable(batch.last_sequence);
                     }
                     return;
                 }
-                Err(e) => self.fails(&e),
+                Err(e) => self.on_write_failure(&e),
             }
-            if !self.required || self.unsure {
+            if !self.required || self.sync_failed {
                 self.metrics.own.audit_lost.add(batch.records.len() as u64);
                 return;
             }
             if batch.closed || self.queue.pause(Duration::from_millis(AUDIT_RETRY_MS)) {
-                // The end of the process: their replies never left.
+                // The server is stopping. The replies that were waiting for these records were never sent.
                 self.metrics.own.audit_lost.add(batch.records.len() as u64);
                 return;
             }
         }
     }
 
+    /// Appends `records` to the files, and syncs them if `audit.required` is set.
     fn try_write(&mut self, records: &mut VecDeque<String>) -> std::io::Result<()> {
-        if self.unsure {
-            return Err(std::io::Error::other("a sync of it failed"));
+        if self.sync_failed {
+            return Err(std::io::Error::other("an earlier sync of the audit file failed"));
         }
         self.files.append(records)?;
         if !self.required {
             return Ok(());
         }
         let synced = self.files.sync();
-        self.unsure = synced.is_err();
+        self.sync_failed = synced.is_err();
         synced
     }
 
-    fn fails(&mut self, why: &std::io::Error) {
+    /// Handles a failed write. Only the first of several consecutive failures is reported.
+    fn on_write_failure(&mut self, why: &std::io::Error) {
         if std::mem::replace(&mut self.failing, true) {
             return;
         }
         self.metrics.own.audit_unwritable.set(1);
-        self.queue.stuck(true);
+        self.queue.set_unwritable(true);
         if self.required {
-            let cure = if self.unsure {
-                "check its disk and restart"
+            let cure = if self.sync_failed {
+                "check the disk, then restart the server"
             } else {
-                "make room or correct the file's rights"
+                "free up disk space or correct the file's permissions"
             };
             error!(
-                "disk: the audit log cannot be written: {why}; nothing is served until it can \
-                 (audit.required=true): {cure}"
+                "disk: cannot write the audit log: {why}; because audit.required=true, the server does \
+                 not serve clients until this is fixed: {cure}"
             );
-            self.notices.service(false);
+            self.notices.on_writable_changed(false);
         } else {
             error!(
-                "disk: the audit log cannot be written: {why}; records are lost and counted: look after its disk"
+                "disk: cannot write the audit log: {why}; audit records are dropped and counted until \
+                 this is fixed: check the disk that holds audit.file"
             );
         }
     }
 
-    fn works(&mut self) {
+    /// Handles a successful write, and reports the recovery if the previous attempt had failed.
+    fn on_write_success(&mut self) {
         if !std::mem::take(&mut self.failing) {
             return;
         }
         self.metrics.own.audit_unwritable.set(0);
-        self.queue.stuck(false);
-        info!("the audit log can be written again");
+        self.queue.set_unwritable(false);
+        info!("the audit log is writable again");
         if self.required {
-            self.notices.service(true);
+            self.notices.on_writable_changed(true);
         }
     }
 }

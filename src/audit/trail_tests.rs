@@ -1,4 +1,4 @@
-//! The running log: places, safety, a disk that fails and comes back.
+//! Tests of the running audit log: sequence numbers, durability reports, and recovery from a disk failure.
 
 use super::super::verify::verify;
 use super::*;
@@ -6,20 +6,22 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+/// A listener that stores the last durable sequence number, and counts how often it was told to stop and to
+/// resume serving.
 #[derive(Default)]
-struct Told {
-    safe: AtomicU64,
+struct RecordingListener {
+    durable: AtomicU64,
     stopped: AtomicU64,
-    served: AtomicU64,
+    resumed: AtomicU64,
 }
 
-impl Notices for Told {
-    fn safe(&self, upto: u64) {
-        self.safe.store(upto, Ordering::SeqCst);
+impl TrailListener for RecordingListener {
+    fn on_durable(&self, upto: u64) {
+        self.durable.store(upto, Ordering::SeqCst);
     }
 
-    fn service(&self, may: bool) {
-        if may { &self.served } else { &self.stopped }.fetch_add(1, Ordering::SeqCst);
+    fn on_writable_changed(&self, may: bool) {
+        if may { &self.resumed } else { &self.stopped }.fetch_add(1, Ordering::SeqCst);
     }
 }
 
@@ -37,15 +39,15 @@ fn decision(code: Code) -> Decision<'static> {
     Decision::new(who, Operation::Delete, code, 1_795_162_472_007).at("/a")
 }
 
-fn start(path: &Path, required: bool, told: &Arc<Told>) -> Trail {
+fn start(path: &Path, required: bool, told: &Arc<RecordingListener>) -> Trail {
     let metrics = Arc::new(Metrics::default());
     Trail::start(&settings(path, required), "root".into(), metrics, Arc::clone(told) as _).expect("a log")
 }
 
-fn until(what: impl Fn() -> bool) {
+fn wait_until(what: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !what() {
-        assert!(Instant::now() < deadline, "it did not happen within a minute");
+        assert!(Instant::now() < deadline, "the condition was not met within a minute");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
@@ -54,9 +56,9 @@ fn until(what: impl Fn() -> bool) {
 fn decisions_become_lines_of_a_chained_file() {
     let home = tempfile::tempdir().expect("a directory");
     let path = home.path().join("audit.log");
-    let told = Arc::new(Told::default());
+    let told = Arc::new(RecordingListener::default());
     let trail = start(&path, false, &told);
-    trail.server(Operation::ServerStart, |_| {});
+    trail.record_server_action(Operation::ServerStart, |_| {});
     assert_eq!(trail.record(&decision(Code::Ok)), None);
     trail.record(&Decision { operation: Operation::Exists, ..decision(Code::Ok) });
     trail.record(&decision(Code::NoAuth));
@@ -70,43 +72,43 @@ fn decisions_become_lines_of_a_chained_file() {
     let delete = "2026-11-20 08:14:32,007 ERROR audit.Slf4jAuditLogger: user=zk\toperation=delete\tznode=/a\tresult=failure\tchain=4:";
     assert!(lines[3].starts_with(delete), "{text}");
     assert_eq!(verify(&[path]).expect("read").findings, []);
-    assert_eq!((trail.metrics.own.audit_records.get(), told.safe.load(Ordering::SeqCst)), (3, 0));
+    assert_eq!((trail.metrics.own.audit_records.get(), told.durable.load(Ordering::SeqCst)), (3, 0));
 }
 
 #[test]
-fn with_no_audit_no_service_every_place_becomes_safe() {
+fn with_audit_required_every_record_is_reported_as_durable() {
     let home = tempfile::tempdir().expect("a directory");
-    let told = Arc::new(Told::default());
+    let told = Arc::new(RecordingListener::default());
     let trail = start(&home.path().join("audit.log"), true, &told);
     for place in 1..=50 {
         assert_eq!(trail.record(&decision(Code::Ok)), Some(place));
     }
-    until(|| told.safe.load(Ordering::SeqCst) == 50);
+    wait_until(|| told.durable.load(Ordering::SeqCst) == 50);
     trail.stop(Duration::from_secs(30));
 }
 
 #[test]
-fn a_disk_that_fails_stops_service_and_one_that_is_well_again_resumes_it() {
+fn a_disk_failure_stops_service_until_the_disk_recovers() {
     let home = tempfile::tempdir().expect("a directory");
-    // A directory of its own, so that the file can be made impossible and possible again.
+    // Use a subdirectory, so that the test can make writes fail by renaming it, and restore it afterwards.
     let folder = home.path().join("audit");
     std::fs::create_dir(&folder).expect("made");
     let path = folder.join("audit.log");
-    let told = Arc::new(Told::default());
+    let told = Arc::new(RecordingListener::default());
     let mut small = settings(&path, true);
-    small.file_max_size_mb = 0; // every batch wants a new file
+    small.file_max_size_mb = 0; // Forces a rotation for every record.
     let metrics = Arc::new(Metrics::default());
     let trail = Trail::start(&small, "root".into(), metrics, Arc::clone(&told) as _).expect("a log");
     trail.record(&decision(Code::Ok));
-    until(|| told.safe.load(Ordering::SeqCst) == 1);
+    wait_until(|| told.durable.load(Ordering::SeqCst) == 1);
     std::fs::rename(&folder, home.path().join("away")).expect("renamed");
     let place = trail.record(&decision(Code::Ok));
-    until(|| told.stopped.load(Ordering::SeqCst) == 1);
-    assert_eq!((place, told.safe.load(Ordering::SeqCst)), (Some(2), 1));
+    wait_until(|| told.stopped.load(Ordering::SeqCst) == 1);
+    assert_eq!((place, told.durable.load(Ordering::SeqCst)), (Some(2), 1));
     assert_eq!(trail.metrics.own.audit_unwritable.get(), 1);
     std::fs::rename(home.path().join("away"), &folder).expect("renamed");
-    until(|| told.safe.load(Ordering::SeqCst) == 2);
-    until(|| told.served.load(Ordering::SeqCst) == 1);
+    wait_until(|| told.durable.load(Ordering::SeqCst) == 2);
+    wait_until(|| told.resumed.load(Ordering::SeqCst) == 1);
     assert_eq!((trail.metrics.own.audit_unwritable.get(), trail.metrics.own.audit_lost.get()), (0, 0));
     trail.stop(Duration::from_secs(30));
     assert_eq!(verify(&[folder]).expect("read").findings, []);
@@ -116,7 +118,8 @@ fn a_disk_that_fails_stops_service_and_one_that_is_well_again_resumes_it() {
 fn without_a_file_records_go_into_the_servers_log() {
     let metrics = Arc::new(Metrics::default());
     let audit = settings::AuditSettings { enable: true, ..settings::AuditSettings::default() };
-    let trail = Trail::start(&audit, "root".into(), metrics, Arc::new(Told::default())).expect("a log");
+    let trail =
+        Trail::start(&audit, "root".into(), metrics, Arc::new(RecordingListener::default())).expect("a log");
     assert_eq!(trail.record(&decision(Code::Ok)), None);
     assert_eq!(trail.metrics.own.audit_records.get(), 1);
     trail.stop(Duration::ZERO);

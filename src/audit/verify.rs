@@ -1,9 +1,9 @@
-//! Whether audit files are what was written (`oxkeeper audit verify`).
+//! Verifies that audit files still contain exactly what the server wrote (`oxkeeper audit verify`).
 //!
-//! # Invariants
-//!
-//! * Files are judged in the order of their records, whatever their names say.
-//! * Nothing is changed.
+//! The `scan` module checks each file on its own. This module groups the files into chains by name, and
+//! checks that each file continues where the previous one ends and that no records are missing from the end.
+//! Within a chain, files are ordered by their record numbers and not by their suffixes. The files are only
+//! read, never modified.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,52 +11,52 @@ use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
-use super::chain::Link;
+use super::chain::ChainLink;
 use super::files::head_path;
-use super::scan::{Period, Problem, Scan, scan};
+use super::scan::{ChainProblem, Period, Scan, scan};
 
-/// Something wrong, and where.
+/// A problem and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    /// In this file.
+pub struct ChainFinding {
+    /// The file that has the problem.
     pub file: PathBuf,
-    /// On this line, from 1; 0: the file as a whole.
+    /// The line number, starting at 1. A value of 0 refers to the file as a whole.
     pub line: u64,
-    /// What.
-    pub problem: Problem,
+    pub problem: ChainProblem,
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for ChainFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}: {}", self.file.display(), self.line, self.problem)
     }
 }
 
-/// What came of a verification.
+/// The result of verifying a set of audit files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    /// Files that were read.
+pub struct VerificationReport {
+    /// The number of files that were verified.
     pub files: usize,
-    /// Records that fit their chain.
+    /// The number of records that match their hash chain.
     pub records: u64,
-    /// Lines that a crash had cut and a restart marked: not wrong.
+    /// The lines that a crash left incomplete and that the server marked when it restarted. They do not count
+    /// as problems.
     pub marked: Vec<(PathBuf, u64)>,
-    /// What is wrong.
-    pub findings: Vec<Finding>,
-    /// Where each chain ends.
-    pub ends: Vec<(PathBuf, Link)>,
-    /// What each chain covers.
+    /// The problems found. Empty if all chains are intact.
+    pub findings: Vec<ChainFinding>,
+    /// The last file and the last link of each chain.
+    pub ends: Vec<(PathBuf, ChainLink)>,
+    /// The period that each chain covers.
     pub coverage: Vec<Coverage>,
 }
 
-/// The part of a chain that is in the files.
+/// Describes which part of a chain is still present in the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// The name of the chain's newest file.
+    /// The path of the chain's current file.
     pub chain: PathBuf,
-    /// `None` if nothing has been recorded yet.
+    /// The period that the records cover, or `None` if nothing has been recorded yet.
     pub period: Option<Period>,
-    /// The number of records before the oldest file.
+    /// The number of records that preceded the oldest file, and that therefore could not be verified.
     pub earlier_records: u64,
 }
 
@@ -65,35 +65,37 @@ impl fmt::Display for Coverage {
         write!(f, "{} covers ", self.chain.display())?;
         match &self.period {
             Some(Period { from, to }) => write!(f, "{from} to {to} UTC")?,
-            None => f.write_str("no event")?,
+            None => f.write_str("no events")?,
         }
         match self.earlier_records {
-            0 => f.write_str(", from its first record"),
-            count => write!(f, "; the {count} records before that are not in these files"),
+            0 => f.write_str(", starting with the first record of the chain"),
+            count => write!(f, "; {count} earlier records are not in these files"),
         }
     }
 }
 
-/// Verifies files; a directory stands for all audit files in it.
+/// Verifies the given files. For a directory, it verifies all audit files in that directory.
 ///
 /// # Errors
 ///
-/// A file cannot be read; the text names it.
-pub fn verify(paths: &[PathBuf]) -> io::Result<Report> {
+/// Fails if a file cannot be read. The error message includes the path.
+pub fn verify(paths: &[PathBuf]) -> io::Result<VerificationReport> {
     let mut chains: BTreeMap<PathBuf, Vec<(PathBuf, Scan)>> = BTreeMap::new();
     for path in paths {
-        for file in files_of(path)? {
-            let scanned = read(&file)?;
+        for file in list_files(path)? {
+            let scanned = scan_file(&file)?;
             let all_of_directory = path.is_dir();
+            // A directory may contain unrelated files, so skip those without any record. A file that was
+            // named explicitly is verified unless it is empty.
             if scanned.first.is_some() || (!all_of_directory && scanned.bytes > 0) {
-                chains.entry(base(&file)).or_default().push((file, scanned));
+                chains.entry(chain_path(&file)).or_default().push((file, scanned));
             }
         }
     }
-    let mut report = Report::default();
+    let mut report = VerificationReport::default();
     for (base, mut files) in chains {
         files.sort_by_key(|(_, scan)| scan.first.unwrap_or(0));
-        judge(&base, &files, &mut report);
+        verify_chain(&base, &files, &mut report);
         let periods = files.iter().filter_map(|(_, scan)| scan.period.clone());
         let first = files.iter().find_map(|(_, scan)| scan.first).unwrap_or(0);
         report.coverage.push(Coverage {
@@ -105,14 +107,14 @@ pub fn verify(paths: &[PathBuf]) -> io::Result<Report> {
     Ok(report)
 }
 
-fn read(path: &Path) -> io::Result<Scan> {
+fn scan_file(path: &Path) -> io::Result<Scan> {
     let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
     scan(BufReader::with_capacity(1 << 18, File::open(path).map_err(named)?)).map_err(named)
 }
 
-/// A chain: its files in order.
-fn judge(base: &Path, files: &[(PathBuf, Scan)], report: &mut Report) {
-    let mut last: Option<(&Path, u64, Link)> = None;
+/// Verifies one chain and adds the results to `report`. `files` must be ordered from oldest to newest.
+fn verify_chain(base: &Path, files: &[(PathBuf, Scan)], report: &mut VerificationReport) {
+    let mut last: Option<(&Path, u64, ChainLink)> = None;
     for (path, scan) in files {
         report.files += 1;
         report.records += scan.records;
@@ -120,9 +122,9 @@ fn judge(base: &Path, files: &[(PathBuf, Scan)], report: &mut Report) {
         if let (Some((before, lines, end)), Some(previous)) = (last, scan.previous)
             && end != previous
         {
-            report.findings.push(between(before, lines, end, path, previous));
+            report.findings.push(discontinuity(before, lines, end, path, previous));
         }
-        let here = |(line, problem): &(u64, Problem)| Finding {
+        let here = |(line, problem): &(u64, ChainProblem)| ChainFinding {
             file: path.clone(),
             line: *line,
             problem: problem.clone(),
@@ -132,37 +134,51 @@ fn judge(base: &Path, files: &[(PathBuf, Scan)], report: &mut Report) {
     }
     let Some((path, lines, end)) = last else { return };
     report.ends.push((path.to_owned(), end));
-    // The head tells of the newest file only.
+    // The head file describes the end of the current file, so it does not apply if only rotated files were
+    // given.
     if path == base
-        && let Some(head) = head(base)
+        && let Some(head) = read_head_link(base)
         && head.number > end.number
     {
-        report.findings.push(Finding {
+        report.findings.push(ChainFinding {
             file: path.to_owned(),
             line: lines,
-            problem: Problem::CutBehind(head.number),
+            problem: ChainProblem::MissingAfter(head.number),
         });
     }
 }
 
-/// Why a file does not go on where the one before it ends.
-fn between(before: &Path, lines: u64, end: Link, path: &Path, previous: Link) -> Finding {
+/// Explains why the file `path` does not continue the preceding file `before`. `before` has `lines` lines and
+/// ends with the link `end`, whereas the header of `path` expects the link `previous`.
+fn discontinuity(
+    before: &Path,
+    lines: u64,
+    end: ChainLink,
+    path: &Path,
+    previous: ChainLink,
+) -> ChainFinding {
     if previous.number > end.number {
-        let problem = Problem::CutBehind(previous.number);
-        Finding { file: before.to_owned(), line: lines, problem }
+        let problem = ChainProblem::MissingAfter(previous.number);
+        ChainFinding { file: before.to_owned(), line: lines, problem }
     } else if previous.number == end.number {
-        Finding { file: before.to_owned(), line: lines, problem: Problem::Changed }
+        ChainFinding { file: before.to_owned(), line: lines, problem: ChainProblem::Changed }
     } else {
-        Finding { file: path.to_owned(), line: 1, problem: Problem::OutOfOrder(previous.number + 1) }
+        ChainFinding {
+            file: path.to_owned(),
+            line: 1,
+            problem: ChainProblem::OutOfOrder(previous.number + 1),
+        }
     }
 }
 
-fn head(base: &Path) -> Option<Link> {
-    Link::parse(std::fs::read_to_string(head_path(base)).ok()?.trim_end())
+/// Reads the link in a chain's head file. Returns `None` if that file is missing or invalid.
+fn read_head_link(base: &Path) -> Option<ChainLink> {
+    ChainLink::parse(std::fs::read_to_string(head_path(base)).ok()?.trim_end())
 }
 
-/// The files that a name stands for.
-fn files_of(path: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns `path` itself if it is not a directory. For a directory, returns all files in it except head
+/// files.
+fn list_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
@@ -177,8 +193,8 @@ fn files_of(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// `audit.log.3` belongs to `audit.log`.
-fn base(file: &Path) -> PathBuf {
+/// Returns the path of the chain that a file belongs to, for example `audit.log` for `audit.log.3`.
+fn chain_path(file: &Path) -> PathBuf {
     let numbered = file.extension().is_some_and(|e| e.to_string_lossy().bytes().all(|b| b.is_ascii_digit()));
     if numbered { file.with_extension("") } else { file.to_owned() }
 }

@@ -1,16 +1,16 @@
-//! Damage of every kind is found, and named by file and line.
+//! Tests that verification detects every kind of damage and reports its file and line.
 
-use super::super::files::{Files, FilesConfig};
+use super::super::files::{AuditFiles, FilesConfig};
 use super::super::layout::Layout;
 use super::*;
 use proptest::prelude::*;
 use std::fs;
 
-/// Three full files and a begun one; the path of the newest.
+/// Writes a chain that spans more than three files, and returns the path of the current file.
 fn chain(folder: &Path, layout: Layout) -> PathBuf {
     let path = folder.join("audit.log");
     let config = FilesConfig { path: path.clone(), layout, max_bytes: 2500, keep: 50 };
-    let mut files = Files::open(config).expect("opened");
+    let mut files = AuditFiles::open(config).expect("opened");
     let text = |n| match layout {
         Layout::Json => format!("{{\"operation\":\"create\",\"n\":{n}}}"),
         _ => format!("operation=create znode=/node-{n}"),
@@ -19,12 +19,14 @@ fn chain(folder: &Path, layout: Layout) -> PathBuf {
     path
 }
 
-fn findings(folder: &Path) -> Vec<(String, u64, Problem)> {
+fn findings(folder: &Path) -> Vec<(String, u64, ChainProblem)> {
     let report = verify(&[folder.to_owned()]).expect("read");
-    let name = |f: &Finding| f.file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+    let name =
+        |f: &ChainFinding| f.file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     report.findings.iter().map(|f| (name(f), f.line, f.problem.clone())).collect()
 }
 
+/// Rewrites a file after applying `change` to its lines.
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<Vec<u8>>)) {
     let bytes = fs::read(path).expect("bytes");
     let mut lines: Vec<Vec<u8>> = bytes.split_inclusive(|b| *b == b'\n').map(<[u8]>::to_vec).collect();
@@ -33,58 +35,65 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<Vec<u8>>)) {
 }
 
 #[test]
-fn a_sound_chain_has_no_findings_and_ends_where_it_was_left() {
+fn an_intact_chain_has_no_findings_and_ends_in_the_current_file() {
     let home = tempfile::tempdir().expect("a directory");
     let path = chain(home.path(), Layout::Java);
     let report = verify(&[home.path().to_owned()]).expect("read");
     assert!(report.findings.is_empty() && report.files > 3);
     assert_eq!((report.ends.len(), &report.ends[0].0), (1, &path));
-    // Files one by one are the same chain, in whatever order.
-    let mut paths: Vec<PathBuf> = files_of(home.path()).expect("listed");
+    // Listing the files individually, in any order, yields the same chain.
+    let mut paths: Vec<PathBuf> = list_files(home.path()).expect("listed");
     paths.reverse();
     assert_eq!(verify(&paths).expect("read").records, report.records);
     assert!(verify(&[home.path().join("none")]).is_err());
 }
 
 #[test]
-fn lines_that_are_changed_missing_swapped_or_put_in_are_named() {
+fn changed_missing_duplicated_and_inserted_lines_are_reported() {
     let home = tempfile::tempdir().expect("a directory");
     chain(home.path(), Layout::Java);
     let one = home.path().join("audit.log.1");
     let original = fs::read(&one).expect("bytes");
     let number = |line: u64| {
         let text = original.split(|b| *b == b'\n').nth(line as usize - 1).expect("a line");
-        super::super::chain::Line::parse(text).expect("a record").link.number
+        super::super::chain::ChainedLine::parse(text).expect("a record").link.number
     };
     let name = || "audit.log.1".to_owned();
     edit(&one, |lines| lines[3][5] ^= 1);
-    assert_eq!(findings(home.path()), [(name(), 4, Problem::Changed)]);
+    assert_eq!(findings(home.path()), [(name(), 4, ChainProblem::Changed)]);
     fs::write(&one, &original).expect("written");
     edit(&one, |lines| drop(lines.remove(3)));
-    assert_eq!(findings(home.path()), [(name(), 4, Problem::Missing(number(4), number(4)))]);
+    assert_eq!(findings(home.path()), [(name(), 4, ChainProblem::Missing(number(4), number(4)))]);
     fs::write(&one, &original).expect("written");
     edit(&one, |lines| lines.insert(3, lines[2].clone()));
-    assert_eq!(findings(home.path()), [(name(), 4, Problem::OutOfOrder(number(3)))]);
+    assert_eq!(findings(home.path()), [(name(), 4, ChainProblem::OutOfOrder(number(3)))]);
     fs::write(&one, &original).expect("written");
     edit(&one, |lines| lines.insert(3, b"operation=create\n".to_vec()));
-    assert_eq!(findings(home.path()), [(name(), 4, Problem::NoRecord)]);
+    assert_eq!(findings(home.path()), [(name(), 4, ChainProblem::NotARecord)]);
     fs::write(&one, &original).expect("written");
     edit(&one, |lines| lines.truncate(4));
     let found = findings(home.path());
-    assert!(matches!(found.as_slice(), [(file, 4, Problem::CutBehind(_))] if *file == name()), "{found:?}");
+    assert!(
+        matches!(found.as_slice(), [(file, 4, ChainProblem::MissingAfter(_))] if *file == name()),
+        "{found:?}"
+    );
     fs::write(&one, &original).expect("written");
     edit(&one, |lines| lines.last_mut().expect("a line").truncate(30));
-    assert!(findings(home.path()).iter().any(|(file, _, p)| *file == name() && *p == Problem::Cut));
+    assert!(
+        findings(home.path())
+            .iter()
+            .any(|(file, _, p)| *file == name() && *p == ChainProblem::IncompleteLine)
+    );
 }
 
 #[test]
-fn a_missing_file_in_the_middle_is_named_by_its_neighbour() {
+fn a_missing_file_is_reported_at_the_end_of_the_preceding_file() {
     let home = tempfile::tempdir().expect("a directory");
     chain(home.path(), Layout::Json);
     fs::remove_file(home.path().join("audit.log.2")).expect("removed");
     let found = findings(home.path());
     assert!(
-        matches!(found.as_slice(), [(file, _, Problem::CutBehind(_))] if file == "audit.log.3"),
+        matches!(found.as_slice(), [(file, _, ChainProblem::MissingAfter(_))] if file == "audit.log.3"),
         "{found:?}"
     );
 }
@@ -97,7 +106,7 @@ proptest! {
         let layout = [Layout::Java, Layout::Mrs, Layout::Json][layout];
         let home = tempfile::tempdir().expect("a directory");
         chain(home.path(), layout);
-        let files: Vec<PathBuf> = files_of(home.path()).expect("listed");
+        let files: Vec<PathBuf> = list_files(home.path()).expect("listed");
         let file = &files[at.index(files.len())];
         let mut bytes = fs::read(file).expect("bytes");
         let place = at.index(bytes.len());

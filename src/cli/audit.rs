@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
-use crate::audit::verify::{Report, verify};
+use crate::audit::verify::{VerificationReport, verify};
 use crate::config::EXIT_BAD_CONFIG;
 pub use znode::ZnodeArgs;
 
@@ -78,7 +78,7 @@ fn printable(text: &impl std::fmt::Display) -> String {
     escaped(&text.to_string(), '\t')
 }
 
-fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
+fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
     for (file, line) in &report.marked {
         writeln!(
             out,
@@ -126,7 +126,7 @@ mod tests {
             max_bytes: 1 << 20,
             keep: 1,
         };
-        drop(crate::audit::files::Files::open(config).expect("opened"));
+        drop(crate::audit::files::AuditFiles::open(config).expect("opened"));
         assert_eq!(verdict(vec![path.clone()]), 0);
         let mut bytes = std::fs::read(&path).expect("bytes");
         bytes[3] ^= 1;

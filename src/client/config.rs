@@ -1,8 +1,4 @@
-//! Settings of one client session.
-//!
-//! # Invariants
-//!
-//! * A session never sends a request larger than it would accept as a reply.
+//! The settings of a client session, and the credentials needed to resume one.
 
 use super::connect_string::ConnectString;
 use super::error::ClientError;
@@ -13,46 +9,46 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a session needs to be taken up again, even by another process.
+/// The id and password of a session. With them, any process can resume the session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Credentials {
-    /// The session.
+pub struct SessionCredentials {
+    /// The session id.
     pub id: SessionId,
-    /// Its password; never printed.
+    /// The session password. The `Debug` output omits it.
     pub password: [u8; PASSWORD_LENGTH],
 }
 
-impl fmt::Debug for Credentials {
+impl fmt::Debug for SessionCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Credentials({})", self.id)
     }
 }
 
-/// Settings of a session.
+/// The settings of a client session.
 #[derive(Clone)]
 pub struct ClientConfig {
-    /// Servers and chroot.
+    /// The servers to connect to, and the chroot.
     pub servers: ConnectString,
-    /// Session time-out to ask for; the server may change it.
+    /// The session timeout to request. The server may grant a different one.
     pub timeout: Duration,
-    /// May the session be served by a read-only server?
+    /// Whether the client accepts a connection to a read-only server.
     pub read_only: bool,
-    /// Largest frame taken or sent, bytes (`jute.maxbuffer`).
+    /// Maximum size of a request or a reply, in bytes (`jute.maxbuffer`).
     pub max_buffer: usize,
-    /// Try the servers in random order, so that clients spread over an ensemble.
+    /// Whether to try the servers in random order, which spreads clients over the ensemble.
     pub shuffle: bool,
-    /// Take up this session instead of opening one.
-    pub resume: Option<Credentials>,
-    /// Last zxid seen by the session that is taken up.
+    /// An existing session to resume. With `None`, the client opens a new session.
+    pub resume: Option<SessionCredentials>,
+    /// The last zxid that the resumed session has seen, or 0 for a new session.
     pub last_zxid: i64,
-    /// Opens connections.
+    /// Opens the connections, over plain TCP or TLS.
     pub connector: Arc<dyn Connector>,
-    /// Authenticates each connection before anything else is sent.
+    /// If set, authenticates each connection with SASL before any request is sent on it.
     pub sasl: Option<Arc<dyn SaslClient>>,
 }
 
 impl ClientConfig {
-    /// Defaults for a connect string: 30 s, plain TCP, no SASL.
+    /// Returns the default settings for a connect string: a timeout of 30 seconds, plain TCP and no SASL.
     pub fn new(connect_string: &str) -> Result<ClientConfig, ClientError> {
         Ok(ClientConfig {
             servers: ConnectString::parse(connect_string)?,
@@ -67,7 +63,7 @@ impl ClientConfig {
         })
     }
 
-    /// The same with another session time-out.
+    /// Sets the session timeout to request.
     pub fn timeout(mut self, timeout: Duration) -> ClientConfig {
         self.timeout = timeout;
         self

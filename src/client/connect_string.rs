@@ -1,22 +1,25 @@
-//! `host:port,host:port/chroot`: where an ensemble is.
+//! Parses connect strings of the form `host:port,host:port/chroot`, and translates paths for the chroot.
+//!
+//! A *client path* is a path as the application uses it, relative to the chroot. A *server path* includes the
+//! chroot.
 //!
 //! # Invariants
 //!
-//! * A parsed string has at least one server; its chroot is empty or a valid path.
+//! * A parsed connect string has at least one server, and its chroot is either empty or a valid znode path.
 
 use super::error::ClientError;
 use crate::types::path;
 use std::fmt;
 
-/// Port of a server that names none.
+/// The port used for a server that is listed without one.
 pub const DEFAULT_PORT: u16 = 2181;
 
-/// One server of a connect string.
+/// The address of one server in a connect string.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HostPort {
-    /// Name or address, IPv6 without brackets.
+    /// The host name or IP address. An IPv6 address is stored without brackets.
     pub host: String,
-    /// Client port.
+    /// The server's client port.
     pub port: u16,
 }
 
@@ -30,22 +33,23 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// Servers and the prefix under which all paths of the session lie.
+/// A parsed connect string: the servers, and the chroot that is prepended to every path of the session.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectString {
-    /// Servers in the order given.
+    /// The servers, in the order in which they were listed.
     pub servers: Vec<HostPort>,
-    /// Empty, or a path without a slash at its end.
+    /// The chroot, without a trailing slash. Empty if there is none.
     pub chroot: String,
 }
 
 impl ConnectString {
-    /// Parses the text that every ZooKeeper client takes.
+    /// Parses a connect string in the format that all ZooKeeper clients accept.
     pub fn parse(text: &str) -> Result<ConnectString, ClientError> {
         let (hosts, chroot) = match text.find('/') {
             Some(at) => text.split_at(at),
             None => (text, ""),
         };
+        // A chroot of `/` is the same as no chroot.
         let chroot = if chroot == "/" { "" } else { chroot };
         if !chroot.is_empty() {
             path::validate(chroot)
@@ -55,15 +59,15 @@ impl ConnectString {
             .split(',')
             .map(str::trim)
             .filter(|h| !h.is_empty())
-            .map(host_port)
+            .map(parse_host_port)
             .collect::<Result<Vec<_>, _>>()?;
         if servers.is_empty() {
-            return Err(bad(text, "names no server"));
+            return Err(invalid_connect_string(text, "does not list any server"));
         }
         Ok(ConnectString { servers, chroot: chroot.to_owned() })
     }
 
-    /// The server's path of a caller's path.
+    /// Converts a client path to a server path by prepending the chroot.
     pub fn prepend(&self, path: &str) -> String {
         if self.chroot.is_empty() {
             return path.to_owned();
@@ -71,22 +75,25 @@ impl ConnectString {
         if path == "/" { self.chroot.clone() } else { format!("{}{path}", self.chroot) }
     }
 
-    /// The caller's path of a server's path; a path outside the chroot stays as it is.
+    /// Converts a server path to a client path by removing the chroot. A path outside the chroot is returned
+    /// unchanged.
     pub fn strip<'a>(&self, path: &'a str) -> &'a str {
         match path.strip_prefix(self.chroot.as_str()) {
             Some("") => "/",
+            // The chroot must match whole components: `/apple` is not inside `/app`.
             Some(rest) if rest.starts_with('/') => rest,
             _ => path,
         }
     }
 }
 
-fn host_port(text: &str) -> Result<HostPort, ClientError> {
+/// Parses one entry of the server list: `host`, `host:port`, `[ipv6]` or `[ipv6]:port`.
+fn parse_host_port(text: &str) -> Result<HostPort, ClientError> {
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
         Some((host, rest)) => match rest.strip_prefix(':') {
             Some(port) => (host, Some(port)),
-            None => return Err(bad(text, "has text between ']' and the port")),
+            None => return Err(invalid_connect_string(text, "has unexpected text after ']'")),
         },
         None => match text.rsplit_once(':') {
             Some((host, port)) => (host, Some(port)),
@@ -95,21 +102,25 @@ fn host_port(text: &str) -> Result<HostPort, ClientError> {
     };
     let port = match port {
         None | Some("") => DEFAULT_PORT,
-        Some(p) => {
-            p.parse().map_err(|_| bad(text, "has no port number from 0 to 65535 after its last ':'"))?
-        }
+        Some(p) => p.parse().map_err(|_| {
+            invalid_connect_string(text, "does not have a valid port (0 to 65535) after its last ':'")
+        })?,
     };
     if host.is_empty() {
-        return Err(bad(text, "has no host in front of its port"));
+        return Err(invalid_connect_string(text, "has an empty host name"));
     }
     if host.contains(|c: char| matches!(c, '[' | ']') || c.is_whitespace()) {
-        return Err(bad(text, "has blanks or brackets in a host"));
+        return Err(invalid_connect_string(text, "has whitespace or brackets in a host name"));
     }
     Ok(HostPort { host: host.to_owned(), port })
 }
 
-fn bad(text: &str, why: &str) -> ClientError {
-    ClientError::Config(format!("connect string {text:?} {why}; it reads host:port[,host:port...][/chroot]"))
+/// Builds the error for an invalid connect string. `why` completes a sentence whose subject is the connect
+/// string.
+fn invalid_connect_string(text: &str, why: &str) -> ClientError {
+    ClientError::Config(format!(
+        "connect string {text:?} {why}; the expected format is host:port[,host:port...][/chroot]"
+    ))
 }
 
 #[cfg(test)]
@@ -121,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_ports_and_chroot_are_told_apart() {
+    fn hosts_ports_and_chroot_are_parsed() {
         assert_eq!(servers("a"), ["a:2181"]);
         assert_eq!(servers("a:1,b, c:3"), ["a:1", "b:2181", "c:3"]);
         assert_eq!(servers("[::1]:5,[fe80::1]"), ["[::1]:5", "[fe80::1]:2181"]);
@@ -135,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn chroot_is_put_on_and_taken_off() {
+    fn chroot_is_prepended_and_stripped() {
         let c = ConnectString::parse("a/app").unwrap();
         for (mine, theirs) in [("/", "/app"), ("/x", "/app/x")] {
             assert_eq!(c.prepend(mine), theirs);

@@ -1,59 +1,60 @@
-//! What can go wrong for a client: who did it, and what helps.
+//! The client's error type.
 //!
-//! # Invariants
-//!
-//! * Every error has a culprit and, where ZooKeeper has one, its error code.
+//! Each error maps to the code that the Java client would report, and to a [`Culprit`] that classifies its
+//! cause. The culprit is also the prefix of the error message.
 
 use crate::error::{Code, Culprit};
 use crate::jute::JuteError;
 use crate::types::path::PathError;
 use std::fmt;
 
-/// What helps where a server ends sessions that do not log in (`SESSIONCLOSEDREQUIRESASLAUTH`).
-pub const NEEDS_LOGIN: &str = "the server serves nobody without a login: give --keytab FILE --principal NAME, \
-                               --kerberos (tickets of kinit), or --user NAME --password-file FILE";
+/// The message for `SESSIONCLOSEDREQUIRESASLAUTH`, the error with which a server closes the session of an
+/// unauthenticated client. It lists the options that enable authentication.
+pub const NEEDS_LOGIN: &str = "the server requires authentication: use --keytab FILE --principal NAME, --kerberos (with a ticket \
+     from kinit), or --user NAME --password-file FILE";
 
-/// Why a request, or a whole session, failed.
+/// The reason why a request or a whole session failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientError {
-    /// The server answered with an error code.
+    /// The server replied with an error code.
     Refused {
         code: Code,
-        /// The znode that was asked for, as the caller named it; empty if there is none.
+        /// The path of the request, as the caller passed it. Empty if the request has no path.
         path: String,
     },
-    /// A multi was refused as a whole; nothing of it happened.
+    /// One operation of a multi failed, so none of its operations took effect.
     Multi {
-        /// Position of the operation that failed, from 0.
+        /// The zero-based index of the operation that failed.
         index: usize,
         code: Code,
-        /// Its znode.
+        /// The path of the operation that failed.
         path: String,
     },
-    /// The connection went away before the reply: whether the request took effect is unknown.
+    /// The connection was lost before the reply arrived. The request may or may not have taken effect.
     ConnectionLost(String),
-    /// No server could be reached, or none took the session; nothing was sent.
+    /// No server could be reached, or none accepted the session. No request was sent.
     Unreachable(String),
-    /// The ensemble dropped the session, with its ephemeral znodes and watches.
+    /// The session has expired. Its ephemeral znodes and watches are gone.
     SessionExpired,
-    /// An identity was refused; the session is over.
+    /// Authentication failed, which ends the session.
     AuthFailed(String),
-    /// This handle's session was closed by its owner.
+    /// The application has closed the session.
     Closed,
-    /// The path is no znode path.
+    /// The path is not a valid znode path.
     Path {
         path: String,
-        /// What is wrong with it.
+        /// The rule that the path violates.
         problem: PathError,
     },
-    /// Settings or connect string are wrong.
+    /// The settings or the connect string are invalid, or the application exceeded one of the client's
+    /// limits.
     Config(String),
     /// The server sent something that the protocol does not allow.
     Protocol(String),
 }
 
 impl ClientError {
-    /// ZooKeeper's code for this failure, the one that Java's client would throw.
+    /// Returns the ZooKeeper error code that the Java client would report for this failure.
     pub fn code(&self) -> Code {
         match self {
             ClientError::Refused { code, .. } | ClientError::Multi { code, .. } => *code,
@@ -66,7 +67,7 @@ impl ClientError {
         }
     }
 
-    /// Who has to act.
+    /// Returns the class of the error's cause, which determines the prefix of the message.
     pub fn culprit(&self) -> Culprit {
         match self {
             ClientError::Refused { .. } | ClientError::Multi { .. } => Culprit::Refused,
@@ -78,8 +79,9 @@ impl ClientError {
         }
     }
 
-    /// The same failure seen from a request about `path`.
-    pub fn about(self, path: &str) -> ClientError {
+    /// Sets the path of a `Refused` error, and returns any other error unchanged. The session task does not
+    /// know the path of a request, so the handle adds it.
+    pub fn with_path(self, path: &str) -> ClientError {
         match self {
             ClientError::Refused { code, .. } => ClientError::Refused { code, path: path.to_owned() },
             other => other,
@@ -95,26 +97,41 @@ impl fmt::Display for ClientError {
             ClientError::Refused { code, path } if path.is_empty() => write!(f, "{code:?}"),
             ClientError::Refused { code, path } => write!(f, "{code:?} for {path}"),
             ClientError::Multi { index, code, path } => {
-                write!(f, "nothing was done: operation {index} of the multi failed with {code:?} for {path}")
+                write!(
+                    f,
+                    "the multi had no effect because its operation {index} failed with {code:?} for {path}"
+                )
             }
             ClientError::ConnectionLost(why) => {
                 write!(
                     f,
-                    "connection lost ({why}); the request may or may not have taken effect, read before you repeat it"
+                    "connection lost ({why}); the request may or may not have taken effect, so check \
+                     the result before you retry it"
                 )
             }
-            ClientError::Unreachable(why) => write!(f, "{why}; check that a server runs there and serves"),
+            ClientError::Unreachable(why) => {
+                write!(f, "{why}; check that the servers are running and serving clients")
+            }
             ClientError::SessionExpired => f.write_str(
-                "the session expired; open a new one and create its ephemeral znodes and watches again",
+                "the session has expired; open a new session, then recreate its ephemeral znodes and watches",
             ),
             ClientError::AuthFailed(why) => {
-                write!(f, "authentication failed ({why}); check scheme and credentials, then connect anew")
+                write!(
+                    f,
+                    "authentication failed ({why}); check the scheme and the credentials, then connect again"
+                )
             }
-            ClientError::Closed => f.write_str("this session was closed; connect anew"),
-            ClientError::Path { path, problem } => write!(f, "{path:?} is no znode path: {problem:?}"),
+            ClientError::Closed => f.write_str("the session has been closed; open a new session"),
+            ClientError::Path { path, problem } => {
+                write!(f, "{path:?} is not a valid znode path: {problem:?}")
+            }
             ClientError::Config(why) => f.write_str(why),
             ClientError::Protocol(why) => {
-                write!(f, "the server broke the protocol: {why}; is this a ZooKeeper port?")
+                write!(
+                    f,
+                    "the server violated the protocol ({why}); check that the address is a ZooKeeper \
+                     client port"
+                )
             }
         }
     }
@@ -124,6 +141,6 @@ impl std::error::Error for ClientError {}
 
 impl From<JuteError> for ClientError {
     fn from(e: JuteError) -> ClientError {
-        ClientError::Protocol(format!("undecodable reply, {e}"))
+        ClientError::Protocol(format!("cannot decode a reply: {e}"))
     }
 }

@@ -1,12 +1,13 @@
-//! Events as the owner of a session sees them.
+//! The watch events and session state changes that the client delivers to the application.
 //!
 //! # Invariants
 //!
-//! * Names and text are those of `WatchedEvent`: scripts read them.
+//! * The variant names and the `Display` output match Java's `WatchedEvent`, because scripts parse them in
+//!   the output of the shell.
 
 use std::fmt;
 
-/// State of the session when an event arose (`Watcher.Event.KeeperState`).
+/// The state of the session at the time of an event (Java's `Watcher.Event.KeeperState`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum KeeperState {
     Disconnected,
@@ -18,7 +19,7 @@ pub enum KeeperState {
     Closed,
 }
 
-/// What happened (`Watcher.Event.EventType`).
+/// The type of an event (Java's `Watcher.Event.EventType`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, PartialOrd, Ord)]
 pub enum EventType {
     /// The state of the session changed.
@@ -33,7 +34,8 @@ pub enum EventType {
 }
 
 impl EventType {
-    /// The type of a notification's number; `None` for numbers that servers never send.
+    /// Converts the type number in a notification. Returns `None` for a number that servers never send. The
+    /// client generates the other event types itself.
     pub fn from_wire(n: i32) -> Option<EventType> {
         Some(match n {
             1 => EventType::NodeCreated,
@@ -45,21 +47,21 @@ impl EventType {
     }
 }
 
-/// One event.
+/// A watch event, or a change of the session's state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchedEvent {
-    /// State of the session.
+    /// The state of the session at the time of the event.
     pub state: KeeperState,
-    /// What happened.
+    /// The type of the event.
     pub kind: EventType,
-    /// The znode, in the caller's chroot; `None` for state changes.
+    /// The path of the znode, relative to the chroot. `None` for a state change.
     pub path: Option<String>,
-    /// Transaction that caused it; -1 if it is none, or unknown.
+    /// The zxid of the transaction that triggered the event, or -1 if there is none or it is unknown.
     pub zxid: i64,
 }
 
 impl WatchedEvent {
-    /// A change of the session's state.
+    /// Creates the event that reports a change of the session's state.
     pub fn of_state(state: KeeperState) -> WatchedEvent {
         WatchedEvent { state, kind: EventType::None, path: None, zxid: -1 }
     }

@@ -1,8 +1,8 @@
-//! Four-letter words: one connection, four bytes, the answer until the server closes.
+//! Sends four-letter words such as `srvr` to a server, and parses the responses.
 //!
-//! # Invariants
-//!
-//! * Neither the time nor the size of an answer is the server's to choose.
+//! Each word uses a connection of its own: the client sends the four bytes and reads until the server closes
+//! the connection. The size of the response is limited and every read has a timeout, because the port may not
+//! belong to a working ZooKeeper server.
 
 use super::connect_string::HostPort;
 use super::stream::Connector;
@@ -13,20 +13,26 @@ use std::net::{Shutdown, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// The answer of `host:port` to `word`; each address, each step within `limit`.
+/// Sends `word` to `host:port` over plain TCP and returns the response.
+///
+/// The addresses of the host are tried in order until one accepts the connection. `limit` applies separately
+/// to each connection attempt, read and write.
 pub fn four_letter_word(host: &str, port: u16, word: &str, limit: Duration) -> io::Result<String> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in (host, port).to_socket_addrs()? {
         match TcpStream::connect_timeout(&address, limit) {
-            Ok(stream) => return ask(stream, word, limit),
+            Ok(stream) => return exchange(stream, word, limit),
             Err(e) => last = e,
         }
     }
     Err(last)
 }
 
-/// The same by a connector of its own, such as TLS; all of it within `limit`.
-pub fn four_letter_word_by(
+/// Sends `word` over a connection that `connector` opens, for example with TLS, and returns the response.
+///
+/// `limit` applies to the whole exchange. This function starts its own runtime, so it must not be called from
+/// asynchronous code.
+pub fn four_letter_word_via(
     connector: &dyn Connector,
     server: &HostPort,
     word: &str,
@@ -38,7 +44,8 @@ pub fn four_letter_word_by(
         stream.flush().await?;
         let mut answer = Vec::new();
         let read = stream.take(FOUR_LETTER_ANSWER as u64 + 1024).read_to_end(&mut answer).await;
-        // A server that just closes has said everything, too.
+        // A server may close the connection abruptly after its response, so a read error only counts if
+        // nothing was received.
         read.map(drop).or_else(|e| if answer.is_empty() { Err(e) } else { Ok(()) })?;
         Ok(String::from_utf8_lossy(&answer).into_owned())
     };
@@ -48,18 +55,21 @@ pub fn four_letter_word_by(
     })
 }
 
-/// Lines of `key<separator>value` in an answer, printable.
-pub fn pairs(answer: &str, separator: &str) -> BTreeMap<String, String> {
-    let pair = |line: &str| line.split_once(separator).map(|(k, v)| (plain(k), plain(v)));
+/// Parses the `key<separator>value` lines of a response and skips all other lines. Keys and values are made
+/// safe to print.
+pub fn parse_pairs(answer: &str, separator: &str) -> BTreeMap<String, String> {
+    let pair = |line: &str| line.split_once(separator).map(|(k, v)| (sanitize(k), sanitize(v)));
     answer.lines().filter_map(pair).collect()
 }
 
-/// A server's text, escaped and cut: it may be anything.
-pub fn plain(text: &str) -> String {
+/// Makes untrusted text from a server safe to print: trims it, escapes control characters and truncates it to
+/// 200 characters.
+pub fn sanitize(text: &str) -> String {
     text.trim().escape_debug().take(200).collect()
 }
 
-fn ask(mut stream: TcpStream, word: &str, limit: Duration) -> io::Result<String> {
+/// Sends `word` on an open connection and reads the response until the server closes the connection.
+fn exchange(mut stream: TcpStream, word: &str, limit: Duration) -> io::Result<String> {
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
     stream.write_all(word.as_bytes())?;

@@ -1,17 +1,20 @@
-//! The handle of a session: every operation of the protocol.
+//! [`Client`], the application's handle to a session, with a method for each operation of the protocol.
+//!
+//! A method validates its path as the Java client does, prepends the chroot, encodes the request and passes
+//! it to the session task through a queue. Only [`Client::raw`] skips the validation. A parameter named
+//! `mine` is a client path, which is relative to the chroot.
 //!
 //! # Invariants
 //!
-//! * Requests of one task leave in the order in which their futures were first polled.
-//! * Paths are checked here as Java's client checks them; [`Client::raw`] checks nothing.
+//! * The requests that one task makes are sent in the order in which their futures were first polled.
 
 use super::config::ClientConfig;
 use super::error::ClientError;
 use super::event::WatchedEvent;
 use super::reply;
-use super::results::Data;
-use super::session::{Command, Control, Session, SessionState, Trouble};
-use super::watches::Effect;
+use super::results::DataAndStat;
+use super::session::{Control, LastConnectError, SessionCommand, SessionState, SessionTask};
+use super::watches::WatchEffect;
 use super::wire::Reply;
 use crate::error::Code;
 use crate::limits::{CLIENT_EVENT_BACKLOG, CLIENT_PENDING};
@@ -22,26 +25,33 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// A session. Clones share it. When the last clone is dropped the connection is, and the
-/// session lives on until its time-out; [`Client::close`] ends it at once.
+/// A handle to a session. All clones share the same session.
+///
+/// Dropping the last clone closes the connection, but the session remains on the server until it times out.
+/// Call [`Client::close`] to end it immediately.
 #[derive(Clone)]
 pub struct Client {
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SessionCommand>,
     control: mpsc::Sender<Control>,
     state: watch::Receiver<SessionState>,
     config: Arc<ClientConfig>,
-    trouble: Trouble,
+    last_error: LastConnectError,
 }
 
-/// The server's verdict on an identity, when it comes.
-pub type Verdict = oneshot::Receiver<Result<Reply, ClientError>>;
+/// Receives the server's reply to an identity that was submitted with [`Client::offer_auth`].
+pub type AuthReceiver = oneshot::Receiver<Result<Reply, ClientError>>;
 
-/// Events of a session, in order. Dropping it means that nobody cares.
+/// Receives the events of a session, in order.
+///
+/// The application must either read the events or drop the receiver, which discards them. If too many unread
+/// events accumulate, the session fails.
 pub type Events = mpsc::Receiver<WatchedEvent>;
 
 impl Client {
-    /// Starts a session on the current tokio runtime and returns at once; requests wait
-    /// for the connection, and fail with the first attempt that fails.
+    /// Starts a session on the current tokio runtime, without waiting for the connection.
+    ///
+    /// Requests made before the client is connected are queued. They fail as soon as a connection attempt
+    /// fails.
     pub fn start(config: ClientConfig) -> (Client, Events) {
         let (commands, commands_rx) = mpsc::channel(CLIENT_PENDING);
         let (control, control_rx) = mpsc::channel(8);
@@ -52,14 +62,14 @@ impl Client {
             control,
             state,
             config: Arc::new(config.clone()),
-            trouble: Trouble::default(),
+            last_error: LastConnectError::default(),
         };
-        let trouble = Trouble::clone(&client.trouble);
-        tokio::spawn(Session::new(config, commands_rx, control_rx, events, state_tx, trouble).run());
+        let trouble = LastConnectError::clone(&client.last_error);
+        tokio::spawn(SessionTask::new(config, commands_rx, control_rx, events, state_tx, trouble).run());
         (client, events_rx)
     }
 
-    /// Starts a session and waits until it is served, at most for its time-out.
+    /// Starts a session and waits until it is connected, for at most the session timeout.
     pub async fn connect(config: ClientConfig) -> Result<(Client, Events), ClientError> {
         let limit = config.timeout;
         let (client, events) = Client::start(config);
@@ -67,105 +77,120 @@ impl Client {
         Ok((client, events))
     }
 
-    /// Waits until the session is served.
+    /// Waits until the session is connected, for at most `limit`. Fails immediately if the session has ended.
     pub async fn wait_connected(&self, limit: Duration) -> Result<(), ClientError> {
         let mut state = self.state.clone();
         let served = state.wait_for(|s| !matches!(s, SessionState::Connecting));
         match tokio::time::timeout(limit, served).await {
             Ok(Ok(now)) => match &*now {
-                SessionState::Over(why) => Err(why.clone()),
+                SessionState::Ended(why) => Err(why.clone()),
                 _ => Ok(()),
             },
             Ok(Err(_)) => Err(ClientError::Closed),
             Err(_) => {
                 let (servers, ms) = (self.servers(), limit.as_millis());
-                let trouble =
-                    self.trouble.lock().as_ref().map(|t| format!(" (last: {t})")).unwrap_or_default();
-                let what = format!("no server of {servers} took the session within {ms} ms{trouble}");
+                let trouble = self
+                    .last_error
+                    .lock()
+                    .as_ref()
+                    .map(|t| format!(" (last error: {t})"))
+                    .unwrap_or_default();
+                let what = format!("could not establish a session with {servers} within {ms} ms{trouble}");
                 Err(ClientError::Unreachable(what))
             }
         }
     }
 
+    /// Returns the server list as comma-separated text, for error messages.
     fn servers(&self) -> String {
         let names: Vec<String> = self.config.servers.servers.iter().map(ToString::to_string).collect();
         names.join(",")
     }
 
-    /// Where the session stands.
+    /// Returns the current state of the session.
     pub fn state(&self) -> SessionState {
         self.state.borrow().clone()
     }
 
-    /// Follows where the session stands.
-    pub fn states(&self) -> watch::Receiver<SessionState> {
+    /// Returns a receiver that is notified whenever the state of the session changes.
+    pub fn subscribe_state(&self) -> watch::Receiver<SessionState> {
         self.state.clone()
     }
 
-    /// Ends the session: its ephemeral znodes go, requests made before are done first.
+    /// Closes the session, which deletes its ephemeral znodes. Requests made earlier are completed first.
+    ///
+    /// If the client is not connected, it only stops reconnecting, and the session remains on the server
+    /// until it times out.
     pub async fn close(&self) {
         let (done, closed) = oneshot::channel();
         if self.control.send(Control::Close(done)).await.is_ok() {
-            answered(&self.control, closed).await;
+            wait_for_reply(&self.control, closed).await;
         }
     }
 
-    /// Breaks the connection and makes another one, to the next server of the list.
+    /// Drops the current connection and connects to the next server in the list.
     pub async fn reconnect(&self) {
         let _ = self.control.send(Control::Reconnect).await;
     }
 
-    /// Why nothing can be sent any more.
-    fn over(&self) -> ClientError {
+    /// Returns the reason why the session has ended.
+    fn end_reason(&self) -> ClientError {
         match &*self.state.borrow() {
-            SessionState::Over(why) => why.clone(),
+            SessionState::Ended(why) => why.clone(),
             _ => ClientError::Closed,
         }
     }
 
-    /// Sends a record under any op code number, with nothing checked, and returns the reply.
+    /// Sends an encoded request body with an arbitrary opcode and returns the reply. Neither the opcode nor
+    /// the body is validated.
     pub async fn raw(&self, op: i32, record: Vec<u8>) -> Result<Reply, ClientError> {
-        self.send(op, record, Effect::None).await
+        self.send(op, record, WatchEffect::None).await
     }
 
-    async fn send(&self, op: i32, record: Vec<u8>, effect: Effect) -> Result<Reply, ClientError> {
+    /// Queues an encoded request for the session task and waits for the reply.
+    async fn send(&self, op: i32, record: Vec<u8>, effect: WatchEffect) -> Result<Reply, ClientError> {
         let (answer, reply) = oneshot::channel();
-        let command = Command::Request { op, record, effect, answer };
+        let command = SessionCommand::Request { op, record, effect, answer };
         if self.commands.send(command).await.is_err() {
-            return Err(self.over());
+            return Err(self.end_reason());
         }
-        answered(&self.commands, reply).await.unwrap_or_else(|| Err(self.over()))
+        wait_for_reply(&self.commands, reply).await.unwrap_or_else(|| Err(self.end_reason()))
     }
 
-    /// Sends a typed request; errors name the caller's path.
-    pub(super) async fn ask(
+    /// Sends a request and returns the body of its reply. If the server returns an error code, the error
+    /// names the client path `mine`.
+    pub(super) async fn request(
         &self,
         op: OpCode,
         request: Request<'_>,
-        effect: Effect,
+        effect: WatchEffect,
         mine: &str,
     ) -> Result<Bytes, ClientError> {
         let mut record = Vec::new();
         request.encode_record(&mut record);
-        let reply = self.send(op.number(), record, effect).await.map_err(|e| e.about(mine))?;
+        let reply = self.send(op.number(), record, effect).await.map_err(|e| e.with_path(mine))?;
         Ok(reply.body)
     }
 
-    /// The server's path of a valid path.
-    pub(super) fn path(&self, mine: &str) -> Result<String, ClientError> {
+    /// Validates a client path and converts it to a server path.
+    pub(super) fn server_path(&self, mine: &str) -> Result<String, ClientError> {
         path::validate(mine).map_err(|problem| ClientError::Path { path: mine.to_owned(), problem })?;
         Ok(self.config.servers.prepend(mine))
     }
 
-    /// The caller's path of a server's path.
-    pub(super) fn mine(&self, theirs: &str) -> String {
+    /// Converts a server path to a client path.
+    pub(super) fn client_path(&self, theirs: &str) -> String {
         self.config.servers.strip(theirs).to_owned()
     }
 }
 
-/// The answer to what went into `queue`; none if its reader has ended. What reaches a queue while that happens stays
-/// there unread for as long as there are senders: an answer alone could be waited for without end.
-pub async fn answered<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T>) -> Option<T> {
+/// Waits for the reply to a message that was sent into `queue`. Returns `None` if the task that reads the
+/// queue has ended without replying.
+///
+/// Waiting on `answer` alone could hang. A message that is sent while the queue's receiver is being dropped
+/// can stay in the queue for as long as any sender exists, and with it the sending half of `answer`.
+pub async fn wait_for_reply<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T>) -> Option<T> {
+    // The reply is polled first, so that it is not lost if the task ends directly after sending it.
     tokio::select! {
         biased;
         answer = answer => answer.ok(),
@@ -173,23 +198,24 @@ pub async fn answered<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T
     }
 }
 
-/// Options of a create: what Java's `CreateMode` and `ttl` say.
+/// The options of a create request, corresponding to the `CreateMode` and `ttl` arguments in Java.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CreateAs {
-    /// Kind of znode.
+pub struct CreateOptions {
+    /// The kind of znode to create.
     pub mode: CreateMode,
-    /// Time to live in ms, for the two TTL modes.
+    /// The time to live, in milliseconds. Only the two TTL modes use it.
     pub ttl: i64,
 }
 
-impl From<CreateMode> for CreateAs {
-    fn from(mode: CreateMode) -> CreateAs {
-        CreateAs { mode, ttl: -1 }
+impl From<CreateMode> for CreateOptions {
+    fn from(mode: CreateMode) -> CreateOptions {
+        CreateOptions { mode, ttl: -1 }
     }
 }
 
-impl CreateAs {
-    /// The op that Java's client uses; `with_stat` chooses create2 over create.
+impl CreateOptions {
+    /// Returns the variant of the create request that the Java client uses for this mode. `with_stat` selects
+    /// `create2` instead of `create`.
     pub(super) fn kind(self, with_stat: bool) -> CreateKind {
         match self.mode {
             CreateMode::Container => CreateKind::Container,
@@ -199,7 +225,7 @@ impl CreateAs {
         }
     }
 
-    /// The flags field.
+    /// Returns the value of the request's `flags` field.
     pub(super) fn flags(self) -> i32 {
         match self.mode {
             CreateMode::Persistent => 0,
@@ -214,39 +240,40 @@ impl CreateAs {
 }
 
 impl Client {
-    /// Creates a znode; the path with its sequence number, if it has one.
+    /// Creates a znode and returns its path, which includes the sequence number for a sequential znode.
     pub async fn create(
         &self,
         path: &str,
         data: Option<&[u8]>,
         acl: &[Acl],
-        how: impl Into<CreateAs>,
+        how: impl Into<CreateOptions>,
     ) -> Result<String, ClientError> {
-        let body = self.create_as(path, data, acl, how.into(), false).await?;
-        Ok(self.mine(&reply::path(&body)?))
+        let body = self.send_create(path, data, acl, how.into(), false).await?;
+        Ok(self.client_path(&reply::path(&body)?))
     }
 
-    /// Creates a znode; its path and stat.
+    /// Creates a znode and returns its path and stat.
     pub async fn create2(
         &self,
         path: &str,
         data: Option<&[u8]>,
         acl: &[Acl],
-        how: impl Into<CreateAs>,
+        how: impl Into<CreateOptions>,
     ) -> Result<(String, Stat), ClientError> {
-        let body = self.create_as(path, data, acl, how.into(), true).await?;
+        let body = self.send_create(path, data, acl, how.into(), true).await?;
         let (theirs, stat) = reply::path_and_stat(&body)?;
-        Ok((self.mine(&theirs), stat))
+        Ok((self.client_path(&theirs), stat))
     }
 
-    async fn create_as(
+    async fn send_create(
         &self,
         mine: &str,
         data: Option<&[u8]>,
         acl: &[Acl],
-        how: CreateAs,
+        how: CreateOptions,
         with_stat: bool,
     ) -> Result<Bytes, ClientError> {
+        // A create has its own validation, because the path of a sequential znode may end with a slash.
         path::validate_create(mine, how.mode.is_sequential())
             .map_err(|problem| ClientError::Path { path: mine.to_owned(), problem })?;
         let kind = how.kind(with_stat);
@@ -257,168 +284,182 @@ impl Client {
             acl: acl.to_vec(),
             flags: how.flags(),
         };
-        self.ask(kind.op(), request, Effect::None, mine).await
+        self.request(kind.op(), request, WatchEffect::None, mine).await
     }
 
-    /// Deletes a znode without children; version -1 is any.
+    /// Deletes a znode, which must have no children. A `version` of -1 matches any version.
     pub async fn delete(&self, mine: &str, version: i32) -> Result<(), ClientError> {
-        let request = Request::Delete { path: self.path(mine)?.into(), version };
-        self.ask(OpCode::Delete, request, Effect::None, mine).await.map(drop)
+        let request = Request::Delete { path: self.server_path(mine)?.into(), version };
+        self.request(OpCode::Delete, request, WatchEffect::None, mine).await.map(drop)
     }
 
-    /// The stat of a znode, `None` if it does not exist; the watch is set either way.
+    /// Returns the stat of a znode, or `None` if it does not exist. If `watch` is true, the watch is set in
+    /// both cases.
     pub async fn exists(&self, mine: &str, watch: bool) -> Result<Option<Stat>, ClientError> {
-        let path = self.path(mine)?;
-        let effect = if watch { Effect::Exists(path.clone()) } else { Effect::None };
-        match self.ask(OpCode::Exists, Request::Exists { path: path.into(), watch }, effect, mine).await {
+        let path = self.server_path(mine)?;
+        let effect = if watch { WatchEffect::Exists(path.clone()) } else { WatchEffect::None };
+        match self.request(OpCode::Exists, Request::Exists { path: path.into(), watch }, effect, mine).await {
             Ok(body) => Ok(Some(reply::stat(&body)?)),
             Err(ClientError::Refused { code: Code::NoNode, .. }) => Ok(None),
             Err(e) => Err(e),
         }
     }
 
-    /// Data and stat.
-    pub async fn get(&self, mine: &str, watch: bool) -> Result<Data, ClientError> {
-        let path = self.path(mine)?;
-        let effect = if watch { Effect::Data(path.clone()) } else { Effect::None };
+    /// Returns the data and stat of a znode, and optionally sets a data watch.
+    pub async fn get(&self, mine: &str, watch: bool) -> Result<DataAndStat, ClientError> {
+        let path = self.server_path(mine)?;
+        let effect = if watch { WatchEffect::Data(path.clone()) } else { WatchEffect::None };
         let request = Request::GetData { path: path.into(), watch };
-        reply::data(&self.ask(OpCode::GetData, request, effect, mine).await?)
+        reply::data(&self.request(OpCode::GetData, request, effect, mine).await?)
     }
 
-    /// Sets data; version -1 is any.
+    /// Sets the data of a znode and returns its new stat. A `version` of -1 matches any version.
     pub async fn set(&self, mine: &str, data: Option<&[u8]>, version: i32) -> Result<Stat, ClientError> {
-        let request = Request::SetData { path: self.path(mine)?.into(), data, version };
-        let body = self.ask(OpCode::SetData, request, Effect::None, mine).await?;
+        let request = Request::SetData { path: self.server_path(mine)?.into(), data, version };
+        let body = self.request(OpCode::SetData, request, WatchEffect::None, mine).await?;
         reply::stat(&body)
     }
 
-    /// Names of the children, in the server's order.
+    /// Returns the names of a znode's children, in the order in which the server sent them.
     pub async fn children(&self, mine: &str, watch: bool) -> Result<Vec<String>, ClientError> {
-        let body = self.list(mine, watch, false).await?;
+        let body = self.send_get_children(mine, watch, false).await?;
         reply::strings(&body)
     }
 
-    /// Names of the children and the znode's stat.
+    /// Returns the names of a znode's children and the znode's stat.
     pub async fn children2(&self, mine: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
-        let body = self.list(mine, watch, true).await?;
+        let body = self.send_get_children(mine, watch, true).await?;
         reply::strings_and_stat(&body)
     }
 
-    async fn list(&self, mine: &str, watch: bool, with_stat: bool) -> Result<Bytes, ClientError> {
-        let path = self.path(mine)?;
-        let effect = if watch { Effect::Child(path.clone()) } else { Effect::None };
+    async fn send_get_children(
+        &self,
+        mine: &str,
+        watch: bool,
+        with_stat: bool,
+    ) -> Result<Bytes, ClientError> {
+        let path = self.server_path(mine)?;
+        let effect = if watch { WatchEffect::Child(path.clone()) } else { WatchEffect::None };
         let op = if with_stat { OpCode::GetChildren2 } else { OpCode::GetChildren };
-        self.ask(op, Request::GetChildren { path: path.into(), watch, with_stat }, effect, mine).await
+        self.request(op, Request::GetChildren { path: path.into(), watch, with_stat }, effect, mine).await
     }
 
-    /// ACL and stat.
+    /// Returns the ACL and stat of a znode.
     pub async fn get_acl(&self, mine: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
-        let request = Request::GetAcl { path: self.path(mine)?.into() };
-        let body = self.ask(OpCode::GetAcl, request, Effect::None, mine).await?;
+        let request = Request::GetAcl { path: self.server_path(mine)?.into() };
+        let body = self.request(OpCode::GetAcl, request, WatchEffect::None, mine).await?;
         reply::acl_and_stat(&body)
     }
 
-    /// Sets the ACL; `version` is the ACL's version, -1 is any.
+    /// Sets the ACL of a znode and returns its new stat. `version` is the expected ACL version, and -1
+    /// matches any version.
     pub async fn set_acl(&self, mine: &str, acl: &[Acl], version: i32) -> Result<Stat, ClientError> {
-        let request = Request::SetAcl { path: self.path(mine)?.into(), acl: acl.to_vec(), version };
-        let body = self.ask(OpCode::SetAcl, request, Effect::None, mine).await?;
+        let request = Request::SetAcl { path: self.server_path(mine)?.into(), acl: acl.to_vec(), version };
+        let body = self.request(OpCode::SetAcl, request, WatchEffect::None, mine).await?;
         reply::stat(&body)
     }
 
     /// Waits until the server has caught up with the leader.
     pub async fn sync(&self, mine: &str) -> Result<(), ClientError> {
-        let request = Request::Sync { path: self.path(mine)?.into() };
-        self.ask(OpCode::Sync, request, Effect::None, mine).await.map(drop)
+        let request = Request::Sync { path: self.server_path(mine)?.into() };
+        self.request(OpCode::Sync, request, WatchEffect::None, mine).await.map(drop)
     }
 
-    /// Ephemeral znodes of this session whose path starts with `prefix`.
+    /// Returns the paths of this session's ephemeral znodes that start with `prefix`.
     pub async fn ephemerals(&self, prefix: &str) -> Result<Vec<String>, ClientError> {
-        let request = Request::GetEphemerals { prefix: self.path(prefix)?.into() };
-        let body = self.ask(OpCode::GetEphemerals, request, Effect::None, prefix).await?;
+        let request = Request::GetEphemerals { prefix: self.server_path(prefix)?.into() };
+        let body = self.request(OpCode::GetEphemerals, request, WatchEffect::None, prefix).await?;
         let theirs = reply::strings(&body)?;
-        Ok(theirs.iter().map(|p| self.mine(p)).collect())
+        Ok(theirs.iter().map(|p| self.client_path(p)).collect())
     }
 
-    /// Number of descendants.
+    /// Returns the number of descendants of a znode.
     pub async fn all_children_number(&self, mine: &str) -> Result<i32, ClientError> {
-        let request = Request::GetAllChildrenNumber { path: self.path(mine)?.into() };
-        let body = self.ask(OpCode::GetAllChildrenNumber, request, Effect::None, mine).await?;
+        let request = Request::GetAllChildrenNumber { path: self.server_path(mine)?.into() };
+        let body = self.request(OpCode::GetAllChildrenNumber, request, WatchEffect::None, mine).await?;
         reply::number(&body)
     }
 
-    /// The identities of this connection: scheme and user.
+    /// Returns the scheme and user of each identity that this connection has authenticated as.
     pub async fn who_am_i(&self) -> Result<Vec<(String, String)>, ClientError> {
-        let body = self.ask(OpCode::WhoAmI, Request::WhoAmI, Effect::None, "").await?;
+        let body = self.request(OpCode::WhoAmI, Request::WhoAmI, WatchEffect::None, "").await?;
         reply::identities(&body)
     }
 
     /// Sets a persistent watch.
     pub async fn add_watch(&self, mine: &str, mode: AddWatchMode) -> Result<(), ClientError> {
-        let path = self.path(mine)?;
-        let effect = Effect::Add(path.clone(), mode);
-        self.ask(OpCode::AddWatch, Request::AddWatch { path: path.into(), mode }, effect, mine)
+        let path = self.server_path(mine)?;
+        let effect = WatchEffect::Add(path.clone(), mode);
+        self.request(OpCode::AddWatch, Request::AddWatch { path: path.into(), mode }, effect, mine)
             .await
             .map(drop)
     }
 
-    /// Does the server hold a watch of this kind for us?
+    /// Checks that the server has a watch of this kind on the path for this session. Fails with `NoWatcher`
+    /// if it has none.
     pub async fn check_watches(&self, mine: &str, kind: WatcherType) -> Result<(), ClientError> {
-        let request = Request::CheckWatches { path: self.path(mine)?.into(), kind };
-        self.ask(OpCode::CheckWatches, request, Effect::None, mine).await.map(drop)
+        let request = Request::CheckWatches { path: self.server_path(mine)?.into(), kind };
+        self.request(OpCode::CheckWatches, request, WatchEffect::None, mine).await.map(drop)
     }
 
-    /// Removes watches; `local`: forget them even if the server could not be asked.
+    /// Removes the watches of this kind from a path.
+    ///
+    /// If `local` is true, the client removes its own record of the watches even if the server replies with
+    /// an error. If the connection is lost before the reply arrives, the watches are kept.
     pub async fn remove_watches(
         &self,
         mine: &str,
         kind: WatcherType,
         local: bool,
     ) -> Result<(), ClientError> {
-        let path = self.path(mine)?;
-        let effect = Effect::Remove { path: path.clone(), kind, local };
+        let path = self.server_path(mine)?;
+        let effect = WatchEffect::Remove { path: path.clone(), kind, local };
         let request = Request::RemoveWatches { path: path.into(), kind };
-        self.ask(OpCode::RemoveWatches, request, effect, mine).await.map(drop)
+        self.request(OpCode::RemoveWatches, request, effect, mine).await.map(drop)
     }
 
-    /// Changes the ensemble; the new configuration's text and stat.
+    /// Changes the membership of the ensemble. Returns the text and stat of the new configuration.
     pub async fn reconfig(
         &self,
         joining: Option<&str>,
         leaving: Option<&str>,
         members: Option<&str>,
         config_id: i64,
-    ) -> Result<Data, ClientError> {
+    ) -> Result<DataAndStat, ClientError> {
         let request = Request::Reconfig {
             joining: joining.map(Into::into),
             leaving: leaving.map(Into::into),
             members: members.map(Into::into),
             config_id,
         };
-        reply::data(&self.ask(OpCode::Reconfig, request, Effect::None, "").await?)
+        reply::data(&self.request(OpCode::Reconfig, request, WatchEffect::None, "").await?)
     }
 
-    /// Presents an identity, now and on every later connection of this session, and waits
-    /// for the server's verdict.
+    /// Adds an identity to the session and waits until the server has accepted or rejected it. The client
+    /// sends the identity again on every later connection.
     pub async fn add_auth(&self, scheme: &str, auth: &[u8]) -> Result<(), ClientError> {
         let reply = self.offer_auth(scheme, auth).await?;
-        answered(&self.commands, reply).await.unwrap_or_else(|| Err(self.over())).map(drop)
+        wait_for_reply(&self.commands, reply).await.unwrap_or_else(|| Err(self.end_reason())).map(drop)
     }
 
-    /// As [`Client::add_auth`], done when the identity is on its way: a refusal ends the
-    /// session, which its events tell.
-    pub async fn offer_auth(&self, scheme: &str, auth: &[u8]) -> Result<Verdict, ClientError> {
+    /// Like [`Client::add_auth`], but returns as soon as the identity is queued for sending.
+    ///
+    /// The caller does not have to wait on the returned receiver: if the server rejects the identity, the
+    /// session ends with an `AuthFailed` event.
+    pub async fn offer_auth(&self, scheme: &str, auth: &[u8]) -> Result<AuthReceiver, ClientError> {
         let (answer, reply) = oneshot::channel();
-        let command = Command::Auth { scheme: scheme.to_owned(), auth: auth.to_vec().into(), answer };
-        self.commands.send(command).await.map_err(|_| self.over())?;
+        let command = SessionCommand::Auth { scheme: scheme.to_owned(), auth: auth.to_vec().into(), answer };
+        self.commands.send(command).await.map_err(|_| self.end_reason())?;
         Ok(reply)
     }
 
-    /// The ensemble's configuration node, outside any chroot.
-    pub async fn config(&self, watch: bool) -> Result<Data, ClientError> {
+    /// Returns the data and stat of `/zookeeper/config`, which holds the ensemble's configuration. The chroot
+    /// is not applied.
+    pub async fn config(&self, watch: bool) -> Result<DataAndStat, ClientError> {
         const NODE: &str = "/zookeeper/config";
-        let effect = if watch { Effect::Data(NODE.to_owned()) } else { Effect::None };
+        let effect = if watch { WatchEffect::Data(NODE.to_owned()) } else { WatchEffect::None };
         let request = Request::GetData { path: NODE.into(), watch };
-        reply::data(&self.ask(OpCode::GetData, request, effect, NODE).await?)
+        reply::data(&self.request(OpCode::GetData, request, effect, NODE).await?)
     }
 }
 
@@ -427,16 +468,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_reader_that_ends_meanwhile_holds_nobody_up() {
+    async fn waiting_for_a_reply_ends_if_the_receiver_is_dropped_concurrently() {
+        // The race between sending and dropping the receiver is rare, so it takes many rounds to hit it.
         for _ in 0..200_000 {
             let (queue, reader) = mpsc::channel::<oneshot::Sender<()>>(1);
             let ends = tokio::spawn(async move { drop(reader) });
             let (done, answer) = oneshot::channel();
             if queue.send(done).await.is_ok() {
                 let limit = Duration::from_secs(20);
-                tokio::time::timeout(limit, answered(&queue, answer)).await.expect("it ends");
+                tokio::time::timeout(limit, wait_for_reply(&queue, answer))
+                    .await
+                    .expect("the wait must not hang");
             }
-            ends.await.expect("it ended");
+            ends.await.expect("the task must not panic");
         }
     }
 }

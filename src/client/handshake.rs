@@ -1,10 +1,11 @@
-//! From a server's name to a session on an open connection.
+//! The connection handshake: connects to a server, opens or resumes the session, and authenticates with SASL.
 //!
 //! # Invariants
 //!
-//! * Nothing but the connect request and SASL tokens is sent before the session stands.
+//! * Only the connect request and SASL tokens are sent until the handshake is complete, so no request runs
+//!   before the client has authenticated.
 
-use super::config::{ClientConfig, Credentials};
+use super::config::{ClientConfig, SessionCredentials};
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::stream::{ByteStream, SaslClient, SaslStep};
@@ -18,30 +19,31 @@ use bytes::{Bytes, BytesMut};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// What the reason of a failed login starts with; that of a refused `addauth` does not.
-pub const LOGIN: &str = "login: ";
+/// The prefix of the reason in an `AuthFailed` error that SASL authentication caused. The shell uses it to
+/// distinguish this case from a rejected `addauth`.
+pub const LOGIN_ERROR_PREFIX: &str = "login: ";
 
-/// A session that stands on an open connection.
+/// The result of a successful handshake: an open connection with a session.
 pub struct Established {
-    /// The connection.
     pub stream: Box<dyn ByteStream>,
-    /// Id and password.
-    pub credentials: Credentials,
-    /// Negotiated time-out.
+    /// The id and password of the session.
+    pub credentials: SessionCredentials,
+    /// The session timeout that the server granted.
     pub timeout: Duration,
-    /// Is the server read-only?
+    /// Whether the server is in read-only mode.
     pub read_only: bool,
-    /// Was a SASL conversation completed?
+    /// Whether the connection has authenticated with SASL.
     pub sasl: bool,
 }
 
-/// The first frame of a connection.
+/// Builds the connect request, which is the first frame on a connection. With `credentials` it resumes that
+/// session, and without them it asks for a new one.
 pub fn connect_request(
     config: &ClientConfig,
-    credentials: Option<Credentials>,
+    credentials: Option<SessionCredentials>,
     last_zxid: i64,
 ) -> ConnectRequest {
-    let none = Credentials { id: SessionId::NONE, password: [0; PASSWORD_LENGTH] };
+    let none = SessionCredentials { id: SessionId::NONE, password: [0; PASSWORD_LENGTH] };
     let credentials = credentials.unwrap_or(none);
     ConnectRequest {
         protocol_version: 0,
@@ -53,7 +55,8 @@ pub fn connect_request(
     }
 }
 
-/// Connects, opens or takes up the session, authenticates.
+/// Connects to `server`, opens or resumes the session, and authenticates if SASL is configured. The caller
+/// must apply a timeout.
 pub async fn establish(
     config: &ClientConfig,
     server: &HostPort,
@@ -67,22 +70,25 @@ pub async fn establish(
     let mut input = BytesMut::new();
     let frame = read_frame(&mut stream, &mut input, config.max_buffer, server).await?;
     let response = ConnectResponse::decode(&frame)?;
+    // The connect response has no error code. A server reports an expired or unknown session with a timeout
+    // of 0.
     if response.timeout <= 0 {
         return Err(ClientError::SessionExpired);
     }
     let sasl = match &config.sasl {
-        Some(client) => converse(&mut stream, &mut input, config, client.as_ref(), server).await?,
+        Some(client) => authenticate(&mut stream, &mut input, config, client.as_ref(), server).await?,
         None => false,
     };
     Ok(Established {
         stream,
-        credentials: Credentials { id: SessionId(response.session_id), password: response.password },
+        credentials: SessionCredentials { id: SessionId(response.session_id), password: response.password },
         timeout: Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0)),
         read_only: response.read_only.unwrap_or(false),
         sasl,
     })
 }
 
+/// Reads from `stream` into `input` until a complete frame has arrived, and returns the frame's body.
 async fn read_frame(
     stream: &mut Box<dyn ByteStream>,
     input: &mut BytesMut,
@@ -96,7 +102,8 @@ async fn read_frame(
         match stream.read_buf(input).await {
             Ok(0) => {
                 return Err(ClientError::ConnectionLost(format!(
-                    "{server} closed the connection; it may be starting, out of quorum, or at its connection limit"
+                    "{server} closed the connection; it may still be starting, have no quorum, or have \
+                     reached its connection limit"
                 )));
             }
             Ok(_) => {}
@@ -105,15 +112,15 @@ async fn read_frame(
     }
 }
 
-/// The SASL conversation, token by token.
-async fn converse(
+/// Exchanges SASL tokens with the server until authentication succeeds or fails. Returns `true` on success.
+async fn authenticate(
     stream: &mut Box<dyn ByteStream>,
     input: &mut BytesMut,
     config: &ClientConfig,
     client: &dyn SaslClient,
     server: &HostPort,
 ) -> Result<bool, ClientError> {
-    let failed = |why: String| ClientError::AuthFailed(format!("{LOGIN}{why}"));
+    let failed = |why: String| ClientError::AuthFailed(format!("{LOGIN_ERROR_PREFIX}{why}"));
     let mut session = client.begin(server).map_err(failed)?;
     let mut challenge: Option<Bytes> = None;
     for round in 0..CLIENT_SASL_ROUNDS {
@@ -123,16 +130,19 @@ async fn converse(
         };
         let (mut record, mut out) = (Vec::new(), Vec::new());
         Writer::new(&mut record).buffer(Some(&token));
+        // No other request is in flight, so the number of the round can serve as the xid.
         wire::request(&mut out, round, OpCode::Sasl.number(), &record);
         let lost = |e: std::io::Error| ClientError::ConnectionLost(format!("{server}: {e}"));
         stream.write_all(&out).await.map_err(lost)?;
         let reply = wire::parse_reply(read_frame(stream, input, config.max_buffer, server).await?)?;
         if reply.header.err != 0 {
             let code = Code::from_number(reply.header.err);
-            return Err(failed(format!("{server} refused it with {code:?}; its log says why")));
+            return Err(failed(format!(
+                "{server} rejected the authentication with {code:?}; see the server's log for the reason"
+            )));
         }
         let token = Reader::new(&reply.body).buffer()?.unwrap_or_default();
         challenge = Some(Bytes::copy_from_slice(token));
     }
-    Err(failed(format!("{server} did not end the SASL conversation")))
+    Err(failed(format!("{server} did not complete the SASL exchange within the maximum number of rounds")))
 }

@@ -1,12 +1,19 @@
-//! What a user said about the login of a tool, and what it comes to.
+//! Turns the authentication options of a command-line tool into the SASL settings of the client, an
+//! [`InitiatorConfig`].
 //!
-//! Three ways lead to one [`InitiatorConfig`]: plain options (`--keytab`, `--ccache`, `--user` and the like), the JAAS
-//! file and the `-D` properties that users of `zkCli.sh` know, and a client configuration file.
+//! Users can configure authentication in three ways:
+//!
+//! * with flags such as `--keytab`, `--ccache` and `--user`;
+//! * with a JAAS file and `-D` system properties, as for `zkCli.sh`;
+//! * with the same properties in a client configuration file.
+//!
+//! Flags take precedence over properties.
 //!
 //! # Invariants
 //!
-//! * Who asked for a login gets one or an error; without a word about one there is none.
-//! * Plain options win over properties.
+//! * If the user asked for authentication, the result is a complete configuration or an error. The client
+//!   never falls back to an unauthenticated connection.
+//! * If the user did not ask for authentication, the client does not attempt it.
 
 use super::error::ClientError;
 use crate::config::Secret;
@@ -17,37 +24,37 @@ use crate::limits::CONFIG_MAX_BYTES;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Reads a whole file.
+/// A function that reads a whole file. Tests pass one that does not use the disk.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> std::io::Result<Vec<u8>>;
 
-/// What was said about the login.
+/// The flags and properties that determine how a tool authenticates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LoginOptions {
-    /// `--kerberos`: log in with the tickets of the default cache.
+    /// `--kerberos`: authenticate with the default Kerberos ticket cache.
     pub kerberos: bool,
-    /// `--keytab`: log in with a key of this file; needs `principal`.
+    /// `--keytab`: authenticate with a key from this keytab. Requires `principal`.
     pub keytab: Option<PathBuf>,
-    /// `--ccache`: log in with the tickets of this cache.
+    /// `--ccache`: authenticate with this Kerberos ticket cache.
     pub ccache: Option<String>,
-    /// `--principal`: as whom.
+    /// `--principal`: the client's Kerberos principal.
     pub principal: Option<String>,
-    /// `--server-principal`: to which service.
+    /// `--server-principal`: the server's Kerberos principal.
     pub server_principal: Option<String>,
-    /// `--user`: log in by DIGEST-MD5 as this user.
+    /// `--user`: authenticate as this user with DIGEST-MD5.
     pub user: Option<String>,
-    /// `--password-file`: its password stands in this file.
+    /// `--password-file`: the file that contains the password of `user`.
     pub password_file: Option<PathBuf>,
-    /// System properties: `-Dname=value`, `JVMFLAGS`, a client configuration.
+    /// Java system properties, from `-Dname=value` arguments, `JVMFLAGS` or a client configuration file.
     pub properties: BTreeMap<String, Secret>,
 }
 
 impl LoginOptions {
-    /// Flags with a value.
+    /// The authentication flags that take a value.
     pub const FLAGS: [&str; 6] =
         ["--keytab", "--ccache", "--principal", "--server-principal", "--user", "--password-file"];
 
-    /// Takes a flag and its value into account; false if it is none of ours.
-    pub fn take(&mut self, flag: &str, value: &str) -> bool {
+    /// Stores the value of a flag. Returns `false` if the flag is not one of [`LoginOptions::FLAGS`].
+    pub fn set_flag(&mut self, flag: &str, value: &str) -> bool {
         match flag {
             "--keytab" => self.keytab = Some(value.into()),
             "--ccache" => self.ccache = Some(value.to_owned()),
@@ -60,25 +67,30 @@ impl LoginOptions {
         true
     }
 
-    /// The value of a property.
+    /// Returns the value of a property. An empty value counts as unset.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(Secret::reveal).filter(|v| !v.is_empty())
     }
 
-    fn is(&self, name: &str, default: bool) -> bool {
+    /// Returns the value of a boolean property. As in Java, any value other than `true` (ignoring case) means
+    /// false.
+    fn bool_property(&self, name: &str, default: bool) -> bool {
         self.property(name).map_or(default, |v| v.eq_ignore_ascii_case("true"))
     }
 
-    /// The login that was asked for; `None` if none was.
+    /// Returns the SASL settings that the options describe, or `None` if the user did not ask for
+    /// authentication.
     ///
     /// # Errors
     ///
-    /// What was said does not make a login: what is missing, and where.
-    pub fn outward(&self, read: ReadFile<'_>) -> Result<Option<InitiatorConfig>, ClientError> {
-        let credentials = match self.plain(read)? {
+    /// Fails if the options are incomplete or contradictory, or if the password file or JAAS file cannot be
+    /// used. The message names the flag or file to correct.
+    pub fn sasl_settings(&self, read: ReadFile<'_>) -> Result<Option<InitiatorConfig>, ClientError> {
+        let credentials = match self.credentials_from_flags(read)? {
             Some(credentials) => credentials,
-            None if !self.is("zookeeper.sasl.client", true) => return Ok(None),
-            None => match self.jaas(read)? {
+            // `zookeeper.sasl.client=false` disables only the JAAS file. It does not override the flags.
+            None if !self.bool_property("zookeeper.sasl.client", true) => return Ok(None),
+            None => match self.credentials_from_jaas(read)? {
                 Some(credentials) => credentials,
                 None => return Ok(None),
             },
@@ -87,68 +99,84 @@ impl LoginOptions {
         Ok(Some(InitiatorConfig { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
     }
 
-    /// Which service Java's client would ask a ticket for.
+    /// Returns the rule for deriving the server's principal, from the same properties that the Java client
+    /// uses. `--server-principal` overrides `zookeeper.server.principal`.
     pub fn service(&self) -> ServiceRule {
         let text = |name: &str| self.property(name).map(str::to_owned);
         let default = ServiceRule::default();
         ServiceRule {
             principal: self.server_principal.clone().or_else(|| text("zookeeper.server.principal")),
             username: text("zookeeper.sasl.client.username").unwrap_or(default.username),
-            canonicalize: self.is("zookeeper.sasl.client.canonicalize.hostname", default.canonicalize),
+            canonicalize: self
+                .bool_property("zookeeper.sasl.client.canonicalize.hostname", default.canonicalize),
             realm: text("zookeeper.server.realm"),
         }
     }
 
-    /// Credentials by plain options.
-    fn plain(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
+    /// Returns the credentials that the flags select, or `None` if no such flag was given.
+    fn credentials_from_flags(
+        &self,
+        read: ReadFile<'_>,
+    ) -> Result<Option<InitiatorCredentials>, ClientError> {
         let principal = self.principal.clone();
         let tickets = self.ccache.is_some() || self.kerberos;
         match (&self.keytab, tickets, &self.user) {
             (None, false, None) => match (&self.principal, &self.password_file) {
                 (None, None) => Ok(None),
                 (Some(_), _) => {
-                    // A principal alone: its tickets, wherever this user keeps them.
+                    // `--principal` on its own means that principal's tickets in the default cache.
                     Ok(Some(InitiatorCredentials::TicketCache { name: None, principal }))
                 }
-                (None, Some(_)) => Err(wrong("--password-file belongs to --user; name the user")),
+                (None, Some(_)) => Err(login_error("--password-file requires --user")),
             },
             (Some(path), false, None) => match principal {
                 Some(principal) => Ok(Some(InitiatorCredentials::Keytab { path: path.clone(), principal })),
-                None => Err(wrong("--keytab needs --principal; `klist -k` lists a keytab's principals")),
+                None => Err(login_error(
+                    "--keytab requires --principal; `klist -k` lists the principals in a keytab",
+                )),
             },
             (None, true, None) => {
                 Ok(Some(InitiatorCredentials::TicketCache { name: self.ccache.clone(), principal }))
             }
             (None, false, Some(user)) => {
-                let file =
-                    self.password_file.as_ref().ok_or_else(|| wrong("--user needs --password-file"))?;
-                let bytes = read(file).map_err(|e| wrong(&format!("{}: {e}", file.display())))?;
-                let text = String::from_utf8(bytes)
-                    .map_err(|_| wrong(&format!("{}: the password is not UTF-8", file.display())))?;
+                let file = self
+                    .password_file
+                    .as_ref()
+                    .ok_or_else(|| login_error("--user requires --password-file"))?;
+                let bytes = read(file).map_err(|e| login_error(&format!("{}: {e}", file.display())))?;
+                let text = String::from_utf8(bytes).map_err(|_| {
+                    login_error(&format!("{}: the password is not valid UTF-8", file.display()))
+                })?;
                 let password = Secret::new(text.trim_end_matches(['\r', '\n']));
                 Ok(Some(InitiatorCredentials::Password { user: user.clone(), password }))
             }
-            _ => Err(wrong("choose one of --keytab, --ccache or --kerberos, and --user")),
+            _ => Err(login_error(
+                "use only one authentication method: a keytab (--keytab), a ticket cache (--ccache or \
+                 --kerberos), or a password (--user)",
+            )),
         }
     }
 
-    /// Credentials by the JAAS file, if one is named.
-    fn jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
+    /// Returns the credentials from the JAAS file, or `None` if no JAAS file is configured.
+    fn credentials_from_jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
         const FILE: &str = "java.security.auth.login.config";
         let section = self.property("zookeeper.sasl.clientconfig");
         let Some(file) = self.property(FILE) else {
             return match section {
                 None => Ok(None),
-                Some(section) => Err(wrong(&format!(
-                    "zookeeper.sasl.clientconfig names the section {section}, but no JAAS file is named: set -D{FILE}"
+                Some(section) => Err(login_error(&format!(
+                    "zookeeper.sasl.clientconfig selects the section {section}, but no JAAS file is \
+                     configured; set -D{FILE}"
                 ))),
             };
         };
+        // Java also accepts `-Djava.security.auth.login.config==file`, which leaves a leading `=` in the
+        // value.
         let file = path(file.trim_start_matches('='));
-        let at = |what: String| wrong(&format!("{}: {what}", file.display()));
+        let at = |what: String| login_error(&format!("{}: {what}", file.display()));
         let bytes = read(&file).map_err(|e| at(e.to_string()))?;
         if bytes.len() > CONFIG_MAX_BYTES {
-            return Err(at(format!("longer than {CONFIG_MAX_BYTES} bytes")));
+            return Err(at(format!("the file is larger than the limit of {CONFIG_MAX_BYTES} bytes")));
         }
         let text = String::from_utf8_lossy(&bytes);
         let property = |name: &str| self.property(name).map(str::to_owned);
@@ -157,7 +185,8 @@ impl LoginOptions {
         let section = section.unwrap_or("Client");
         let module = jaas.section(section).and_then(|s| s.login_module()).ok_or_else(|| {
             at(format!(
-                "has no section {section} with a login module; add it, or drop -D{FILE} to go without a login"
+                "there is no section {section} with a login module; add one, or remove -D{FILE} to \
+                 connect without authentication"
             ))
         })?;
         of_module(module)
@@ -166,7 +195,7 @@ impl LoginOptions {
     }
 }
 
-fn wrong(what: &str) -> ClientError {
+fn login_error(what: &str) -> ClientError {
     ClientError::Config(format!("login: {what}"))
 }
 
@@ -199,7 +228,7 @@ mod tests {
         let mut options = LoginOptions::default();
         for flag in flags {
             match flag.split_once(' ') {
-                Some((name, value)) => assert!(options.take(name, value), "{flag}"),
+                Some((name, value)) => assert!(options.set_flag(name, value), "{flag}"),
                 None if *flag == "--kerberos" => options.kerberos = true,
                 None => {
                     let (name, value) = flag.trim_start_matches("-D").split_once('=').unwrap();
@@ -211,20 +240,20 @@ mod tests {
     }
 
     fn credentials(flags: &[&str]) -> Result<Option<InitiatorCredentials>, ClientError> {
-        options(flags).outward(&read).map(|o| o.map(|o| o.credentials))
+        options(flags).sasl_settings(&read).map(|o| o.map(|o| o.credentials))
     }
 
     const FILE: &str = "-Djava.security.auth.login.config=/jaas";
 
     #[test]
-    fn nothing_said_is_no_login() {
+    fn without_login_options_the_client_does_not_authenticate() {
         assert_eq!(credentials(&[]), Ok(None));
         assert_eq!(credentials(&["-Dzookeeper.server.principal=zookeeper/h"]), Ok(None));
         assert_eq!(credentials(&[FILE, "-Dzookeeper.sasl.client=false"]), Ok(None));
     }
 
     #[test]
-    fn plain_options_make_a_login() {
+    fn flags_select_the_credentials() {
         let cache = |name: Option<&str>, principal: Option<&str>| {
             Ok(Some(InitiatorCredentials::TicketCache {
                 name: name.map(Into::into),
@@ -252,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jaas_file_makes_a_login_or_an_error() {
+    fn a_jaas_file_yields_credentials_or_an_error() {
         let of = |section: &str| credentials(&[FILE, &format!("-Dzookeeper.sasl.clientconfig={section}")]);
         let keytab = InitiatorCredentials::Keytab { path: "/k".into(), principal: "a@R".into() };
         assert_eq!(credentials(&[FILE]), Ok(Some(keytab)));
@@ -269,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_say_which_service() {
+    fn properties_determine_the_server_principal() {
         let service = |flags: &[&str]| options(flags).service();
         assert_eq!(service(&[]), ServiceRule::default());
         let rule = service(&[

@@ -1,9 +1,13 @@
-//! Our own ZooKeeper client: for the shell, for tools and for tests.
+//! A ZooKeeper client library, used by the shell, the command-line tools and the tests.
 //!
-//! A [`Client`] is the handle of one session. Its task connects, reconnects over the
-//! server list, pings, sets watches and identities again, and matches replies to
-//! requests; requests may be pipelined by polling several futures at once.
-//! [`Blocking`] offers the same to callers without a runtime.
+//! A [`Client`] is a handle to one session. A background task owns the connection: it connects to one of the
+//! listed servers, sends pings, and matches replies to requests. When the connection is lost, the task
+//! connects to the next server and restores the session's watches and identities there. To pipeline requests,
+//! poll several of their futures at once. [`Blocking`] wraps the client for callers that have no tokio
+//! runtime.
+//!
+//! TLS and SASL plug in through the [`Connector`] and [`SaslClient`] traits, so the session logic is the same
+//! with or without them.
 //!
 //! ```no_run
 //! # async fn tour() -> Result<(), oxkeeper::client::ClientError> {
@@ -19,8 +23,7 @@
 //!
 //! # Invariants
 //!
-//! * Every reply is bounded before it is decoded.
-//! * TLS and SASL come in through [`Connector`] and [`SaslClient`]; nothing else changes.
+//! * The length of every reply is checked against `jute.maxbuffer` before the reply is buffered or decoded.
 
 mod blocking;
 mod config;
@@ -46,18 +49,18 @@ mod watches;
 pub mod wire;
 
 pub use blocking::Blocking;
-pub use config::{ClientConfig, Credentials};
+pub use config::{ClientConfig, SessionCredentials};
 pub use connect_string::{ConnectString, DEFAULT_PORT, HostPort};
 pub use error::{ClientError, NEEDS_LOGIN};
 pub use event::{EventType, KeeperState, WatchedEvent};
-pub use fourlw::{four_letter_word, four_letter_word_by, pairs, plain};
-pub use handle::{Client, CreateAs, Events, Verdict, answered};
-pub use handshake::LOGIN;
+pub use fourlw::{four_letter_word, four_letter_word_via, parse_pairs, sanitize};
+pub use handle::{AuthReceiver, Client, CreateOptions, Events, wait_for_reply};
+pub use handshake::LOGIN_ERROR_PREFIX;
 pub use login::LoginOptions;
-pub use multi::{Op, Read};
-pub use results::{Data, OpResult, ReadResult};
-pub use sasl::OutwardSasl;
+pub use multi::{MultiOperation, ReadOperation};
+pub use results::{DataAndStat, OpResult, ReadResult};
+pub use sasl::ClientAuthenticator;
 pub use session::SessionState;
-pub use stream::{Boxed, ByteStream, Connector, SaslClient, SaslSession, SaslStep, Tcp};
+pub use stream::{BoxFuture, ByteStream, Connector, SaslClient, SaslSession, SaslStep, Tcp};
 pub use tls::{SECURE, TlsConnector};
 pub use wire::Reply;

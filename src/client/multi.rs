@@ -1,60 +1,64 @@
-//! Multi: several operations as one transaction, or several reads as one request.
+//! The `multi` request, which applies several operations as one transaction, and the `multiRead` request,
+//! which batches several reads.
 //!
-//! # Invariants
-//!
-//! * A multi that failed is an error: a caller cannot take its results for done.
+//! On the wire, a failed multi still has a result for each operation. This module returns an error instead,
+//! so that a caller cannot mistake those results for success.
 
 use super::error::ClientError;
-use super::handle::{Client, CreateAs};
+use super::handle::{Client, CreateOptions};
 use super::reply;
 use super::results::{OpResult, ReadResult};
-use super::watches::Effect;
+use super::watches::WatchEffect;
 use crate::proto::{MultiOp, OpCode, Request};
 use crate::types::Acl;
 use bytes::Bytes;
 
 /// One operation of a multi.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Op {
-    /// Create a znode.
+pub enum MultiOperation {
+    /// Creates a znode.
     Create {
         path: String,
         data: Option<Bytes>,
         acl: Vec<Acl>,
-        /// Its kind.
-        how: CreateAs,
+        /// The create mode and TTL.
+        options: CreateOptions,
     },
-    /// Delete a znode at a version, -1 is any.
+    /// Deletes a znode if it has the given version. A version of -1 matches any version.
     Delete(String, i32),
-    /// Set data at a version, -1 is any.
+    /// Sets the data of a znode if it has the given version. A version of -1 matches any version.
     Set(String, Option<Bytes>, i32),
-    /// Only check the version.
+    /// Checks that a znode has the given version, without changing it.
     Check(String, i32),
 }
 
-impl Op {
-    /// The znode.
+impl MultiOperation {
+    /// Returns the path of the znode that the operation applies to.
     pub fn path(&self) -> &str {
         match self {
-            Op::Create { path, .. } | Op::Delete(path, _) | Op::Set(path, _, _) | Op::Check(path, _) => path,
+            MultiOperation::Create { path, .. }
+            | MultiOperation::Delete(path, _)
+            | MultiOperation::Set(path, _, _)
+            | MultiOperation::Check(path, _) => path,
         }
     }
 }
 
-/// One read of a multiRead.
+/// One read of a `multiRead`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Read {
-    /// Data and stat.
+pub enum ReadOperation {
+    /// Reads the data and stat of a znode.
     Data(String),
-    /// Names of children.
+    /// Reads the names of a znode's children.
     Children(String),
 }
 
 impl Client {
-    /// Does all of `ops` or nothing.
-    pub async fn multi(&self, ops: &[Op]) -> Result<Vec<OpResult>, ClientError> {
-        let parts = ops.iter().map(|op| self.part(op)).collect::<Result<Vec<_>, _>>()?;
-        let body = self.ask(OpCode::Multi, Request::Multi(parts), Effect::None, "").await?;
+    /// Applies `ops` atomically: either all of them take effect, or none does. Returns one result for each
+    /// operation.
+    pub async fn multi(&self, ops: &[MultiOperation]) -> Result<Vec<OpResult>, ClientError> {
+        let parts = ops.iter().map(|op| self.to_multi_op(op)).collect::<Result<Vec<_>, _>>()?;
+        let body = self.request(OpCode::Multi, Request::Multi(parts), WatchEffect::None, "").await?;
         let mut results = match reply::multi(&body)? {
             Ok(results) => results,
             Err((index, code)) => {
@@ -64,23 +68,25 @@ impl Client {
         };
         for result in &mut results {
             if let OpResult::Created(path) | OpResult::Created2(path, _) = result {
-                *path = self.mine(path);
+                *path = self.client_path(path);
             }
         }
         Ok(results)
     }
 
-    fn part<'a>(&self, op: &'a Op) -> Result<MultiOp<'a>, ClientError> {
+    /// Validates an operation and converts it to its protocol form, with the chroot prepended to the path.
+    fn to_multi_op<'a>(&self, op: &'a MultiOperation) -> Result<MultiOp<'a>, ClientError> {
         Ok(match op {
-            Op::Create { path, data, acl, how } => {
+            MultiOperation::Create { path, data, acl, options: how } => {
                 crate::types::path::validate_create(path, how.mode.is_sequential())
                     .map_err(|problem| ClientError::Path { path: path.clone(), problem })?;
                 let kind = how.kind(false);
                 let path = if path.ends_with('/') && path.len() > 1 {
-                    // Only a sequential create may end so; the chroot goes in front all the same.
-                    format!("{}/", self.path(path.trim_end_matches('/'))?)
+                    // Only the path of a sequential create may end with a slash. `server_path` would reject
+                    // it, so remove the slash and add it back afterwards.
+                    format!("{}/", self.server_path(path.trim_end_matches('/'))?)
                 } else {
-                    self.path(path)?
+                    self.server_path(path)?
                 };
                 let request = Request::Create {
                     kind,
@@ -91,42 +97,46 @@ impl Client {
                 };
                 MultiOp { op: kind.op(), request }
             }
-            Op::Delete(path, version) => MultiOp {
+            MultiOperation::Delete(path, version) => MultiOp {
                 op: OpCode::Delete,
-                request: Request::Delete { path: self.path(path)?.into(), version: *version },
+                request: Request::Delete { path: self.server_path(path)?.into(), version: *version },
             },
-            Op::Set(path, data, version) => MultiOp {
+            MultiOperation::Set(path, data, version) => MultiOp {
                 op: OpCode::SetData,
                 request: Request::SetData {
-                    path: self.path(path)?.into(),
+                    path: self.server_path(path)?.into(),
                     data: data.as_deref(),
                     version: *version,
                 },
             },
-            Op::Check(path, version) => MultiOp {
+            MultiOperation::Check(path, version) => MultiOp {
                 op: OpCode::Check,
-                request: Request::Check { path: self.path(path)?.into(), version: *version },
+                request: Request::Check { path: self.server_path(path)?.into(), version: *version },
             },
         })
     }
 
-    /// Answers all of `reads` in one request; each succeeds or fails by itself.
-    pub async fn multi_read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, ClientError> {
+    /// Sends all of `reads` in one request. Each read succeeds or fails independently.
+    pub async fn multi_read(&self, reads: &[ReadOperation]) -> Result<Vec<ReadResult>, ClientError> {
         let mut parts = Vec::with_capacity(reads.len());
         for read in reads {
             let watch = false;
             parts.push(match read {
-                Read::Data(path) => MultiOp {
+                ReadOperation::Data(path) => MultiOp {
                     op: OpCode::GetData,
-                    request: Request::GetData { path: self.path(path)?.into(), watch },
+                    request: Request::GetData { path: self.server_path(path)?.into(), watch },
                 },
-                Read::Children(path) => MultiOp {
+                ReadOperation::Children(path) => MultiOp {
                     op: OpCode::GetChildren,
-                    request: Request::GetChildren { path: self.path(path)?.into(), watch, with_stat: false },
+                    request: Request::GetChildren {
+                        path: self.server_path(path)?.into(),
+                        watch,
+                        with_stat: false,
+                    },
                 },
             });
         }
-        let body = self.ask(OpCode::MultiRead, Request::MultiRead(parts), Effect::None, "").await?;
+        let body = self.request(OpCode::MultiRead, Request::MultiRead(parts), WatchEffect::None, "").await?;
         reply::multi_read(&body)
     }
 }

@@ -1,17 +1,21 @@
-//! A session while it is connected: requests out, replies and events in, pings between.
+//! The I/O loop of a connected session. It sends requests and pings, and dispatches replies and watch events.
+//!
+//! The session task creates an `ClientConnection` after each successful handshake and calls `serve`, which
+//! runs until the connection ends.
 //!
 //! # Invariants
 //!
-//! * Replies are matched to requests in the order in which the requests were sent.
-//! * No more than [`CLIENT_OUT_HIGH_WATER`] bytes wait to be written before further
-//!   requests are left in their queue.
+//! * A server replies to requests in the order in which they were sent, so each reply must match the oldest
+//!   pending request. Pings, `auth` requests and notifications use reserved xids and are handled separately.
+//! * While at least [`CLIENT_OUT_HIGH_WATER`] bytes are waiting to be written, further requests stay in the
+//!   queue. This applies backpressure to callers.
 
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::event::{EventType, WatchedEvent};
-use super::session::{Answer, Command, Control, Ending, Identity, Session};
+use super::session::{ConnectionEnd, Control, Identity, ReplySender, SessionCommand, SessionTask};
 use super::stream::{ByteStream, Connector};
-use super::watches::{Effect, removal_event};
+use super::watches::{WatchEffect, removal_event};
 use super::wire::{self, Reply};
 use crate::error::Code;
 use crate::jute::Reader;
@@ -27,49 +31,64 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
-struct Pending {
+/// A request that is waiting for its reply. `answer` is `None` for the requests that the task makes itself:
+/// `setWatches` and `closeSession`.
+struct PendingRequest {
     xid: i32,
-    effect: Effect,
-    answer: Option<Answer>,
+    effect: WatchEffect,
+    answer: Option<ReplySender>,
 }
 
-/// One connection.
-pub struct Online {
+/// The state of one connection to a server.
+pub struct ClientConnection {
     read: ReadHalf<Box<dyn ByteStream>>,
     write: WriteHalf<Box<dyn ByteStream>>,
+    /// Encoded frames to send. The first `written` bytes have already been written to the socket.
     out: Vec<u8>,
     written: usize,
+    /// Received bytes that have not been handled yet.
     input: BytesMut,
-    pending: VecDeque<Pending>,
-    /// Positions in the session's identities whose replies are awaited, in order.
+    /// The requests that are waiting for a reply, oldest first.
+    pending: VecDeque<PendingRequest>,
+    /// For each `auth` request that is waiting for a reply, oldest first, the index of its identity in the
+    /// session's list. All of these requests have the same xid, so only the order identifies their replies.
     auths: VecDeque<usize>,
+    /// How long the server may be silent before the connection counts as lost. As in the Java client, this is
+    /// two thirds of the session timeout, which leaves time to resume the session on another server.
     read_timeout: Duration,
     last_sent: Instant,
-    /// When the server last said anything.
+    /// When data was last received from the server.
     pub last_heard: Instant,
+    /// Whether `closeSession` has been queued. No further requests are accepted after that.
     closing: bool,
-    seek: Option<Seek>,
+    /// Set while the client is connected to a read-only server.
+    rw_search: Option<ReadWriteSearch>,
 }
 
-/// The search for a read/write server while this one is read-only.
-struct Seek {
+/// The search for a read-write server, which runs while the client is connected to a read-only server.
+struct ReadWriteSearch {
+    /// Receives the address of a read-write server from a probe.
     found: mpsc::Receiver<HostPort>,
-    finder: mpsc::Sender<HostPort>,
-    at: Instant,
-    wait: Duration,
+    /// The sending half of `found`. Each probe gets a clone.
+    found_sender: mpsc::Sender<HostPort>,
+    /// When the next probe starts.
+    next_probe_at: Instant,
+    /// The interval between probes, which doubles after each one.
+    interval: Duration,
 }
 
-impl Online {
-    /// Puts identities and watches in front of everything else.
+impl ClientConnection {
+    /// Sets up a new connection, and queues the session's identities and watches so that they are sent before
+    /// any request.
     pub fn new(
-        s: &mut Session,
+        s: &mut SessionTask,
         stream: Box<dyn ByteStream>,
         negotiated: Duration,
         read_only: bool,
-    ) -> Online {
+    ) -> ClientConnection {
         let (read, write) = tokio::io::split(stream);
         let now = Instant::now();
-        let mut online = Online {
+        let mut online = ClientConnection {
             read,
             write,
             out: Vec::new(),
@@ -81,22 +100,29 @@ impl Online {
             last_sent: now,
             last_heard: now,
             closing: false,
-            seek: read_only.then(|| {
+            rw_search: read_only.then(|| {
                 let (finder, found) = mpsc::channel(1);
                 let wait = Duration::from_millis(CLIENT_SEEK_MIN_MS);
-                Seek { found, finder, at: now + wait, wait }
+                ReadWriteSearch { found, found_sender: finder, next_probe_at: now + wait, interval: wait }
             }),
         };
+        // The server keeps identities and watches per connection, so both must be sent again. Identities go
+        // first, so that the connection has them when the server restores the watches.
         for (i, identity) in s.identities.iter().enumerate() {
             online.send_auth(i, identity);
         }
-        for (op, record) in s.watches.restore(s.last_zxid) {
+        for (op, record) in s.watches.restore_requests(s.last_zxid) {
             wire::request(&mut online.out, xid::SET_WATCHES, op.number(), &record);
-            online.pending.push_back(Pending { xid: xid::SET_WATCHES, effect: Effect::None, answer: None });
+            online.pending.push_back(PendingRequest {
+                xid: xid::SET_WATCHES,
+                effect: WatchEffect::None,
+                answer: None,
+            });
         }
         online
     }
 
+    /// Queues an `auth` request for the identity at `index` in the session's list.
     fn send_auth(&mut self, index: usize, identity: &Identity) {
         let mut record = Vec::new();
         let request =
@@ -106,7 +132,7 @@ impl Online {
         self.auths.push_back(index);
     }
 
-    /// Fails what was sent and not answered.
+    /// Fails every request that is still waiting for a reply.
     pub fn fail_pending(&mut self, why: &ClientError) {
         for answer in self.pending.drain(..).filter_map(|p| p.answer) {
             let _ = answer.send(Err(why.clone()));
@@ -117,32 +143,36 @@ impl Online {
         wire::request(&mut self.out, xid::PING, OpCode::Ping.number(), &[]);
     }
 
-    /// When the next ping is due.
+    /// Returns when the next ping is due: after half of the read timeout without sending anything, but no
+    /// later than `CLIENT_PING_MAX_MS` after the last write.
     fn ping_at(&self) -> Instant {
         self.last_sent + (self.read_timeout / 2).min(Duration::from_millis(CLIENT_PING_MAX_MS))
     }
 }
 
-/// Serves the connection until it ends.
-pub async fn serve(s: &mut Session, c: &mut Online) -> Ending {
-    let mut batch: Vec<Command> = Vec::new();
+/// Runs the I/O loop until the connection ends, and returns why it ended.
+pub async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionEnd {
+    let mut batch: Vec<SessionCommand> = Vec::new();
     loop {
         let unwritten = c.out.len() - c.written;
         let may_take = unwritten < CLIENT_OUT_HIGH_WATER && !c.closing;
-        let wake = c.ping_at().min(c.last_heard + c.read_timeout).min(seek_at(c));
+        let wake = c.ping_at().min(c.last_heard + c.read_timeout).min(next_probe_deadline(c));
+        // Every branch must be cancellation safe, because the other futures are dropped when one completes.
+        // This is why the loop uses `write` instead of `write_all`.
         tokio::select! {
             n = c.read.read_buf(&mut c.input) => match n {
                 Ok(0) => return closed_by_peer(s, c),
                 Ok(_) => if let Err(ending) = receive(s, c) { return ending },
-                Err(e) => return Ending::Lost(ClientError::ConnectionLost(e.to_string())),
+                Err(e) => return ConnectionEnd::Lost(ClientError::ConnectionLost(e.to_string())),
             },
             n = c.write.write(c.out.get(c.written..).unwrap_or_default()), if unwritten > 0 => match n {
-                Ok(n) => sent(c, n),
-                Err(e) => return Ending::Lost(ClientError::ConnectionLost(e.to_string())),
+                Ok(n) => on_written(c, n),
+                Err(e) => return ConnectionEnd::Lost(ClientError::ConnectionLost(e.to_string())),
             },
             n = s.commands.recv_many(&mut batch, CLIENT_BATCH), if may_take => {
+                // Zero commands means that all handles have been dropped.
                 if n == 0 {
-                    return Ending::Over(ClientError::Closed);
+                    return ConnectionEnd::SessionEnded(ClientError::Closed);
                 }
                 batch.drain(..).for_each(|command| submit(s, c, command));
             }
@@ -152,47 +182,59 @@ pub async fn serve(s: &mut Session, c: &mut Online) -> Ending {
                     close(s, c);
                 }
                 Some(Control::Reconnect) => {
-                    return Ending::Lost(ClientError::ConnectionLost("asked to reconnect".into()));
+                    return ConnectionEnd::Lost(ClientError::ConnectionLost("the application requested a reconnect".into()));
                 }
-                None => return Ending::Over(ClientError::Closed),
+                None => return ConnectionEnd::SessionEnded(ClientError::Closed),
             },
             () = sleep_until(wake) => if let Some(ending) = tick(s, c) { return ending },
         }
     }
 }
 
-fn closed_by_peer(s: &Session, c: &Online) -> Ending {
+/// Handles the end of the input stream. This is expected once the client has sent `closeSession`.
+fn closed_by_peer(s: &SessionTask, c: &ClientConnection) -> ConnectionEnd {
     if c.closing {
-        return Ending::Over(ClientError::Closed);
+        return ConnectionEnd::SessionEnded(ClientError::Closed);
     }
     let id = s.id();
-    Ending::Lost(ClientError::ConnectionLost(format!("the server closed the connection of session {id}")))
+    ConnectionEnd::Lost(ClientError::ConnectionLost(format!(
+        "the server closed the connection of session {id}"
+    )))
 }
 
-fn sent(c: &mut Online, n: usize) {
+/// Records that `n` more bytes of the output buffer have been written.
+fn on_written(c: &mut ClientConnection, n: usize) {
     c.last_sent = Instant::now();
     c.written += n;
     if c.written == c.out.len() {
         c.out.clear();
         c.written = 0;
+        // Release the extra memory that a burst of large requests has needed.
         c.out.shrink_to(CLIENT_OUT_HIGH_WATER);
     }
 }
 
-fn submit(s: &mut Session, c: &mut Online, command: Command) {
+/// Encodes a command into the output buffer and registers it as waiting for a reply.
+fn submit(s: &mut SessionTask, c: &mut ClientConnection, command: SessionCommand) {
     match command {
-        Command::Request { op, record, effect, answer } => {
+        SessionCommand::Request { op, record, effect, answer } => {
+            // A server closes the connection if a frame is too large, so fail only this request instead of
+            // sending it. The 8 bytes are the request header.
             if record.len() + 8 > s.config.max_buffer {
                 let (n, max) = (record.len() + 8, s.config.max_buffer);
-                let why = format!("a request of {n} bytes, at most {max} are sent (jute.maxbuffer)");
+                let why = format!(
+                    "the request has {n} bytes, which exceeds the limit of {max} bytes (jute.maxbuffer)"
+                );
                 let _ = answer.send(Err(ClientError::Config(why)));
                 return;
             }
+            // Negative xids are reserved for pings, notifications and other special frames, so wrap around to
+            // 1.
             s.xid = if s.xid == i32::MAX { 1 } else { s.xid + 1 };
             wire::request(&mut c.out, s.xid, op, &record);
-            c.pending.push_back(Pending { xid: s.xid, effect, answer: Some(answer) });
+            c.pending.push_back(PendingRequest { xid: s.xid, effect, answer: Some(answer) });
         }
-        Command::Auth { scheme, auth, answer } => {
+        SessionCommand::Auth { scheme, auth, answer } => {
             let identity = Identity { scheme, auth, answer: Some(answer) };
             c.send_auth(s.identities.len(), &identity);
             s.identities.push(identity);
@@ -200,58 +242,73 @@ fn submit(s: &mut Session, c: &mut Online, command: Command) {
     }
 }
 
-/// Sends what was asked before, then the closing.
-fn close(s: &mut Session, c: &mut Online) {
+/// Starts closing the session: submits the requests that are still queued, followed by `closeSession`.
+fn close(s: &mut SessionTask, c: &mut ClientConnection) {
     while let Ok(command) = s.commands.try_recv() {
         submit(s, c, command);
     }
     s.xid = s.xid.wrapping_add(1).max(1);
     wire::request(&mut c.out, s.xid, OpCode::CloseSession.number(), &[]);
-    c.pending.push_back(Pending { xid: s.xid, effect: Effect::None, answer: None });
+    c.pending.push_back(PendingRequest { xid: s.xid, effect: WatchEffect::None, answer: None });
     c.closing = true;
 }
 
-/// Pings, gives up on a silent server, looks for a read/write one.
-fn tick(s: &mut Session, c: &mut Online) -> Option<Ending> {
+/// Handles the timers: detects a silent server, sends a ping if one is due, and continues the search for a
+/// read-write server. Returns `Some` if the connection must end.
+fn tick(s: &mut SessionTask, c: &mut ClientConnection) -> Option<ConnectionEnd> {
     let now = Instant::now();
     if now >= c.last_heard + c.read_timeout {
         if c.closing {
-            return Some(Ending::Over(ClientError::Closed));
+            return Some(ConnectionEnd::SessionEnded(ClientError::Closed));
         }
         let ms = c.read_timeout.as_millis();
-        return Some(Ending::Lost(ClientError::ConnectionLost(format!(
-            "nothing heard from the server for {ms} ms"
+        return Some(ConnectionEnd::Lost(ClientError::ConnectionLost(format!(
+            "received nothing from the server for {ms} ms"
         ))));
     }
     if now >= c.ping_at() {
         c.ping();
+        // Reset the timer now, or a socket that accepts no data would get another ping on every turn of the
+        // loop.
         c.last_sent = now;
     }
-    seek_writable(s, c, now)
+    poll_read_write_search(s, c, now)
 }
 
-fn seek_at(c: &Online) -> Instant {
-    c.seek.as_ref().map_or_else(|| c.last_heard + c.read_timeout, |seek| seek.at)
+/// Returns when the next probe for a read-write server is due. Without a search it returns the read deadline,
+/// which causes no extra wake-up.
+fn next_probe_deadline(c: &ClientConnection) -> Instant {
+    c.rw_search.as_ref().map_or_else(|| c.last_heard + c.read_timeout, |seek| seek.next_probe_at)
 }
 
-fn seek_writable(s: &mut Session, c: &mut Online, now: Instant) -> Option<Ending> {
-    let seek = c.seek.as_mut()?;
+/// Ends the connection if a probe has found a read-write server. Otherwise starts the next probe if it is
+/// due.
+fn poll_read_write_search(
+    s: &mut SessionTask,
+    c: &mut ClientConnection,
+    now: Instant,
+) -> Option<ConnectionEnd> {
+    let seek = c.rw_search.as_mut()?;
     if let Ok(server) = seek.found.try_recv() {
         s.prefer(&server);
-        return Some(Ending::Lost(ClientError::ConnectionLost(format!(
-            "{server} is read/write, moving there"
+        return Some(ConnectionEnd::Lost(ClientError::ConnectionLost(format!(
+            "switching from a read-only server to the read-write server {server}"
         ))));
     }
-    if now >= seek.at {
-        seek.wait = (seek.wait * 2).min(Duration::from_millis(CLIENT_SEEK_MAX_MS));
-        seek.at = now + seek.wait;
-        tokio::spawn(ask_writable(s.config.connector.clone(), s.peek_next(), seek.finder.clone()));
+    if now >= seek.next_probe_at {
+        seek.interval = (seek.interval * 2).min(Duration::from_millis(CLIENT_SEEK_MAX_MS));
+        seek.next_probe_at = now + seek.interval;
+        tokio::spawn(probe_read_write(
+            s.config.connector.clone(),
+            s.pick_server_to_probe(),
+            seek.found_sender.clone(),
+        ));
     }
     None
 }
 
-/// Asks one server whether it is read/write.
-async fn ask_writable(connector: Arc<dyn Connector>, server: HostPort, found: mpsc::Sender<HostPort>) {
+/// Sends the four-letter word `isro` to `server`, and reports the server through `found` if it is read-write.
+async fn probe_read_write(connector: Arc<dyn Connector>, server: HostPort, found: mpsc::Sender<HostPort>) {
     let asking = async {
         let mut stream = connector.connect(&server).await.ok()?;
         stream.write_all(b"isro").await.ok()?;
@@ -265,24 +322,31 @@ async fn ask_writable(connector: Arc<dyn Connector>, server: HostPort, found: mp
 }
 
 /// Handles every complete frame that has arrived.
-fn receive(s: &mut Session, c: &mut Online) -> Result<(), Ending> {
+fn receive(s: &mut SessionTask, c: &mut ClientConnection) -> Result<(), ConnectionEnd> {
     c.last_heard = Instant::now();
-    while let Some(frame) = wire::take_frame(&mut c.input, s.config.max_buffer).map_err(Ending::Lost)? {
-        let reply = wire::parse_reply(frame).map_err(Ending::Lost)?;
+    while let Some(frame) =
+        wire::take_frame(&mut c.input, s.config.max_buffer).map_err(ConnectionEnd::Lost)?
+    {
+        let reply = wire::parse_reply(frame).map_err(ConnectionEnd::Lost)?;
         match reply.header.xid {
-            xid::NOTIFICATION => notify(s, &reply)?,
+            xid::NOTIFICATION => on_notification(s, &reply)?,
             xid::PING => {}
-            xid::AUTH => authenticated(s, c, reply)?,
-            _ => answered(s, c, reply)?,
+            xid::AUTH => on_auth_reply(s, c, reply)?,
+            _ => on_reply(s, c, reply)?,
         }
     }
     Ok(())
 }
 
-fn notify(s: &mut Session, reply: &Reply) -> Result<(), Ending> {
-    let event = WatcherEvent::decode(&mut Reader::new(&reply.body)).map_err(|e| Ending::Lost(e.into()))?;
+/// Handles a watch notification, and delivers it to the application if the session has a matching watch.
+fn on_notification(s: &mut SessionTask, reply: &Reply) -> Result<(), ConnectionEnd> {
+    let event =
+        WatcherEvent::decode(&mut Reader::new(&reply.body)).map_err(|e| ConnectionEnd::Lost(e.into()))?;
     let Some(kind) = EventType::from_wire(event.kind) else {
-        return Err(Ending::Lost(ClientError::Protocol(format!("an event of type {}", event.kind))));
+        return Err(ConnectionEnd::Lost(ClientError::Protocol(format!(
+            "event of unknown type {}",
+            event.kind
+        ))));
     };
     if !s.watches.fire(kind, &event.path) {
         return Ok(());
@@ -292,60 +356,70 @@ fn notify(s: &mut Session, reply: &Reply) -> Result<(), Ending> {
     emit(s, event)
 }
 
-fn emit(s: &mut Session, event: WatchedEvent) -> Result<(), Ending> {
-    if s.event(event) {
+/// Delivers an event to the application. If the event queue is full, the session ends, because dropping the
+/// event would leave the application with a stale view.
+fn emit(s: &mut SessionTask, event: WatchedEvent) -> Result<(), ConnectionEnd> {
+    if s.deliver_event(event) {
         return Ok(());
     }
-    Err(Ending::Over(ClientError::Config(
-        "events were not read for too long; read them, or drop their receiver".into(),
+    Err(ConnectionEnd::SessionEnded(ClientError::Config(
+        "too many unread watch events; the application must read the events or drop their receiver".into(),
     )))
 }
 
-fn authenticated(s: &mut Session, c: &mut Online, reply: Reply) -> Result<(), Ending> {
+/// Handles the reply to an `auth` request. A rejected identity ends the session.
+fn on_auth_reply(s: &mut SessionTask, c: &mut ClientConnection, reply: Reply) -> Result<(), ConnectionEnd> {
     let identity = c.auths.pop_front().and_then(|i| s.identities.get_mut(i));
     let failed = reply.header.err != 0;
     let why = || {
         let code = Code::from_number(reply.header.err);
-        ClientError::AuthFailed(format!("the server answered {code:?}"))
+        ClientError::AuthFailed(format!("the server replied with {code:?}"))
     };
     if let Some(answer) = identity.and_then(|i| i.answer.take()) {
         let _ = answer.send(if failed { Err(why()) } else { Ok(reply.clone()) });
     }
-    if failed { Err(Ending::Over(why())) } else { Ok(()) }
+    if failed { Err(ConnectionEnd::SessionEnded(why())) } else { Ok(()) }
 }
 
-fn answered(s: &mut Session, c: &mut Online, reply: Reply) -> Result<(), Ending> {
+/// Handles the reply to the oldest pending request.
+fn on_reply(s: &mut SessionTask, c: &mut ClientConnection, reply: Reply) -> Result<(), ConnectionEnd> {
     let Some(pending) = c.pending.pop_front() else {
-        return Err(Ending::Lost(ClientError::Protocol(format!(
-            "a reply {} to no request",
+        return Err(ConnectionEnd::Lost(ClientError::Protocol(format!(
+            "reply with xid {} although no request is pending",
             reply.header.xid
         ))));
     };
     if pending.xid != reply.header.xid {
         let (want, got) = (pending.xid, reply.header.xid);
-        let why = ClientError::Protocol(format!("reply {got} where {want} was due"));
+        let why = ClientError::Protocol(format!("reply with xid {got}, expected xid {want}"));
         if let Some(answer) = pending.answer {
             let _ = answer.send(Err(why.clone()));
         }
-        return Err(Ending::Lost(why));
+        return Err(ConnectionEnd::Lost(why));
     }
+    // The client sends the last zxid when it reconnects. The new server uses it to refuse the connection if
+    // it lags behind the client, and to trigger the watches that fired in the meantime.
     if reply.header.zxid.0 > 0 {
         s.last_zxid = reply.header.zxid.0;
     }
-    let outcome = apply(s, pending.effect, reply);
+    let outcome = apply_reply(s, pending.effect, reply);
     if let Some(answer) = pending.answer {
         let _ = answer.send(outcome);
     } else if c.closing && c.pending.is_empty() {
-        return Err(Ending::Over(ClientError::Closed));
+        // `closeSession` is always the last request, so this was its reply.
+        return Err(ConnectionEnd::SessionEnded(ClientError::Closed));
     }
     Ok(())
 }
 
-/// What the reply does to the watch table, and the outcome that the caller hears.
-fn apply(s: &mut Session, effect: Effect, mut reply: Reply) -> Result<Reply, ClientError> {
+/// Updates the watch table according to a reply, and returns the result for the caller.
+///
+/// A watch is registered only when its reply arrives, so that a failed request leaves no watch behind.
+fn apply_reply(s: &mut SessionTask, effect: WatchEffect, mut reply: Reply) -> Result<Reply, ClientError> {
     let ok = reply.header.err == 0;
     match effect {
-        Effect::Remove { path, kind, local } if ok || local => {
+        WatchEffect::Remove { path, kind, local } if ok || local => {
+            // From here on, the result depends on whether the client itself had such a watch.
             let removed = s.watches.remove(&path, kind);
             if removed.is_empty() {
                 reply.header.err = Code::NoWatcher.number();
@@ -353,11 +427,12 @@ fn apply(s: &mut Session, effect: Effect, mut reply: Reply) -> Result<Reply, Cli
                 reply.header.err = 0;
                 let mine = s.config.servers.strip(&path).to_owned();
                 for event in removed {
-                    let _ = s.event(removal_event(event, s.keeper_state, &mine));
+                    let _ = s.deliver_event(removal_event(event, s.keeper_state, &mine));
                 }
             }
         }
-        effect @ Effect::Exists(_) if ok || reply.header.err == Code::NoNode.number() => {
+        // `exists` also sets a watch if the znode does not exist.
+        effect @ WatchEffect::Exists(_) if ok || reply.header.err == Code::NoNode.number() => {
             s.watches.set(effect, ok);
         }
         effect if ok => s.watches.set(effect, true),
@@ -368,6 +443,6 @@ fn apply(s: &mut Session, effect: Effect, mut reply: Reply) -> Result<Reply, Cli
     }
     match Code::from_number(reply.header.err) {
         Some(code) => Err(ClientError::Refused { code, path: String::new() }),
-        None => Err(ClientError::Protocol(format!("the unknown error code {}", reply.header.err))),
+        None => Err(ClientError::Protocol(format!("unknown error code {}", reply.header.err))),
     }
 }

@@ -1,12 +1,10 @@
-//! Records of replies, as values: what a body means once its header said that all is well.
+//! Decodes the bodies of successful replies.
 //!
-//! # Invariants
-//!
-//! * Pure functions of the bytes. Paths are the server's; a handle takes its chroot off them.
-//! * A multi that failed is an error code and its place, never a list of results.
+//! The caller must check the error code in the reply header first. The functions return server paths, from
+//! which the handle removes the chroot.
 
 use super::error::ClientError;
-use super::results::{Data, OpResult, ReadResult};
+use super::results::{DataAndStat, OpResult, ReadResult};
 use crate::error::Code;
 use crate::jute::records::{read_acls, read_stat};
 use crate::jute::{JuteError, Reader};
@@ -15,52 +13,53 @@ use crate::proto::{MULTI_END, MultiHeader, OpCode};
 use crate::types::{Acl, Stat};
 use bytes::Bytes;
 
-/// The path of a create or sync.
+/// Decodes the path in a reply to `create` or `sync`.
 pub fn path(body: &[u8]) -> Result<String, ClientError> {
     Ok(Reader::new(body).required_string("path")?.into_owned())
 }
 
-/// Path and stat of create2, createContainer and createTTL.
+/// Decodes the path and stat in a reply to `create2`, `createContainer` or `createTTL`.
 pub fn path_and_stat(body: &[u8]) -> Result<(String, Stat), ClientError> {
     let mut r = Reader::new(body);
     Ok((r.required_string("path")?.into_owned(), read_stat(&mut r)?))
 }
 
-/// The stat of exists, setData and setACL.
+/// Decodes the stat in a reply to `exists`, `setData` or `setACL`.
 pub fn stat(body: &[u8]) -> Result<Stat, ClientError> {
     Ok(read_stat(&mut Reader::new(body))?)
 }
 
-/// Data and stat of getData and reconfig, data shared with its frame.
-pub fn data(body: &Bytes) -> Result<Data, ClientError> {
+/// Decodes the data and stat in a reply to `getData` or `reconfig`. The data shares the buffer of `body` and
+/// is not copied.
+pub fn data(body: &Bytes) -> Result<DataAndStat, ClientError> {
     let mut r = Reader::new(body);
     let data = r.buffer()?.map(|d| body.slice_ref(d));
     Ok((data, read_stat(&mut r)?))
 }
 
-/// The names of getChildren, the paths of getEphemerals.
+/// Decodes the names in a reply to `getChildren`, or the paths in a reply to `getEphemerals`.
 pub fn strings(body: &[u8]) -> Result<Vec<String>, ClientError> {
     Ok(read_strings(&mut Reader::new(body))?)
 }
 
-/// Names and stat of getChildren2.
+/// Decodes the names and stat in a reply to `getChildren2`.
 pub fn strings_and_stat(body: &[u8]) -> Result<(Vec<String>, Stat), ClientError> {
     let mut r = Reader::new(body);
     Ok((read_strings(&mut r)?, read_stat(&mut r)?))
 }
 
-/// ACL and stat of getACL.
+/// Decodes the ACL and stat in a reply to `getACL`.
 pub fn acl_and_stat(body: &[u8]) -> Result<(Vec<Acl>, Stat), ClientError> {
     let mut r = Reader::new(body);
     Ok((read_acls(&mut r)?, read_stat(&mut r)?))
 }
 
-/// The number of getAllChildrenNumber.
+/// Decodes the count in a reply to `getAllChildrenNumber`.
 pub fn number(body: &[u8]) -> Result<i32, ClientError> {
     Ok(Reader::new(body).i32()?)
 }
 
-/// Scheme and user of each identity that whoAmI tells.
+/// Decodes the scheme and user of each identity in a reply to `whoAmI`.
 pub fn identities(body: &[u8]) -> Result<Vec<(String, String)>, ClientError> {
     let list = Reader::new(body).vector(|r| {
         Ok((r.string()?.unwrap_or_default().into_owned(), r.string()?.unwrap_or_default().into_owned()))
@@ -68,21 +67,31 @@ pub fn identities(body: &[u8]) -> Result<Vec<(String, String)>, ClientError> {
     Ok(list.unwrap_or_default())
 }
 
-/// What came of a multi: its results, or the first operation that failed, from 0, and why.
+/// Decodes a reply to `multi`.
+///
+/// The outer error means that the reply is malformed. The inner error means that the multi failed, and holds
+/// the zero-based index and the error code of the operation that caused the failure.
 pub fn multi(body: &[u8]) -> Result<Result<Vec<OpResult>, (usize, Code)>, ClientError> {
-    let results =
-        parts(body, |kind, r| Ok(if kind == MULTI_END { Err(r.i32()?) } else { Ok(result(kind, r)?) }))?;
+    // An error result has the type -1, the same number as the end marker, and its body is the error code.
+    let results = decode_results(body, |kind, r| {
+        Ok(if kind == MULTI_END { Err(r.i32()?) } else { Ok(decode_op_result(kind, r)?) })
+    })?;
     let failed = |r: &Result<OpResult, i32>| r.as_ref().is_err_and(|code| *code != 0);
     if results.iter().all(Result::is_ok) {
         return Ok(Ok(results.into_iter().filter_map(Result::ok).collect()));
     }
+    // In a failed multi, every result is an error result. The operations before the one that failed have the
+    // code 0, so the first other code is the cause.
     let index = results.iter().position(failed).unwrap_or(0);
     let code = results.get(index).and_then(|r| r.as_ref().err()).and_then(|c| Code::from_number(*c));
     Ok(Err((index, code.unwrap_or(Code::SystemError))))
 }
 
-/// The results up to the end marker; a long list is read to its end before room is made for it.
-fn parts<'a, T>(
+/// Decodes results with `one` until the end marker.
+///
+/// A large reply is decoded twice. The first pass only validates and counts the results, so that no list is
+/// allocated for a reply that is malformed or has too many results.
+fn decode_results<'a, T>(
     body: &'a [u8],
     mut one: impl FnMut(i32, &mut Reader<'a>) -> Result<T, ClientError>,
 ) -> Result<Vec<T>, ClientError> {
@@ -96,7 +105,7 @@ fn parts<'a, T>(
         while next(&mut probe)?.is_some() {
             count += 1;
             if count > MULTI_OPS {
-                return Err(ClientError::Protocol(format!("a reply of more than {MULTI_OPS} results")));
+                return Err(ClientError::Protocol(format!("reply with more than {MULTI_OPS} results")));
             }
         }
     }
@@ -108,20 +117,21 @@ fn parts<'a, T>(
     Ok(results)
 }
 
-fn result(kind: i32, r: &mut Reader<'_>) -> Result<OpResult, ClientError> {
+/// Decodes the result of one successful operation, whose opcode is `kind`.
+fn decode_op_result(kind: i32, r: &mut Reader<'_>) -> Result<OpResult, ClientError> {
     Ok(match OpCode::from_number(kind) {
         Some(OpCode::Create) => OpResult::Created(r.required_string("path")?.into_owned()),
         Some(OpCode::Create2) => OpResult::Created2(r.required_string("path")?.into_owned(), read_stat(r)?),
         Some(OpCode::Delete) => OpResult::Deleted,
         Some(OpCode::SetData) => OpResult::Set(read_stat(r)?),
         Some(OpCode::Check) => OpResult::Checked,
-        _ => return Err(ClientError::Protocol(format!("a multi result of type {kind}"))),
+        _ => return Err(ClientError::Protocol(format!("multi result of unexpected type {kind}"))),
     })
 }
 
-/// What each read of a multiRead gave.
+/// Decodes a reply to `multiRead`, which has a result or an error code for each read.
 pub fn multi_read(body: &[u8]) -> Result<Vec<ReadResult>, ClientError> {
-    parts(body, |kind, r| {
+    decode_results(body, |kind, r| {
         Ok(match OpCode::from_number(kind) {
             Some(OpCode::GetData) => {
                 let data = r.buffer()?.map(Bytes::copy_from_slice);
@@ -144,7 +154,7 @@ mod tests {
     use crate::proto::{write_multi_end, write_multi_header};
 
     #[test]
-    fn a_failed_multi_is_its_first_code_and_place() {
+    fn a_failed_multi_reports_the_index_and_code_of_the_first_error() {
         let mut out = Vec::new();
         for code in [0, -101, -2] {
             write_multi_header(&mut out, MULTI_END, code);
@@ -154,11 +164,11 @@ mod tests {
         assert_eq!(multi(&out), Ok(Err((1, Code::NoNode))));
         let mut out = Vec::new();
         write_multi_header(&mut out, OpCode::Check.number(), 0);
-        assert!(multi(&out).is_err(), "no end");
+        assert!(multi(&out).is_err(), "the end marker is missing");
         write_multi_end(&mut out);
         assert_eq!(multi(&out), Ok(Ok(vec![OpResult::Checked])));
         let mut out = Vec::new();
         write_multi_header(&mut out, OpCode::SetAcl.number(), 0);
-        assert!(multi(&out).is_err(), "no multi answers setACL");
+        assert!(multi(&out).is_err(), "a multi cannot have a setACL result");
     }
 }

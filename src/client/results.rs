@@ -1,32 +1,34 @@
-//! What requests give: the values that replies are read into.
+//! The result types that replies are decoded into.
 
 use crate::error::Code;
 use crate::types::Stat;
 use bytes::Bytes;
 
-/// Data of a znode (`None` is null) and its stat.
-pub type Data = (Option<Bytes>, Stat);
+/// The data and stat of a znode. The data is `None` if it is null, which ZooKeeper distinguishes from empty
+/// data.
+pub type DataAndStat = (Option<Bytes>, Stat);
 
-/// What one operation of a successful multi did.
+/// The result of one operation in a successful multi.
 #[derive(Clone, PartialEq, Debug)]
 pub enum OpResult {
-    /// Created, under this path.
+    /// A znode was created with this path.
     Created(String),
-    /// Created, with its stat (containers and TTL nodes).
+    /// A znode was created with this path and stat. The server returns this form for containers and TTL
+    /// znodes.
     Created2(String, Stat),
     Deleted,
     Set(Stat),
-    /// The version is right.
+    /// The znode has the expected version.
     Checked,
 }
 
-/// What one read gave.
+/// The result of one read in a `multiRead`.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ReadResult {
-    /// Data and stat.
-    Data(Data),
-    /// Names of children.
+    /// The data and stat of the znode.
+    Data(DataAndStat),
+    /// The names of the znode's children.
     Children(Vec<String>),
-    /// This read was refused.
+    /// The read failed with this error code.
     Refused(Code),
 }

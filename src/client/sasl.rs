@@ -1,52 +1,56 @@
-//! SASL of a client session, by the mechanisms of the Kerberos room.
+//! SASL authentication for the client, using the Kerberos and DIGEST-MD5 mechanisms of the `kerberos` module.
 //!
 //! # Invariants
 //!
-//! * Whatever may wait for a KDC, a resolver or a file runs on a blocking thread, not on the reactor.
-//! * A login that fails ends the session as AuthFailed: nobody goes on without it.
+//! * Each step runs on a blocking thread and never on a tokio worker, because it may wait for a KDC, a DNS
+//!   resolver or a file.
+//! * A failed authentication ends the session with `AuthFailed`. The client never continues unauthenticated.
 
 use super::connect_string::HostPort;
-use super::stream::{Boxed, SaslClient, SaslSession, SaslStep};
+use super::stream::{BoxFuture, SaslClient, SaslSession, SaslStep};
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::{Conversation, Initiator, InitiatorConfig, InitiatorStep};
 use std::sync::Arc;
 
-/// Logs in each connection of a session.
+/// Authenticates each connection of a session with Kerberos or DIGEST-MD5.
 #[derive(Debug)]
-pub struct OutwardSasl(Arc<Initiator>);
+pub struct ClientAuthenticator(Arc<Initiator>);
 
-impl OutwardSasl {
-    /// Nothing is read or asked before the first connection.
-    pub fn new(outward: InitiatorConfig) -> OutwardSasl {
-        OutwardSasl(Arc::new(Initiator::new(outward)))
+impl ClientAuthenticator {
+    /// Creates the authenticator. It reads no file and contacts no KDC until the first connection is made.
+    pub fn new(outward: InitiatorConfig) -> ClientAuthenticator {
+        ClientAuthenticator(Arc::new(Initiator::new(outward)))
     }
 }
 
-impl SaslClient for OutwardSasl {
+impl SaslClient for ClientAuthenticator {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String> {
-        let state = State::Fresh { initiator: self.0.clone(), host: server.host.clone() };
-        Ok(Box::new(Talk(state)))
+        let state = ExchangeState::NotStarted { initiator: self.0.clone(), host: server.host.clone() };
+        Ok(Box::new(ClientSaslExchange(state)))
     }
 }
 
-/// Where a conversation stands.
-enum State {
-    Fresh {
-        initiator: Arc<Initiator>,
-        host: String,
-    },
-    Speaking(Conversation),
-    /// The last token is sent: the verdict comes without one.
-    Waiting,
-    Over,
+/// The state of a SASL exchange.
+enum ExchangeState {
+    /// No token has been produced yet. The mechanism starts in the first step, because starting it may block.
+    NotStarted { initiator: Arc<Initiator>, host: String },
+    /// Tokens are being exchanged.
+    InProgress(Conversation),
+    /// The client has sent its last token, and expects a reply without a token as confirmation.
+    AwaitingConfirmation,
+    /// The exchange has succeeded or failed.
+    Finished,
 }
 
-struct Talk(State);
+/// The SASL exchange of one connection.
+struct ClientSaslExchange(ExchangeState);
 
-impl SaslSession for Talk {
-    fn step<'a>(&'a mut self, challenge: Option<&'a [u8]>) -> Boxed<'a, Result<SaslStep, String>> {
+impl SaslSession for ClientSaslExchange {
+    fn step<'a>(&'a mut self, challenge: Option<&'a [u8]>) -> BoxFuture<'a, Result<SaslStep, String>> {
         let challenge = challenge.map(<[u8]>::to_vec);
-        let state = std::mem::replace(&mut self.0, State::Over);
+        // The state moves to the blocking thread. If the step fails or is cancelled, the exchange stays in
+        // `Finished`.
+        let state = std::mem::replace(&mut self.0, ExchangeState::Finished);
         Box::pin(async move {
             let done = tokio::task::spawn_blocking(move || advance(state, challenge.as_deref())).await;
             match done {
@@ -55,32 +59,32 @@ impl SaslSession for Talk {
                     Ok(step)
                 }
                 Ok(Err(refusal)) => Err(format!("{}: {}", refusal.reason, refusal.detail)),
-                Err(e) => Err(format!("the login broke off: {e}")),
+                Err(e) => Err(format!("the authentication task ended unexpectedly: {e}")),
             }
         })
     }
 }
 
-/// One step, on a thread that may wait.
-fn advance(state: State, challenge: Option<&[u8]>) -> Result<(State, SaslStep), AuthRefusal> {
+/// Processes the server's challenge, and returns the next state and the next action. This function may block.
+fn advance(state: ExchangeState, challenge: Option<&[u8]>) -> Result<(ExchangeState, SaslStep), AuthRefusal> {
     use crate::auth::reason::Reason::SaslSequence;
     let mut conversation = match state {
-        State::Fresh { initiator, host } => initiator.begin(&host)?,
-        State::Speaking(conversation) => conversation,
-        State::Waiting if challenge.unwrap_or_default().is_empty() => {
-            return Ok((State::Over, SaslStep::Done));
+        ExchangeState::NotStarted { initiator, host } => initiator.begin(&host)?,
+        ExchangeState::InProgress(conversation) => conversation,
+        ExchangeState::AwaitingConfirmation if challenge.unwrap_or_default().is_empty() => {
+            return Ok((ExchangeState::Finished, SaslStep::Done));
         }
-        State::Waiting | State::Over => {
+        ExchangeState::AwaitingConfirmation | ExchangeState::Finished => {
             return Err(AuthRefusal::new(
                 SaslSequence,
-                "the server sent a token behind the end of the login",
+                "the server sent a token after the end of the SASL exchange",
             ));
         }
     };
     Ok(match conversation.step(challenge)? {
-        InitiatorStep::Send(token) => (State::Speaking(conversation), SaslStep::Send(token)),
-        InitiatorStep::Last(token) => (State::Waiting, SaslStep::Send(token)),
-        InitiatorStep::Done => (State::Over, SaslStep::Done),
+        InitiatorStep::Send(token) => (ExchangeState::InProgress(conversation), SaslStep::Send(token)),
+        InitiatorStep::Last(token) => (ExchangeState::AwaitingConfirmation, SaslStep::Send(token)),
+        InitiatorStep::Done => (ExchangeState::Finished, SaslStep::Done),
     })
 }
 
@@ -92,11 +96,11 @@ mod tests {
     use crate::kerberos::initiator::{InitiatorCredentials, ServiceRule};
 
     #[tokio::test]
-    async fn a_conversation_goes_on_over_blocking_threads() {
+    async fn an_exchange_keeps_its_state_across_blocking_threads() {
         let credentials =
             InitiatorCredentials::Password { user: "bob".into(), password: Secret::new("secret") };
         let service = ServiceRule::default();
-        let sasl = OutwardSasl::new(InitiatorConfig {
+        let sasl = ClientAuthenticator::new(InitiatorConfig {
             credentials,
             service,
             names: CLIENTS,

@@ -1,14 +1,13 @@
-//! The state of a session, and what a handle and its task say to each other.
+//! The state of a client session, and the messages that handles send to the session task.
 //!
-//! # Invariants
-//!
-//! * The state outlives connections: watches, identities and the last zxid are sent again on each.
+//! The state outlives individual connections. It holds the watches, the identities and the last zxid, which
+//! the client sends again after each reconnection. The loop that drives the state is in the `task` module.
 
-use super::config::{ClientConfig, Credentials};
+use super::config::{ClientConfig, SessionCredentials};
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::event::{KeeperState, WatchedEvent};
-use super::watches::{Effect, Watches};
+use super::watches::{WatchEffect, ClientWatches};
 use super::wire::Reply;
 use crate::types::SessionId;
 use parking_lot::Mutex;
@@ -18,144 +17,154 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-/// How one request ends.
-pub type Answer = oneshot::Sender<Result<Reply, ClientError>>;
+/// The channel through which the session task returns the result of a request to the caller.
+pub type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
 
-/// What a handle asks of the task. Not for printing: it may hold a password.
-pub enum Command {
-    /// Send this record under a fresh xid.
+/// A request from a handle to the session task. It does not implement `Debug`, because it may contain a
+/// password.
+pub enum SessionCommand {
+    /// Sends a request with the next xid.
     Request {
-        /// Op code number, known or not.
+        /// The opcode, which does not have to be a known one.
         op: i32,
-        /// The record behind the header.
+        /// The encoded request, without its header.
         record: Vec<u8>,
-        /// What its reply does to the watch table.
-        effect: Effect,
-        /// Where the reply goes.
-        answer: Answer,
+        /// How the reply changes the watch table.
+        effect: WatchEffect,
+        /// Receives the reply.
+        answer: ReplySender,
     },
-    /// Present an identity now and on every later connection.
+    /// Sends an identity on the current connection and on every later one.
     Auth {
         scheme: String,
-        /// Proof.
+        /// The credentials, such as `user:password`. They are erased from memory when dropped.
         auth: Zeroizing<Vec<u8>>,
-        /// Where the outcome goes.
-        answer: Answer,
+        /// Receives the server's first reply to the identity.
+        answer: ReplySender,
     },
 }
 
-/// Orders that do not wait in the queue of requests.
+/// A control message to the session task. These have their own channel, so that they do not wait behind
+/// queued requests.
 #[derive(Debug)]
 pub enum Control {
-    /// Close the session after the requests that were made before; told when it is done.
+    /// Closes the session after the requests that are already queued. The sender is notified when the session
+    /// is closed.
     Close(oneshot::Sender<()>),
-    /// Break the connection and make another one (tests, and moving between servers).
+    /// Drops the connection and connects again. Used to move to another server, and in tests.
     Reconnect,
 }
 
-/// Where a session stands (`ZooKeeper.States`).
+/// The state of a session (Java's `ZooKeeper.States`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionState {
-    /// Looking for a server.
+    /// The client is connecting or reconnecting.
     Connecting,
-    /// Served; `read_only`: by a server without quorum.
+    /// The client is connected to `server`.
     Connected {
-        /// The session.
-        credentials: Credentials,
-        /// Negotiated time-out.
+        /// The id and password of the session.
+        credentials: SessionCredentials,
+        /// The session timeout that the server granted.
         timeout: Duration,
-        /// Is the server read-only?
+        /// Whether the server is in read-only mode because it has no quorum.
         read_only: bool,
         server: HostPort,
     },
-    /// Over, and why.
-    Over(ClientError),
+    /// The session has ended for the given reason. This state is final.
+    Ended(ClientError),
 }
 
-/// An identity, and who still waits to hear how it was taken. Not for printing.
+/// An identity that was added with `add_auth`. It does not implement `Debug`, because it may contain a
+/// password.
 pub struct Identity {
     pub scheme: String,
-    /// Proof.
+    /// The credentials, such as `user:password`. They are erased from memory when dropped.
     pub auth: Zeroizing<Vec<u8>>,
-    /// Filled until the first reply.
-    pub answer: Option<Answer>,
+    /// The caller that is waiting for the server's reply. `None` after the first reply.
+    pub answer: Option<ReplySender>,
 }
 
-/// How a connection ended.
+/// Why a connection or a connection attempt ended.
 #[derive(Debug)]
-pub enum Ending {
-    /// Try the next server.
+pub enum ConnectionEnd {
+    /// The connection was lost, but the session may still be alive. The client tries the next server.
     Lost(ClientError),
-    /// The session is over.
-    Over(ClientError),
+    /// The session has ended, so the client does not reconnect.
+    SessionEnded(ClientError),
 }
 
-/// The task's state.
-pub struct Session {
+/// The state that the session task keeps across connections.
+pub struct SessionTask {
     pub(super) config: ClientConfig,
-    pub(super) commands: mpsc::Receiver<Command>,
+    pub(super) commands: mpsc::Receiver<SessionCommand>,
     pub(super) control: mpsc::Receiver<Control>,
     pub(super) events: mpsc::Sender<WatchedEvent>,
     pub(super) state: watch::Sender<SessionState>,
-    pub(super) watches: Watches,
+    pub(super) watches: ClientWatches,
     pub(super) identities: Vec<Identity>,
     pub(super) last_zxid: i64,
+    /// The xid of the most recent request.
     pub(super) xid: i32,
-    /// What events about the session itself carry.
+    /// The session state that is reported in watch events.
     pub(super) keeper_state: KeeperState,
-    /// Told when the closing is done.
+    /// Set once the application has asked to close the session. It is notified when the task ends.
     pub(super) closing: Option<oneshot::Sender<()>>,
-    pub(super) credentials: Option<Credentials>,
-    pub(super) negotiated: Duration,
-    pub(super) heard: Instant,
+    /// `None` until a server has granted the session, unless an existing session is being resumed.
+    pub(super) credentials: Option<SessionCredentials>,
+    /// The session timeout that the server granted, or the requested timeout before the first connection.
+    pub(super) session_timeout: Duration,
+    /// When a server was last heard from. Updated whenever a connection ends.
+    pub(super) last_heard: Instant,
+    /// The servers, in the order in which they are tried.
     pub(super) servers: Vec<HostPort>,
     next_server: usize,
-    /// Attempts to connect that failed, one behind the other.
+    /// The number of consecutive failures, which determines the backoff. A successful connection resets it.
     pub(super) failures: u32,
-    pub(super) trouble: Trouble,
+    pub(super) last_error: LastConnectError,
 }
 
-/// Why the last attempt to connect failed, for who waits in vain.
-pub type Trouble = Arc<Mutex<Option<String>>>;
+/// The reason why the last connection attempt failed. It is shared with the handles, so that `wait_connected`
+/// can report it after a timeout.
+pub type LastConnectError = Arc<Mutex<Option<String>>>;
 
-impl Session {
-    /// A session that is not connected yet.
+impl SessionTask {
+    /// Creates the state of a session that has not connected yet.
     pub fn new(
         config: ClientConfig,
-        commands: mpsc::Receiver<Command>,
+        commands: mpsc::Receiver<SessionCommand>,
         control: mpsc::Receiver<Control>,
         events: mpsc::Sender<WatchedEvent>,
         state: watch::Sender<SessionState>,
-        trouble: Trouble,
-    ) -> Session {
+        trouble: LastConnectError,
+    ) -> SessionTask {
         let mut servers = config.servers.servers.clone();
         if config.shuffle {
             shuffle(&mut servers);
         }
-        Session {
+        SessionTask {
             commands,
             control,
             events,
             state,
-            watches: Watches::default(),
+            watches: ClientWatches::default(),
             identities: Vec::new(),
             last_zxid: config.last_zxid,
             xid: 0,
             keeper_state: KeeperState::Disconnected,
             closing: None,
             credentials: config.resume,
-            negotiated: config.timeout,
-            heard: Instant::now(),
+            session_timeout: config.timeout,
+            last_heard: Instant::now(),
             servers,
             next_server: 0,
             failures: 0,
-            trouble,
+            last_error: trouble,
             config,
         }
     }
 
-    /// The server to try next.
-    pub(super) fn next(&mut self) -> HostPort {
+    /// Returns the next server in round-robin order.
+    pub(super) fn pick_server(&mut self) -> HostPort {
         let at = self.next_server % self.servers.len().max(1);
         self.next_server = at + 1;
         self.servers.get(at).cloned().unwrap_or_else(|| HostPort {
@@ -164,30 +173,32 @@ impl Session {
         })
     }
 
-    /// The servers but the one in use, for the search of a read/write server.
-    pub(super) fn peek_next(&mut self) -> HostPort {
-        self.next()
+    /// Returns the next server to probe in the search for a read-write server. This advances the same
+    /// round-robin position as `pick_server`.
+    pub(super) fn pick_server_to_probe(&mut self) -> HostPort {
+        self.pick_server()
     }
 
-    /// Makes `server` the next one to be tried.
+    /// Makes `server` the target of the next connection attempt.
     pub(super) fn prefer(&mut self, server: &HostPort) {
         if let Some(at) = self.servers.iter().position(|s| s == server) {
             self.next_server = at;
         }
     }
 
-    /// Tells the owner of a new state.
-    pub(super) fn tell(&mut self, state: KeeperState) {
+    /// Records a new session state and reports it to the application as an event.
+    pub(super) fn report_state(&mut self, state: KeeperState) {
         self.keeper_state = state;
-        let _ = self.event(WatchedEvent::of_state(state));
+        let _ = self.deliver_event(WatchedEvent::of_state(state));
     }
 
-    /// Hands an event to the owner; false if nobody has read for too long.
-    pub(super) fn event(&mut self, event: WatchedEvent) -> bool {
+    /// Delivers an event to the application. Returns `false` if the event queue is full. If the application
+    /// has dropped the receiver, the event is discarded, which counts as success.
+    pub(super) fn deliver_event(&mut self, event: WatchedEvent) -> bool {
         !matches!(self.events.try_send(event), Err(mpsc::error::TrySendError::Full(_)))
     }
 
-    /// The credentials of a session that has them.
+    /// Returns the session id, or `SessionId::NONE` if no server has granted a session yet.
     pub(super) fn id(&self) -> SessionId {
         self.credentials.map_or(SessionId::NONE, |c| c.id)
     }
@@ -195,12 +206,13 @@ impl Session {
 
 fn shuffle<T>(items: &mut [T]) {
     for i in (1..items.len()).rev() {
-        let j = usize::try_from(random(i as u64 + 1)).unwrap_or(0);
+        let j = usize::try_from(random_below(i as u64 + 1)).unwrap_or(0);
         items.swap(i, j);
     }
 }
 
-/// A number below `bound`; spreading needs no more than this.
-pub(super) fn random(bound: u64) -> u64 {
+/// Returns a random number below `bound`. It is only used to spread load, so the modulo bias and the fallback
+/// to 0 are harmless.
+pub(super) fn random_below(bound: u64) -> u64 {
     getrandom::u64().unwrap_or(0) % bound.max(1)
 }

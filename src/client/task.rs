@@ -1,51 +1,57 @@
-//! The task that owns a session: connects, reconnects, and ends it.
+//! The main loop of the session task, which connects, reconnects with backoff, and finally ends the session.
 //!
 //! # Invariants
 //!
-//! * A request is answered exactly once: by its reply, or by the loss of its connection.
-//! * Watches and identities are sent again on every connection, before any request.
-//! * Once the session is over, every later request fails at once with the reason.
+//! * Every request completes exactly once, either with its reply or with an error. A request is never sent a
+//!   second time, because it may already have taken effect.
+//! * On every new connection, the identities and watches are sent before any request.
+//! * Once the session has ended, every later request fails immediately with the reason why it ended.
 
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::event::KeeperState;
 use super::handshake::{self, Established};
-use super::online::{self, Online};
-use super::session::{Command, Control, Ending, Identity, Session, SessionState, random};
+use super::online::{self, ClientConnection};
+use super::session::{
+    ConnectionEnd, Control, Identity, SessionCommand, SessionState, SessionTask, random_below,
+};
 use crate::limits::{CLIENT_RECONNECT_MAX_MS, CLIENT_RECONNECT_MIN_MS};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-impl Session {
-    /// Runs until the session is over.
+impl SessionTask {
+    /// Runs the session until it is closed, expires or fails.
     pub async fn run(mut self) {
         let why = loop {
-            let ending = match self.attempt().await {
+            let ending = match self.try_connect().await {
                 Ok(mut online) => {
                     self.failures = 0;
                     let mut ending = online::serve(&mut self, &mut online).await;
                     if self.closing.is_some() {
-                        // However the connection ended: nobody wants another one.
-                        ending = Ending::Over(ClientError::Closed);
+                        // The application is closing the session, so do not reconnect, however the connection
+                        // ended.
+                        ending = ConnectionEnd::SessionEnded(ClientError::Closed);
                     }
-                    self.heard = online.last_heard;
-                    online.fail_pending(&lost(&ending));
-                    if matches!(ending, Ending::Lost(_)) {
-                        self.tell(KeeperState::Disconnected);
+                    self.last_heard = online.last_heard;
+                    online.fail_pending(&request_error(&ending));
+                    if matches!(ending, ConnectionEnd::Lost(_)) {
+                        self.report_state(KeeperState::Disconnected);
                     }
                     ending
                 }
                 Err(ending) => {
-                    *self.trouble.lock() = Some(lost(&ending).to_string());
+                    *self.last_error.lock() = Some(request_error(&ending).to_string());
                     ending
                 }
             };
-            if let Ending::Over(why) = ending {
+            if let ConnectionEnd::SessionEnded(why) = ending {
                 break why;
             }
             self.state.send_replace(SessionState::Connecting);
-            self.fail_queued(&lost(&ending));
-            if self.expired_unheard() {
+            // As in the Java client, queued requests fail instead of waiting for the next connection. Callers
+            // therefore do not hang while no server is available.
+            self.fail_queued(&request_error(&ending));
+            if self.is_presumed_expired() {
                 break ClientError::SessionExpired;
             }
             if let Err(why) = self.back_off().await {
@@ -55,29 +61,35 @@ impl Session {
         self.finish(why);
     }
 
-    /// Connects to the next server and opens or takes up the session there.
-    async fn attempt(&mut self) -> Result<Online, Ending> {
-        let server = self.next();
+    /// Connects to the next server, and opens or resumes the session there.
+    async fn try_connect(&mut self) -> Result<ClientConnection, ConnectionEnd> {
+        let server = self.pick_server();
+        // Divide the session timeout among the servers, so that an unresponsive server leaves time to try all
+        // the others.
         let share = u32::try_from(self.servers.len()).unwrap_or(1).max(1);
-        let limit = (self.negotiated / share).max(Duration::from_millis(CLIENT_RECONNECT_MIN_MS));
+        let limit = (self.session_timeout / share).max(Duration::from_millis(CLIENT_RECONNECT_MIN_MS));
         let request = handshake::connect_request(&self.config, self.credentials, self.last_zxid);
         let work = timeout(limit, handshake::establish(&self.config, &server, request));
         let established = tokio::select! {
             done = work => done.unwrap_or_else(|_| {
                 Err(ClientError::ConnectionLost(format!("{server} did not answer within {} ms", limit.as_millis())))
             }),
-            order = self.control.recv() => return Err(self.ordered_offline(order)),
+            order = self.control.recv() => return Err(self.on_control_while_disconnected(order)),
         };
         match established {
-            Ok(est) => Ok(self.take_up(est, server)),
-            Err(e @ (ClientError::SessionExpired | ClientError::AuthFailed(_))) => Err(Ending::Over(e)),
-            Err(e) => Err(Ending::Lost(e)),
+            Ok(est) => Ok(self.on_established(est, server)),
+            // Another server would give the same answer, so these errors end the session.
+            Err(e @ (ClientError::SessionExpired | ClientError::AuthFailed(_))) => {
+                Err(ConnectionEnd::SessionEnded(e))
+            }
+            Err(e) => Err(ConnectionEnd::Lost(e)),
         }
     }
 
-    fn take_up(&mut self, est: Established, server: HostPort) -> Online {
+    /// Stores the result of a successful handshake, reports the new state, and sets up the connection.
+    fn on_established(&mut self, est: Established, server: HostPort) -> ClientConnection {
         self.credentials = Some(est.credentials);
-        self.negotiated = est.timeout;
+        self.session_timeout = est.timeout;
         self.state.send_replace(SessionState::Connected {
             credentials: est.credentials,
             timeout: est.timeout,
@@ -86,62 +98,70 @@ impl Session {
         });
         let connected =
             if est.read_only { KeeperState::ConnectedReadOnly } else { KeeperState::SyncConnected };
-        self.tell(connected);
+        self.report_state(connected);
         if est.sasl {
-            self.tell(KeeperState::SaslAuthenticated);
+            self.report_state(KeeperState::SaslAuthenticated);
+            // `SaslAuthenticated` is reported only once. Later watch events must carry the connection state.
             self.keeper_state = connected;
         }
-        Online::new(self, est.stream, est.timeout, est.read_only)
+        ClientConnection::new(self, est.stream, est.timeout, est.read_only)
     }
 
-    /// An order that came while there was no connection.
-    fn ordered_offline(&mut self, order: Option<Control>) -> Ending {
+    /// Handles a control message that arrives while the client is not connected. `None` means that all
+    /// handles have been dropped.
+    fn on_control_while_disconnected(&mut self, order: Option<Control>) -> ConnectionEnd {
         match order {
             Some(Control::Close(done)) => {
                 self.closing = Some(done);
-                Ending::Over(ClientError::Closed)
+                ConnectionEnd::SessionEnded(ClientError::Closed)
             }
-            Some(Control::Reconnect) => {
-                Ending::Lost(ClientError::ConnectionLost("asked to reconnect".into()))
-            }
-            None => Ending::Over(ClientError::Closed),
+            Some(Control::Reconnect) => ConnectionEnd::Lost(ClientError::ConnectionLost(
+                "the application requested a reconnect".into(),
+            )),
+            None => ConnectionEnd::SessionEnded(ClientError::Closed),
         }
     }
 
-    /// Waits before the next attempt, longer after each round of failures.
+    /// Waits before the next connection attempt. The delay doubles with each consecutive failure, up to a
+    /// maximum. Returns an error if the session is closed in the meantime.
     async fn back_off(&mut self) -> Result<(), ClientError> {
         let steps = self.failures.min(8);
         self.failures = self.failures.saturating_add(1);
         let ceiling = (CLIENT_RECONNECT_MIN_MS << steps).min(CLIENT_RECONNECT_MAX_MS);
-        let wait = Duration::from_millis(ceiling / 2 + random(ceiling / 2 + 1));
+        // The jitter keeps clients that lost the same server from all reconnecting at the same moment.
+        let wait = Duration::from_millis(ceiling / 2 + random_below(ceiling / 2 + 1));
         tokio::select! {
             () = sleep(wait) => Ok(()),
-            order = self.control.recv() => match self.ordered_offline(order) {
-                Ending::Over(why) => Err(why),
-                Ending::Lost(_) => Ok(()),
+            order = self.control.recv() => match self.on_control_while_disconnected(order) {
+                ConnectionEnd::SessionEnded(why) => Err(why),
+                ConnectionEnd::Lost(_) => Ok(()),
             },
         }
     }
 
-    /// Has nobody been heard for so long that the ensemble must have dropped the session?
-    fn expired_unheard(&self) -> bool {
-        self.credentials.is_some() && self.heard.elapsed() > self.negotiated * 4 / 3
+    /// Returns whether no server has been heard from for so long (4/3 of the session timeout) that the client
+    /// treats the session as expired.
+    fn is_presumed_expired(&self) -> bool {
+        self.credentials.is_some() && self.last_heard.elapsed() > self.session_timeout * 4 / 3
     }
 
-    /// Requests that wait for a connection fail with it; identities wait on.
+    /// Fails all queued requests. Queued identities are kept, so that they are sent on the next connection.
     fn fail_queued(&mut self, why: &ClientError) {
         while let Ok(command) = self.commands.try_recv() {
             match command {
-                Command::Request { answer, .. } => drop(answer.send(Err(why.clone()))),
-                Command::Auth { scheme, auth, answer } => {
+                SessionCommand::Request { answer, .. } => drop(answer.send(Err(why.clone()))),
+                SessionCommand::Auth { scheme, auth, answer } => {
                     self.identities.push(Identity { scheme, auth, answer: Some(answer) });
                 }
             }
         }
     }
 
+    /// Ends the session: fails everything that is still waiting and emits the final event.
     fn finish(mut self, why: ClientError) {
-        self.state.send_replace(SessionState::Over(why.clone()));
+        // Publish the reason before closing the queue, because a handle reads the state when it finds the
+        // queue closed.
+        self.state.send_replace(SessionState::Ended(why.clone()));
         self.commands.close();
         self.fail_queued(&why);
         for identity in &mut self.identities {
@@ -150,9 +170,9 @@ impl Session {
             }
         }
         match why {
-            ClientError::SessionExpired => self.tell(KeeperState::Expired),
-            ClientError::AuthFailed(_) => self.tell(KeeperState::AuthFailed),
-            _ => self.tell(KeeperState::Closed),
+            ClientError::SessionExpired => self.report_state(KeeperState::Expired),
+            ClientError::AuthFailed(_) => self.report_state(KeeperState::AuthFailed),
+            _ => self.report_state(KeeperState::Closed),
         }
         if let Some(done) = self.closing.take() {
             let _ = done.send(());
@@ -160,11 +180,11 @@ impl Session {
     }
 }
 
-/// What requests hear that were under way when a connection ended so.
-fn lost(ending: &Ending) -> ClientError {
+/// Returns the error for the requests that were in flight or queued when the connection ended.
+fn request_error(ending: &ConnectionEnd) -> ClientError {
     match ending {
-        Ending::Over(e) => e.clone(),
-        Ending::Lost(e @ ClientError::ConnectionLost(_)) => e.clone(),
-        Ending::Lost(e) => ClientError::ConnectionLost(e.to_string()),
+        ConnectionEnd::SessionEnded(e) => e.clone(),
+        ConnectionEnd::Lost(e @ ClientError::ConnectionLost(_)) => e.clone(),
+        ConnectionEnd::Lost(e) => ClientError::ConnectionLost(e.to_string()),
     }
 }

@@ -1,4 +1,5 @@
-//! The session against scripted servers: what is sent, in which order, after which loss.
+//! Tests of the client against scripted servers. They check which frames the client sends, in which order,
+//! and how it recovers from a lost connection.
 
 use super::*;
 use crate::error::Code;
@@ -14,22 +15,22 @@ use tokio::net::{TcpListener, TcpStream};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// One accepted connection of a scripted server.
-struct Served {
+/// The server's side of one connection, driven step by step by a test.
+struct ServerConnection {
     stream: TcpStream,
 }
 
-impl Served {
-    async fn accept(listener: &TcpListener) -> (Served, ConnectRequest) {
+impl ServerConnection {
+    async fn accept(listener: &TcpListener) -> (ServerConnection, ConnectRequest) {
         let (stream, _) = tokio::time::timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
-        let mut served = Served { stream };
+        let mut served = ServerConnection { stream };
         let request = ConnectRequest::decode(&served.frame().await.unwrap()).unwrap();
         (served, request)
     }
 
-    /// Accepts and grants session 7.
-    async fn grant(listener: &TcpListener) -> (Served, ConnectRequest) {
-        let (mut served, request) = Served::accept(listener).await;
+    /// Accepts a connection and grants it a session with the id 7.
+    async fn grant(listener: &TcpListener) -> (ServerConnection, ConnectRequest) {
+        let (mut served, request) = ServerConnection::accept(listener).await;
         let mut out = Vec::new();
         ConnectResponse { timeout: 3000, session_id: 7, password: [5; 16], read_only: Some(false) }
             .encode(&mut out);
@@ -37,6 +38,7 @@ impl Served {
         (served, request)
     }
 
+    /// Reads the next frame. Returns `None` if the client has closed the connection.
     async fn frame(&mut self) -> Option<Vec<u8>> {
         let read = async {
             let mut length = [0u8; 4];
@@ -48,7 +50,7 @@ impl Served {
         tokio::time::timeout(LIMIT, read).await.unwrap()
     }
 
-    /// The next request but pings.
+    /// Reads the next request, skipping pings. Returns its xid, opcode and body.
     async fn request(&mut self) -> (i32, OpCode, Vec<u8>) {
         loop {
             let body = self.frame().await.expect("a request");
@@ -63,6 +65,7 @@ impl Served {
         self.stream.write_all(bytes).await.unwrap();
     }
 
+    /// Sends a reply that has the given code and no body. Its zxid is always 9.
     async fn error(&mut self, xid: i32, code: Code) {
         let mut out = Vec::new();
         error_reply(&mut out, xid, Zxid(9), code);
@@ -87,10 +90,10 @@ async fn next(events: &mut Events) -> WatchedEvent {
 }
 
 #[tokio::test]
-async fn pipelined_requests_are_matched_and_named_in_the_callers_chroot() {
+async fn pipelined_requests_get_their_replies_with_paths_relative_to_the_chroot() {
     let (listener, config) = listen().await;
     let server = async {
-        let (mut s, connect) = Served::grant(&listener).await;
+        let (mut s, connect) = ServerConnection::grant(&listener).await;
         assert_eq!((connect.session_id, connect.read_only), (0, Some(false)));
         let (first, op, record) = s.request().await;
         assert_eq!(op, OpCode::Create);
@@ -127,10 +130,10 @@ async fn pipelined_requests_are_matched_and_named_in_the_callers_chroot() {
 }
 
 #[tokio::test]
-async fn after_a_loss_session_identities_and_watches_are_taken_up_before_requests() {
+async fn reconnecting_restores_session_identities_and_watches_before_any_request() {
     let (listener, config) = listen().await;
     let server = async {
-        let (mut s, _) = Served::grant(&listener).await;
+        let (mut s, _) = ServerConnection::grant(&listener).await;
         let (auth, op, _) = s.request().await;
         assert_eq!((auth, op), (xid::AUTH, OpCode::Auth));
         s.error(auth, Code::Ok).await;
@@ -141,9 +144,9 @@ async fn after_a_loss_session_identities_and_watches_are_taken_up_before_request
         assert_eq!(op, OpCode::AddWatch);
         s.error(x, Code::Ok).await;
         let (_, op, _) = s.request().await;
-        assert_eq!(op, OpCode::Sync, "never answered");
+        assert_eq!(op, OpCode::Sync, "the request that the server leaves unanswered");
         drop(s);
-        let (mut s, connect) = Served::grant(&listener).await;
+        let (mut s, connect) = ServerConnection::grant(&listener).await;
         assert_eq!((connect.session_id, connect.password, connect.last_zxid_seen), (7, vec![5; 16], 9));
         assert_eq!(s.request().await.1, OpCode::Auth);
         let (set, op, record) = s.request().await;
@@ -190,11 +193,11 @@ async fn after_a_loss_session_identities_and_watches_are_taken_up_before_request
 }
 
 #[tokio::test]
-async fn a_refused_session_is_over_and_says_so() {
+async fn a_session_that_cannot_be_resumed_is_reported_as_expired() {
     let (listener, mut config) = listen().await;
-    config.resume = Some(Credentials { id: SessionId(99), password: [1; 16] });
+    config.resume = Some(SessionCredentials { id: SessionId(99), password: [1; 16] });
     let server = async {
-        let (mut s, connect) = Served::accept(&listener).await;
+        let (mut s, connect) = ServerConnection::accept(&listener).await;
         assert_eq!(connect.session_id, 99);
         let mut out = Vec::new();
         ConnectResponse::refused(Some(false)).encode(&mut out);
@@ -214,12 +217,14 @@ async fn a_refused_session_is_over_and_says_so() {
 async fn refused_identities_and_broken_replies_have_their_own_errors() {
     let (listener, config) = listen().await;
     let server = async {
-        let (mut s, _) = Served::grant(&listener).await;
+        let (mut s, _) = ServerConnection::grant(&listener).await;
         let (x, _, _) = s.request().await;
+        // The first connection gets a reply with the wrong xid, the second an oversized frame, and the third
+        // a rejection of the identity.
         s.error(x + 1, Code::Ok).await;
-        let (mut s, _) = Served::grant(&listener).await;
+        let (mut s, _) = ServerConnection::grant(&listener).await;
         s.send(&i32::MAX.to_be_bytes()).await;
-        let (mut s, _) = Served::grant(&listener).await;
+        let (mut s, _) = ServerConnection::grant(&listener).await;
         let (x, _, _) = s.request().await;
         s.error(x, Code::AuthFailed).await;
     };
@@ -239,7 +244,7 @@ async fn refused_identities_and_broken_replies_have_their_own_errors() {
 }
 
 #[tokio::test]
-async fn without_a_server_requests_fail_with_the_first_attempt_and_closing_is_quick() {
+async fn without_a_server_requests_fail_after_one_attempt_and_close_returns() {
     let (listener, config) = listen().await;
     drop(listener);
     let (zk, _events) = Client::start(config);
@@ -249,18 +254,19 @@ async fn without_a_server_requests_fail_with_the_first_attempt_and_closing_is_qu
 }
 
 #[tokio::test]
-async fn a_connection_that_is_reset_while_it_closes_is_closed() {
+async fn a_reset_during_close_does_not_cause_a_reconnect() {
     let (listener, config) = listen().await;
     let (client, _events) = Client::start(config);
-    let (mut served, _) = Served::grant(&listener).await;
+    let (mut served, _) = ServerConnection::grant(&listener).await;
     let closing = tokio::spawn(async move {
         client.wait_connected(LIMIT).await.unwrap();
         client.close().await;
     });
     assert_eq!(served.request().await.1, OpCode::CloseSession);
+    // With a linger time of zero, dropping the socket resets the connection.
     rustix::net::sockopt::set_socket_linger(&served.stream, Some(Duration::ZERO)).unwrap();
     drop(served);
-    tokio::time::timeout(LIMIT, closing).await.expect("it ends").unwrap();
+    tokio::time::timeout(LIMIT, closing).await.expect("close must not hang").unwrap();
     let again = tokio::time::timeout(Duration::from_millis(100), listener.accept()).await;
-    assert!(again.is_err(), "nobody wants another connection");
+    assert!(again.is_err(), "the client must not reconnect");
 }

@@ -1,43 +1,45 @@
-//! Connecting by TLS, set up by the properties of Java's client: `zookeeper.client.secure=true` and
-//! `zookeeper.ssl.*`.
+//! TLS for the client, configured with the same properties as the Java client: `zookeeper.client.secure=true`
+//! and `zookeeper.ssl.*`.
 //!
 //! # Invariants
 //!
-//! * Whoever asks for TLS gets TLS or an error, never a plain connection.
+//! * If TLS is requested, the client either uses TLS or fails. It never falls back to a plaintext connection.
 
 use super::connect_string::HostPort;
 use super::error::ClientError;
-use super::stream::{Boxed, ByteStream, Connector, Tcp};
+use super::stream::{BoxFuture, ByteStream, Connector, Tcp};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::TlsSide;
 use crate::tls::{ClientTls, TlsRole};
 use std::io;
 use std::sync::Arc;
 
-/// The property that asks for TLS.
+/// The name of the property that enables TLS.
 pub const SECURE: &str = "zookeeper.client.secure";
 
-/// TLS over TCP.
+/// The connector for TLS over TCP.
 #[derive(Debug)]
 pub struct TlsConnector(ClientTls);
 
 impl TlsConnector {
-    /// A connector by the keys `ssl.*`, and what its user should know.
+    /// Creates a connector from the `ssl.*` settings. Also returns notices about these settings that should
+    /// be shown to the user.
     ///
     /// # Errors
     ///
-    /// The file or key at fault with its cure.
+    /// Fails if a setting is invalid or a file cannot be used. The message names the setting or file and says
+    /// how to fix it.
     pub fn new(side: &TlsSide) -> Result<(TlsConnector, Vec<String>), ClientError> {
         let tls = ClientTls::new(side, &TlsRole::Client);
         tls.map(|(tls, notices)| (TlsConnector(tls), notices)).map_err(|e| ClientError::Config(e.to_string()))
     }
 
-    /// A connector by properties, if they ask for TLS.
+    /// Creates a connector from Java system properties. Returns `None` if they do not enable TLS.
     ///
     /// # Errors
     ///
-    /// A property has a wrong value, or a file cannot be used.
-    pub fn by_properties(
+    /// Fails if a property has an invalid value or a file cannot be used.
+    pub fn from_properties(
         property: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Option<Arc<dyn Connector>>, ClientError> {
         if !property(SECURE).is_some_and(|v| v.trim().eq_ignore_ascii_case("true")) {
@@ -49,17 +51,19 @@ impl TlsConnector {
 }
 
 impl Connector for TlsConnector {
-    fn connect<'a>(&'a self, server: &'a HostPort) -> Boxed<'a, io::Result<Box<dyn ByteStream>>> {
+    fn connect<'a>(&'a self, server: &'a HostPort) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let stream = Tcp.connect(server).await?;
-            let stream = self.0.connect(stream, &server.host).await.map_err(|refusal| told(&refusal))?;
+            let stream =
+                self.0.connect(stream, &server.host).await.map_err(|refusal| handshake_error(&refusal))?;
             Ok(Box::new(stream) as Box<dyn ByteStream>)
         })
     }
 }
 
-/// A refusal in one sentence with its cure.
-fn told(refusal: &AuthRefusal) -> io::Error {
+/// Converts a failed TLS handshake into an I/O error whose message gives the reason code, the cause and the
+/// remedy.
+fn handshake_error(refusal: &AuthRefusal) -> io::Error {
     let AuthRefusal { reason, detail, .. } = refusal;
     io::Error::other(format!("{reason}: {}; {} ({})", reason.cause(), reason.remedy(), detail.escape_debug()))
 }
@@ -69,10 +73,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tls_is_never_dropped_silently() {
+    fn invalid_tls_settings_never_fall_back_to_plaintext() {
         let of = |entries: &'static [(&str, &str)]| {
             let find = |name: &str| entries.iter().find(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned());
-            TlsConnector::by_properties(&find).map(|c| c.is_some()).map_err(|e| e.to_string())
+            TlsConnector::from_properties(&find).map(|c| c.is_some()).map_err(|e| e.to_string())
         };
         assert_eq!(of(&[]), Ok(false));
         assert_eq!(of(&[(SECURE, "false"), ("zookeeper.ssl.trustStore.location", "/no")]), Ok(false));
@@ -82,7 +86,7 @@ mod tests {
         let unclear = of(&[(SECURE, "true"), ("zookeeper.ssl.hostnameVerification", "maybe")]);
         assert!(
             unclear.unwrap_err().contains("ssl.trustStore.location"),
-            "names are checked, by whom is asked"
+            "an invalid hostnameVerification value must not disable TLS"
         );
     }
 }

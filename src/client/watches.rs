@@ -1,9 +1,13 @@
-//! Watches that a session has set: which events it expects, and what to set again.
+//! The client's table of the watches that a session has set.
+//!
+//! The client uses the table to decide which notifications to deliver, and to set the watches again after it
+//! reconnects.
 //!
 //! # Invariants
 //!
-//! * Paths are the server's (chroot included).
-//! * A one-shot watch is forgotten by the event that it waited for.
+//! * All paths are server paths, so they include the chroot.
+//! * A one-shot watch is removed from the table when it fires, so that it is not restored on the next
+//!   connection.
 
 use super::event::{EventType, KeeperState, WatchedEvent};
 use crate::limits::CLIENT_SET_WATCHES_BYTES;
@@ -11,34 +15,34 @@ use crate::proto::{AddWatchMode, OpCode, Request, SetWatches, WatcherType};
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-/// What a reply does to the table.
+/// How the reply to a request changes the watch table.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Effect {
-    /// Nothing.
+pub enum WatchEffect {
+    /// The request does not affect any watch.
     #[default]
     None,
-    /// A data watch, set if the request succeeded.
+    /// Adds a data watch if the request succeeds.
     Data(String),
-    /// exists with a watch: a data watch if the znode exists, an exist watch if it does not.
+    /// For `exists`: adds a data watch if the znode exists, and an existence watch if it does not.
     Exists(String),
-    /// A child watch.
+    /// Adds a child watch if the request succeeds.
     Child(String),
-    /// A persistent watch.
+    /// Adds a persistent watch, which may be recursive, if the request succeeds.
     Add(String, AddWatchMode),
-    /// Watches to forget; `local`: even if the server says no.
+    /// Removes watches.
     Remove {
-        /// Server's path.
+        /// The server path of the watched znode.
         path: String,
-        /// Which.
+        /// The kind of watches to remove.
         kind: WatcherType,
-        /// Forget them even when the server could not be asked.
+        /// Whether to remove the watches from the table even if the server replies with an error.
         local: bool,
     },
 }
 
-/// The table.
+/// The watched paths of a session, with one set for each list in a `setWatches2` request.
 #[derive(Debug, Default)]
-pub struct Watches {
+pub struct ClientWatches {
     data: HashSet<String>,
     exist: HashSet<String>,
     child: HashSet<String>,
@@ -46,30 +50,32 @@ pub struct Watches {
     recursive: HashSet<String>,
 }
 
-impl Watches {
-    /// Registers what a successful request asked for. `found`: did the znode exist?
-    pub fn set(&mut self, effect: Effect, found: bool) {
+impl ClientWatches {
+    /// Registers the watch that a request has set. `found` is whether the znode exists, which only matters
+    /// for `exists`.
+    pub fn set(&mut self, effect: WatchEffect, found: bool) {
         match effect {
-            Effect::Data(path) => {
+            WatchEffect::Data(path) => {
                 self.data.insert(path);
             }
-            Effect::Exists(path) => {
+            WatchEffect::Exists(path) => {
                 if found { &mut self.data } else { &mut self.exist }.insert(path);
             }
-            Effect::Child(path) => {
+            WatchEffect::Child(path) => {
                 self.child.insert(path);
             }
-            Effect::Add(path, AddWatchMode::Persistent) => {
+            WatchEffect::Add(path, AddWatchMode::Persistent) => {
                 self.persistent.insert(path);
             }
-            Effect::Add(path, AddWatchMode::PersistentRecursive) => {
+            WatchEffect::Add(path, AddWatchMode::PersistentRecursive) => {
                 self.recursive.insert(path);
             }
-            Effect::None | Effect::Remove { .. } => {}
+            WatchEffect::None | WatchEffect::Remove { .. } => {}
         }
     }
 
-    /// Forgets watches; the types of the removal events that follow, in Java's order.
+    /// Removes the watches of the given kind from `path`. Returns the types of the removal events to deliver,
+    /// in the order that the Java client uses.
     pub fn remove(&mut self, path: &str, kind: WatcherType) -> Vec<EventType> {
         let any = kind == WatcherType::Any;
         let mut removed = Vec::new();
@@ -90,8 +96,10 @@ impl Watches {
         removed
     }
 
-    /// Consumes one-shot watches for a notification; true if anybody waits for it.
+    /// Removes the one-shot watches that a notification triggers. Returns whether any watch matches the
+    /// notification, including persistent ones.
     pub fn fire(&mut self, kind: EventType, path: &str) -> bool {
+        // These use `|` instead of `||`, because the path must be removed from every set.
         let one_shot = match kind {
             EventType::NodeCreated | EventType::NodeDataChanged => {
                 self.data.remove(path) | self.exist.remove(path)
@@ -103,12 +111,14 @@ impl Watches {
             _ => false,
         };
         let persistent = self.persistent.contains(path);
-        // Child events of descendants are none of a recursive watch's business.
-        let recursive = kind != EventType::NodeChildrenChanged && self.covers(path);
+        // A recursive watch never receives `NodeChildrenChanged`. It gets an event for the child itself
+        // instead.
+        let recursive = kind != EventType::NodeChildrenChanged && self.is_watched_recursively(path);
         one_shot || persistent || recursive
     }
 
-    fn covers(&self, path: &str) -> bool {
+    /// Returns whether there is a recursive watch on `path` or on one of its ancestors.
+    fn is_watched_recursively(&self, path: &str) -> bool {
         if self.recursive.is_empty() {
             return false;
         }
@@ -124,10 +134,14 @@ impl Watches {
         }
     }
 
-    /// The setWatches requests that restore this table on a new connection, split so that
-    /// each stays well below a frame. The older op serves servers before 3.6.
-    pub fn restore(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
+    /// Returns the opcodes and bodies of the requests that restore all watches on a new connection.
+    ///
+    /// The watches are split over several requests, so that each stays well below the maximum frame size.
+    /// `relative_zxid` is the last zxid that the client has seen. The server immediately triggers the
+    /// one-shot watches whose znodes have changed since then.
+    pub fn restore_requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
         let mut parts: Vec<SetWatches<'_>> = Vec::new();
+        // Start at the maximum, so that the first path begins a new request and an empty table produces none.
         let mut size = usize::MAX;
         let lists = [&self.data, &self.exist, &self.child, &self.persistent, &self.recursive];
         for (list, paths) in lists.into_iter().enumerate() {
@@ -152,19 +166,21 @@ impl Watches {
     }
 }
 
+/// Encodes one request. It uses `setWatches2` only if there are persistent watches, because servers before
+/// 3.6 only support `setWatches`.
 fn encode(part: SetWatches<'_>) -> (OpCode, Vec<u8>) {
     let old = part.persistent.is_empty() && part.recursive.is_empty();
     let mut record = Vec::new();
     Request::SetWatches(part).encode_record(&mut record);
     if old {
-        record.truncate(record.len() - 8); // the two empty lists that only setWatches2 has
+        record.truncate(record.len() - 8); // Drop the two empty lists that only `setWatches2` has.
         (OpCode::SetWatches, record)
     } else {
         (OpCode::SetWatches2, record)
     }
 }
 
-/// The event that tells the owner of a removed watch.
+/// Creates the event that notifies the application that a watch was removed.
 pub fn removal_event(kind: EventType, state: KeeperState, path: &str) -> WatchedEvent {
     WatchedEvent { state, kind, path: Some(path.to_owned()), zxid: -1 }
 }
@@ -176,11 +192,11 @@ mod tests {
 
     #[test]
     fn one_shot_watches_fire_once_and_persistent_ones_stay() {
-        let mut w = Watches::default();
-        w.set(Effect::Data("/a".into()), true);
-        w.set(Effect::Exists("/b".into()), false);
-        w.set(Effect::Child("/a".into()), true);
-        w.set(Effect::Add("/p".into(), AddWatchMode::PersistentRecursive), true);
+        let mut w = ClientWatches::default();
+        w.set(WatchEffect::Data("/a".into()), true);
+        w.set(WatchEffect::Exists("/b".into()), false);
+        w.set(WatchEffect::Child("/a".into()), true);
+        w.set(WatchEffect::Add("/p".into(), AddWatchMode::PersistentRecursive), true);
         assert!(!w.fire(EventType::NodeDataChanged, "/other"));
         assert!(w.fire(EventType::NodeDataChanged, "/a"));
         assert!(!w.fire(EventType::NodeDataChanged, "/a"));
@@ -192,12 +208,12 @@ mod tests {
     }
 
     #[test]
-    fn removal_names_what_was_removed() {
-        let mut w = Watches::default();
-        w.set(Effect::Data("/a".into()), true);
-        w.set(Effect::Exists("/a".into()), false);
-        w.set(Effect::Child("/a".into()), true);
-        w.set(Effect::Add("/a".into(), AddWatchMode::Persistent), true);
+    fn removal_returns_an_event_type_for_each_kind_of_watch() {
+        let mut w = ClientWatches::default();
+        w.set(WatchEffect::Data("/a".into()), true);
+        w.set(WatchEffect::Exists("/a".into()), false);
+        w.set(WatchEffect::Child("/a".into()), true);
+        w.set(WatchEffect::Add("/a".into(), AddWatchMode::Persistent), true);
         assert_eq!(w.remove("/a", WatcherType::Children), [EventType::ChildWatchRemoved]);
         assert_eq!(
             w.remove("/a", WatcherType::Any),
@@ -208,12 +224,12 @@ mod tests {
 
     #[test]
     fn watches_are_restored_in_frames_of_bounded_size() {
-        let mut w = Watches::default();
-        assert!(w.restore(5).is_empty());
+        let mut w = ClientWatches::default();
+        assert!(w.restore_requests(5).is_empty());
         for i in 0..20_000 {
-            w.set(Effect::Data(format!("/some/rather/long/path/{i}")), true);
+            w.set(WatchEffect::Data(format!("/some/rather/long/path/{i}")), true);
         }
-        let frames = w.restore(5);
+        let frames = w.restore_requests(5);
         assert!(frames.len() > 2);
         let mut total = 0;
         for (op, record) in &frames {
@@ -224,8 +240,8 @@ mod tests {
             total += s.data.len();
         }
         assert_eq!(total, 20_000);
-        let mut w = Watches::default();
-        w.set(Effect::Add("/p".into(), AddWatchMode::Persistent), true);
-        assert_eq!(w.restore(1).first().map(|f| f.0), Some(OpCode::SetWatches2));
+        let mut w = ClientWatches::default();
+        w.set(WatchEffect::Add("/p".into(), AddWatchMode::Persistent), true);
+        assert_eq!(w.restore_requests(1).first().map(|f| f.0), Some(OpCode::SetWatches2));
     }
 }

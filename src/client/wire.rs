@@ -1,24 +1,26 @@
-//! Frames on a client's connection.
+//! Framing of requests and replies on the client's side of a connection.
+//!
+//! Each frame is a 4-byte big-endian length followed by that many bytes.
 //!
 //! # Invariants
 //!
-//! * A frame's length is checked before room is made for it.
+//! * The length of a frame is checked against the limit before any memory is reserved for it.
 
 use super::error::ClientError;
 use crate::jute::{Reader, Writer};
 use crate::proto::{FrameBuilder, ReplyHeader};
 use bytes::{Buf, Bytes, BytesMut};
 
-/// A reply as it came: header, and the bytes behind it.
+/// A reply whose header has been decoded and whose body has not.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// Xid, zxid and error code.
+    /// The xid, zxid and error code.
     pub header: ReplyHeader,
-    /// The record, empty for errors.
+    /// The encoded body. It is empty if the header has an error code.
     pub body: Bytes,
 }
 
-/// Appends a request frame.
+/// Appends a request frame to `out`: the length, the xid, the opcode and the encoded `record`.
 pub fn request(out: &mut Vec<u8>, xid: i32, op: i32, record: &[u8]) {
     let frame = FrameBuilder::begin(out);
     let mut w = Writer::new(out);
@@ -28,14 +30,15 @@ pub fn request(out: &mut Vec<u8>, xid: i32, op: i32, record: &[u8]) {
     frame.finish(out);
 }
 
-/// Takes one complete frame's body off the front of `input`, if it is there.
+/// Removes the first frame from `input` and returns it without its length prefix. Returns `None` if the frame
+/// is still incomplete, and an error if its length is negative or exceeds `max`.
 pub fn take_frame(input: &mut BytesMut, max: usize) -> Result<Option<Bytes>, ClientError> {
     let Some(length) = input.first_chunk::<4>().map(|b| i32::from_be_bytes(*b)) else { return Ok(None) };
     let length = match usize::try_from(length) {
         Ok(n) if n <= max => n,
         _ => {
             return Err(ClientError::Protocol(format!(
-                "a frame of {length} bytes, at most {max} are taken (jute.maxbuffer)"
+                "frame of {length} bytes, but jute.maxbuffer allows at most {max}"
             )));
         }
     };
@@ -47,7 +50,7 @@ pub fn take_frame(input: &mut BytesMut, max: usize) -> Result<Option<Bytes>, Cli
     Ok(Some(input.split_to(length).freeze()))
 }
 
-/// Splits a frame's body into header and record.
+/// Splits a frame into the reply header and the body.
 pub fn parse_reply(mut frame: Bytes) -> Result<Reply, ClientError> {
     let mut r = Reader::new(&frame);
     let header = ReplyHeader::decode(&mut r)?;
@@ -63,7 +66,7 @@ mod tests {
     use crate::types::Zxid;
 
     #[test]
-    fn frames_are_taken_whole_and_bounded() {
+    fn only_complete_frames_within_the_limit_are_returned() {
         let mut bytes = Vec::new();
         crate::proto::error_reply(&mut bytes, 3, Zxid(9), Code::NoNode);
         let mut input = BytesMut::from(&bytes[..10]);

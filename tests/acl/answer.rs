@@ -1,20 +1,20 @@
-//! Reads what a server says.
+//! Decodes the server's replies and watch events.
 
-use super::ask::{Ask, Said, Told};
+use super::ask::{Event, Request, Response};
 use oxkeeper::jute::records::{read_acls, read_stat};
 use oxkeeper::jute::{JuteError, Reader};
 use oxkeeper::proto::{MULTI_END, MultiHeader};
 
 /// A frame from a server.
 pub enum Frame {
-    /// An event.
-    Told(Told),
-    /// A reply: error code and record.
+    /// A watch event.
+    Event(Event),
+    /// A reply, as its error code and its undecoded body.
     Reply(i32, Vec<u8>),
 }
 
-/// Reads a frame's header, and an event whole.
-pub fn frame(bytes: &[u8]) -> Frame {
+/// Decodes a frame. An event is decoded completely, but a reply only as far as its header.
+pub fn decode_frame(bytes: &[u8]) -> Frame {
     let mut r = Reader::new(bytes);
     let mut head = || -> Result<(i32, i32), JuteError> {
         let xid = r.i32()?;
@@ -25,50 +25,54 @@ pub fn frame(bytes: &[u8]) -> Frame {
     if xid != -1 {
         return Frame::Reply(err, r.rest().to_vec());
     }
-    let mut event = || -> Result<Told, JuteError> {
+    let mut event = || -> Result<Event, JuteError> {
         let kind = r.i32()?;
         r.i32()?;
         Ok((kind, r.required_string("path")?.into_owned()))
     };
-    Frame::Told(event().expect("an event"))
+    Frame::Event(event().expect("an event"))
 }
 
-/// What a reply says to `ask`.
-pub fn said(ask: &Ask, err: i32, body: &[u8]) -> Said {
+/// Decodes the reply to the request `ask`.
+pub fn decode_response(ask: &Request, err: i32, body: &[u8]) -> Response {
     if err != 0 {
-        assert!(body.is_empty() || matches!(ask, Ask::MultiRead(_)), "an error without a body");
-        return Said::code(err);
+        assert!(
+            body.is_empty() || matches!(ask, Request::MultiRead(_)),
+            "an error reply must not have a body"
+        );
+        return Response::code(err);
     }
-    let mut said = Said::code(0);
-    read(ask, &mut Reader::new(body), &mut said).unwrap_or_else(|e| panic!("{ask:?}: {e:?}"));
+    let mut said = Response::code(0);
+    read_body(ask, &mut Reader::new(body), &mut said).unwrap_or_else(|e| panic!("{ask:?}: {e:?}"));
     said
 }
 
-fn read(ask: &Ask, r: &mut Reader<'_>, said: &mut Said) -> Result<(), JuteError> {
+fn read_body(ask: &Request, r: &mut Reader<'_>, said: &mut Response) -> Result<(), JuteError> {
     match ask {
-        Ask::GetAcl(_) => {
+        Request::GetAcl(_) => {
             said.acl = read_acls(r)?.into_iter().map(|a| (a.perms, a.id.scheme, a.id.id)).collect();
             said.acl.sort();
         }
-        Ask::Ephemerals => {
+        Request::Ephemerals => {
             for _ in 0..r.i32()?.max(0) {
                 said.paths.push(r.required_string("path")?.into_owned());
             }
             said.paths.sort();
         }
-        Ask::Multi(_) | Ask::MultiRead(_) => loop {
+        Request::Multi(_) | Request::MultiRead(_) => loop {
             let header = MultiHeader::decode(r)?;
             if header.done {
                 break;
             }
-            said.parts.push(part(header.kind, r)?);
+            said.parts.push(read_multi_result(header.kind, r)?);
         },
         _ => {}
     }
     Ok(())
 }
 
-fn part(kind: i32, r: &mut Reader<'_>) -> Result<i32, JuteError> {
+/// Reads past one result of a multi and returns its error code.
+fn read_multi_result(kind: i32, r: &mut Reader<'_>) -> Result<i32, JuteError> {
     match kind {
         MULTI_END => return r.i32(),
         1 => drop(r.string()?),

@@ -1,38 +1,37 @@
-//! What is asked of a server, and what a server can say to it.
+//! The requests and responses that the ACL tests compare.
 //!
-//! # Invariants
-//! * One value describes a request to the model and to the wire: [`Ask::record`] is its only encoding.
-//! * [`Ask::op`] names every op code that a client may send; the coverage test counts them.
+//! The same [`Request`] value is given to the model and encoded for the server, so the two cannot receive
+//! different requests.
 
 use oxkeeper::types::Acl;
 
-/// Which create.
+/// The variant of a create request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Make {
-    /// Op 1; an ephemeral with `true`.
+pub enum CreateKind {
+    /// `create` (op code 1). The znode is ephemeral if the flag is `true`.
     Plain(bool),
-    /// Op 15; an ephemeral with `true`.
+    /// `create2` (op code 15). The znode is ephemeral if the flag is `true`.
     WithStat(bool),
     Container,
     Ttl,
 }
 
-/// A request.
+/// A client request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Ask {
+pub enum Request {
     Create {
-        make: Make,
+        make: CreateKind,
         path: String,
         acl: Vec<Acl>,
     },
     Delete(String),
     SetData(String),
     SetAcl(String, Vec<Acl>),
-    /// Only as a part of a multi.
+    /// Only valid inside a multi.
     Check(String),
     Exists(String, bool),
     GetData(String, bool),
-    /// getChildren, with the stat: getChildren2.
+    /// getChildren, or getChildren2 if `stat` is set.
     GetChildren {
         path: String,
         watch: bool,
@@ -48,152 +47,155 @@ pub enum Ask {
     },
     CheckWatches(String, i32),
     RemoveWatches(String, i32),
-    /// setWatches of one data watch on a path, seen up to the end of time.
+    /// setWatches with one data watch. Its relative zxid is `i64::MAX`, so no earlier change of the data
+    /// triggers the watch.
     SetWatches(String),
-    /// setWatches2 of one persistent watch.
+    /// setWatches2 with one persistent watch.
     SetWatches2(String),
     WhoAmI,
     Reconfig,
     Ping,
-    Multi(Vec<Ask>),
-    MultiRead(Vec<Ask>),
+    Multi(Vec<Request>),
+    MultiRead(Vec<Request>),
 }
 
-/// What a server says to a request.
+/// The parts of a reply that are compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
-    /// Error code of the header.
+pub struct Response {
+    /// Error code in the reply header.
     pub err: i32,
-    /// The list of getACL, sorted.
+    /// The ACL that getACL returned, sorted.
     pub acl: Vec<(i32, String, String)>,
-    /// The paths of getEphemerals, sorted.
+    /// The paths that getEphemerals returned, sorted.
     pub paths: Vec<String>,
-    /// Codes of the parts of a multi.
+    /// The error code of each operation in a multi.
     pub parts: Vec<i32>,
 }
 
-impl Said {
-    /// Nothing but a code.
-    pub fn code(err: i32) -> Said {
-        Said { err, acl: Vec::new(), paths: Vec::new(), parts: Vec::new() }
+impl Response {
+    /// Creates a response that has only an error code.
+    pub fn code(err: i32) -> Response {
+        Response { err, acl: Vec::new(), paths: Vec::new(), parts: Vec::new() }
     }
 }
 
-/// A notification: type and path.
-pub type Told = (i32, String);
+/// A watch event, as its type and path.
+pub type Event = (i32, String);
 
 pub const CREATED: i32 = 1;
 pub const DELETED: i32 = 2;
 pub const CHANGED: i32 = 3;
 pub const CHILDREN: i32 = 4;
 
-impl Ask {
+impl Request {
     /// Op code on the wire.
     pub fn op(&self) -> i32 {
         match self {
-            Ask::Create { make: Make::Plain(_), .. } => 1,
-            Ask::Create { make: Make::WithStat(_), .. } => 15,
-            Ask::Create { make: Make::Container, .. } => 19,
-            Ask::Create { make: Make::Ttl, .. } => 21,
-            Ask::Delete(_) => 2,
-            Ask::Exists(..) => 3,
-            Ask::GetData(..) => 4,
-            Ask::SetData(_) => 5,
-            Ask::GetAcl(_) => 6,
-            Ask::SetAcl(..) => 7,
-            Ask::GetChildren { stat: false, .. } => 8,
-            Ask::Sync(_) => 9,
-            Ask::Ping => 11,
-            Ask::GetChildren { stat: true, .. } => 12,
-            Ask::Check(_) => 13,
-            Ask::Multi(_) => 14,
-            Ask::Reconfig => 16,
-            Ask::CheckWatches(..) => 17,
-            Ask::RemoveWatches(..) => 18,
-            Ask::MultiRead(_) => 22,
-            Ask::SetWatches(_) => 101,
-            Ask::Ephemerals => 103,
-            Ask::Descendants(_) => 104,
-            Ask::SetWatches2(_) => 105,
-            Ask::AddWatch { .. } => 106,
-            Ask::WhoAmI => 107,
+            Request::Create { make: CreateKind::Plain(_), .. } => 1,
+            Request::Create { make: CreateKind::WithStat(_), .. } => 15,
+            Request::Create { make: CreateKind::Container, .. } => 19,
+            Request::Create { make: CreateKind::Ttl, .. } => 21,
+            Request::Delete(_) => 2,
+            Request::Exists(..) => 3,
+            Request::GetData(..) => 4,
+            Request::SetData(_) => 5,
+            Request::GetAcl(_) => 6,
+            Request::SetAcl(..) => 7,
+            Request::GetChildren { stat: false, .. } => 8,
+            Request::Sync(_) => 9,
+            Request::Ping => 11,
+            Request::GetChildren { stat: true, .. } => 12,
+            Request::Check(_) => 13,
+            Request::Multi(_) => 14,
+            Request::Reconfig => 16,
+            Request::CheckWatches(..) => 17,
+            Request::RemoveWatches(..) => 18,
+            Request::MultiRead(_) => 22,
+            Request::SetWatches(_) => 101,
+            Request::Ephemerals => 103,
+            Request::Descendants(_) => 104,
+            Request::SetWatches2(_) => 105,
+            Request::AddWatch { .. } => 106,
+            Request::WhoAmI => 107,
         }
     }
 
-    /// The record behind the header.
-    pub fn record(&self) -> Vec<u8> {
+    /// Encodes the request body, which follows the request header.
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
-        self.put(&mut out);
+        self.encode_into(&mut out);
         out
     }
 
-    fn put(&self, out: &mut Vec<u8>) {
+    fn encode_into(&self, out: &mut Vec<u8>) {
         match self {
-            Ask::Create { make, path, acl } => {
-                text(out, path);
-                bytes(out, b"d");
-                list(out, acl);
-                int(out, make.flags());
-                if *make == Make::Ttl {
+            Request::Create { make, path, acl } => {
+                put_string(out, path);
+                put_bytes(out, b"d");
+                put_acl(out, acl);
+                put_int(out, make.flags());
+                if *make == CreateKind::Ttl {
                     out.extend_from_slice(&(1i64 << 30).to_be_bytes());
                 }
             }
-            Ask::Delete(path) | Ask::Check(path) => {
-                text(out, path);
-                int(out, -1);
+            Request::Delete(path) | Request::Check(path) => {
+                put_string(out, path);
+                put_int(out, -1);
             }
-            Ask::SetData(path) => {
-                text(out, path);
-                bytes(out, b"e");
-                int(out, -1);
+            Request::SetData(path) => {
+                put_string(out, path);
+                put_bytes(out, b"e");
+                put_int(out, -1);
             }
-            Ask::SetAcl(path, acl) => {
-                text(out, path);
-                list(out, acl);
-                int(out, -1);
+            Request::SetAcl(path, acl) => {
+                put_string(out, path);
+                put_acl(out, acl);
+                put_int(out, -1);
             }
-            Ask::Exists(path, watch) | Ask::GetData(path, watch) | Ask::GetChildren { path, watch, .. } => {
-                text(out, path);
+            Request::Exists(path, watch)
+            | Request::GetData(path, watch)
+            | Request::GetChildren { path, watch, .. } => {
+                put_string(out, path);
                 out.push(u8::from(*watch));
             }
-            Ask::GetAcl(path) | Ask::Descendants(path) | Ask::Sync(path) => text(out, path),
-            Ask::Ephemerals => text(out, "/"),
-            Ask::AddWatch { path, recursive } => {
-                text(out, path);
-                int(out, i32::from(*recursive));
+            Request::GetAcl(path) | Request::Descendants(path) | Request::Sync(path) => put_string(out, path),
+            Request::Ephemerals => put_string(out, "/"),
+            Request::AddWatch { path, recursive } => {
+                put_string(out, path);
+                put_int(out, i32::from(*recursive));
             }
-            Ask::CheckWatches(path, kind) | Ask::RemoveWatches(path, kind) => {
-                text(out, path);
-                int(out, *kind);
+            Request::CheckWatches(path, kind) | Request::RemoveWatches(path, kind) => {
+                put_string(out, path);
+                put_int(out, *kind);
             }
-            Ask::SetWatches(path) => set_watches(out, &[Some(path), None, None]),
-            Ask::SetWatches2(path) => set_watches(out, &[None, None, None, Some(path), None]),
-            Ask::WhoAmI | Ask::Ping => {}
-            Ask::Reconfig => {
-                (0..3).for_each(|_| int(out, -1));
+            Request::SetWatches(path) => set_watches(out, &[Some(path), None, None]),
+            Request::SetWatches2(path) => set_watches(out, &[None, None, None, Some(path), None]),
+            Request::WhoAmI | Request::Ping => {}
+            Request::Reconfig => {
+                (0..3).for_each(|_| put_int(out, -1));
                 out.extend_from_slice(&(-1i64).to_be_bytes());
             }
-            Ask::Multi(parts) | Ask::MultiRead(parts) => {
+            Request::Multi(parts) | Request::MultiRead(parts) => {
                 for part in parts {
-                    int(out, part.op());
+                    put_int(out, part.op());
                     out.push(0);
-                    int(out, -1);
-                    part.put(out);
+                    put_int(out, -1);
+                    part.encode_into(out);
                 }
-                int(out, -1);
+                put_int(out, -1);
                 out.push(1);
-                int(out, -1);
+                put_int(out, -1);
             }
         }
     }
 }
 
-impl Make {
+impl CreateKind {
     fn flags(self) -> i32 {
         match self {
-            Make::Plain(ephemeral) | Make::WithStat(ephemeral) => i32::from(ephemeral),
-            Make::Container => 4,
-            Make::Ttl => 5,
+            CreateKind::Plain(ephemeral) | CreateKind::WithStat(ephemeral) => i32::from(ephemeral),
+            CreateKind::Container => 4,
+            CreateKind::Ttl => 5,
         }
     }
 }
@@ -201,29 +203,29 @@ impl Make {
 fn set_watches(out: &mut Vec<u8>, lists: &[Option<&String>]) {
     out.extend_from_slice(&i64::MAX.to_be_bytes());
     for path in lists {
-        int(out, i32::from(path.is_some()));
-        path.iter().for_each(|p| text(out, p));
+        put_int(out, i32::from(path.is_some()));
+        path.iter().for_each(|p| put_string(out, p));
     }
 }
 
-pub fn int(out: &mut Vec<u8>, n: i32) {
+pub fn put_int(out: &mut Vec<u8>, n: i32) {
     out.extend_from_slice(&n.to_be_bytes());
 }
 
-pub fn bytes(out: &mut Vec<u8>, b: &[u8]) {
-    int(out, b.len() as i32);
+pub fn put_bytes(out: &mut Vec<u8>, b: &[u8]) {
+    put_int(out, b.len() as i32);
     out.extend_from_slice(b);
 }
 
-pub fn text(out: &mut Vec<u8>, t: &str) {
-    bytes(out, t.as_bytes());
+pub fn put_string(out: &mut Vec<u8>, t: &str) {
+    put_bytes(out, t.as_bytes());
 }
 
-fn list(out: &mut Vec<u8>, acl: &[Acl]) {
-    int(out, acl.len() as i32);
+fn put_acl(out: &mut Vec<u8>, acl: &[Acl]) {
+    put_int(out, acl.len() as i32);
     for entry in acl {
-        int(out, entry.perms);
-        text(out, &entry.id.scheme);
-        text(out, &entry.id.id);
+        put_int(out, entry.perms);
+        put_string(out, &entry.id.scheme);
+        put_string(out, &entry.id.id);
     }
 }

@@ -1,11 +1,11 @@
-//! The node of this process: whole frames in, whole frames out, an imaginary disk.
+//! A test target that runs a `Node` in this process, with an in-memory disk and no sockets.
 //!
-//! # Invariants
-//! * Requests enter where a connection's frames enter; nothing of the check is called by itself.
+//! Requests enter through `accept`, like the frames of a real connection. The tests never call the ACL check
+//! directly, so they also notice a request that bypasses it.
 
-use super::answer::{Frame, frame, said};
-use super::ask::{Ask, Said, Told, bytes, int, text};
-use super::make::{Proof, SUPER, digest};
+use super::answer::{Frame, decode_frame, decode_response};
+use super::ask::{Event, Request, Response, put_bytes, put_int, put_string};
+use super::make::{Credential, SUPER, digest};
 use super::model::Rules;
 use super::run::Target;
 use oxkeeper::auth::DigestAlgorithm;
@@ -30,24 +30,24 @@ impl Wake for NoWake {
     fn wake(&self) {}
 }
 
-/// A node with its connections.
-pub struct Inside {
+/// A standalone node and its client connections.
+pub struct InProcess {
     node: Node,
     shared: Arc<Shared>,
     disk: MemDisk,
     now: Now,
     conns: Vec<Option<Arc<Conn>>>,
-    dialled: u64,
+    last_conn_id: u64,
     appends: Vec<Proposal>,
     out: Vec<u8>,
 }
 
-impl Inside {
-    /// A node that is configured to `rules`.
-    pub fn new(rules: &Rules, sessions: usize) -> Inside {
+impl InProcess {
+    /// Creates a node that is configured according to `rules`.
+    pub fn new(rules: &Rules, sessions: usize) -> InProcess {
         let mut settings = Settings::default();
         settings.tree.extended_types_enabled = true;
-        // The model knows nothing of digests, and they cost most of the time.
+        // Tree digests would take most of the run time, and the model does not cover them.
         settings.tree.digest_enabled = false;
         let mut config = ReplicaConfig::standalone(&settings, 1);
         config.providers.digest = Some(DigestAlgorithm::Sha1);
@@ -65,7 +65,7 @@ impl Inside {
         disk.create_dir_all(Path::new("/d")).expect("a folder in memory");
         let conns = (0..sessions).map(|_| None).collect();
         let shared = node.shared();
-        Inside { node, shared, disk, now, conns, dialled: 0, appends: Vec::new(), out: Vec::new() }
+        InProcess { node, shared, disk, now, conns, last_conn_id: 0, appends: Vec::new(), out: Vec::new() }
     }
 
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) {
@@ -77,7 +77,7 @@ impl Inside {
         self.sync();
     }
 
-    /// The log's part: what was appended is on the imaginary disk.
+    /// Stands in for the disk thread by reporting all appended transactions as durable.
     fn sync(&mut self) {
         self.node.take_appends(&mut self.appends);
         if let Some(last) = self.appends.last().map(|a| a.zxid) {
@@ -90,8 +90,8 @@ impl Inside {
     fn request(&mut self, who: usize, op: i32, record: &[u8]) {
         let conn = self.conns[who].clone().expect("a session");
         let mut body = Vec::with_capacity(8 + record.len());
-        int(&mut body, 1);
-        int(&mut body, op);
+        put_int(&mut body, 1);
+        put_int(&mut body, op);
         body.extend_from_slice(record);
         self.feed(&conn, &body);
     }
@@ -103,17 +103,17 @@ impl Inside {
         let mut r = Reader::new(&self.out);
         let mut frames = Vec::new();
         while !r.is_empty() {
-            frames.push(frame(r.buffer().expect("a whole frame").unwrap_or_default()));
+            frames.push(decode_frame(r.buffer().expect("a whole frame").unwrap_or_default()));
         }
         frames
     }
 }
 
-impl Target for Inside {
+impl Target for InProcess {
     fn open(&mut self, who: usize, from: IpAddr) {
-        self.dialled += 1;
+        self.last_conn_id += 1;
         let peer = SocketAddr::new(from, 4000);
-        let conn = Conn::new(ConnId(self.dialled), peer, false, self.now, Arc::new(NoWake));
+        let conn = Conn::new(ConnId(self.last_conn_id), peer, false, self.now, Arc::new(NoWake));
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
@@ -131,7 +131,7 @@ impl Target for Inside {
         self.conns[who] = Some(conn);
     }
 
-    fn can(&self, _: &Proof) -> bool {
+    fn supports(&self, _: &Credential) -> bool {
         true
     }
 
@@ -142,29 +142,29 @@ impl Target for Inside {
         }
     }
 
-    fn prove(&mut self, who: usize, proof: &Proof) {
+    fn authenticate(&mut self, who: usize, proof: &Credential) {
         let (scheme, auth) = match proof {
-            Proof::Digest(user) => ("digest", user.as_bytes()),
-            Proof::Ip => ("ip", &[][..]),
-            Proof::Sasl(id) => return self.hold(who, Id::new("sasl", *id)),
-            Proof::X509(name) => return self.hold(who, Id::new("x509", *name)),
+            Credential::Digest(user) => ("digest", user.as_bytes()),
+            Credential::Ip => ("ip", &[][..]),
+            Credential::Sasl(id) => return self.add_identity(who, Id::new("sasl", *id)),
+            Credential::X509(name) => return self.add_identity(who, Id::new("x509", *name)),
         };
         let mut record = Vec::new();
-        int(&mut record, 0);
-        text(&mut record, scheme);
-        bytes(&mut record, auth);
+        put_int(&mut record, 0);
+        put_string(&mut record, scheme);
+        put_bytes(&mut record, auth);
         self.request(who, 100, &record);
-        assert!(self.frames(who).iter().all(|f| matches!(f, Frame::Reply(0, _) | Frame::Told(_))));
+        assert!(self.frames(who).iter().all(|f| matches!(f, Frame::Reply(0, _) | Frame::Event(_))));
     }
 
-    fn ask(&mut self, who: usize, ask: &Ask) -> (Said, Vec<(usize, Told)>) {
-        self.request(who, ask.op(), &ask.record());
+    fn execute(&mut self, who: usize, ask: &Request) -> (Response, Vec<(usize, Event)>) {
+        self.request(who, ask.op(), &ask.encode());
         let (mut told, mut answer) = (Vec::new(), None);
         for slot in 0..self.conns.len() {
             for frame in self.frames(slot) {
                 match frame {
-                    Frame::Told(event) => told.push((slot, event)),
-                    Frame::Reply(err, body) if slot == who => answer = Some(said(ask, err, &body)),
+                    Frame::Event(event) => told.push((slot, event)),
+                    Frame::Reply(err, body) if slot == who => answer = Some(decode_response(ask, err, &body)),
                     Frame::Reply(..) => panic!("a reply to nobody's request"),
                 }
             }
@@ -172,11 +172,11 @@ impl Target for Inside {
         (answer.expect("a reply"), told)
     }
 
-    fn events(&mut self) -> Vec<(usize, Told)> {
+    fn events(&mut self) -> Vec<(usize, Event)> {
         let mut told = Vec::new();
         for slot in 0..self.conns.len() {
             told.extend(self.frames(slot).into_iter().filter_map(|frame| match frame {
-                Frame::Told(event) => Some((slot, event)),
+                Frame::Event(event) => Some((slot, event)),
                 Frame::Reply(..) => None,
             }));
         }
@@ -184,11 +184,11 @@ impl Target for Inside {
     }
 }
 
-/// The code that a client of its own gets for an op, whatever its record.
-pub fn alone(op: i32) -> i32 {
-    let mut server = Inside::new(&Rules::default(), 1);
+/// Sends `op` with an empty body to a fresh server as the super user, and returns the error code.
+pub fn error_code_for(op: i32) -> i32 {
+    let mut server = InProcess::new(&Rules::default(), 1);
     server.open(0, IpAddr::from([127, 0, 0, 1]));
-    server.prove(0, &Proof::Digest(SUPER.to_owned()));
+    server.authenticate(0, &Credential::Digest(SUPER.to_owned()));
     server.request(0, op, &[]);
     match server.frames(0).pop() {
         Some(Frame::Reply(err, _)) => err,
@@ -196,9 +196,9 @@ pub fn alone(op: i32) -> i32 {
     }
 }
 
-impl Inside {
-    /// As the end of a login, or a handshake, leaves it.
-    fn hold(&mut self, who: usize, id: Id) {
+impl InProcess {
+    /// Adds an identity to the connection, as a completed SASL exchange or TLS handshake would.
+    fn add_identity(&mut self, who: usize, id: Id) {
         self.conns[who].as_ref().expect("a session").add_identities(vec![id]);
     }
 }

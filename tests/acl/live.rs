@@ -1,13 +1,12 @@
-//! Servers of either kind behind a socket, with real logins, held against the model: Java is the control.
+//! Compares the model with real server processes, over sockets and with real authentication.
 //!
-//! # Invariants
-//! * Before an answer counts as complete every session has answered a ping: what it was told came before.
+//! The run against Java ZooKeeper validates the model. The run against Oxkeeper covers the network path.
 
-use super::answer::{Frame, frame, said};
-use super::ask::{Ask, Said, Told, bytes, int, text};
-use super::make::{Proof, SUPER, digest};
+use super::answer::{Frame, decode_frame, decode_response};
+use super::ask::{Event, Request, Response, put_bytes, put_int, put_string};
+use super::make::{Credential, SUPER, digest};
 use super::model::Rules;
-use super::run::{Plan, SESSIONS, Seen, Target, history};
+use super::run::{Coverage, Plan, SESSIONS, Target, run_history};
 use crate::need;
 use crate::support::digest_md5::Answer;
 use crate::support::dirs::Dir;
@@ -18,35 +17,35 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Decisions that are checked against a live server.
+/// Number of decisions to compare with each kind of server.
 const DECISIONS: u64 = 10_000;
-/// How long a server may be silent.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Passwords of the users who log in by DIGEST-MD5.
+/// Read timeout of the sockets.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Password of every user who authenticates with DIGEST-MD5.
 const PASSWORD: &str = "a secret";
 
 struct Live {
     port: u16,
-    wires: Vec<Option<TcpStream>>,
-    heard: Vec<(usize, Told)>,
+    streams: Vec<Option<TcpStream>>,
+    pending_events: Vec<(usize, Event)>,
 }
 
 impl Live {
     fn new(port: u16) -> Live {
-        Live { port, wires: (0..SESSIONS).map(|_| None).collect(), heard: Vec::new() }
+        Live { port, streams: (0..SESSIONS).map(|_| None).collect(), pending_events: Vec::new() }
     }
 
     fn send(&mut self, who: usize, xid: i32, op: i32, record: &[u8]) {
         let mut out = Vec::new();
-        int(&mut out, 8 + record.len() as i32);
-        int(&mut out, xid);
-        int(&mut out, op);
+        put_int(&mut out, 8 + record.len() as i32);
+        put_int(&mut out, xid);
+        put_int(&mut out, op);
         out.extend_from_slice(record);
-        self.wires[who].as_mut().expect("a session").write_all(&out).expect("the server reads");
+        self.streams[who].as_mut().expect("a session").write_all(&out).expect("the server reads");
     }
 
     fn read(&mut self, who: usize) -> Vec<u8> {
-        let wire = self.wires[who].as_mut().expect("a session");
+        let wire = self.streams[who].as_mut().expect("a session");
         let mut length = [0; 4];
         wire.read_exact(&mut length).expect("the server answers");
         let mut body = vec![0; u32::from_be_bytes(length) as usize];
@@ -54,11 +53,11 @@ impl Live {
         body
     }
 
-    /// The reply; events before it are kept.
+    /// Reads up to the next reply and returns it. Events that arrive first are saved in `pending_events`.
     fn reply(&mut self, who: usize) -> (i32, Vec<u8>) {
         loop {
-            match frame(&self.read(who)) {
-                Frame::Told(told) => self.heard.push((who, told)),
+            match decode_frame(&self.read(who)) {
+                Frame::Event(told) => self.pending_events.push((who, told)),
                 Frame::Reply(err, body) => return (err, body),
             }
         }
@@ -69,10 +68,11 @@ impl Live {
         self.reply(who)
     }
 
-    /// Hears everybody out.
+    /// Pings every session and waits for the replies. A server sends earlier events before the reply, so
+    /// afterwards all events have been collected.
     fn fence(&mut self) {
         for who in 0..SESSIONS {
-            if self.wires[who].is_some() {
+            if self.streams[who].is_some() {
                 self.request(who, 11, &[]);
             }
         }
@@ -80,11 +80,11 @@ impl Live {
 
     fn log_in(&mut self, who: usize, user: &str) {
         let mut record = Vec::new();
-        bytes(&mut record, b"");
+        put_bytes(&mut record, b"");
         let (err, challenge) = self.request(who, 102, &record);
         assert_eq!(err, 0, "a challenge");
         record.clear();
-        bytes(&mut record, &Answer::to(&challenge[4..], user, PASSWORD).token());
+        put_bytes(&mut record, &Answer::to(&challenge[4..], user, PASSWORD).token());
         let (err, last) = self.request(who, 102, &record);
         assert!(err == 0 && last.len() > 4, "DIGEST-MD5 login of {user}: {err}");
     }
@@ -97,7 +97,7 @@ impl Target for Live {
         connect(&fd, &SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))).expect("the server accepts");
         let mut wire = TcpStream::from(fd);
         wire.set_nodelay(true).expect("an option");
-        wire.set_read_timeout(Some(PATIENCE)).expect("an option");
+        wire.set_read_timeout(Some(READ_TIMEOUT)).expect("an option");
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
@@ -109,47 +109,48 @@ impl Target for Live {
         let mut out = Vec::new();
         request.encode(&mut out);
         wire.write_all(&out).expect("the server reads");
-        self.wires[who] = Some(wire);
+        self.streams[who] = Some(wire);
         assert!(self.read(who).len() > 20, "a session");
     }
 
-    /// Addresses, digests, and one user of the server's login section.
-    fn can(&self, proof: &Proof) -> bool {
+    /// Live servers support IP addresses, digests and the users in their JAAS file, but not Kerberos
+    /// principals or certificates.
+    fn supports(&self, proof: &Credential) -> bool {
         match proof {
-            Proof::Sasl(id) => !id.contains('@'),
-            Proof::X509(_) => false,
-            Proof::Digest(_) | Proof::Ip => true,
+            Credential::Sasl(id) => !id.contains('@'),
+            Credential::X509(_) => false,
+            Credential::Digest(_) | Credential::Ip => true,
         }
     }
 
     fn close(&mut self, who: usize) {
         self.request(who, -11, &[]);
-        self.wires[who] = None;
+        self.streams[who] = None;
         self.fence();
     }
 
-    fn prove(&mut self, who: usize, proof: &Proof) {
+    fn authenticate(&mut self, who: usize, proof: &Credential) {
         let (scheme, auth) = match proof {
-            Proof::Digest(user) => ("digest", user.as_bytes()),
-            Proof::Ip => ("ip", &[][..]),
-            Proof::Sasl(user) => return self.log_in(who, user),
-            Proof::X509(_) => panic!("no certificates here"),
+            Credential::Digest(user) => ("digest", user.as_bytes()),
+            Credential::Ip => ("ip", &[][..]),
+            Credential::Sasl(user) => return self.log_in(who, user),
+            Credential::X509(_) => panic!("no certificates here"),
         };
         let mut record = Vec::new();
-        int(&mut record, 0);
-        text(&mut record, scheme);
-        bytes(&mut record, auth);
+        put_int(&mut record, 0);
+        put_string(&mut record, scheme);
+        put_bytes(&mut record, auth);
         assert_eq!(self.request(who, 100, &record).0, 0);
     }
 
-    fn ask(&mut self, who: usize, ask: &Ask) -> (Said, Vec<(usize, Told)>) {
-        let (err, body) = self.request(who, ask.op(), &ask.record());
+    fn execute(&mut self, who: usize, ask: &Request) -> (Response, Vec<(usize, Event)>) {
+        let (err, body) = self.request(who, ask.op(), &ask.encode());
         self.fence();
-        (said(ask, err, &body), std::mem::take(&mut self.heard))
+        (decode_response(ask, err, &body), std::mem::take(&mut self.pending_events))
     }
 
-    fn events(&mut self) -> Vec<(usize, Told)> {
-        std::mem::take(&mut self.heard)
+    fn events(&mut self) -> Vec<(usize, Event)> {
+        std::mem::take(&mut self.pending_events)
     }
 }
 
@@ -168,18 +169,18 @@ fn spec(dir: &Dir) -> Spec {
         .flag(&format!("-Dzookeeper.DigestAuthenticationProvider.superDigest={}", digest(SUPER)))
 }
 
-/// Histories against fresh servers until enough is decided.
-fn against(kind: Kind) {
+/// Runs histories, each on a fresh server, until `DECISIONS` decisions have been compared.
+fn compare_with_model(kind: Kind) {
     let dir = Dir::new("acl");
-    let mut all = Seen::default();
+    let mut all = Coverage::default();
     let mut seed = 1000;
-    while all.decided < DECISIONS {
+    while all.decisions < DECISIONS {
         let mut server = Server::start(kind, &spec(&dir)).unwrap_or_else(|why| panic!("{why}"));
         let rules = Rules { sasl: true, x509: true, ..Rules::default() };
         let from = &["127.0.0.1", "127.0.0.2", "127.0.0.9"];
-        let plan = Plan { seed, rules, steps: 6000, from, everything: false };
+        let plan = Plan { seed, rules, steps: 6000, from, all_identity_kinds: false };
         let mut live = Live::new(server.port());
-        match history(&plan, &mut live) {
+        match run_history(&plan, &mut live) {
             Ok(seen) => all.add(seen),
             Err(why) => panic!("{kind:?}, seed {seed}: {why}"),
         }
@@ -188,17 +189,17 @@ fn against(kind: Kind) {
     }
     println!(
         "{kind:?}: {} decisions in {} requests ({} refused by an ACL, {} events told), every one equal",
-        all.decided, all.requests, all.denied, all.told
+        all.decisions, all.requests, all.denied, all.events
     );
 }
 
 #[test]
 fn java_decides_as_the_model_does() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
-    against(Kind::Java396);
+    compare_with_model(Kind::Java396);
 }
 
 #[test]
 fn oxkeeper_behind_a_socket_decides_as_the_model_does() {
-    against(Kind::Oxkeeper);
+    compare_with_model(Kind::Oxkeeper);
 }

@@ -1,29 +1,31 @@
-//! Random identities, lists and requests.
+//! Generates random identities, ACLs and requests.
 //!
 //! # Invariants
-//! * The same seed makes the same requests for ever, whatever a server answers.
+//!
+//! * A seed always produces the same requests, regardless of the server's replies. Replaying a failure
+//!   depends on this.
 
-use super::ask::{Ask, Make};
+use super::ask::{CreateKind, Request};
 use super::rng::Rng;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeSet;
 
-/// Something that a session proves.
+/// A credential with which a session authenticates.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Proof {
-    /// `addauth digest` of this user and password.
+pub enum Credential {
+    /// `addauth digest` with this `user:password`.
     Digest(String),
-    /// `addauth ip`: nothing new.
+    /// `addauth ip`, which adds no new identity.
     Ip,
-    /// A login by SASL with this id.
+    /// SASL authentication as this id.
     Sasl(&'static str),
-    /// A client certificate with this name.
+    /// A client certificate with this subject.
     X509(&'static str),
 }
 
-/// Ids of scheme `sasl`, as entries and as identities.
+/// Ids of the `sasl` scheme, used both in ACL entries and as session identities.
 pub const SASL: &[&str] = &[
     "alice",
     "bob@R.TEST",
@@ -33,9 +35,9 @@ pub const SASL: &[&str] = &[
     "alice@R.TEST",
     "super",
 ];
-/// Names of certificates.
+/// Certificate subjects.
 pub const X509: &[&str] = &["CN=client,O=Ox", "CN=other,O=Ox", "CN=client"];
-/// Password of the super user of scheme `digest`.
+/// The `user:password` of the super user in the `digest` scheme.
 pub const SUPER: &str = "super:janitor";
 
 const NETWORKS: &[&str] = &[
@@ -65,25 +67,25 @@ const INVALID: &[(&str, &str)] = &[
     ("x509", "noname"),
 ];
 
-/// The digest of `user:password`, made here and not by the server's own code.
+/// Computes the digest id of `user:password` independently of the server's code.
 pub fn digest(user_password: &str) -> String {
     let user = user_password.split(':').next().unwrap_or_default();
     let hash = openssl::sha::sha1(user_password.as_bytes());
     format!("{user}:{}", STANDARD.encode(hash))
 }
 
-/// A random stream of requests.
-pub struct Maker {
+/// A seeded generator of random requests.
+pub struct Generator {
     rng: Rng,
     users: Vec<(String, String)>,
-    /// IPv6 entries in lists.
+    /// Whether ACLs may contain IPv6 entries.
     ipv6: bool,
 }
 
-impl Maker {
-    pub fn new(seed: u64, ipv6: bool) -> Maker {
+impl Generator {
+    pub fn new(seed: u64, ipv6: bool) -> Generator {
         let users = (0..4).map(|n| format!("u{n}:p{n}")).map(|user| (digest(&user), user)).collect();
-        Maker { rng: Rng::new(seed), users, ipv6 }
+        Generator { rng: Rng::new(seed), users, ipv6 }
     }
 
     pub fn below(&mut self, bound: usize) -> usize {
@@ -94,21 +96,21 @@ impl Maker {
         self.rng.chance(percent)
     }
 
-    /// What a new session proves, in this order.
-    pub fn proofs(&mut self, certificate: bool) -> Vec<Proof> {
+    /// Returns the credentials that a new session presents, in order.
+    pub fn credentials(&mut self, certificate: bool) -> Vec<Credential> {
         let mut proofs = Vec::new();
         for _ in 0..self.rng.below(4) {
             proofs.push(match self.rng.below(8) {
-                0 => Proof::Ip,
-                1 | 2 => Proof::Sasl(SASL[self.rng.below(SASL.len())]),
-                3 if certificate => Proof::X509(X509[self.rng.below(X509.len())]),
-                _ => Proof::Digest(self.rng.pick(&self.users).1.clone()),
+                0 => Credential::Ip,
+                1 | 2 => Credential::Sasl(SASL[self.rng.below(SASL.len())]),
+                3 if certificate => Credential::X509(X509[self.rng.below(X509.len())]),
+                _ => Credential::Digest(self.rng.pick(&self.users).1.clone()),
             });
         }
         proofs
     }
 
-    /// A path: the top, a child of it, a grandchild, or one below nothing.
+    /// Returns a random path: `/t`, a child, a grandchild, or a deeper path whose parent may not exist.
     pub fn path(&mut self) -> String {
         match self.rng.below(20) {
             0 => "/t".to_owned(),
@@ -118,7 +120,7 @@ impl Maker {
         }
     }
 
-    /// A list as a client may send it.
+    /// Returns a random ACL, which may be empty or contain duplicate or invalid entries.
     pub fn acl(&mut self) -> Vec<Acl> {
         let count = self.rng.weighted(&[(1, 0), (40, 1), (35, 2), (20, 3), (4, 5)]);
         let mut list: Vec<Acl> = (0..count).map(|_| self.entry()).collect();
@@ -150,81 +152,82 @@ impl Maker {
         Acl { perms, id: Id::new(scheme, id) }
     }
 
-    /// A request; what the super user asks keeps the tree from closing up.
-    pub fn ask(&mut self) -> Ask {
+    /// Returns a random request of any type.
+    pub fn request(&mut self) -> Request {
         let path = self.path();
         match self.rng.below(100) {
             0..=11 => self.create(path),
-            12..=18 => Ask::Delete(path),
-            19..=28 => Ask::SetData(path),
-            29..=36 => Ask::SetAcl(path, self.acl()),
-            37..=42 => Ask::Exists(path, self.chance(20)),
-            43..=49 => Ask::GetData(path, self.chance(20)),
-            50..=57 => Ask::GetChildren { path, watch: self.chance(20), stat: self.chance(50) },
-            58..=67 => Ask::GetAcl(path),
-            68..=70 => Ask::Descendants(path),
-            71..=80 => Ask::Multi(self.parts()),
-            81..=87 => Ask::MultiRead((0..1 + self.below(4)).map(|_| self.part_read()).collect()),
-            88..=90 => Ask::AddWatch { path, recursive: self.chance(50) },
-            91 => Ask::CheckWatches(path, 1 + self.below(5) as i32),
-            92 => Ask::RemoveWatches(path, 1 + self.below(5) as i32),
-            93 => Ask::SetWatches(path),
-            94 => Ask::SetWatches2(path),
-            95 => Ask::Ephemerals,
-            96 => Ask::Sync(path),
-            97 => Ask::WhoAmI,
-            98 => Ask::Reconfig,
-            _ => Ask::Ping,
+            12..=18 => Request::Delete(path),
+            19..=28 => Request::SetData(path),
+            29..=36 => Request::SetAcl(path, self.acl()),
+            37..=42 => Request::Exists(path, self.chance(20)),
+            43..=49 => Request::GetData(path, self.chance(20)),
+            50..=57 => Request::GetChildren { path, watch: self.chance(20), stat: self.chance(50) },
+            58..=67 => Request::GetAcl(path),
+            68..=70 => Request::Descendants(path),
+            71..=80 => Request::Multi(self.multi_ops()),
+            81..=87 => Request::MultiRead((0..1 + self.below(4)).map(|_| self.multi_read_op()).collect()),
+            88..=90 => Request::AddWatch { path, recursive: self.chance(50) },
+            91 => Request::CheckWatches(path, 1 + self.below(5) as i32),
+            92 => Request::RemoveWatches(path, 1 + self.below(5) as i32),
+            93 => Request::SetWatches(path),
+            94 => Request::SetWatches2(path),
+            95 => Request::Ephemerals,
+            96 => Request::Sync(path),
+            97 => Request::WhoAmI,
+            98 => Request::Reconfig,
+            _ => Request::Ping,
         }
     }
 
-    /// What the super user does to keep things moving.
-    pub fn tend(&mut self) -> Ask {
+    /// Returns a setACL or create request for the super user. Without these requests, random ACLs would
+    /// eventually lock the other sessions out of the whole tree.
+    pub fn maintenance_request(&mut self) -> Request {
         let path = self.path();
-        if self.chance(50) { Ask::SetAcl(path, self.acl()) } else { self.create(path) }
+        if self.chance(50) { Request::SetAcl(path, self.acl()) } else { self.create(path) }
     }
 
-    fn create(&mut self, path: String) -> Ask {
+    fn create(&mut self, path: String) -> Request {
         let make = match self.rng.below(10) {
-            0 => Make::Container,
-            1 => Make::Ttl,
-            2 => Make::Plain(true),
-            3 => Make::WithStat(true),
-            4..=6 => Make::WithStat(false),
-            _ => Make::Plain(false),
+            0 => CreateKind::Container,
+            1 => CreateKind::Ttl,
+            2 => CreateKind::Plain(true),
+            3 => CreateKind::WithStat(true),
+            4..=6 => CreateKind::WithStat(false),
+            _ => CreateKind::Plain(false),
         };
-        Ask::Create { make, path, acl: self.acl() }
+        Request::Create { make, path, acl: self.acl() }
     }
 
-    fn parts(&mut self) -> Vec<Ask> {
+    fn multi_ops(&mut self) -> Vec<Request> {
         let count = 1 + self.below(4);
         (0..count)
             .map(|_| {
                 let path = self.path();
                 match self.rng.below(4) {
                     0 => self.create(path),
-                    1 => Ask::Delete(path),
-                    2 => Ask::SetData(path),
-                    _ => Ask::Check(path),
+                    1 => Request::Delete(path),
+                    2 => Request::SetData(path),
+                    _ => Request::Check(path),
                 }
             })
             .collect()
     }
 
-    fn part_read(&mut self) -> Ask {
+    fn multi_read_op(&mut self) -> Request {
         let path = self.path();
         if self.chance(50) {
-            Ask::GetData(path, false)
+            Request::GetData(path, false)
         } else {
-            Ask::GetChildren { path, watch: false, stat: false }
+            Request::GetChildren { path, watch: false, stat: false }
         }
     }
 }
 
-/// Op codes in a request, parts included.
-pub fn ops(ask: &Ask, into: &mut BTreeSet<i32>) {
+/// Adds the op code of a request to `into`, along with those of the operations in a multi.
+pub fn collect_op_codes(ask: &Request, into: &mut BTreeSet<i32>) {
     into.insert(ask.op());
-    if let Ask::Multi(parts) | Ask::MultiRead(parts) = ask {
-        parts.iter().for_each(|part| ops(part, into));
+    if let Request::Multi(parts) | Request::MultiRead(parts) = ask {
+        parts.iter().for_each(|part| collect_op_codes(part, into));
     }
 }

@@ -1,14 +1,16 @@
-//! The rules of ZooKeeper's ACLs, written down a second time.
+//! An independent model of ZooKeeper's ACL rules.
 //!
-//! Made from the tables of the reference's behaviour and not from `src/auth`: nothing of that module is imported but the
-//! types of an ACL. Whoever changes a rule there has to be right here, too.
+//! The model is based on ZooKeeper's behaviour and shares no code with `src/auth`. It imports only the ACL
+//! data types, so a change to a rule has to be made in both places.
 //!
 //! # Invariants
-//! * Every request has its rule in [`Model::ask`]; none is allowed for want of one.
-//! * The order of the checks is the reference's: it decides which code a client sees.
+//!
+//! * [`Model::execute`] handles every request type explicitly. No request is allowed by default.
+//! * The checks run in the same order as in ZooKeeper, because the order decides which error code the client
+//!   sees.
 
-use super::ask::{Ask, CHANGED, CHILDREN, CREATED, DELETED, Make, Said, Told};
-use super::watching::{Kind, Watching};
+use super::ask::{CHANGED, CHILDREN, CREATED, CreateKind, DELETED, Event, Request, Response};
+use super::watching::{WatchKind, Watches};
 use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,15 +29,15 @@ const NOT_EMPTY: i32 = -111;
 const INVALID_ACL: i32 = -114;
 const NO_WATCHER: i32 = -121;
 const RECONFIG_DISABLED: i32 = -123;
-const AFTER_FAILURE: i32 = -2;
+const RUNTIME_INCONSISTENCY: i32 = -2;
 
-/// What a server is configured to.
+/// The server settings that affect ACL decisions.
 #[derive(Clone, Debug, Default)]
 pub struct Rules {
     pub sasl: bool,
     pub x509: bool,
     pub skip_acl: bool,
-    /// `acl.compare.shortName`, with this default realm.
+    /// The default realm, if `acl.compare.shortName` is enabled.
     pub short_names: Option<String>,
     /// `letAnySaslUserDoX`.
     pub any_sasl_user: Option<String>,
@@ -44,105 +46,118 @@ pub struct Rules {
 #[derive(Clone, Debug)]
 struct Node {
     acl: Vec<Acl>,
-    /// The session that it dies with.
+    /// The owning session, if the znode is ephemeral.
     owner: Option<usize>,
 }
 
-/// A server as its rules make it: znodes with their ACLs, sessions with what they proved.
+/// The expected state of the server: the znodes with their ACLs, and the identities and watches of each
+/// session.
 pub struct Model {
     rules: Rules,
     nodes: BTreeMap<String, Node>,
-    pub held: Vec<Vec<Id>>,
-    watching: Watching,
-    /// Decisions about an ACL that were made.
-    pub decided: u64,
-    told: Vec<(usize, Told)>,
+    pub identities: Vec<Vec<Id>>,
+    watching: Watches,
+    /// Number of ACL checks made so far.
+    pub decisions: u64,
+    events: Vec<(usize, Event)>,
 }
 
-/// A change of the tree, to be told by the ACL that it names.
+/// A change to the tree: the event type, the path, and the ACL that decides which watchers receive the event.
 type Change = (i32, String, Vec<Acl>);
 
 impl Model {
-    /// An empty tree and `sessions` sessions that have proven nothing.
+    /// Creates an empty tree and `sessions` sessions without identities.
     pub fn new(rules: Rules, sessions: usize) -> Model {
         let root = Node { acl: vec![Acl::open()], owner: None };
         Model {
             rules,
             nodes: BTreeMap::from([("/".to_owned(), root)]),
-            held: vec![Vec::new(); sessions],
-            watching: Watching::default(),
-            decided: 0,
-            told: Vec::new(),
+            identities: vec![Vec::new(); sessions],
+            watching: Watches::default(),
+            decisions: 0,
+            events: Vec::new(),
         }
     }
 
-    /// What was told since the last call, by session.
-    pub fn take_told(&mut self) -> Vec<(usize, Told)> {
-        std::mem::take(&mut self.told)
+    /// Returns the events since the last call, each with the session that receives it.
+    pub fn take_events(&mut self) -> Vec<(usize, Event)> {
+        std::mem::take(&mut self.events)
     }
 
-    /// The session ends: its watches go unheard, its ephemerals go.
+    /// Closes a session: removes its watches without firing them, and then deletes its ephemerals.
     pub fn close(&mut self, who: usize) {
         self.watching.forget(who);
-        self.held[who].clear();
+        self.identities[who].clear();
         let mine: Vec<String> = self.ephemerals(who);
         for path in mine {
             let mut nodes = std::mem::take(&mut self.nodes);
             let changes = remove(&mut nodes, &path);
             self.nodes = nodes;
-            self.tell(changes);
+            self.notify_watchers(changes);
         }
     }
 
-    /// Adds what a session proved; a second time changes nothing.
-    pub fn prove(&mut self, who: usize, id: Id) {
-        if !self.held[who].contains(&id) {
-            self.held[who].push(id);
+    /// Adds an identity to a session, unless the session already has it.
+    pub fn add_identity(&mut self, who: usize, id: Id) {
+        if !self.identities[who].contains(&id) {
+            self.identities[who].push(id);
         }
     }
 
-    /// What a server has to say.
-    pub fn ask(&mut self, who: usize, ask: &Ask) -> Said {
+    /// Executes a request and returns the response that the server should give.
+    pub fn execute(&mut self, who: usize, ask: &Request) -> Response {
         match ask {
-            Ask::Create { .. } | Ask::Delete(_) | Ask::SetData(_) | Ask::SetAcl(..) | Ask::Check(_) => {
-                self.write(who, std::slice::from_ref(ask), false)
+            Request::Create { .. }
+            | Request::Delete(_)
+            | Request::SetData(_)
+            | Request::SetAcl(..)
+            | Request::Check(_) => self.write(who, std::slice::from_ref(ask), false),
+            Request::Multi(parts) => self.write(who, parts, true),
+            Request::MultiRead(parts) => {
+                let parts = parts.iter().map(|part| self.execute(who, part).err).collect();
+                Response { parts, ..Response::code(0) }
             }
-            Ask::Multi(parts) => self.write(who, parts, true),
-            Ask::MultiRead(parts) => {
-                let parts = parts.iter().map(|part| self.ask(who, part).err).collect();
-                Said { parts, ..Said::code(0) }
-            }
-            Ask::Exists(path, watch) => {
+            Request::Exists(path, watch) => {
                 let code = self.readable(who, path);
                 if *watch && code != NO_AUTH {
-                    self.watching.add(who, Kind::Data, path);
+                    self.watching.add(who, WatchKind::Data, path);
                 }
-                Said::code(code)
+                Response::code(code)
             }
-            Ask::GetData(path, watch) => self.read(who, path, watch.then_some(Kind::Data)),
-            Ask::GetChildren { path, watch, .. } => self.read(who, path, watch.then_some(Kind::Child)),
-            Ask::Descendants(path) => self.read(who, path, None),
-            Ask::GetAcl(path) => self.get_acl(who, path),
-            Ask::Ephemerals => Said { paths: self.ephemerals(who), ..Said::code(0) },
-            Ask::AddWatch { path, recursive } => {
-                self.watching.add(who, if *recursive { Kind::Recursive } else { Kind::Persistent }, path);
-                Said::code(0)
+            Request::GetData(path, watch) => self.read(who, path, watch.then_some(WatchKind::Data)),
+            Request::GetChildren { path, watch, .. } => {
+                self.read(who, path, watch.then_some(WatchKind::Child))
             }
-            Ask::CheckWatches(path, kind) => Said::code(no_watcher(self.watching.has(who, *kind, path))),
-            Ask::RemoveWatches(path, kind) => Said::code(no_watcher(self.watching.remove(who, *kind, path))),
-            Ask::SetWatches(path) => {
+            Request::Descendants(path) => self.read(who, path, None),
+            Request::GetAcl(path) => self.get_acl(who, path),
+            Request::Ephemerals => Response { paths: self.ephemerals(who), ..Response::code(0) },
+            Request::AddWatch { path, recursive } => {
+                self.watching.add(
+                    who,
+                    if *recursive { WatchKind::Recursive } else { WatchKind::Persistent },
+                    path,
+                );
+                Response::code(0)
+            }
+            Request::CheckWatches(path, kind) => {
+                Response::code(no_watcher(self.watching.has(who, *kind, path)))
+            }
+            Request::RemoveWatches(path, kind) => {
+                Response::code(no_watcher(self.watching.remove(who, *kind, path)))
+            }
+            Request::SetWatches(path) => {
                 match self.nodes.contains_key(path) {
-                    true => self.watching.add(who, Kind::Data, path),
-                    false => self.told.push((who, (DELETED, path.clone()))),
+                    true => self.watching.add(who, WatchKind::Data, path),
+                    false => self.events.push((who, (DELETED, path.clone()))),
                 }
-                Said::code(0)
+                Response::code(0)
             }
-            Ask::SetWatches2(path) => {
-                self.watching.add(who, Kind::Persistent, path);
-                Said::code(0)
+            Request::SetWatches2(path) => {
+                self.watching.add(who, WatchKind::Persistent, path);
+                Response::code(0)
             }
-            Ask::Reconfig => Said::code(RECONFIG_DISABLED),
-            Ask::Sync(_) | Ask::WhoAmI | Ask::Ping => Said::code(0),
+            Request::Reconfig => Response::code(RECONFIG_DISABLED),
+            Request::Sync(_) | Request::WhoAmI | Request::Ping => Response::code(0),
         }
     }
 
@@ -150,28 +165,28 @@ impl Model {
         self.nodes.iter().filter(|(_, n)| n.owner == Some(who)).map(|(path, _)| path.clone()).collect()
     }
 
-    /// 0, or why the znode may not be read.
+    /// Returns 0 if the session may read the znode, and the error code otherwise.
     fn readable(&mut self, who: usize, path: &str) -> i32 {
         match self.nodes.get(path).map(|n| n.acl.clone()) {
             None => NO_NODE,
-            Some(acl) if self.may(who, &acl, READ) => 0,
+            Some(acl) if self.check_permission(who, &acl, READ) => 0,
             Some(_) => NO_AUTH,
         }
     }
 
-    fn read(&mut self, who: usize, path: &str, watch: Option<Kind>) -> Said {
+    fn read(&mut self, who: usize, path: &str, watch: Option<WatchKind>) -> Response {
         let code = self.readable(who, path);
         if let (0, Some(kind)) = (code, watch) {
             self.watching.add(who, kind, path);
         }
-        Said::code(code)
+        Response::code(code)
     }
 
-    fn get_acl(&mut self, who: usize, path: &str) -> Said {
-        let Some(acl) = self.nodes.get(path).map(|n| n.acl.clone()) else { return Said::code(NO_NODE) };
-        let whole = self.may(who, &acl, ADMIN);
-        if !whole && !self.may(who, &acl, READ) {
-            return Said::code(NO_AUTH);
+    fn get_acl(&mut self, who: usize, path: &str) -> Response {
+        let Some(acl) = self.nodes.get(path).map(|n| n.acl.clone()) else { return Response::code(NO_NODE) };
+        let whole = self.check_permission(who, &acl, ADMIN);
+        if !whole && !self.check_permission(who, &acl, READ) {
+            return Response::code(NO_AUTH);
         }
         let mut shown: Vec<(i32, String, String)> = acl
             .into_iter()
@@ -183,16 +198,16 @@ impl Model {
             })
             .collect();
         shown.sort();
-        Said { acl: shown, ..Said::code(0) }
+        Response { acl: shown, ..Response::code(0) }
     }
 
-    /// Writes, all or none.
-    fn write(&mut self, who: usize, parts: &[Ask], multi: bool) -> Said {
+    /// Applies the operations in `parts` atomically: if one fails, none takes effect.
+    fn write(&mut self, who: usize, parts: &[Request], multi: bool) -> Response {
         let mut nodes = self.nodes.clone();
         let mut changes: Vec<Change> = Vec::new();
         let mut failed = None;
         for (at, part) in parts.iter().enumerate() {
-            match self.step(&mut nodes, who, part, multi) {
+            match self.apply_op(&mut nodes, who, part, multi) {
                 Ok(more) => changes.extend(more),
                 Err(code) => {
                     failed = Some((at, code));
@@ -202,106 +217,109 @@ impl Model {
         }
         if failed.is_none() {
             self.nodes = nodes;
-            self.tell(changes);
+            self.notify_watchers(changes);
         }
         match (multi, failed) {
-            (false, failed) => Said::code(failed.map_or(0, |(_, code)| code)),
-            (true, None) => Said { parts: vec![0; parts.len()], ..Said::code(0) },
+            (false, failed) => Response::code(failed.map_or(0, |(_, code)| code)),
+            (true, None) => Response { parts: vec![0; parts.len()], ..Response::code(0) },
             (true, Some((at, code))) => {
                 let of = |i: usize| match i.cmp(&at) {
                     std::cmp::Ordering::Less => 0,
                     std::cmp::Ordering::Equal => code,
-                    std::cmp::Ordering::Greater => AFTER_FAILURE,
+                    std::cmp::Ordering::Greater => RUNTIME_INCONSISTENCY,
                 };
-                Said { parts: (0..parts.len()).map(of).collect(), ..Said::code(0) }
+                Response { parts: (0..parts.len()).map(of).collect(), ..Response::code(0) }
             }
         }
     }
 
-    fn step(
+    fn apply_op(
         &mut self,
         nodes: &mut BTreeMap<String, Node>,
         who: usize,
-        part: &Ask,
+        part: &Request,
         multi: bool,
     ) -> Result<Vec<Change>, i32> {
         match part {
-            Ask::Create { make, path, acl } => {
-                let acl = self.completed(who, acl).ok_or(INVALID_ACL)?;
+            Request::Create { make, path, acl } => {
+                let acl = self.fix_up_acl(who, acl).ok_or(INVALID_ACL)?;
                 let parent = nodes.get(parent_of(path)).cloned().ok_or(NO_NODE)?;
-                self.demand(who, &parent.acl, CREATE)?;
+                self.require(who, &parent.acl, CREATE)?;
                 if nodes.contains_key(path) {
                     return Err(NODE_EXISTS);
                 }
                 if parent.owner.is_some() {
                     return Err(NO_CHILDREN_FOR_EPHEMERALS);
                 }
-                let ephemeral = matches!(make, Make::Plain(true) | Make::WithStat(true));
+                let ephemeral = matches!(make, CreateKind::Plain(true) | CreateKind::WithStat(true));
                 let node = Node { acl: acl.clone(), owner: ephemeral.then_some(who) };
                 nodes.insert(path.clone(), node);
                 let above = parent_of(path).to_owned();
                 Ok(vec![(CREATED, path.clone(), acl), (CHILDREN, above, parent.acl)])
             }
-            Ask::Delete(path) => {
+            Request::Delete(path) => {
                 let parent = nodes.get(parent_of(path)).cloned().ok_or(NO_NODE)?;
-                self.demand(who, &parent.acl, DELETE)?;
+                self.require(who, &parent.acl, DELETE)?;
                 nodes.get(path).ok_or(NO_NODE)?;
                 if nodes.keys().any(|other| other != path && parent_of(other) == path) {
                     return Err(NOT_EMPTY);
                 }
                 Ok(remove(nodes, path))
             }
-            Ask::SetData(path) => {
+            Request::SetData(path) => {
                 let acl = nodes.get(path).ok_or(NO_NODE)?.acl.clone();
-                self.demand(who, &acl, WRITE)?;
+                self.require(who, &acl, WRITE)?;
                 Ok(vec![(CHANGED, path.clone(), acl)])
             }
-            Ask::SetAcl(path, acl) => {
-                let acl = self.completed(who, acl).ok_or(INVALID_ACL)?;
+            Request::SetAcl(path, acl) => {
+                let acl = self.fix_up_acl(who, acl).ok_or(INVALID_ACL)?;
                 let node = nodes.get_mut(path).ok_or(NO_NODE)?;
                 let before = std::mem::replace(&mut node.acl, acl);
-                self.demand(who, &before, ADMIN)?;
+                self.require(who, &before, ADMIN)?;
                 Ok(Vec::new())
             }
-            Ask::Check(path) if multi => {
+            Request::Check(path) if multi => {
                 let acl = nodes.get(path).ok_or(NO_NODE)?.acl.clone();
-                self.demand(who, &acl, READ)?;
+                self.require(who, &acl, READ)?;
                 Ok(Vec::new())
             }
             other => unreachable!("no write: {other:?}"),
         }
     }
 
-    fn demand(&mut self, who: usize, acl: &[Acl], bit: i32) -> Result<(), i32> {
-        if self.may(who, acl, bit) { Ok(()) } else { Err(NO_AUTH) }
+    fn require(&mut self, who: usize, acl: &[Acl], bit: i32) -> Result<(), i32> {
+        if self.check_permission(who, acl, bit) { Ok(()) } else { Err(NO_AUTH) }
     }
 
-    /// Tells whoever watches and may read; a one-shot watch is used up either way.
-    fn tell(&mut self, changes: Vec<Change>) {
+    /// Fires the watches for `changes`. Only watchers with READ permission receive an event, but a one-shot
+    /// watch is consumed either way.
+    fn notify_watchers(&mut self, changes: Vec<Change>) {
         for (kind, path, acl) in changes {
             for who in self.watching.fire(kind, &path) {
-                if self.may(who, &acl, READ) {
-                    self.told.push((who, (kind, path.clone())));
+                if self.check_permission(who, &acl, READ) {
+                    self.events.push((who, (kind, path.clone())));
                 }
             }
         }
     }
 
-    /// Does the list give the session this bit?
-    fn may(&mut self, who: usize, acl: &[Acl], bit: i32) -> bool {
-        self.decided += 1;
-        let held = &self.held[who];
+    /// Returns whether `acl` grants the permission `bit` to the session.
+    fn check_permission(&mut self, who: usize, acl: &[Acl], bit: i32) -> bool {
+        self.decisions += 1;
+        let held = &self.identities[who];
         self.rules.skip_acl
             || acl.is_empty()
             || held.iter().any(|id| id.scheme == "super")
             || acl.iter().any(|entry| {
                 let world = entry.id.scheme == "world" && entry.id.id == "anyone";
-                entry.perms & bit == bit && (world || held.iter().any(|id| self.rules.is(id, &entry.id)))
+                entry.perms & bit == bit
+                    && (world || held.iter().any(|id| self.rules.id_matches(id, &entry.id)))
             })
     }
 
-    /// A list as it is stored: without repetitions, `auth` replaced; `None` if it is invalid.
-    fn completed(&self, who: usize, list: &[Acl]) -> Option<Vec<Acl>> {
+    /// Returns the ACL as the server stores it, with duplicates removed and `auth` entries expanded, or
+    /// `None` if it is invalid.
+    fn fix_up_acl(&self, who: usize, list: &[Acl]) -> Option<Vec<Acl>> {
         let mut out = Vec::new();
         for (at, entry) in list.iter().enumerate() {
             if list[..at].contains(entry) {
@@ -310,13 +328,13 @@ impl Model {
             match entry.id.scheme.as_str() {
                 "auth" => {
                     let proven = |id: &&Id| matches!(id.scheme.as_str(), "digest" | "sasl" | "x509");
-                    let of_me: Vec<&Id> = self.held[who].iter().filter(proven).collect();
+                    let of_me: Vec<&Id> = self.identities[who].iter().filter(proven).collect();
                     if of_me.is_empty() {
                         return None;
                     }
                     out.extend(of_me.into_iter().map(|id| Acl { perms: entry.perms, id: id.clone() }));
                 }
-                _ if self.rules.nameable(&entry.id) => out.push(entry.clone()),
+                _ if self.rules.is_valid_id(&entry.id) => out.push(entry.clone()),
                 _ => return None,
             }
         }
@@ -325,13 +343,13 @@ impl Model {
 }
 
 impl Rules {
-    /// Is the identity `held` the one that the entry names?
-    fn is(&self, held: &Id, named: &Id) -> bool {
+    /// Returns whether the session's identity `held` matches the id `named` of an ACL entry.
+    fn id_matches(&self, held: &Id, named: &Id) -> bool {
         if held.scheme != named.scheme {
             return false;
         }
         match held.scheme.as_str() {
-            "ip" => within(&held.id, &named.id),
+            "ip" => in_network(&held.id, &named.id),
             "digest" => held.id == named.id,
             "x509" => self.x509 && held.id == named.id,
             "sasl" => {
@@ -342,54 +360,56 @@ impl Rules {
                         || self
                             .short_names
                             .as_ref()
-                            .is_some_and(|home| same_short(&held.id, &named.id, home)))
+                            .is_some_and(|home| same_short_name(&held.id, &named.id, home)))
             }
             _ => false,
         }
     }
 
-    /// May a list name this identity?
-    fn nameable(&self, id: &Id) -> bool {
+    /// Returns whether `id` is valid in an ACL entry.
+    fn is_valid_id(&self, id: &Id) -> bool {
         match id.scheme.as_str() {
             "world" => id.id == "anyone",
-            "ip" => network(&id.id).is_some(),
+            "ip" => parse_network(&id.id).is_some(),
             "digest" => id.id.trim_end_matches(':').matches(':').count() == 1,
-            "sasl" => self.sasl && id.id.split('@').count() <= 2 && !three_parts(&id.id),
+            "sasl" => self.sasl && id.id.split('@').count() <= 2 && !has_too_many_components(&id.id),
             "x509" => self.x509 && id.id.contains('='),
             _ => false,
         }
     }
 }
 
-/// Names with a realm have at most one slash in front of it.
-fn three_parts(name: &str) -> bool {
+/// Returns whether the name has more than one slash before its realm, which makes it invalid.
+fn has_too_many_components(name: &str) -> bool {
     name.split_once('@').is_some_and(|(front, _)| front.matches('/').count() > 1)
 }
 
-fn same_short(a: &str, b: &str, home: &str) -> bool {
+fn same_short_name(a: &str, b: &str, home: &str) -> bool {
     let at_home = |name: &str| name.split_once('@').is_none_or(|(_, realm)| realm == home);
     let first = |name: &str| name.split(['/', '@']).next().unwrap_or_default().to_owned();
     at_home(a) && at_home(b) && first(a) == first(b)
 }
 
-/// An address as a number of so many bits.
-fn number(text: &str) -> Option<(u128, u32)> {
+/// Parses an IP address into its numeric value and its width in bits.
+fn parse_address(text: &str) -> Option<(u128, u32)> {
     match text.parse().ok()? {
         IpAddr::V4(v4) => Some((u128::from(v4.to_bits()), 32)),
         IpAddr::V6(v6) => Some((v6.to_bits(), 128)),
     }
 }
 
-/// A network: its number, its width, and how many bits at its end do not count.
-fn network(text: &str) -> Option<(u128, u32, u32)> {
+/// Parses `address[/prefix]` into the numeric address, its width in bits, and the number of host bits.
+fn parse_network(text: &str) -> Option<(u128, u32, u32)> {
     let (address, bits) = text.split_once('/').map_or((text, None), |(a, b)| (a, Some(b)));
-    let (n, width) = number(address)?;
+    let (n, width) = parse_address(address)?;
     let bits = bits.map_or(Some(width), |b| b.parse().ok())?;
     (bits <= width).then(|| (n, width, width - bits))
 }
 
-fn within(address: &str, net: &str) -> bool {
-    let (Some((n, width)), Some((of, other, loose))) = (number(address), network(net)) else { return false };
+fn in_network(address: &str, net: &str) -> bool {
+    let (Some((n, width)), Some((of, other, loose))) = (parse_address(address), parse_network(net)) else {
+        return false;
+    };
     let high = |n: u128| n.checked_shr(loose).unwrap_or(0);
     width == other && high(n) == high(of)
 }

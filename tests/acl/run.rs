@@ -1,181 +1,185 @@
-//! One history: a server and the model are asked the same, and every answer and event is compared.
+//! Runs one history: sends the same random requests to a server and to the model, and compares every reply
+//! and watch event.
 //!
 //! # Invariants
-//! * A history is its seed: what is asked does not depend on what is answered.
+//!
+//! * The requests depend only on the plan and its seed, never on the replies.
 
-use super::ask::{Ask, Make, Said, Told};
-use super::make::{Maker, Proof, SUPER, digest, ops};
+use super::ask::{CreateKind, Event, Request, Response};
+use super::make::{Credential, Generator, SUPER, collect_op_codes, digest};
 use super::model::{Model, Rules};
 use oxkeeper::types::{Acl, Id};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-/// Sessions of a history; the first is the super user's.
+/// Number of concurrent sessions in a history. Session 0 is the super user.
 pub const SESSIONS: usize = 6;
 
-/// A server under comparison.
+/// A server that is compared with the model. The `who` arguments are session indexes.
 pub trait Target {
-    /// A new session from this address.
+    /// Opens a new session from the address `from`.
     fn open(&mut self, who: usize, from: IpAddr);
-    /// Can it be proven here?
-    fn can(&self, proof: &Proof) -> bool;
-    /// The session ends.
+    /// Returns whether this target can authenticate with the credential.
+    fn supports(&self, proof: &Credential) -> bool;
+    /// Closes the session.
     fn close(&mut self, who: usize);
-    /// The session proves something.
-    fn prove(&mut self, who: usize, proof: &Proof);
-    /// A request's reply, and what everybody was told up to it.
-    fn ask(&mut self, who: usize, ask: &Ask) -> (Said, Vec<(usize, Told)>);
-    /// What everybody was told since.
-    fn events(&mut self) -> Vec<(usize, Told)>;
+    /// Authenticates the session with the credential.
+    fn authenticate(&mut self, who: usize, proof: &Credential);
+    /// Sends a request. Returns its response and the events that any session has received so far.
+    fn execute(&mut self, who: usize, ask: &Request) -> (Response, Vec<(usize, Event)>);
+    /// Returns the events that have arrived since events were last returned.
+    fn events(&mut self) -> Vec<(usize, Event)>;
 }
 
-/// How a history is made.
+/// The parameters of a history.
 pub struct Plan {
     pub seed: u64,
     pub rules: Rules,
     pub steps: usize,
-    /// Addresses that sessions come from.
+    /// Source addresses for the sessions.
     pub from: &'static [&'static str],
-    /// Certificates and IPv6 take part.
-    pub everything: bool,
+    /// Whether to include certificates, IPv6 entries and several SASL identities per session.
+    pub all_identity_kinds: bool,
 }
 
-/// What was seen.
+/// Counts of what the histories exercised.
 #[derive(Default)]
-pub struct Seen {
-    pub decided: u64,
+pub struct Coverage {
+    pub decisions: u64,
     pub requests: u64,
-    /// Requests that were refused for want of a right.
+    /// Requests that failed with `NoAuth`.
     pub denied: u64,
-    pub told: u64,
+    pub events: u64,
     pub ops: BTreeSet<i32>,
 }
 
-impl Seen {
-    pub fn add(&mut self, other: Seen) {
-        self.decided += other.decided;
+impl Coverage {
+    pub fn add(&mut self, other: Coverage) {
+        self.decisions += other.decisions;
         self.requests += other.requests;
         self.denied += other.denied;
-        self.told += other.told;
+        self.events += other.events;
         self.ops.extend(other.ops);
     }
 }
 
-/// Runs a history; the first difference ends it.
-pub fn history(plan: &Plan, target: &mut dyn Target) -> Result<Seen, String> {
+/// Runs a history. Returns an error at the first difference between the server and the model.
+pub fn run_history(plan: &Plan, target: &mut dyn Target) -> Result<Coverage, String> {
     let mut run = Run {
-        make: Maker::new(plan.seed, plan.everything),
+        generator: Generator::new(plan.seed, plan.all_identity_kinds),
         model: Model::new(plan.rules.clone(), SESSIONS),
-        seen: Seen::default(),
+        coverage: Coverage::default(),
         plan,
     };
     for who in 0..SESSIONS {
-        run.session(who, target)?;
+        run.open_session(who, target)?;
     }
-    let top = Ask::Create { make: Make::Plain(false), path: "/t".into(), acl: vec![Acl::open()] };
+    let top = Request::Create { make: CreateKind::Plain(false), path: "/t".into(), acl: vec![Acl::open()] };
     run.compare(0, &top, target)?;
     for room in 0..6 {
         let acl = vec![Acl::open()];
-        let room = Ask::Create { make: Make::Plain(false), path: format!("/t/{room}"), acl };
+        let room = Request::Create { make: CreateKind::Plain(false), path: format!("/t/{room}"), acl };
         run.compare(0, &room, target)?;
     }
     for _ in 0..plan.steps {
-        let who = run.make.below(SESSIONS);
-        match run.make.below(100) {
+        let who = run.generator.below(SESSIONS);
+        match run.generator.below(100) {
             0 => {
-                run.end(who, target)?;
-                run.session(who, target)?;
+                run.close_session(who, target)?;
+                run.open_session(who, target)?;
             }
             1..=12 => {
-                let ask = run.make.tend();
+                let ask = run.generator.maintenance_request();
                 run.compare(0, &ask, target)?;
             }
             _ => {
-                let ask = run.make.ask();
+                let ask = run.generator.request();
                 run.compare(who, &ask, target)?;
             }
         }
     }
     for who in 0..SESSIONS {
-        run.end(who, target)?;
+        run.close_session(who, target)?;
     }
-    run.seen.decided = run.model.decided;
-    Ok(run.seen)
+    run.coverage.decisions = run.model.decisions;
+    Ok(run.coverage)
 }
 
 struct Run<'a> {
     plan: &'a Plan,
-    make: Maker,
+    generator: Generator,
     model: Model,
-    seen: Seen,
+    coverage: Coverage,
 }
 
 impl Run<'_> {
-    /// A session begins and proves what it will be.
-    fn session(&mut self, who: usize, target: &mut dyn Target) -> Result<(), String> {
-        let from: IpAddr = self.plan.from[self.make.below(self.plan.from.len())].parse().expect("an address");
+    /// Opens a session and authenticates it with random credentials.
+    fn open_session(&mut self, who: usize, target: &mut dyn Target) -> Result<(), String> {
+        let from: IpAddr =
+            self.plan.from[self.generator.below(self.plan.from.len())].parse().expect("an address");
         target.open(who, from);
         let spelled = match from {
             IpAddr::V4(v4) => v4.to_string(),
             IpAddr::V6(v6) => v6.segments().map(|s| format!("{s:x}")).join(":"),
         };
-        self.model.prove(who, Id::new("ip", spelled));
-        let mut proofs = self.make.proofs(self.plan.everything);
+        self.model.add_identity(who, Id::new("ip", spelled));
+        let mut proofs = self.generator.credentials(self.plan.all_identity_kinds);
         if who == 0 {
-            proofs = vec![Proof::Digest(SUPER.to_owned())];
-            self.model.prove(who, Id::new("super", ""));
+            proofs = vec![Credential::Digest(SUPER.to_owned())];
+            self.model.add_identity(who, Id::new("super", ""));
         }
-        proofs.retain(|proof| target.can(proof));
-        if !self.plan.everything {
-            // One connection logs in once.
+        proofs.retain(|proof| target.supports(proof));
+        if !self.plan.all_identity_kinds {
+            // A real connection authenticates with SASL only once.
             let mut logins = 0;
             proofs.retain(|proof| {
-                logins += usize::from(matches!(proof, Proof::Sasl(_)));
-                !matches!(proof, Proof::Sasl(_)) || logins == 1
+                logins += usize::from(matches!(proof, Credential::Sasl(_)));
+                !matches!(proof, Credential::Sasl(_)) || logins == 1
             });
         }
         for proof in &proofs {
             let id = match proof {
-                Proof::Digest(user) => Id::new("digest", digest(user)),
-                Proof::Sasl(id) if self.plan.rules.sasl => Id::new("sasl", *id),
-                Proof::X509(name) if self.plan.rules.x509 => Id::new("x509", *name),
+                Credential::Digest(user) => Id::new("digest", digest(user)),
+                Credential::Sasl(id) if self.plan.rules.sasl => Id::new("sasl", *id),
+                Credential::X509(name) if self.plan.rules.x509 => Id::new("x509", *name),
                 _ => continue,
             };
-            target.prove(who, proof);
-            self.model.prove(who, id);
+            target.authenticate(who, proof);
+            self.model.add_identity(who, id);
         }
         Ok(())
     }
 
-    fn end(&mut self, who: usize, target: &mut dyn Target) -> Result<(), String> {
+    fn close_session(&mut self, who: usize, target: &mut dyn Target) -> Result<(), String> {
         target.close(who);
         self.model.close(who);
-        let (mut model, mut server) = (self.model.take_told(), target.events());
+        let (mut model, mut server) = (self.model.take_events(), target.events());
         model.retain(|(to, _)| *to != who);
         server.retain(|(to, _)| *to != who);
-        // The order in which ephemerals go is the server's.
+        // The server may delete the ephemerals in any order.
         model.sort();
         server.sort();
-        same("told at the end of a session", &server, &model)
+        expect_equal("events after closing a session", &server, &model)
     }
 
-    fn compare(&mut self, who: usize, ask: &Ask, target: &mut dyn Target) -> Result<(), String> {
-        let wanted = self.model.ask(who, ask);
-        let (found, mut server) = target.ask(who, ask);
-        let mut model = self.model.take_told();
-        // Among sessions there is no order; within one there is.
+    fn compare(&mut self, who: usize, ask: &Request, target: &mut dyn Target) -> Result<(), String> {
+        let wanted = self.model.execute(who, ask);
+        let (found, mut server) = target.execute(who, ask);
+        let mut model = self.model.take_events();
+        // Events are ordered only within a session, and the stable sort keeps that order.
         model.sort_by_key(|(to, _)| *to);
         server.sort_by_key(|(to, _)| *to);
-        self.seen.requests += 1;
-        self.seen.told += model.len() as u64;
-        self.seen.denied += u64::from(wanted.err == -102 || wanted.parts.contains(&-102));
-        ops(ask, &mut self.seen.ops);
-        let context = || format!("{ask:?} of session {who}, which is {:?}", self.model.held[who]);
-        same(&context(), &found, &wanted)
-            .and_then(|()| same(&format!("told by {}", context()), &server, &model))
+        self.coverage.requests += 1;
+        self.coverage.events += model.len() as u64;
+        self.coverage.denied += u64::from(wanted.err == -102 || wanted.parts.contains(&-102));
+        collect_op_codes(ask, &mut self.coverage.ops);
+        let context =
+            || format!("{ask:?} from session {who} with the identities {:?}", self.model.identities[who]);
+        expect_equal(&context(), &found, &wanted)
+            .and_then(|()| expect_equal(&format!("events caused by {}", context()), &server, &model))
     }
 }
 
-fn same<T: PartialEq + std::fmt::Debug>(what: &str, server: &T, model: &T) -> Result<(), String> {
+fn expect_equal<T: PartialEq + std::fmt::Debug>(what: &str, server: &T, model: &T) -> Result<(), String> {
     if server == model { Ok(()) } else { Err(format!("{what}\n  server: {server:?}\n  model:  {model:?}")) }
 }

@@ -1,26 +1,25 @@
-//! Who watches what: the model's own tables.
+//! The model's table of watches.
 //!
-//! # Invariants
-//! * A change tells a session once, whatever it registered for it.
+//! A change produces at most one event per session, even if several of the session's watches match it.
 
 use super::ask::{CHILDREN, CREATED, DELETED};
 use std::collections::BTreeSet;
 
-/// What is registered.
+/// The type of a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum WatchKind {
     Data,
     Child,
     Persistent,
     Recursive,
 }
 
-/// All watches.
+/// All registered watches, as session, type and path.
 #[derive(Default)]
-pub struct Watching(BTreeSet<(usize, Kind, String)>);
+pub struct Watches(BTreeSet<(usize, WatchKind, String)>);
 
-impl Watching {
-    pub fn add(&mut self, who: usize, kind: Kind, path: &str) {
+impl Watches {
+    pub fn add(&mut self, who: usize, kind: WatchKind, path: &str) {
         self.0.insert((who, kind, path.to_owned()));
     }
 
@@ -28,34 +27,39 @@ impl Watching {
         self.0.retain(|(of, ..)| *of != who);
     }
 
-    /// Does a session watch so (numbers of checkWatches)?
+    /// Returns whether the session has a matching watch. `number` is the watcher type of a checkWatches
+    /// request.
     pub fn has(&self, who: usize, number: i32, path: &str) -> bool {
-        meant(number).iter().any(|kind| self.0.contains(&(who, *kind, path.to_owned())))
+        kinds_of_watcher_type(number).iter().any(|kind| self.0.contains(&(who, *kind, path.to_owned())))
     }
 
-    /// Ends the watches of this number; were there any?
+    /// Removes the session's watches of the watcher type `number`, and returns whether there were any.
     pub fn remove(&mut self, who: usize, number: i32, path: &str) -> bool {
-        meant(number).iter().filter(|kind| self.0.remove(&(who, **kind, path.to_owned()))).count() > 0
+        kinds_of_watcher_type(number)
+            .iter()
+            .filter(|kind| self.0.remove(&(who, **kind, path.to_owned())))
+            .count()
+            > 0
     }
 
-    /// Whom a change concerns, each once; one-shot watches are used up.
+    /// Returns the sessions that watch this change, and removes the one-shot watches that it triggers.
     pub fn fire(&mut self, event: i32, path: &str) -> BTreeSet<usize> {
         let data = event != CHILDREN;
         let child = event == CHILDREN || event == DELETED;
-        let hit: Vec<(usize, Kind, String)> = self
+        let hit: Vec<(usize, WatchKind, String)> = self
             .0
             .iter()
             .filter(|(_, kind, at)| match kind {
-                Kind::Data => data && at == path,
-                Kind::Child => child && at == path,
-                Kind::Persistent => at == path,
-                Kind::Recursive => data && below(path, at),
+                WatchKind::Data => data && at == path,
+                WatchKind::Child => child && at == path,
+                WatchKind::Persistent => at == path,
+                WatchKind::Recursive => data && in_subtree(path, at),
             })
             .cloned()
             .collect();
         debug_assert!(event >= CREATED);
         for watch in &hit {
-            if matches!(watch.1, Kind::Data | Kind::Child) {
+            if matches!(watch.1, WatchKind::Data | WatchKind::Child) {
                 self.0.remove(watch);
             }
         }
@@ -63,18 +67,18 @@ impl Watching {
     }
 }
 
-fn meant(number: i32) -> &'static [Kind] {
+fn kinds_of_watcher_type(number: i32) -> &'static [WatchKind] {
     match number {
-        1 => &[Kind::Child],
-        2 => &[Kind::Data],
-        3 => &[Kind::Data, Kind::Child, Kind::Persistent, Kind::Recursive],
-        4 => &[Kind::Persistent],
-        5 => &[Kind::Recursive],
+        1 => &[WatchKind::Child],
+        2 => &[WatchKind::Data],
+        3 => &[WatchKind::Data, WatchKind::Child, WatchKind::Persistent, WatchKind::Recursive],
+        4 => &[WatchKind::Persistent],
+        5 => &[WatchKind::Recursive],
         _ => &[],
     }
 }
 
-/// Is `path` the znode `top`, or below it?
-fn below(path: &str, top: &str) -> bool {
+/// Returns whether `path` is `top` or one of its descendants.
+fn in_subtree(path: &str, top: &str) -> bool {
     top == "/" || path == top || path.strip_prefix(top).is_some_and(|rest| rest.starts_with('/'))
 }

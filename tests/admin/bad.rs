@@ -1,14 +1,15 @@
-//! Requests that are malformed, oversized, slow, forged, or lead elsewhere: a clear refusal, and nothing else.
+//! Tests that malformed, oversized, slow, forged and misdirected HTTP requests get a clear error status and
+//! have no effect.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use crate::admin::http::{answer, get, request, say, start};
+use crate::admin::http::{get, parse_response, request, send_raw, start};
 use crate::support::{Kind, Spec};
 
 fn status(port: u16, request: &str) -> u16 {
-    answer(&say(port, request.as_bytes())).status
+    parse_response(&send_raw(port, request.as_bytes())).status
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn bad_requests_are_refused_and_change_nothing() {
         ("somebody's host", format!("GET http://evil.example/../x HTTP/1.1\r\n{end}"), 400),
     ] {
         let got = status(port, &request);
-        // Of two ways to say that a line is too long either is clear.
+        // Both 414 and 431 are acceptable for a request line that is too long.
         assert!(got == expected || (expected == 414 && got == 431), "{what}: {got}, not {expected}");
     }
     assert_eq!(get(port, "/commands/gtmk").text(), before, "the mask was not touched");
@@ -95,7 +96,7 @@ fn forwarding_headers_make_nobody_an_administrator() {
 }
 
 #[test]
-fn slow_requests_end_and_keep_nobody_waiting() {
+fn slow_requests_time_out_without_blocking_others() {
     let (_server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let connect = || {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("connected");
@@ -113,7 +114,7 @@ fn slow_requests_end_and_keep_nobody_waiting() {
     let mut ends = |mut stream: TcpStream| {
         let mut all = Vec::new();
         let _ = stream.read_to_end(&mut all);
-        answer(&all).status
+        parse_response(&all).status
     };
     let statuses: Vec<u16> = heads.into_iter().chain(bodies).map(&mut ends).collect();
     assert!(statuses.iter().all(|status| *status == 408), "{statuses:?}");

@@ -1,4 +1,4 @@
-//! Every command's fields, their order and their types, against Java's.
+//! Compares the names, order and types of the fields of every admin command with Java ZooKeeper's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,12 +8,13 @@ use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode};
 use serde_json::Value;
 
-use crate::admin::http::{Answer, get, request, start};
+use crate::admin::http::{Response, get, request, start};
 use crate::need;
 use crate::support::{Kind, Spec};
 
-/// Something for every command to show: a session with an ephemeral znode and a watch, and a logged digest.
-pub fn liven_up(servers: &str) -> Blocking {
+/// Gives every command something to report: a session with an ephemeral znode and watches, and enough writes
+/// for the server to record a tree digest.
+pub fn populate(servers: &str) -> Blocking {
     let config = ClientConfig::new(servers).expect("an address").timeout(Duration::from_secs(30));
     let (session, _) = Blocking::connect(config).expect("a session");
     let client = session.client();
@@ -28,7 +29,7 @@ pub fn liven_up(servers: &str) -> Blocking {
     session
 }
 
-/// Objects whose keys are sessions, paths or times: the first entry stands for all.
+/// JSON objects whose keys are session ids, paths or times. Only one entry of each is compared.
 const KEYED: [&str; 5] = [
     "expiry_time_to_session_ids",
     "session_id_to_ephemeral_paths",
@@ -37,7 +38,7 @@ const KEYED: [&str; 5] = [
     "current_config",
 ];
 
-/// What a value is made of.
+/// Describes the structure and the types of a JSON value, without its content.
 pub fn shape(name: &str, value: &Value) -> String {
     match value {
         Value::Null => "null".to_owned(),
@@ -55,7 +56,7 @@ pub fn shape(name: &str, value: &Value) -> String {
             format!("{{{}}}", one.unwrap_or_default())
         }
         Value::Object(fields) => {
-            // The order within a bean is that of Java's reflection, which changes.
+            // Java orders the fields of a bean by reflection, which is not stable, so sort them.
             let each: BTreeMap<_, _> =
                 fields.iter().map(|(name, value)| (name, shape(name, value))).collect();
             format!("{each:?}")
@@ -63,15 +64,15 @@ pub fn shape(name: &str, value: &Value) -> String {
     }
 }
 
-/// Fields that only a Java machine has, and those that are there for each key of a load (the metrics' own tests
-/// have them).
-fn is_javas_own(name: &str) -> bool {
+/// Returns whether a field is left out of the comparison. That applies to JVM-specific fields, and to metrics
+/// whose names depend on the workload, which the metrics tests cover.
+fn is_ignored_field(name: &str) -> bool {
     let keyed = ["_per_namespace", "_learner_handler_qp_", "_ack_latency"];
     name.contains("jvm_") || name.starts_with("java.") || keyed.iter().any(|part| name.contains(part))
 }
 
-/// How an answer differs from Java's.
-pub fn differences(command: Command, java: &Answer, ox: &Answer) -> Vec<String> {
+/// Lists the differences between Oxkeeper's response and Java's.
+pub fn differences(command: Command, java: &Response, ox: &Response) -> Vec<String> {
     let name = command.name();
     let mut found = Vec::new();
     if java.status != ox.status || java.header("content-type") != ox.header("content-type") {
@@ -83,7 +84,7 @@ pub fn differences(command: Command, java: &Answer, ox: &Answer) -> Vec<String> 
         let have: BTreeSet<&String> = of_ox.iter().collect();
         let keyed = |field: &str| command == Command::SystemProperties && !field.starts_with("zookeeper.");
         let missing =
-            of_java.iter().filter(|field| !have.contains(field) && !is_javas_own(field) && !keyed(field));
+            of_java.iter().filter(|field| !have.contains(field) && !is_ignored_field(field) && !keyed(field));
         found.extend(missing.map(|field| format!("{name}: {field} is missing")));
         if of_ox.last().map(String::as_str) != Some("error") {
             found.push(format!("{name}: the last field is {:?}", of_ox.last()));
@@ -100,8 +101,9 @@ pub fn differences(command: Command, java: &Answer, ox: &Answer) -> Vec<String> 
     found
 }
 
-/// Commands whose answers are compared: those that are asked by GET without identity.
-pub fn compared() -> impl Iterator<Item = Command> {
+/// The commands to compare with Java: all GET commands except `snapshot`, which requires authentication, and
+/// `usage`, which Java does not have.
+pub fn compared_commands() -> impl Iterator<Item = Command> {
     let others = [Command::Snapshot, Command::Usage];
     Command::ALL.iter().copied().filter(move |c| !c.is_post() && !others.contains(c))
 }
@@ -110,9 +112,9 @@ pub fn compared() -> impl Iterator<Item = Command> {
 fn every_command_answers_with_javas_fields() {
     let (java, java_port) = need!("admin: Java's commands", start(Kind::Java396, Spec::new()));
     let (ox, ox_port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
-    let _sessions = [liven_up(&java.address()), liven_up(&ox.address())];
+    let _sessions = [populate(&java.address()), populate(&ox.address())];
     let mut found = Vec::new();
-    for command in compared() {
+    for command in compared_commands() {
         for name in command.names() {
             let target = match command {
                 Command::SetTraceMask => format!("/commands/{name}?traceMask=306"),
@@ -140,9 +142,9 @@ fn every_command_answers_with_javas_fields() {
 }
 
 #[test]
-fn commands_show_what_is_there_and_reset_what_they_say() {
+fn commands_report_and_change_the_server_state() {
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
-    let session = liven_up(&server.address());
+    let session = populate(&server.address());
     let json = |command: &str| get(port, &format!("/commands/{command}")).json();
     let id = json("cons")["connections"][0]["session_id"].as_i64().expect("a session");
     assert_eq!(json("wchp")["path_to_session_ids"]["/e"][0], id);
@@ -163,8 +165,9 @@ fn commands_show_what_is_there_and_reset_what_they_say() {
     assert_eq!(json("stmk?traceMask=7")["tracemask"], 7);
     let shed = request(port, "POST", "/commands/shed", &[], b"{\"percentage\": 100}");
     assert_eq!((shed.status, &shed.json()["connections_shed"]), (200, &Value::from(1)), "{}", shed.text());
-    // Only now: the connection of a four-letter word may still be registered after its answer, and would be shed too.
-    assert_eq!(server.ask("gtmk"), "7", "the word shows the same mask");
+    // This must come after `shed`. The connection of a four-letter word can remain registered after its
+    // reply, and would then be shed too.
+    assert_eq!(server.ask("gtmk"), "7", "the four-letter word reports the same mask");
     crate::harness::pki::eventually("the client comes back and its session lives on", || {
         session.wait(session.client().exists("/e", false)).is_ok_and(|stat| stat.is_some())
     });
@@ -172,7 +175,7 @@ fn commands_show_what_is_there_and_reset_what_they_say() {
 }
 
 #[test]
-fn probes_tell_whether_the_server_serves() {
+fn health_probes_report_a_serving_server() {
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     for (path, word) in [("/livez", "alive\n"), ("/readyz", "standalone\n"), ("/leaderz", "standalone\n")] {
         assert_eq!((get(port, path).status, get(port, path).text()), (200, word.to_owned()), "{path}");
@@ -182,7 +185,7 @@ fn probes_tell_whether_the_server_serves() {
 }
 
 #[test]
-fn a_port_in_use_ends_the_start_where_it_was_asked_for() {
+fn startup_fails_if_the_configured_admin_port_is_in_use() {
     let (first, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let spec = crate::admin::http::with_admin(Spec::new(), port);
     let mut second = crate::support::Server::launch(Kind::Oxkeeper, &spec).expect("launched");

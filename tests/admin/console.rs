@@ -1,4 +1,5 @@
-//! The console in a real browser: what it shows, to whom, and that nothing a client wrote becomes markup.
+//! Tests the web console, over plain HTTP and in a real browser: what each user can see, and that client data
+//! is never rendered as markup.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -8,26 +9,27 @@ use base64::engine::general_purpose::STANDARD;
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 
-use crate::admin::commands::liven_up;
+use crate::admin::commands::populate;
 use crate::admin::http::{get, request, start};
-use crate::harness::pki::has;
+use crate::harness::pki::require_tool;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Kind, Server, Spec, process};
 
-/// Longest run of the browser.
-const LIMIT: Duration = Duration::from_secs(120);
+/// Timeout for a run of the browser and for other waits.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A browser without a window.
+/// A headless Chromium, with its profile directory.
 pub struct Browser(Dir);
 
 impl Browser {
-    /// One with a profile of its own.
+    /// Creates a browser with a fresh profile.
     ///
     /// # Errors
-    /// This machine has none.
+    ///
+    /// Fails if Chromium is not installed.
     pub fn new() -> Result<Browser, String> {
-        has("chromium").map(|()| Browser(Dir::new("chromium")))
+        require_tool("chromium").map(|()| Browser(Dir::new("chromium")))
     }
 
     pub fn run(&self, args: &[&str]) -> String {
@@ -45,12 +47,12 @@ impl Browser {
             "--window-size=1200,1150",
         ]);
         command.arg(format!("--user-data-dir={}", self.0.path().display())).args(args);
-        let (status, printed) = process::run(command, None, LIMIT).expect("the browser runs");
+        let (status, printed) = process::run(command, None, TIMEOUT).expect("the browser runs");
         assert!(status.success(), "{printed}");
         printed
     }
 
-    /// The page as it is once its scripts ran, and what the browser complained about.
+    /// Returns the DOM of the page after its scripts have run, together with the browser's log output.
     fn dom(&self, url: &str) -> String {
         self.run(&["--enable-logging=stderr", "--v=0", "--virtual-time-budget=3000", "--dump-dom", url])
     }
@@ -58,8 +60,9 @@ impl Browser {
 
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
-/// A tree with a znode that only one user may read, and one whose name and data are markup.
-fn plant(session: &Blocking) {
+/// Creates a small tree. It includes a znode that only one user may read, and one whose name and data are
+/// HTML.
+fn create_sample_tree(session: &Blocking) {
     let client = session.client();
     let own = Acl { perms: perms::ALL, id: Id::new("digest", "bob:x9WG8a5wNyOVFeZqBIGkUiHWAAc=") };
     session.wait(async {
@@ -78,11 +81,11 @@ fn plant(session: &Blocking) {
 }
 
 #[test]
-fn pages_are_escaped_guarded_and_only_look() {
+fn pages_are_escaped_access_controlled_and_read_only() {
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let session =
         Blocking::connect(ClientConfig::new(&server.address()).expect("an address")).expect("a session").0;
-    plant(&session);
+    create_sample_tree(&session);
     for path in [
         "/",
         "/console/sessions",
@@ -117,7 +120,7 @@ fn pages_are_escaped_guarded_and_only_look() {
 }
 
 #[test]
-fn what_is_wrong_stands_on_top_with_its_cure() {
+fn overview_lists_problems_first_with_their_remedies() {
     let spec = Spec::new().cfg("skipACL=yes").cfg("limit.batch.who=ip:*").cfg("limit.batch.reads=1000");
     let (_server, port) = start(Kind::Oxkeeper, spec).expect("Oxkeeper");
     let overview = get(port, "/").text();
@@ -130,8 +133,9 @@ pub fn digest(text: &str) -> String {
     oxkeeper::auth::generate_digest(oxkeeper::auth::DigestAlgorithm::Sha1, text)
 }
 
-/// A server whose console two users may see, its admin port, and a session.
-fn open_to_bob_and_eve() -> (Server, u16, Blocking) {
+/// Starts a server on which `bob` and `eve` have the `read` role. Returns the server, its admin port and a
+/// client session.
+fn start_with_two_readers() -> (Server, u16, Blocking) {
     let spec = Spec::new()
         .cfg(&format!("admin.auth.read.1=digest:{}", digest("bob:bobsecret")))
         .cfg(&format!("admin.auth.read.2=digest:{}", digest("eve:eve")));
@@ -143,7 +147,7 @@ fn open_to_bob_and_eve() -> (Server, u16, Blocking) {
 
 #[test]
 fn a_search_finds_only_what_one_may_list() {
-    let (_server, port, session) = open_to_bob_and_eve();
+    let (_server, port, session) = start_with_two_readers();
     let client = session.client();
     let own = [Acl { perms: perms::ALL, id: Id::new("digest", digest("bob:bobsecret")) }];
     session.wait(client.create("/own", None, &own, CreateMode::Persistent)).expect("created");
@@ -157,8 +161,8 @@ fn a_search_finds_only_what_one_may_list() {
 }
 
 #[test]
-fn the_tree_shows_to_each_what_he_may_read() {
-    let (_server, port, session) = open_to_bob_and_eve();
+fn tree_page_shows_only_what_the_user_may_read() {
+    let (_server, port, session) = start_with_two_readers();
     let client = session.client();
     let own = Acl { perms: perms::ALL, id: Id::new("digest", digest("bob:bobsecret")) };
     session.wait(client.create("/secret", Some(b"of bob"), &[own], CreateMode::Persistent)).expect("created");
@@ -181,7 +185,7 @@ fn the_tree_shows_to_each_what_he_may_read() {
 
 #[test]
 fn a_mistyped_password_is_asked_for_again_and_a_logout_replaces_it() {
-    let (_server, port, _session) = open_to_bob_and_eve();
+    let (_server, port, _session) = start_with_two_readers();
     let basic = |target: &str, credentials: &str| {
         let login = format!("Basic {}", STANDARD.encode(credentials));
         request(port, "GET", target, &[("authorization", &login)], &[])
@@ -198,7 +202,8 @@ fn a_mistyped_password_is_asked_for_again_and_a_logout_replaces_it() {
     assert_eq!(basic("/commands/crst", "eve:eve").status, 403, "the password is right, and the role too low");
 }
 
-/// Audit files name users whatever an ACL says: whoever may operate the server sees them.
+/// Audit records name users regardless of any ACL, so the console shows them only to users with the `operate`
+/// role.
 #[test]
 fn the_audit_trail_of_a_znode_is_shown_to_operators() {
     let home = Dir::new("trail");
@@ -219,8 +224,8 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
         let target = "/console/tree?path=/a%20%3Cb%3E";
         request(port, "GET", target, &[("authorization", who)], &[]).text()
     };
-    // Records are written beside the requests.
-    let deadline = Instant::now() + LIMIT;
+    // Audit records are written asynchronously.
+    let deadline = Instant::now() + TIMEOUT;
     while !seen_by("digest ops:pw").contains(">delete</td>") {
         assert!(Instant::now() < deadline, "{}", seen_by("digest ops:pw"));
     }
@@ -229,7 +234,7 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
 
     let mut command = crate::support::ox::command(&["audit", "znode", "/a <b>"]);
     command.arg(&file);
-    let (status, said) = process::run(command, None, LIMIT).expect("an end");
+    let (status, said) = process::run(command, None, TIMEOUT).expect("an end");
     let operations: Vec<_> = said.lines().filter_map(|line| line.split('\t').nth(3)).collect();
     assert_eq!((status.code(), operations), (Some(0), vec!["delete", "create"]), "{said}");
 }
@@ -238,8 +243,8 @@ fn the_audit_trail_of_a_znode_is_shown_to_operators() {
 fn a_real_browser_shows_the_console() {
     let browser = need!("admin: the console in Chromium", Browser::new());
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
-    let session = liven_up(&server.address());
-    plant(&session);
+    let session = populate(&server.address());
+    create_sample_tree(&session);
     let large = format!("/{HOSTILE}/{HOSTILE}");
     session
         .wait(session.client().create(&large, Some(&[b'<'; 5000]), &[Acl::open()], CreateMode::Ephemeral))
@@ -251,7 +256,8 @@ fn a_real_browser_shows_the_console() {
     assert!(overview.contains("The next of 1 sessions"), "the next expiry is shown: {overview}");
     let sessions = browser.dom(&url("/console/sessions"));
     assert!(sessions.contains("data-left=") && sessions.contains("127.0.0.1:"), "{sessions}");
-    // The script ran: the server writes minutes or seconds in the same words, the browser counts on.
+    // The server and the page's script format a countdown in the same words, and the script keeps it running
+    // in the browser.
     assert!(sessions.contains(">in ") || sessions.contains(">over<"), "{sessions}");
     let watches = browser.dom(&url("/console/watches"));
     assert!(watches.contains("/e</a>"), "{watches}");

@@ -1,4 +1,5 @@
-//! No page of another site can make a browser change anything, while scripts and the server's own pages can.
+//! Tests the protection against cross-site request forgery. A page on another site must not be able to change
+//! anything through the user's browser, while scripts and the server's own pages still can.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
@@ -14,10 +15,10 @@ use crate::need;
 use crate::support::{Kind, Spec};
 
 const BROWSER: (&str, &str) = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64) Chrome/126.0");
-/// `ops:pw`, as a browser sends it by itself once the user has logged in.
+/// Basic credentials for `ops:pw`, which a browser resends automatically once the user has logged in.
 const REMEMBERED_LOGIN: (&str, &str) = ("authorization", "Basic b3BzOnB3");
 
-/// Method and target of every request that changes something.
+/// Returns the method and target of every request that changes the server's state.
 fn changing_routes() -> Vec<(&'static str, String)> {
     let mut routes = vec![
         ("POST", "/console/end-session?session=0x1".to_owned()),
@@ -61,7 +62,11 @@ fn a_browser_changes_something_only_from_the_servers_own_pages() {
     }
     let typed = |target| request(port, "GET", target, &[BROWSER, REMEMBERED_LOGIN], &[]);
     assert_eq!(typed("/commands/conf").status, 200);
-    assert_eq!(typed("/console/end-session?session=0x1").status, 200, "the question changes nothing");
+    assert_eq!(
+        typed("/console/end-session?session=0x1").status,
+        200,
+        "the confirmation page changes nothing"
+    );
     assert_eq!(typed("/commands/").header("x-frame-options"), Some("deny"), "its links change things");
     let preflight = request(port, "OPTIONS", "/commands/stmk", &[("origin", "http://other.example")], &[]);
     assert!(preflight.status == 405 && !preflight.head.contains("access-control"), "{}", preflight.head);
@@ -70,7 +75,7 @@ fn a_browser_changes_something_only_from_the_servers_own_pages() {
 /// Answers every request with `page`, until `done` is set.
 fn serve_page(listener: &TcpListener, page: &str, done: &AtomicBool) {
     listener.set_nonblocking(true).expect("non-blocking");
-    // Bounded, so that a failing test does not hang in its scope.
+    // The loop is bounded so that a failing test does not wait forever for this scoped thread.
     for _ in 0..15_000 {
         if done.load(Ordering::Relaxed) {
             return;
@@ -91,8 +96,8 @@ fn a_real_browser_that_names_no_origin_changes_nothing() {
     let spec = Spec::new().cfg("audit.enable=true");
     let (server, port) = start(Kind::Oxkeeper, spec).expect("Oxkeeper");
     let before = get(port, "/commands/gtmk").text();
-    // To the browser this documentation address is a remote host on plain HTTP, for which it omits `Sec-Fetch-Site`.
-    // The resolver rule keeps the connection on loopback.
+    // The browser treats this documentation address as a remote host on plain HTTP, and therefore omits
+    // `Sec-Fetch-Site`. The resolver rule below keeps the connection on loopback.
     let page = format!(
         "<meta name=referrer content=no-referrer><img src='http://192.0.2.1:{port}/commands/stmk?traceMask=7'>"
     );

@@ -1,4 +1,5 @@
-//! The console of any member shows the whole ensemble: members, problems, and live and ended sessions.
+//! Tests that the console of any member shows the whole ensemble: members, problems, and live and ended
+//! sessions.
 
 use oxkeeper::types::SessionId;
 
@@ -12,7 +13,8 @@ use crate::wire::Wire;
 
 const EPHEMERAL: i32 = 1;
 
-/// Voters 1 to 3. `ops` has a role on all of them, and `guest` only on member 1.
+/// An ensemble of voters 1 to 3 with their admin ports. The user `ops` has a role on every member, and
+/// `guest` only on member 1.
 struct Consoles {
     group: Group,
     ports: Vec<u16>,
@@ -41,22 +43,22 @@ impl Consoles {
         Consoles { group, ports: admin }
     }
 
-    fn ask(&self, member: u64, method: &str, target: &str, user: &str) -> String {
+    fn fetch(&self, member: u64, method: &str, target: &str, user: &str) -> String {
         let login = format!("digest {user}:pw");
         request(self.ports[member as usize - 1], method, target, &[("authorization", &login)], &[]).text()
     }
 
-    /// The page, once it has all of `parts`.
+    /// Polls a page until it contains all of `parts`, and returns it.
     fn wait_for(&self, member: u64, target: &str, user: &str, parts: &[&str]) -> String {
         let mut page = String::new();
         eventually(&format!("{target} of member {member} has {parts:?}"), || {
-            page = self.ask(member, "GET", target, user);
+            page = self.fetch(member, "GET", target, user);
             parts.iter().all(|part| page.contains(part))
         });
         page
     }
 
-    /// A session, and the address of its client.
+    /// Opens a session on `member`. Returns it with the client's address as it appears in the HTML.
     fn client(&mut self, member: u64, timeout_ms: i32) -> (Wire, String) {
         let mut wire = Wire::connect(self.group.member(member).port(), timeout_ms).expect("a session");
         let address = wire.stream().local_addr().expect("an address");
@@ -71,14 +73,14 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
     let victim = if leader == 3 { 2 } else { 3 };
     let survivor = 5 - victim;
 
-    // A member names its clients only to users who have a role there.
+    // A member reveals the addresses of its clients only to users who have a role on that member.
     let (wire, address) = consoles.client(survivor, 40_000);
     consoles.wait_for(1, "/console/sessions", "ops", &[&address]);
     let id = SessionId(wire.session).to_string();
     assert!(
         !consoles.wait_for(1, "/console/sessions", "guest", &[&id, "give you no role"]).contains(&address)
     );
-    consoles.ask(1, "POST", &format!("/console/end-session?session={id}"), "ops");
+    consoles.fetch(1, "POST", &format!("/console/end-session?session={id}"), "ops");
     consoles.wait_for(
         victim,
         "/console/sessions?show=ended",
@@ -86,7 +88,8 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
         &[&id, &address, "ended by an operator"],
     );
 
-    // Only the client's member finds the address, and only the leader knows the cause.
+    // Only the client's member knows its address, and only the leader knows why the session ended. The page
+    // has to combine both.
     let (wire, address) = consoles.client(victim, 1);
     let id = SessionId(wire.session).to_string();
     drop(wire);
@@ -99,13 +102,13 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
         })
     });
 
-    // The leader still knows something about a client whose member has died with it.
+    // When a client's member dies, the leader can still report some details of the session.
     let (mut wire, _) = consoles.client(victim, 40_000);
     assert_eq!(wire.create("/lock", b"", EPHEMERAL).expect("a reply"), 0);
     consoles.group.member(victim).kill();
     consoles.group.wait_all().expect("the others serve");
     let id = SessionId(wire.session);
-    consoles.ask(1, "POST", &format!("/console/end-session?session={id}"), "ops");
+    consoles.fetch(1, "POST", &format!("/console/end-session?session={id}"), "ops");
     let missing = format!("Member {victim} has not named its clients");
     consoles.wait_for(
         1,

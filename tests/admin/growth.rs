@@ -1,6 +1,7 @@
-//! No route costs more than in proportion to its input.
+//! Tests that the cost of every admin route grows at most linearly with its input.
 //!
-//! The tests assert on the bytes of answers and on the server's peak memory. They print times, and never judge them.
+//! The tests check the size of the responses and the server's peak memory. Timings are printed but never
+//! asserted.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +14,10 @@ use crate::admin::snapshots::SUPER;
 use crate::support::{Kind, Server, Spec, ports};
 use crate::wire::{Wire, create_record};
 
-/// The longest target that leaves room for the headers.
+/// The longest request target that leaves room for the headers.
 const LONGEST_TARGET: usize = HTTP_HEAD_BYTES - 512;
 
-/// What all requests of a test together may add to the server's peak memory, in KiB.
+/// Limit on how much all requests of one test may raise the server's peak memory, in KiB.
 const MEMORY_KIB: usize = 64 << 10;
 
 const AS_SUPER: (&str, &str) = ("authorization", "digest super:secret");
@@ -56,7 +57,7 @@ fn routes() -> Vec<(&'static str, String)> {
     routes
 }
 
-/// What follows a route: a prefix, and a unit that is repeated to fill the request.
+/// Suffixes to append to a route. Each is a fixed prefix and a unit that is repeated to fill the request.
 const SHAPES: [(&str, &str); 8] = [
     ("?session=0x1&to=1&path=", "/a"),
     ("?path=/", "%22"),
@@ -88,7 +89,8 @@ fn every_route_answers_in_proportion_to_the_request() {
                 let answer = request(port, method, &format!("{route}{prefix}{filling}"), &[AS_SUPER], &body);
                 times[slot] += begun.elapsed();
                 assert!(![0, 413, 414, 431].contains(&answer.status), "{route}{prefix}: {}", answer.status);
-                // Expensive commands are limited in rate; a refusal says nothing about the size of their answer.
+                // Expensive commands are rate-limited, and a 429 says nothing about the size of their
+                // response.
                 (answer.status != 429).then_some(answer.head.len() + answer.body.len())
             });
             if let (Some(small), Some(large)) = (small, large) {

@@ -1,4 +1,4 @@
-//! The smallest HTTP client, and servers with an admin port.
+//! A minimal HTTP client, and helpers that start a server with an admin port.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -8,18 +8,18 @@ use serde_json::Value;
 
 use crate::support::{Kind, Server, Spec, ports};
 
-/// Longest wait for an answer.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for a response, and for the admin port to open.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
-    /// Header lines in lower case.
+    /// The status line and the headers, in lower case.
     pub head: String,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     /// The body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -35,7 +35,7 @@ impl Answer {
         self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
 
-    /// Names of the outermost fields, in order.
+    /// Returns the names of the top-level JSON fields, in order.
     pub fn fields(&self) -> Vec<String> {
         let text = self.text();
         let outer = text.lines().filter_map(|line| line.strip_prefix("  \""));
@@ -43,28 +43,28 @@ impl Answer {
     }
 }
 
-/// Sends bytes and reads until the server closes; empty if it closes without a word.
-pub fn say(port: u16, request: &[u8]) -> Vec<u8> {
+/// Sends raw bytes and returns everything that the server sends before it closes the connection.
+pub fn send_raw(port: u16, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("connected");
-    stream.set_read_timeout(Some(LIMIT)).expect("a bound");
-    // A server that refuses early closes before everything is sent.
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a bound");
+    // A server that rejects the request early may close the connection before everything is sent.
     let _ = stream.write_all(request);
     let mut all = Vec::new();
     let _ = stream.read_to_end(&mut all);
     all
 }
 
-/// An answer out of the bytes of a connection.
-pub fn answer(bytes: &[u8]) -> Answer {
+/// Parses an HTTP response. The status is 0 if there is no valid status line.
+pub fn parse_response(bytes: &[u8]) -> Response {
     let at = bytes.windows(4).position(|w| w == b"\r\n\r\n");
     let (head, body) = at.map_or((bytes, &[][..]), |at| (&bytes[..at], &bytes[at + 4..]));
     let head = String::from_utf8_lossy(head).to_ascii_lowercase();
     let status = head.split(' ').nth(1).and_then(|s| s.parse().ok()).unwrap_or(0);
-    Answer { status, head: head.replace("\r\n", "\n"), body: body.to_vec() }
+    Response { status, head: head.replace("\r\n", "\n"), body: body.to_vec() }
 }
 
-/// A request with these headers and this body.
-pub fn request(port: u16, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+/// Sends a request on a new connection and returns the response.
+pub fn request(port: u16, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
     let mut text = format!("{method} {target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
     for (name, value) in headers {
         text.push_str(&format!("{name}: {value}\r\n"));
@@ -73,26 +73,26 @@ pub fn request(port: u16, method: &str, target: &str, headers: &[(&str, &str)], 
         text.push_str(&format!("content-length: {}\r\n", body.len()));
     }
     text.push_str("\r\n");
-    answer(&say(port, &[text.as_bytes(), body].concat()))
+    parse_response(&send_raw(port, &[text.as_bytes(), body].concat()))
 }
 
-/// GET without headers.
-pub fn get(port: u16, target: &str) -> Answer {
+/// Sends a GET request without extra headers.
+pub fn get(port: u16, target: &str) -> Response {
     request(port, "GET", target, &[], &[])
 }
 
-/// A spec with an admin server on this port of loopback.
+/// Enables the admin server on the given loopback port.
 pub fn with_admin(spec: Spec, port: u16) -> Spec {
     spec.cfg("admin.enableServer=true")
         .cfg("admin.serverAddress=127.0.0.1")
         .cfg(&format!("admin.serverPort={port}"))
 }
 
-/// A server with an admin port on loopback, once that answers.
+/// Starts a server with an admin port on loopback, and waits until that port accepts connections.
 pub fn start(kind: Kind, spec: Spec) -> Result<(Server, u16), String> {
     let port = ports::free();
     let server = Server::start(kind, &with_admin(spec, port))?;
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
         if Instant::now() > deadline {
             return Err(format!("no admin server:\n{}", server.log()));

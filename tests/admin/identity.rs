@@ -1,39 +1,40 @@
-//! Who may ask what: Kerberos by curl's SPNEGO, certificates, passwords; roles; what is audited.
+//! Tests authentication, roles and auditing on the admin server, with Kerberos (through curl's SPNEGO),
+//! certificates and passwords.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use crate::admin::http::{get, request, start, with_admin};
-use crate::harness::pki::{Pki, has};
+use crate::harness::pki::{Pki, require_tool};
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::{Kind, Server, Spec, ports, process};
 
-/// Longest run of curl.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for curl and other child processes.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Status and body of what curl gets.
+/// Runs curl and returns the HTTP status and the body. The status is 0 if there was no response.
 fn curl(args: &[&str], env: &[(String, String)]) -> Result<(u16, String), String> {
     let mut command = Command::new("curl");
     command.args(["-sS", "--max-time", "30", "-w", "\n%{http_code}"]).args(args);
     command.envs(env.iter().map(|(name, value)| (name, value)));
-    let (_, printed) = process::run(command, None, LIMIT)?;
+    let (_, printed) = process::run(command, None, TIMEOUT)?;
     let (body, status) = printed.trim_end().rsplit_once('\n').unwrap_or(("", &printed));
     Ok((status.parse().unwrap_or(0), body.to_owned()))
 }
 
-fn curl_speaks(feature: &str) -> Result<(), String> {
-    has("curl")?;
+fn curl_supports(feature: &str) -> Result<(), String> {
+    require_tool("curl")?;
     let mut command = Command::new("curl");
     command.arg("--version");
-    let (_, printed) = process::run(command, None, LIMIT)?;
+    let (_, printed) = process::run(command, None, TIMEOUT)?;
     if printed.contains(feature) { Ok(()) } else { Err(format!("curl has no {feature}")) }
 }
 
 #[test]
 fn kerberos_opens_what_the_role_allows_and_nothing_more() {
-    need!("admin: SPNEGO", curl_speaks("SPNEGO"));
+    need!("admin: SPNEGO", curl_supports("SPNEGO"));
     let realm = need!("admin: Kerberos", Realm::start("ADMIN.TEST"));
     let server =
         realm.keytab(&["HTTP/localhost@ADMIN.TEST", "zookeeper/localhost@ADMIN.TEST"]).expect("a keytab");
@@ -86,7 +87,7 @@ fn kerberos_opens_what_the_role_allows_and_nothing_more() {
     });
 }
 
-fn secure(pki: &Pki, port: u16) -> Spec {
+fn https_spec(pki: &Pki, port: u16) -> Spec {
     let path = |name: &str| pki.path(name).display().to_string();
     with_admin(Spec::new(), port)
         .cfg("admin.forceHttps=true")
@@ -98,7 +99,7 @@ fn serve(spec: &Spec) -> Server {
     Server::start(Kind::Oxkeeper, spec).expect("Oxkeeper")
 }
 
-fn by_tls(
+fn https_get(
     pki: &Pki,
     port: u16,
     key: Option<&str>,
@@ -117,24 +118,24 @@ fn by_tls(
 }
 
 #[test]
-fn certificates_open_what_their_subjects_may() {
-    need!("admin: HTTPS", has("curl"));
+fn certificates_grant_the_role_of_their_subject() {
+    need!("admin: HTTPS", require_tool("curl"));
     let pki = Pki::new();
     let port = ports::free();
-    let spec = secure(&pki, port).cfg("admin.auth.x509=true").cfg("admin.auth.read.1=x509:CN=client");
+    let spec = https_spec(&pki, port).cfg("admin.auth.x509=true").cfg("admin.auth.read.1=x509:CN=client");
     let server = serve(&spec);
-    let ask = |key, path: &str| by_tls(&pki, port, key, path, &[]).expect("curl runs").0;
+    let ask = |key, path: &str| https_get(&pki, port, key, path, &[]).expect("curl runs").0;
     assert_eq!(ask(Some("client.pem"), "/commands/conf"), 200);
     assert_eq!(ask(Some("server.pem"), "/commands/conf"), 403, "another subject");
     assert_eq!(ask(None, "/commands/conf"), 401);
     assert_eq!(ask(None, "/readyz"), 200);
-    let strict = by_tls(&pki, port, None, "/livez", &["-i"]).expect("curl runs").1.to_ascii_lowercase();
+    let strict = https_get(&pki, port, None, "/livez", &["-i"]).expect("curl runs").1.to_ascii_lowercase();
     assert!(strict.contains("strict-transport-security: max-age=86400; includesubdomains"), "{strict}");
     assert!(get(port, "/livez").body.is_empty(), "plain HTTP is not answered");
     drop(server);
 
-    // One port for both, a certificate demanded of whoever comes by TLS.
-    let spec = secure(&pki, port).cfg("admin.forceHttps=false").cfg("admin.portUnification=true");
+    // With port unification, one port serves HTTP and HTTPS, and only TLS clients must present a certificate.
+    let spec = https_spec(&pki, port).cfg("admin.forceHttps=false").cfg("admin.portUnification=true");
     let server = serve(&spec.cfg("admin.needClientAuth=true"));
     assert_eq!(ask(Some("client.pem"), "/commands/conf"), 200, "open on loopback");
     assert_eq!(ask(None, "/commands/conf"), 0, "no certificate, no connection");
@@ -143,7 +144,7 @@ fn certificates_open_what_their_subjects_may() {
 }
 
 #[test]
-fn passwords_open_what_their_digests_may() {
+fn passwords_grant_the_role_of_their_digest() {
     let digest = |text: &str| oxkeeper::auth::generate_digest(oxkeeper::auth::DigestAlgorithm::Sha1, text);
     let spec = Spec::new()
         .cfg(&format!("admin.auth.read.1=digest:{}", digest("bob:right")))
@@ -183,9 +184,9 @@ fn on_other_addresses_nothing_is_told_without_identity() {
     }
 }
 
-/// Wrong key material is said at the start, by name.
+/// The error at startup must name the missing setting or the unusable file.
 #[test]
-fn what_cannot_be_used_ends_the_start() {
+fn startup_fails_on_missing_or_unusable_key_material() {
     let cases = [
         (Spec::new().cfg("admin.auth.kerberos=true"), "admin.auth.kerberos.keytab"),
         (Spec::new().cfg("admin.forceHttps=true"), "ssl.quorum.keyStore.location"),
@@ -197,7 +198,7 @@ fn what_cannot_be_used_ends_the_start() {
     for (spec, named) in cases {
         let spec = with_admin(spec, ports::free());
         let mut server = Server::launch(Kind::Oxkeeper, &spec).expect("launched");
-        let status = server.process().wait(LIMIT).expect("it ends");
+        let status = server.process().wait(TIMEOUT).expect("it ends");
         assert_eq!(status.code(), Some(4), "{}", server.log());
         assert!(server.log().contains(named), "{named}: {}", server.log());
         assert!(!Path::new(server.data_dir()).join("version-2").exists(), "nothing was touched");

@@ -1,4 +1,4 @@
-//! Long lists come in pages, and limits show their use.
+//! Tests that the console paginates long lists and shows the usage of each limit.
 
 use oxkeeper::limits::CONSOLE_PAGE_ROWS;
 use oxkeeper::types::SessionId;
@@ -10,7 +10,7 @@ use crate::wire::Wire;
 
 const ROWS: usize = 2 * CONSOLE_PAGE_ROWS + 7;
 
-/// The first cell of every row, following the links to the next page.
+/// Collects the `label` cell of every row, following the links from page to page.
 fn first_cells(port: u16, first_page: &str, label: &str) -> Vec<String> {
     let mut cells = Vec::new();
     let mut target = Some(first_page.to_owned());

@@ -1,18 +1,18 @@
-//! The same on leader, follower and observer.
+//! Tests the admin commands on a leader, a follower and an observer, and compares them with Java ZooKeeper's.
 
 use std::net::{Ipv4Addr, TcpStream};
 
 use oxkeeper::admin::Command;
 
-use crate::admin::commands::{compared, differences, liven_up};
+use crate::admin::commands::{compared_commands, differences, populate};
 use crate::admin::http::{get, request};
 use crate::harness::group::{Group, Plan};
 use crate::harness::pki::eventually;
 use crate::need;
 use crate::support::{Kind, ports};
 
-/// An ensemble of two voters and an observer, each with an admin port.
-pub fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
+/// Starts an ensemble of two voters and an observer. Returns it with the members' admin ports.
+pub fn start_ensemble(kind: Kind) -> Result<(Group, Vec<u16>), String> {
     let plan = Plan { observers: vec![kind], ..Plan::of(&[kind, kind]) };
     let mut group = Group::new(&plan)?;
     let mut admin = Vec::new();
@@ -36,8 +36,9 @@ pub fn group(kind: Kind) -> Result<(Group, Vec<u16>), String> {
     Ok((group, admin))
 }
 
-/// The admin ports of the follower, the leader and the observer, with their states, once each has its role.
-pub fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
+/// Waits until every member has its role. Returns the state and admin port of the follower, the leader and
+/// the observer, in that order.
+pub fn ports_by_state(ports: &[u16]) -> Vec<(String, u16)> {
     let state = |port: &u16| {
         get(*port, "/commands/mntr").json()["server_state"].as_str().unwrap_or_default().to_owned()
     };
@@ -52,16 +53,16 @@ pub fn by_state(ports: &[u16]) -> Vec<(String, u16)> {
 
 #[test]
 fn leader_follower_and_observer_answer_with_javas_fields() {
-    let (java, java_ports) = need!("admin: Java's members", group(Kind::Java396));
-    let (ox, ox_ports) = group(Kind::Oxkeeper).expect("Oxkeeper");
+    let (java, java_ports) = need!("admin: Java's members", start_ensemble(Kind::Java396));
+    let (ox, ox_ports) = start_ensemble(Kind::Oxkeeper).expect("Oxkeeper");
     let _sessions: Vec<_> = [&java, &ox]
         .iter()
         .flat_map(|group| group.addresses())
         .enumerate()
         .filter(|(n, _)| n % 3 == 0)
-        .map(|(_, a)| liven_up(&a))
+        .map(|(_, a)| populate(&a))
         .collect();
-    let (of_java, of_ox) = (by_state(&java_ports), by_state(&ox_ports));
+    let (of_java, of_ox) = (ports_by_state(&java_ports), ports_by_state(&ox_ports));
     // A leader lists its observer some time after the observer has begun to serve.
     for (_, leader) in [&of_java[1], &of_ox[1]] {
         eventually("the leader lists its observer", || {
@@ -71,17 +72,18 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     }
     let mut found = Vec::new();
     for ((state, java), (_, ox)) in of_java.iter().zip(&of_ox) {
-        // Sessions and watches are on one member of each; what lists show there is compared by another test.
+        // Only one member of each ensemble has a session and watches, and its role may differ. Another test
+        // compares the commands that list them.
         let lists = [
             Command::Connections,
             Command::Stats,
             Command::Dump,
             Command::Watches,
             Command::WatchesByPath,
-            // Java's members say null for it; here they say it.
+            // Java members return null here, while Oxkeeper returns the configuration.
             Command::InitialConfiguration,
         ];
-        for command in compared().filter(|c| !lists.contains(c)) {
+        for command in compared_commands().filter(|c| !lists.contains(c)) {
             let target = format!("/commands/{}?traceMask=306", command.name());
             let different = differences(command, &get(*java, &target), &get(*ox, &target));
             found.extend(different.into_iter().map(|what| format!("{state}: {what}")));
@@ -89,7 +91,7 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     }
     assert_eq!(found, Vec::<String>::new(), "{}", found.join("\n"));
 
-    // The observer is one of the leader's, and all agree on who leads.
+    // The leader lists the observer, and all members agree on who the leader is.
     let leader = of_ox[1].1;
     let observers = get(leader, "/commands/obsr").json();
     assert_eq!((&observers["synced_observers"], &observers["observers"][0]["sid"]), (&1.into(), &3.into()));
@@ -98,7 +100,8 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
     let ready: Vec<u16> = of_ox.iter().map(|(_, port)| get(*port, "/leaderz").status).collect();
     assert_eq!(ready, [503, 200, 503]);
 
-    // Whichever member is asked, its console shows all of them. A page waits only briefly for the others.
+    // The console of every member shows all three members. A page waits only briefly for the others, so
+    // retry.
     for (state, port) in &of_ox {
         eventually(&format!("the {state} shows what each member answers"), || {
             let page = get(*port, "/").text();
@@ -110,12 +113,16 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
         });
     }
 
-    // No member's data can be replaced behind the others' backs.
+    // A restore is refused in an ensemble, because it would replace the data of only one member.
     let restore = |who: &str| request(leader, "POST", "/commands/restore", &[("authorization", who)], b"x");
     assert_eq!(restore("digest a:b").status, 403);
     let refused = restore("digest super:secret");
     assert_eq!(refused.status, 409, "{}", refused.text());
-    assert!(refused.text().contains("oxkeeper restore"), "the way is named: {}", refused.text());
+    assert!(
+        refused.text().contains("oxkeeper restore"),
+        "the error should name the alternative: {}",
+        refused.text()
+    );
     let snapshot =
         request(leader, "GET", "/commands/snapshot", &[("authorization", "digest super:secret")], &[]);
     assert_eq!((snapshot.status, snapshot.body.starts_with(b"ZKSN")), (200, true));

@@ -1,8 +1,8 @@
-//! The admin server: every command against Java's, identities and roles, bad requests, snapshot and restore, console.
+//! Tests of the admin server: its commands, authentication and roles, invalid requests, snapshot and restore,
+//! and the web console.
 //!
-//! # Invariants
-//! * Where "as Java" is claimed the same requests go to Java 3.9.6 first.
-//! * Refusals are proven together with an access that works beside them.
+//! A test that claims compatibility with ZooKeeper sends the same requests to Java ZooKeeper 3.9.6. A test of
+//! a refusal also makes a request that succeeds, to show that the server does not simply refuse everything.
 
 mod actions;
 mod bad;

@@ -1,4 +1,5 @@
-//! Password hashes, configured or proven by a client, appear in no output.
+//! Tests that password hashes appear in no output, whether they come from the configuration or from a
+//! client's authentication.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ fn id_of(user: &str) -> String {
 fn assert_no_hash(output: &str, text: &str) {
     for user in USERS {
         let id = id_of(user);
-        // A prefix, because long values are clipped.
+        // Search for a prefix of the hash, because long values are truncated in some output.
         let hash = &id[user.len() + 1..][..12];
         assert!(!text.contains(hash), "{output} has the hash of {user}:\n{text}");
     }
@@ -50,7 +51,7 @@ fn no_digest_hash_is_logged_or_served() {
         let login = format!("{user}:pw");
         session.wait(session.client().add_auth("digest", login.as_bytes())).expect("authenticated");
         for n in 0..5 {
-            // The requests beyond the limit are refused.
+            // The requests beyond the watch limit are refused.
             let _ = session.wait(session.client().exists(&format!("/w{n}"), true));
         }
         session
@@ -70,7 +71,7 @@ fn no_digest_hash_is_logged_or_served() {
     for word in Word::ALL.iter().map(|word| word.name()).filter(|word| *word != "stmk") {
         assert_no_hash(word, &server.ask(word));
     }
-    assert_no_hash("check", server.checked());
+    assert_no_hash("check", server.check_output());
     server.stop();
     assert_no_hash("the log", &server.log());
 }

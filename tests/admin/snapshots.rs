@@ -1,15 +1,16 @@
-//! Snapshot and restore over HTTP: Java's headers, and a standalone server that takes its data back.
+//! Tests the `snapshot` and `restore` commands: compatibility with Java ZooKeeper, corrupt uploads, and
+//! access control.
 
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 use serde_json::Value;
 
 use crate::admin::console::digest;
-use crate::admin::http::{Answer, get, request, start, with_admin};
+use crate::admin::http::{Response, get, request, start, with_admin};
 use crate::need;
 use crate::support::{Kind, Server, Spec};
 
-/// The digest of `super:secret`.
+/// The setting that makes `super:secret` the super user.
 pub const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 const AS_SUPER: (&str, &str) = ("authorization", "digest super:secret");
 
@@ -21,26 +22,26 @@ fn session(server: &Server) -> Blocking {
     Blocking::connect(ClientConfig::new(&server.address()).expect("an address")).expect("a session").0
 }
 
-fn put(session: &Blocking, path: &str) {
+fn create_znode(session: &Blocking, path: &str) {
     let client = session.client();
     session
         .wait(client.create(path, Some(b"data"), &[Acl::open()], CreateMode::Persistent))
         .expect("created");
 }
 
-fn has(session: &Blocking, path: &str) -> bool {
+fn exists(session: &Blocking, path: &str) -> bool {
     session.wait(session.client().exists(path, false)).expect("answered").is_some()
 }
 
-fn snapshot(port: u16) -> Answer {
+fn snapshot(port: u16) -> Response {
     request(port, "GET", "/commands/snapshot", &[AS_SUPER], &[])
 }
 
-fn restore(port: u16, body: &[u8]) -> Answer {
+fn restore(port: u16, body: &[u8]) -> Response {
     request(port, "POST", "/commands/restore", &[AS_SUPER], body)
 }
 
-/// `user:base64(sha1(user:password))`, as the key holds it.
+/// The setting holds `user:base64(sha1(user:password))`.
 #[test]
 fn the_super_digest_is_that_of_the_password() {
     use oxkeeper::auth::{DigestAlgorithm, generate_digest};
@@ -56,7 +57,7 @@ fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
     let (mut ox, ox_port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
     for server in [&java, &ox] {
         let session = session(server);
-        put(&session, "/before");
+        create_znode(&session, "/before");
     }
     let (of_java, of_ox) = (snapshot(java_port), snapshot(ox_port));
     for (kind, answer) in [("Java", &of_java), ("Oxkeeper", &of_ox)] {
@@ -74,9 +75,9 @@ fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
     assert_eq!(quiet.fields(), ["command", "error"]);
     assert!(quiet.header("last_zxid").is_some());
 
-    // Each takes the other's.
+    // Each server restores the other's snapshot.
     let late = session(&ox);
-    put(&late, "/after");
+    create_znode(&late, "/after");
     let answer = restore(java_port, &of_ox.body);
     assert_eq!(
         (answer.status, answer.fields()),
@@ -88,30 +89,30 @@ fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
         (200, vec!["last_zxid".into(), "command".into(), "error".into()])
     );
     let after = session(&ox);
-    assert!(has(&after, "/before") && !has(&after, "/after"), "the state is that of the snapshot");
-    put(&after, "/later");
+    assert!(exists(&after, "/before") && !exists(&after, "/after"), "the state is that of the snapshot");
+    create_znode(&after, "/later");
     let told = answer.json()["last_zxid"].as_i64().expect("a number");
     let now = get(ox_port, "/commands/srvr").json()["server_stats"]["last_processed_zxid"]
         .as_i64()
         .expect("a number");
-    assert!(now > told, "transactions go on behind it: {now:x} {told:x}");
+    assert!(now > told, "new transactions must follow the restored zxid: {now:x} {told:x}");
 
-    // What was restored is what a restart finds, with what came behind it.
+    // A restart recovers the restored state together with the writes that followed it.
     drop((late, after));
     ox.stop();
     let again =
         Server::start(Kind::Oxkeeper, &with_admin(spec(), ox_port).data_dir(ox.data_dir())).expect("again");
     let session = session(&again);
-    assert!(has(&session, "/before") && has(&session, "/later") && !has(&session, "/after"));
+    assert!(exists(&session, "/before") && exists(&session, "/later") && !exists(&session, "/after"));
 }
 
 #[test]
-fn altered_and_cut_snapshots_change_nothing() {
+fn restoring_a_corrupt_or_truncated_snapshot_changes_nothing() {
     let (server, port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
     let session = session(&server);
-    put(&session, "/kept");
+    create_znode(&session, "/kept");
     let good = snapshot(port).body;
-    put(&session, "/later");
+    create_znode(&session, "/later");
     let mut flipped = good.clone();
     let at = good.windows(5).position(|w| w == b"/kept").expect("the path") + 1;
     flipped[at] ^= 1;
@@ -131,7 +132,7 @@ fn altered_and_cut_snapshots_change_nothing() {
             "{what}: {}",
             answer.text()
         );
-        assert!(has(&session, "/later"), "{what}");
+        assert!(exists(&session, "/later"), "{what}");
     }
     let left: Vec<_> =
         std::fs::read_dir(server.data_dir().join("version-2")).expect("the folder").flatten().collect();
@@ -144,8 +145,18 @@ fn both_are_refused_without_rights_and_limited_and_switched_off() {
     let (_server, port) = start(Kind::Oxkeeper, silent).expect("Oxkeeper");
     assert_eq!(get(port, "/commands/snapshot").status, 401);
     let open = request(port, "GET", "/commands/snapshot", &[("authorization", "digest made:up")], &[]);
-    assert_eq!(open.status, 403, "an ACL that is open to everybody names nobody: {}", open.text());
-    assert_eq!(snapshot(port).status, 500, "its zxid would be missing: {}", snapshot(port).text());
+    assert_eq!(
+        open.status,
+        403,
+        "a root ACL that is open to everyone grants no admin rights: {}",
+        open.text()
+    );
+    assert_eq!(
+        snapshot(port).status,
+        500,
+        "the snapshot would lack its last zxid: {}",
+        snapshot(port).text()
+    );
     let limited = Spec::new().cfg(SUPER);
     let (_server, port) = start(Kind::Oxkeeper, limited).expect("Oxkeeper");
     assert_eq!((snapshot(port).status, snapshot(port).status), (200, 429));
@@ -155,7 +166,8 @@ fn both_are_refused_without_rights_and_limited_and_switched_off() {
     assert_ne!(restore(port, b"x").json()["error"], Value::Null);
 }
 
-/// Gives `/` to the user `owner`, next to the entry `other`. Returns the statuses of his `snapshot` and `restore`.
+/// Sets the ACL of `/` to full access for the user `owner`, plus the entry `other`. Returns the HTTP statuses
+/// of that user's `snapshot` and `restore` requests.
 fn statuses_as_root_owner(server: &Server, port: u16, other: Acl) -> (u16, u16) {
     let session = session(server);
     let acl = [Acl { perms: perms::ALL, id: Id::new("digest", digest("owner:pw")) }, other];

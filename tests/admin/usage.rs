@@ -1,6 +1,7 @@
-//! The counts that a server keeps, against `oxkeeper du` and against a model, after many random writes.
+//! Compares the server's running usage counters with `oxkeeper du` and with a model, after many random
+//! writes.
 //!
-//! `make test` has 10,000 znodes, `make process` a million.
+//! `make test` uses 10,000 znodes, and `make process` a million.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,17 +15,17 @@ use crate::ensemble::rounds;
 use crate::support::{Kind, Spec, ox, process};
 use crate::wire::{Wire, create_record, set_record};
 
-/// Writes, and what the tree has to hold after them.
+/// Sends writes to the server and tracks what the tree should contain afterwards.
 struct Model {
     wire: Wire,
-    /// Requests that are not sent, and their number.
+    /// The encoded requests that have not been sent yet, and their count.
     pending: (Vec<u8>, usize),
     sizes: BTreeMap<String, usize>,
     written: Vec<String>,
 }
 
 impl Model {
-    /// Gives a znode so many bytes, or deletes it.
+    /// Creates or updates a znode with `bytes` bytes of data, or deletes it if `bytes` is `None`.
     fn write(&mut self, path: &str, bytes: Option<usize>) {
         let before = match bytes {
             Some(bytes) => self.sizes.insert(path.to_owned(), bytes),
@@ -53,7 +54,7 @@ impl Model {
         (0..count).for_each(|_| assert_eq!(self.wire.reply().expect("a reply").err, 0));
     }
 
-    /// The row of `/commands/usage` for what lies below a path.
+    /// Returns the row that `/commands/usage` should report for the descendants of `path`.
     fn row(&self, path: &str) -> Value {
         let prefix = format!("{path}/");
         let below = self.sizes.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix));
@@ -69,7 +70,7 @@ fn du(source: &[&str]) -> Value {
     serde_json::from_str(said.lines().last().unwrap_or_default()).unwrap_or_else(|e| panic!("{e}: {said}"))
 }
 
-/// The first rows of a table, by some of their fields, in the order of their paths.
+/// Extracts `fields` from the first `most` rows of a table, keyed by path.
 fn rows(table: &Value, most: usize, fields: &[&str]) -> BTreeMap<String, Vec<Value>> {
     let rows = table.as_array().expect("rows").iter().take(most);
     rows.map(|row| (row["path"].to_string(), fields.iter().map(|field| row[field].clone()).collect()))
@@ -123,11 +124,11 @@ fn running_counts_equal_an_offline_count() {
 }
 
 #[test]
-fn a_session_counts_once_in_each_part_where_it_has_ephemerals() {
+fn a_session_counts_once_in_each_subtree_where_it_has_ephemerals() {
     let (server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let [mut one, mut two] = [(); 2].map(|()| Wire::connect(server.port(), 40_000).expect("a session"));
     ["/a", "/a/x", "/a/y"].iter().for_each(|path| assert_eq!(one.create(path, b"", 0).expect("sent"), 0));
-    // More than one step of the count looks at.
+    // Create more ephemerals than the server counts in a single step.
     let mut out = Vec::new();
     (0..4000).for_each(|n| {
         _ = one.put(&mut out, OpCode::Create, |w| create_record(w, &format!("/a/x/{n}"), b"", 1))

@@ -1,11 +1,10 @@
-//! When the kernel had the bytes that a socket is read for.
+//! Reads from a socket together with the kernel's receive timestamps.
 //!
-//! The kernel stamps each segment as it arrives; a reader that is woken late, or busy with other sockets, still
-//! learns when its reply was there.
+//! The kernel timestamps each TCP segment on arrival. A reader that wakes up late, or is busy with other
+//! sockets, can therefore still find out when a reply arrived.
 //!
-//! # Invariants
-//!
-//! * Bytes of several segments carry the stamp of the last: a latency is never told too short.
+//! A read that spans several segments gets the timestamp of the last one, so latencies are never
+//! underestimated.
 
 use std::io::{self, IoSliceMut, Read};
 use std::net::TcpStream;
@@ -15,26 +14,26 @@ use std::time::{Duration, Instant, SystemTime};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt};
 use nix::sys::time::TimeSpec;
 
-/// Asks for stamps on everything that arrives from now on.
-pub fn ask_for(stream: &TcpStream) -> io::Result<()> {
+/// Enables receive timestamps for all data that arrives from now on.
+pub fn enable_timestamps(stream: &TcpStream) -> io::Result<()> {
     Ok(setsockopt(stream, sockopt::ReceiveTimestampns, &true)?)
 }
 
-/// A stream that is read with its stamps.
-pub struct Stamped<'a> {
+/// A reader that records when the data of each read arrived.
+pub struct TimestampedReader<'a> {
     stream: &'a TcpStream,
-    /// When the bytes of the last read were there.
+    /// When the data of the most recent read arrived.
     pub arrived: Instant,
 }
 
-impl<'a> Stamped<'a> {
-    /// Reads `stream`, for which [`ask_for`] was called.
-    pub fn new(stream: &'a TcpStream) -> Stamped<'a> {
-        Stamped { stream, arrived: Instant::now() }
+impl<'a> TimestampedReader<'a> {
+    /// Wraps `stream`, on which [`enable_timestamps`] must have been called.
+    pub fn new(stream: &'a TcpStream) -> TimestampedReader<'a> {
+        TimestampedReader { stream, arrived: Instant::now() }
     }
 }
 
-impl Read for Stamped<'_> {
+impl Read for TimestampedReader<'_> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let mut room = nix::cmsg_space!(TimeSpec);
         let mut parts = [IoSliceMut::new(buf)];
@@ -43,15 +42,15 @@ impl Read for Stamped<'_> {
             ControlMessageOwned::ScmTimestampns(stamp) => Some(Duration::from(stamp)),
             _ => None,
         });
-        // The stamp is of the wall clock; what counts is how long ago that was.
-        let stamp = stamp.ok_or_else(|| io::Error::other("the kernel does not stamp what arrives"));
+        // The timestamp is wall-clock time. Convert it to an `Instant` by way of its age.
+        let stamp = stamp.ok_or_else(|| io::Error::other("the kernel did not provide a receive timestamp"));
         let ago = if read.bytes == 0 { Duration::ZERO } else { since(stamp?) };
         self.arrived = Instant::now() - ago;
         Ok(read.bytes)
     }
 }
 
-#[allow(clippy::disallowed_methods)] // the kernel's stamps are of this clock
+#[allow(clippy::disallowed_methods)] // the kernel's timestamps use the wall clock
 fn since(stamp: Duration) -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH + stamp).unwrap_or_default()
 }

@@ -1,18 +1,17 @@
-//! Two builds of Oxkeeper that ran by turns: which rows are worse than before.
+//! Compares two builds of Oxkeeper that were run alternately, and reports which rows have regressed.
 //!
-//! # Invariants
-//!
-//! * A row is worse only beyond what the runs of one build differ among themselves; one run says nothing.
+//! A row counts as better or worse only if the difference exceeds the spread between runs of the same build.
+//! A single run per build therefore gives no verdict.
 
 use std::fmt::Write as _;
 
 use crate::Results;
 use crate::report::number;
-use crate::rows::{ROWS, Row, Seen};
+use crate::rows::{Measurement, ROWS, Row};
 use crate::servers::Kind;
 use crate::stats::{median, spread};
 
-/// One row of both builds.
+/// The results of both builds for one row.
 struct Line {
     row: &'static Row,
     before: f64,
@@ -27,7 +26,7 @@ impl Line {
         };
         let among = |kind| {
             let runs = results.runs(row.id, kind).iter();
-            spread(&runs.filter_map(|seen: &Seen| median(&seen.values)).collect::<Vec<_>>())
+            spread(&runs.filter_map(|seen: &Measurement| median(&seen.values)).collect::<Vec<_>>())
                 .unwrap_or(f64::INFINITY)
         };
         let spread = among(Kind::Before).max(among(Kind::Oxkeeper));
@@ -37,7 +36,7 @@ impl Line {
     fn verdict(&self) -> &'static str {
         let ratio = self.now / self.before;
         match ratio {
-            _ if self.spread.is_infinite() => "one run says nothing",
+            _ if self.spread.is_infinite() => "needs at least two runs",
             _ if ratio > 1.0 + self.spread => "WORSE",
             _ if ratio < 1.0 - self.spread => "better",
             _ => "the same",
@@ -45,7 +44,7 @@ impl Line {
     }
 }
 
-/// The table, and a line that sums it up.
+/// Formats the comparison table and a summary line.
 pub fn text(results: &Results) -> String {
     let lines: Vec<Line> = ROWS.iter().filter_map(|row| Line::new(row, results)).collect();
     let mut text = format!(

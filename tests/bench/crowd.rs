@@ -1,9 +1,8 @@
-//! Loads that need many sessions: watch fan-out, connect and close, idle crowds.
+//! Workloads with many sessions: watch fan-out, connection churn and idle sessions.
 //!
-//! # Invariants
-//!
-//! * Fan-out counts the set and its delivery: watches are persistent, and a round
-//!   ends when the last watcher has its last event.
+//! The fan-out measurement covers both the `setData` and the delivery of its events. The watches are
+//! persistent, so they need no re-registration, and a round ends when the last watcher has received its last
+//! event.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -17,20 +16,20 @@ use crate::session::Session;
 use crate::stats::Histogram;
 use crate::wire::{self, op};
 
-/// Read buffer of a session that only ever sees small frames.
-const SMALL: usize = 1 << 10;
+/// Read buffer size for sessions that only receive small frames.
+const SMALL_BUFFER: usize = 1 << 10;
 
-/// Opens `count` sessions, some at a time, so that group commit can help.
+/// Opens `count` sessions from several threads, so that the server can use group commit.
 pub fn open_many(addr: SocketAddr, count: usize) -> io::Result<Vec<Session>> {
-    const HANDS: usize = 16;
-    let share = count.div_ceil(HANDS);
+    const THREADS: usize = 16;
+    let share = count.div_ceil(THREADS);
     let mut all = Vec::with_capacity(count);
     thread::scope(|scope| -> io::Result<()> {
-        let hands: Vec<_> = (0..HANDS)
+        let hands: Vec<_> = (0..THREADS)
             .map(|h| share.min(count.saturating_sub(h * share)))
             .map(|n| {
                 scope.spawn(move || -> io::Result<Vec<Session>> {
-                    (0..n).map(|_| Session::open_sized(addr, SMALL)).collect()
+                    (0..n).map(|_| Session::open_sized(addr, SMALL_BUFFER)).collect()
                 })
             })
             .collect();
@@ -45,30 +44,30 @@ pub fn open_many(addr: SocketAddr, count: usize) -> io::Result<Vec<Session>> {
     Ok(all)
 }
 
-/// What a fan-out run showed.
+/// The result of a fan-out run.
 pub struct Fanout {
-    /// One entry a group of rounds.
+    /// One entry per group of rounds.
     pub windows: Vec<Window>,
-    /// From the set to the last event, one entry a round.
+    /// Time from the `setData` to the last event, with one sample per round.
     pub latency: Histogram,
 }
 
-/// The shape of a fan-out run.
+/// The parameters of a fan-out run.
 #[derive(Clone, Copy)]
-pub struct Crowd {
+pub struct FanoutParams {
     /// Sessions with a persistent watch on the node.
     pub watchers: usize,
-    /// Measured windows; one more comes first to warm up.
+    /// Number of measured windows. An additional window runs first as a warm-up.
     pub groups: usize,
-    /// Rounds in a window.
+    /// Number of rounds per window.
     pub rounds: usize,
-    /// Sets sent at once in a round.
+    /// Number of `setData` requests sent together in each round.
     pub burst: usize,
 }
 
-/// Sets `path` and waits until every watcher has had every event, round by round.
-pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: Crowd) -> io::Result<Fanout> {
-    let Crowd { watchers, groups, rounds, burst } = shape;
+/// Repeatedly writes to `path` and waits until every watcher has received every event.
+pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: FanoutParams) -> io::Result<Fanout> {
+    let FanoutParams { watchers, groups, rounds, burst } = shape;
     let mut crowd = open_many(addr, watchers)?;
     let arm = wire::add_persistent_watch(path);
     for session in &mut crowd {
@@ -82,16 +81,16 @@ pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: Crowd) -> io::Resu
         for _ in 0..rounds {
             let begun = Instant::now();
             writer.stream.write_all(&sets)?;
-            take(&mut writer, burst)?;
+            skip_frames(&mut writer, burst)?;
             for session in &mut crowd {
-                take(session, burst)?;
+                skip_frames(session, burst)?;
             }
             if group > 0 {
                 outcome.latency.record(begun.elapsed());
             }
         }
         let took = start.elapsed();
-        // Let the server finish what it still has in hand.
+        // Let the server finish any remaining work before sampling its CPU time.
         thread::sleep(Duration::from_millis(3));
         let cpu = Cpu::of(pid)?.since(&before);
         let events = (rounds * watchers * burst) as f64;
@@ -106,8 +105,8 @@ pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: Crowd) -> io::Resu
     Ok(outcome)
 }
 
-/// Takes `count` frames, events or replies.
-fn take(session: &mut Session, count: usize) -> io::Result<()> {
+/// Reads and discards `count` frames, whether they are events or replies.
+fn skip_frames(session: &mut Session, count: usize) -> io::Result<()> {
     for _ in 0..count {
         while session.replies.frame().is_none() {
             session.replies.fill(&mut session.stream)?;
@@ -116,7 +115,7 @@ fn take(session: &mut Session, count: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Closes sessions with many close requests under way at once.
+/// Closes the sessions, with many close requests in flight at a time.
 pub fn close_all(crowd: Vec<Session>) -> io::Result<()> {
     let mut crowd = crowd;
     let close = wire::request(1, op::CLOSE, |_| {});
@@ -133,15 +132,15 @@ pub fn close_all(crowd: Vec<Session>) -> io::Result<()> {
     Ok(())
 }
 
-/// What a connect-and-close run showed.
+/// The result of a connect-and-close run.
 pub struct Churn {
-    /// One entry a window.
+    /// One entry per window.
     pub windows: Vec<Window>,
-    /// From connect to the reply to close.
+    /// Time from connecting until the reply to `closeSession`.
     pub latency: Histogram,
 }
 
-/// `hands` clients connect, open a session, close it and start again.
+/// Runs `hands` client threads, each of which repeatedly connects, opens a session and closes it.
 pub fn churn(addr: SocketAddr, pid: u32, hands: usize, times: crate::load::Times) -> io::Result<Churn> {
     let ops = AtomicU64::new(0);
     let end = Instant::now() + times.warm + times.window * times.windows as u32;
@@ -153,7 +152,7 @@ pub fn churn(addr: SocketAddr, pid: u32, hands: usize, times: crate::load::Times
                     let mut latency = Histogram::default();
                     while Instant::now() < end {
                         let begun = Instant::now();
-                        Session::open_sized(addr, SMALL)?.close()?;
+                        Session::open_sized(addr, SMALL_BUFFER)?.close()?;
                         latency.record(begun.elapsed());
                         ops.fetch_add(1, Relaxed);
                     }
@@ -184,9 +183,9 @@ pub fn churn(addr: SocketAddr, pid: u32, hands: usize, times: crate::load::Times
     Ok(outcome)
 }
 
-/// Resident bytes that each of `count` idle sessions costs the server.
+/// Opens `count` idle sessions and returns the growth of the server's resident memory per session, in bytes.
 pub fn idle(addr: SocketAddr, pid: u32, count: usize) -> io::Result<f64> {
-    // What the first few sessions make the server allocate once is not theirs.
+    // Open a few sessions first, so that the server's one-time allocations are not counted.
     let first = open_many(addr, count.min(200) / 2)?;
     thread::sleep(Duration::from_millis(300));
     let before = rss(pid)?;

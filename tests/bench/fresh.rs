@@ -1,9 +1,7 @@
-//! What an operator waits for on an empty machine: the first READY of a server, and the help text.
+//! Measures how long a new server takes to become ready, and how long `oxkeeper --help` takes.
 //!
-//! # Invariants
-//!
-//! * Ready is what systemd is told by the notification socket, not what a client finds out later.
-//! * Every start has a directory of its own, with nothing in it, on the file system of all other rows.
+//! A server counts as ready when it sends `READY=1` to systemd's notification socket. Every start uses its
+//! own empty directory, on the same file system as all other rows.
 
 use std::fs;
 use std::io;
@@ -11,19 +9,19 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::rows::Seen;
+use crate::rows::Measurement;
 use crate::servers::{Kind, Programs};
 use crate::support::ports;
-use crate::tree::Results;
+use crate::tree::Measurements;
 
-/// Starts of a server, and of the program for its help.
+/// Number of server starts to measure. `HELPS` is the number of `--help` runs.
 const STARTS: usize = 20;
 const HELPS: usize = 100;
-/// How long a server may take until it says something.
-const SILENCE: Duration = Duration::from_secs(20);
+/// How long to wait for a notification from the server.
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs the rows that `wanted` selects.
-pub fn run(programs: &Programs, kind: Kind, wanted: &dyn Fn(&str) -> bool) -> io::Result<Results> {
+pub fn run(programs: &Programs, kind: Kind, wanted: &dyn Fn(&str) -> bool) -> io::Result<Measurements> {
     let mut results = Vec::new();
     if wanted("ready") {
         results.push(("ready", times(STARTS, || ready(programs, kind))?));
@@ -34,20 +32,20 @@ pub fn run(programs: &Programs, kind: Kind, wanted: &dyn Fn(&str) -> bool) -> io
     Ok(results)
 }
 
-/// Each of `count` times is a value of its own, ms.
-fn times(count: usize, once: impl Fn() -> io::Result<Duration>) -> io::Result<Seen> {
+/// Calls `once` `count` times and records each duration in milliseconds.
+fn times(count: usize, once: impl Fn() -> io::Result<Duration>) -> io::Result<Measurement> {
     let values: io::Result<_> = (0..count).map(|_| Ok(once()?.as_secs_f64() * 1e3)).collect();
-    Ok(Seen { values: values?, ..Seen::default() })
+    Ok(Measurement { values: values?, ..Measurement::default() })
 }
 
-/// From the start of a server's process to its `READY=1`.
+/// Measures the time from spawning a server until it sends `READY=1`.
 fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     let home = tempfile::tempdir_in(&programs.base)?;
-    // The name of a socket is short, which that of the data need not be.
+    // The length of a Unix socket path is limited, and the path of the data directory may be too long.
     let place = tempfile::tempdir()?;
     let socket = place.path().join("notify");
     let manager = UnixDatagram::bind(&socket)?;
-    manager.set_read_timeout(Some(SILENCE))?;
+    manager.set_read_timeout(Some(NOTIFY_TIMEOUT))?;
     let (config, data) = (home.path().join("zoo.cfg"), home.path().join("data"));
     let port = ports::free();
     fs::write(&config, format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", data.display()))?;
@@ -56,15 +54,15 @@ fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let begun = Instant::now();
     let mut child = command.spawn()?;
-    let told = told(&manager).map(|()| begun.elapsed());
-    // Nobody needs what it wrote.
+    let told = wait_for_ready(&manager).map(|()| begun.elapsed());
+    // The data is disposable, so a clean shutdown is unnecessary.
     child.kill()?;
     child.wait()?;
     told
 }
 
-/// Waits until the manager is told that the server serves.
-fn told(manager: &UnixDatagram) -> io::Result<()> {
+/// Waits until `READY=1` arrives on the notification socket.
+fn wait_for_ready(manager: &UnixDatagram) -> io::Result<()> {
     let mut bytes = [0; 4096];
     loop {
         let length = manager.recv(&mut bytes)?;
@@ -75,12 +73,16 @@ fn told(manager: &UnixDatagram) -> io::Result<()> {
     }
 }
 
-/// From the start of `oxkeeper --help` to its end.
+/// Measures the time from spawning `oxkeeper --help` until it exits.
 fn help(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     let mut command = Command::new(programs.binary(kind));
     command.arg("--help").stdin(Stdio::null()).stdout(Stdio::null());
     let begun = Instant::now();
     let status = command.status()?;
     let took = begun.elapsed();
-    if status.success() { Ok(took) } else { Err(io::Error::other(format!("--help ended with {status}"))) }
+    if status.success() {
+        Ok(took)
+    } else {
+        Err(io::Error::other(format!("oxkeeper --help failed with {status}")))
+    }
 }

@@ -1,10 +1,14 @@
-//! The rows of fair shares: what others notice of a Kerberos principal that asks for ten times what its limit allows.
+//! The fair-share rows: how much other clients slow down when one Kerberos principal sends ten times the
+//! writes that its limit allows.
 //!
 //! # Invariants
 //!
-//! * The greedy client is a process of its own in the ordinary class, so that its own work does not count.
-//! * Both p99 are those of the median second: the greedy client asks all the time, a pause of the host comes once.
-//! * Calm and greedy phases alternate on one server, because the host changes within a minute.
+//! * The greedy client is a separate process at normal priority, so its own CPU use does not affect the
+//!   result.
+//! * The p99 is computed for each second, and the median of those is used. The greedy client affects every
+//!   second, while a pause of the host affects only one.
+//! * Phases with and without the greedy client alternate on the same server, because the host's performance
+//!   varies from minute to minute.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -13,61 +17,66 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::alone::Alone;
+use crate::alone::RealtimeGuard;
 use crate::open::{self, Outcome, Schedule};
-use crate::rows::Seen;
+use crate::rows::Measurement;
 use crate::scenes;
-use crate::secure::{Clients, Place};
-use crate::servers::{self, Kind, Programs, Running};
+use crate::secure::{Clients, SecureEnv};
+use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::session::Session;
 use crate::stats::median;
 use crate::support::ports;
-use crate::tree::Results;
+use crate::tree::Measurements;
 use crate::wire::{self, op};
 
-/// Writes a second that the limit allows, and that the client asks for.
+/// Writes per second that the limit allows. `ASKED` is the rate that the greedy client attempts.
 const ALLOWED: usize = 100;
 const ASKED: usize = 10 * ALLOWED;
-/// The rows, and the bytes of each write: a size with which the log has no rest without a limit, and a usual one.
+/// Each row with its write size in bytes. The first size keeps the log constantly busy unless there is a
+/// limit, and the second is a typical size.
 const SIZES: [(&str, usize); 2] = [("greedy", 50_000), ("greedy-small", 1000)];
-/// Its connections, and how often each sends a block.
+/// Number of connections of the greedy client. Each sends up to `BLOCKS` batches of requests per second.
 const CONNS: usize = 4;
 const BLOCKS: usize = 50;
-/// Gets a second of the others.
+/// Reads per second that the other clients send.
 const RATE: u32 = 2000;
-/// Rounds of the row, and of each figure beside it. Single rounds differ by more than the target allows.
+/// Rounds for the row itself. `CONTROL_ROUNDS` is the number for each control measurement. Several are needed
+/// because single rounds vary by more than the target allows.
 const ROUNDS: usize = 15;
-const ROUNDS_BESIDE: usize = 5;
+const CONTROL_ROUNDS: usize = 5;
 
-/// Runs the rows. Beside each stand a client without a limit, and one that keeps to the limit by itself.
+/// Runs the rows. Each comes with two control measurements on a server without a limit: one with the greedy
+/// client, and one with a client that stays at the allowed rate.
 pub fn run(
     programs: &Programs,
-    place: &Place,
+    place: &SecureEnv,
     quick: bool,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Results> {
+) -> io::Result<Measurements> {
     let limit = format!("limit.greedy.who=sasl:{}\nlimit.greedy.writes={ALLOWED}\n", place.client());
     let ratios = |limit: &str, writes| -> io::Result<Vec<f64>> {
         let server = servers::start(programs, Kind::Oxkeeper, &(place.zoo_cfg(ports::free()) + limit))?;
         scenes::prepare(server.addr)?;
-        let rounds = if limit.is_empty() { ROUNDS_BESIDE } else { ROUNDS };
-        (0..if quick { 1 } else { rounds }).map(|_| others(&server, place, writes)).collect()
+        let rounds = if limit.is_empty() { CONTROL_ROUNDS } else { ROUNDS };
+        (0..if quick { 1 } else { rounds }).map(|_| slowdown(&server, place, writes)).collect()
     };
     let row = |(id, size)| {
         let values = ratios(&limit, (ASKED, size))?;
         let all = [&values, &ratios("", (ASKED, size))?, &ratios("", (ALLOWED, size))?];
         let [limited, free, modest] = all.map(|ratios| median(ratios).unwrap_or(f64::NAN));
         println!(
-            "  get p99 over calm beside {ASKED} writes/s of {size} bytes: {free:.2} without a limit, {limited:.2} with \
-             one of {ALLOWED}; beside {ALLOWED} writes/s: {modest:.2}"
+            "  get p99 relative to the baseline, during {ASKED} writes/s of {size} bytes: {free:.2} \
+             without a limit, {limited:.2} with a limit of {ALLOWED}; during {ALLOWED} writes/s: \
+             {modest:.2}"
         );
-        Ok((id, Seen { values, rates: Vec::new(), latency: None }))
+        Ok((id, Measurement { values, rates: Vec::new(), latency: None }))
     };
     SIZES.into_iter().filter(|(id, _)| wanted(id)).map(row).collect()
 }
 
-/// The p99 of the others beside a client with so many writes a second of this size, over their calm one.
-fn others(server: &Running, place: &Place, (rate, size): (usize, usize)) -> io::Result<f64> {
+/// Returns the p99 of the other clients while one client sends `rate` writes of `size` bytes per second,
+/// divided by their p99 without that client.
+fn slowdown(server: &RunningServer, place: &SecureEnv, (rate, size): (usize, usize)) -> io::Result<f64> {
     let opened: io::Result<Vec<Session>> = (0..16).map(|_| Session::open(server.addr)).collect();
     let mut sessions = opened?;
     let calm = measure(server.pid(), &mut sessions)?.steady_p99();
@@ -77,7 +86,9 @@ fn others(server: &Running, place: &Place, (rate, size): (usize, usize)) -> io::
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
-    let mut says = BufReader::new(greedy.stdout.take().ok_or_else(|| io::Error::other("it has no output"))?);
+    let mut says = BufReader::new(
+        greedy.stdout.take().ok_or_else(|| io::Error::other("the greedy client has no stdout"))?,
+    );
     says.read_line(&mut String::new())?;
     let beside = measure(server.pid(), &mut sessions);
     drop(greedy.stdin.take());
@@ -87,19 +98,19 @@ fn others(server: &Running, place: &Place, (rate, size): (usize, usize)) -> io::
         return Err(io::Error::other("the greedy client failed"));
     }
     let beside = beside?.steady_p99();
-    print!("  p99 {calm:.0} µs calm, {beside:.0} µs beside the {told}");
+    print!("  p99 {calm:.0} µs at baseline, {beside:.0} µs with the {told}");
     Ok(beside / calm)
 }
 
 fn measure(pid: u32, sessions: &mut [Session]) -> io::Result<Outcome> {
-    let _alone = Alone::with(&[pid]);
+    let _alone = RealtimeGuard::acquire(&[pid]);
     let warm = Duration::from_secs(1);
     let schedule =
         Schedule { rate: RATE, length: Duration::from_secs(3) + warm, warm, conns: sessions.len() };
     open::run_on(sessions, schedule, &[wire::read(op::GET, "/bench/get", false)], |_| {})
 }
 
-/// The greedy client: writes until its standard input ends.
+/// The main function of the greedy client, which writes until its standard input is closed.
 pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::Result<()> {
     let (rate, size) = (rate.parse().map_err(io::Error::other)?, size.parse().map_err(io::Error::other)?);
     let address: SocketAddr = address.parse().map_err(|_| io::Error::other("--greedy needs an address"))?;
@@ -107,10 +118,11 @@ pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::R
     println!("ready");
     let begun = Instant::now();
     let clients: Vec<_> =
-        sessions.into_iter().map(|session| thread::spawn(move || ask(session, rate, size))).collect();
+        sessions.into_iter().map(|session| thread::spawn(move || send_writes(session, rate, size))).collect();
     io::stdin().read_to_end(&mut Vec::new())?;
     let per_second = |count: &AtomicU64| count.load(Relaxed) as f64 / begun.elapsed().as_secs_f64();
-    // The clients only return on an error. They do not close their sessions, because a close waits for the backlog.
+    // The client threads return only on an error. They do not close their sessions, because a close would
+    // wait for the backlog of writes.
     if let Some(client) = clients.into_iter().find(thread::JoinHandle::is_finished) {
         return client.join().map_err(|_| io::Error::other("a client panicked"))?;
     }
@@ -120,12 +132,12 @@ pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::R
 
 static DONE: AtomicU64 = AtomicU64::new(0);
 
-/// Sends blocks on a schedule, as far as the server reads them.
-fn ask(session: Session, rate: usize, size: usize) -> io::Result<()> {
+/// Sends batches of writes on a fixed schedule, blocking only when the server stops reading.
+fn send_writes(session: Session, rate: usize, size: usize) -> io::Result<()> {
     let mut writer = session.stream.try_clone()?;
     let blocks = BLOCKS.min(rate / CONNS);
     let block = wire::set("/bench/s0", &vec![b'x'; size]).repeat(rate / CONNS / blocks);
-    let reader = thread::spawn(move || take_answers(session));
+    let reader = thread::spawn(move || count_replies(session));
     let mut due = Instant::now();
     while !reader.is_finished() {
         thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -136,7 +148,7 @@ fn ask(session: Session, rate: usize, size: usize) -> io::Result<()> {
 }
 
 /// Counts completed writes until one fails.
-fn take_answers(mut session: Session) -> io::Result<()> {
+fn count_replies(mut session: Session) -> io::Result<()> {
     loop {
         session.replies.fill(&mut session.stream)?;
         while let Some(reply) = session.replies.next() {

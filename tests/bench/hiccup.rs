@@ -1,18 +1,22 @@
-//! Hears when the host stops this machine, so that no server is charged for it.
+//! Detects when the host pauses this virtual machine, so that the pause is not attributed to the server under
+//! test.
 //!
-//! A virtual machine stands still whenever its host runs somebody else. On such a machine once a second a millisecond
-//! is gone, whatever runs: 0.3 % of all time, which decides any p99.9. One thread a processor, above everybody
-//! in the real-time class, takes short naps over and over; where it wakes late, nothing of
-//! this machine can have held it up, and what was under way then is not counted. (Gil Tene's jHiccup
-//! measures the same in the same manner.)
+//! A virtual machine stops whenever its host runs another guest. It typically loses about a millisecond at a
+//! time, around once a second, regardless of its workload. Pauses affect about 0.3 % of the time, which is
+//! enough to dominate any p99.9.
+//!
+//! To detect them, one thread per CPU runs at a higher real-time priority than the servers and the load
+//! generator, and sleeps for short intervals. Nothing on this machine can delay such a thread, so a late
+//! wake-up means that the host paused the CPU. Requests that were in flight at that time are discarded. Gil
+//! Tene's jHiccup uses the same technique.
 //!
 //! # Invariants
 //!
-//! * A pause is what the highest thread of a processor missed; a server's own pause (garbage collection, a slow
-//!   disk, a lock) is never one: a server cannot hold that thread up.
-//! * The same rule for every server; the share of requests that were left out is kept and printed.
-//! * Listening is work: naps of a fifth of a millisecond made sets at 500/s a tenth of a millisecond slower at the
-//!   median, Java's and Oxkeeper's alike. So naps are as long as the row allows.
+//! * A server's own pauses (garbage collection, a slow disk, a lock) are never discarded, because a server
+//!   cannot delay the detector threads.
+//! * The same rule applies to every server, and the share of discarded requests is printed.
+//! * The sleep interval is as long as the row allows, because detection has a cost. With 0.2 ms sleeps, the
+//!   median latency of 500 writes/s rose by 0.1 ms for both Java and Oxkeeper.
 
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -22,69 +26,75 @@ use std::time::{Duration, Instant};
 
 use crate::open::{Outcome, Sample};
 
-/// How to listen.
+/// The sensitivity of the pause detection.
 #[derive(Clone, Copy)]
-pub struct Ear {
-    /// How long a listener sleeps.
-    nap: Duration,
-    /// Waking this much too late is a pause.
-    late: Duration,
+pub struct Sensitivity {
+    /// How long a detector thread sleeps at a time.
+    interval: Duration,
+    /// A wake-up that is late by more than this counts as a pause.
+    threshold: Duration,
 }
 
-/// For requests that take some ten microseconds. Interrupts and what the kernel does for sockets take less than such
-/// a pause; the kernel's watch over unused memory, which some hosts want, takes 100 to 200 µs of one processor a
-/// hundred times a second, and no thread gets in between.
-pub const FOR_READS: Ear = Ear { nap: Duration::from_micros(200), late: Duration::from_micros(80) };
-/// For requests that wait for a disk: the host's own pauses, which take a millisecond.
-pub const FOR_WRITES: Ear = Ear { nap: Duration::from_millis(1), late: Duration::from_micros(200) };
+/// For requests that take tens of microseconds. Interrupts and socket processing in the kernel stay below
+/// this threshold. The kernel's monitoring of unused memory, which some hosts require, exceeds it: it
+/// occupies one CPU for 100 to 200 µs a hundred times a second, and no thread can preempt it.
+pub const FOR_READS: Sensitivity =
+    Sensitivity { interval: Duration::from_micros(200), threshold: Duration::from_micros(80) };
+/// For requests that wait for the disk. Detects only the host's own pauses, which last about a millisecond.
+pub const FOR_WRITES: Sensitivity =
+    Sensitivity { interval: Duration::from_millis(1), threshold: Duration::from_micros(200) };
 
-/// A time in which a processor of this machine stood still.
+/// An interval during which one of this machine's CPUs was paused.
 #[derive(Clone, Copy)]
 struct Pause {
     from: Instant,
     to: Instant,
 }
 
-/// Listeners, one a processor, until asked what they heard.
+/// The running detector threads, one per CPU.
 pub struct Hiccups {
     stop: Arc<AtomicBool>,
-    heard: Arc<Mutex<Vec<Pause>>>,
+    pauses: Arc<Mutex<Vec<Pause>>>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Hiccups {
-    /// Starts to listen; without the right to the real-time class nothing is ever heard.
-    pub fn listen(ear: Ear) -> Self {
+    /// Starts the detector threads. Without permission for real-time scheduling, no pauses are detected.
+    pub fn start(ear: Sensitivity) -> Self {
         let (stop, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
-        let cpus =
-            if crate::alone::possible() { thread::available_parallelism().map_or(1, usize::from) } else { 0 };
+        let cpus = if crate::alone::realtime_permitted() {
+            thread::available_parallelism().map_or(1, usize::from)
+        } else {
+            0
+        };
         let start = |cpu: usize| {
             let (stop, heard) = (Arc::clone(&stop), Arc::clone(&heard));
             thread::spawn(move || {
-                if above_all(cpu) {
-                    listen(ear, &stop, &heard);
+                if pin_with_top_priority(cpu) {
+                    detect_pauses(ear, &stop, &heard);
                 }
             })
         };
         let threads = (0..cpus).map(start).collect();
-        Self { stop, heard, threads }
+        Self { stop, pauses: heard, threads }
     }
 
-    /// Ends listening; takes from `outcome` what was under way in a pause, and tells which share that was.
-    pub fn leave_out(mut self, outcome: &mut Outcome) -> f64 {
+    /// Stops the detection and removes the samples that a pause affected from `outcome`. Returns the share of
+    /// samples removed.
+    pub fn discard_affected(mut self, outcome: &mut Outcome) -> f64 {
         self.end();
-        let mut pauses = std::mem::take(&mut *self.heard.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut pauses = std::mem::take(&mut *self.pauses.lock().unwrap_or_else(PoisonError::into_inner));
         pauses.sort_unstable_by_key(|pause| pause.from);
         let all = outcome.samples.len().max(1);
         let begun = outcome.begun;
-        outcome.samples.retain(|sample| !touched(sample, begun, &pauses));
+        outcome.samples.retain(|sample| !is_affected(sample, begun, &pauses));
         (all - outcome.samples.len()) as f64 / all as f64
     }
 
     fn end(&mut self) {
         self.stop.store(true, Relaxed);
         for thread in self.threads.drain(..) {
-            let _ = thread.join(); // a listener that died heard nothing more
+            let _ = thread.join(); // a detector that panicked only misses later pauses
         }
     }
 }
@@ -95,29 +105,32 @@ impl Drop for Hiccups {
     }
 }
 
-/// Was `sample` under way in a pause, or sent so soon behind one that the requests held up by it stood before it?
-fn touched(sample: &Sample, begun: Instant, pauses: &[Pause]) -> bool {
+/// Returns whether `sample` was in flight during a pause, or was sent so soon afterwards that it queued
+/// behind the delayed requests.
+fn is_affected(sample: &Sample, begun: Instant, pauses: &[Pause]) -> bool {
     let (sent, answered) = (begun + sample.sent, begun + sample.sent + sample.latency);
-    // Pauses of two processors may overlap, so a few before the last that began in time are looked at.
+    // Pauses on different CPUs can overlap, so check the last few that began before the reply, not only the
+    // latest one.
     let behind = pauses.partition_point(|pause| pause.from < answered);
     let near = pauses.get(behind.saturating_sub(8)..behind).unwrap_or_default();
     near.iter().any(|pause| pause.to + (pause.to - pause.from) > sent)
 }
 
-fn listen(ear: Ear, stop: &AtomicBool, heard: &Mutex<Vec<Pause>>) {
+fn detect_pauses(ear: Sensitivity, stop: &AtomicBool, heard: &Mutex<Vec<Pause>>) {
     while !stop.load(Relaxed) {
         let from = Instant::now();
-        thread::sleep(ear.nap);
+        thread::sleep(ear.interval);
         let to = Instant::now();
-        if to - from > ear.nap + ear.late {
+        if to - from > ear.interval + ear.threshold {
             heard.lock().unwrap_or_else(PoisonError::into_inner).push(Pause { from, to });
         }
     }
 }
 
-/// Binds this thread to a processor and puts it above every server and generator of the real-time class.
-fn above_all(cpu: usize) -> bool {
-    // "<process>/task/<thread>"
+/// Pins this thread to a CPU and gives it a higher real-time priority than the servers and the load
+/// generator. Returns whether both succeeded.
+fn pin_with_top_priority(cpu: usize) -> bool {
+    // The link points to `<pid>/task/<tid>`.
     let own = std::fs::read_link("/proc/thread-self").unwrap_or_default();
     let tid = own.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let run = |program: &str, args: &[&str]| {

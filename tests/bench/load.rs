@@ -1,11 +1,10 @@
-//! Closed-loop load: a fixed number of requests in flight, always.
+//! Closed-loop load, which keeps a fixed number of requests in flight.
 //!
 //! # Invariants
 //!
-//! * The load runs without a break from warm-up to the last window; windows are
-//!   cut by sampling the server's CPU account and the operation counters.
-//! * Every reply is checked: its xid is the one due, its error code is 0, and it is
-//!   not shorter than what was asked for.
+//! * The load runs without interruption from the warm-up to the last window. Windows are formed by sampling
+//!   the server's CPU time and the operation counters.
+//! * Every reply is checked for the expected xid, an error code of 0 and a minimum length.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -20,49 +19,49 @@ use crate::session::Session;
 use crate::stats::Histogram;
 use crate::wire;
 
-/// A request frame that is sent again and again.
+/// A request frame that is sent repeatedly.
 pub struct Template {
-    /// The frame with its length; the xid is filled in.
+    /// The frame, including its length prefix. The xid is filled in later.
     pub frame: Vec<u8>,
-    /// The least that a reply carries behind its header, in bytes.
+    /// Minimum length of the reply body, in bytes.
     pub reply: usize,
-    /// Where a running number of 12 digits is written before each send, if any.
+    /// Offset at which a 12-digit sequence number is written before each send, if any.
     pub digits_at: Option<usize>,
 }
 
-/// Digits of the running number in a [`Template`].
+/// Number of digits in the sequence number of a [`Template`].
 pub const DIGITS: usize = 12;
 
 impl Template {
-    /// A frame that is always the same.
+    /// Creates a template whose frame never changes.
     pub fn fixed(frame: Vec<u8>, reply: usize) -> Self {
         Self { frame, reply, digits_at: None }
     }
 
-    /// A frame with a running number where `marker` (12 bytes) stands.
+    /// Creates a template in which a sequence number replaces `marker`.
     pub fn numbered(frame: Vec<u8>, reply: usize, marker: &[u8; DIGITS]) -> Self {
         let digits_at = frame.windows(DIGITS).position(|w| w == marker);
         Self { frame, reply, digits_at }
     }
 }
 
-/// The shape of a closed loop.
+/// The concurrency of a closed loop.
 #[derive(Clone, Copy)]
 pub struct Shape {
-    /// Client threads.
-    pub hands: usize,
-    /// Connections of a thread. More than one: one request in flight on each.
+    /// Number of client threads.
+    pub threads: usize,
+    /// Connections per thread. If there are several, each has exactly one request in flight.
     pub conns: usize,
-    /// Requests sent with one system call.
+    /// Number of requests in a block, which is sent with one system call.
     pub block: usize,
-    /// Blocks in flight on a connection.
+    /// Number of blocks in flight per connection.
     pub ahead: usize,
 }
 
 /// How long to run.
 #[derive(Clone, Copy)]
 pub struct Times {
-    /// Before anything is counted.
+    /// Warm-up time before the first window.
     pub warm: Duration,
     /// Length of a window.
     pub window: Duration,
@@ -70,22 +69,22 @@ pub struct Times {
     pub windows: usize,
 }
 
-/// What one window showed.
+/// The measurements of one window.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
     /// Server CPU seconds per million operations.
     pub cpu_per_million: f64,
-    /// Operations a second.
+    /// Operations per second.
     pub rate: f64,
 }
 
-/// What a closed-loop run showed.
+/// The result of a closed-loop run.
 pub struct Outcome {
-    /// One entry a window.
+    /// One entry per window.
     pub windows: Vec<Window>,
-    /// Round trips of blocks, all windows.
+    /// Round-trip times of the blocks, over all windows.
     pub latency: Histogram,
-    /// Operations from the first to the last, warm-up included, by client thread.
+    /// Total operations of each client thread, including the warm-up.
     pub operations: Vec<u64>,
 }
 
@@ -100,8 +99,8 @@ pub fn run(
     run_over(&[addr], &[pid], shape, times, template)
 }
 
-/// The same over several servers: client thread n works on `addrs[n]`, from the first again where there are more
-/// threads; CPU is that of all `pids`.
+/// Like [`run`], but for several servers. The client threads are assigned to `addrs` round-robin, and the CPU
+/// time is summed over all `pids`.
 pub fn run_over(
     addrs: &[SocketAddr],
     pids: &[u32],
@@ -112,7 +111,7 @@ pub fn run_over(
     let mut around = addrs.iter().copied().cycle();
     let stop = AtomicBool::new(false);
     let measuring = AtomicBool::new(false);
-    let counters: Vec<AtomicU64> = (0..shape.hands).map(|_| AtomicU64::new(0)).collect();
+    let counters: Vec<AtomicU64> = (0..shape.threads).map(|_| AtomicU64::new(0)).collect();
     let total = || counters.iter().map(|c| c.load(Relaxed)).sum::<u64>();
     let mut windows = Vec::new();
     let mut latency = Histogram::default();
@@ -221,7 +220,7 @@ impl Worker<'_> {
         Ok(latency)
     }
 
-    /// Takes the replies to one block.
+    /// Reads and checks the replies to one block.
     fn receive(&self, session: &mut Session, least: usize) -> io::Result<()> {
         let mut due = 1i32;
         while due as usize <= self.shape.block {
@@ -236,7 +235,7 @@ impl Worker<'_> {
     }
 }
 
-/// Copies of a template, one behind the other, with xids 1, 2, 3, ...
+/// Consecutive copies of a template, with the xids 1, 2, 3 and so on.
 struct Block {
     bytes: Vec<u8>,
     stride: usize,
@@ -255,7 +254,7 @@ impl Block {
         Self { bytes, stride: template.frame.len(), digits_at: template.digits_at, number: 0 }
     }
 
-    /// The bytes to send next.
+    /// Advances the sequence numbers and returns the bytes to send next.
     fn next(&mut self) -> &[u8] {
         if let Some(at) = self.digits_at {
             for frame in self.bytes.chunks_exact_mut(self.stride) {

@@ -1,5 +1,5 @@
-//! Tests of the benchmark's own arithmetic: a tool that decides whether a target is
-//! met has to be right about medians, percentiles and the format it seeds.
+//! Tests of the benchmark's own code. The benchmark decides whether performance targets are met, so its
+//! medians, percentiles, reply parsing and generated snapshots have to be correct.
 
 #[allow(dead_code)]
 mod seed;
@@ -20,7 +20,7 @@ fn median_takes_the_middle_and_spread_the_range() {
 }
 
 #[test]
-fn quantiles_are_at_most_two_percent_above_the_truth() {
+fn quantiles_overestimate_by_at_most_two_percent() {
     let mut h = stats::Histogram::default();
     for us in 1..=100_000u64 {
         h.record(Duration::from_micros(us));
@@ -32,7 +32,7 @@ fn quantiles_are_at_most_two_percent_above_the_truth() {
 }
 
 #[test]
-fn replies_are_cut_wherever_the_stream_was_torn() {
+fn replies_are_reassembled_across_partial_reads() {
     let mut stream = Vec::new();
     for xid in 1..=50i32 {
         let mut body = xid.to_be_bytes().to_vec();
@@ -56,7 +56,7 @@ fn replies_are_cut_wherever_the_stream_was_torn() {
 }
 
 #[test]
-fn a_seeded_snapshot_has_names_of_thirty_bytes_and_ends_in_a_seal() {
+fn a_seeded_snapshot_has_30_byte_names_and_a_trailer() {
     let name = seed::leaf(12, 345);
     assert_eq!(name.rsplit('/').next().unwrap().len(), 30);
     let dir = tempfile::tempdir().unwrap();

@@ -1,12 +1,8 @@
-//! One thread that keeps one request in flight on each of many connections.
+//! A single client thread that keeps exactly one request in flight on each of many connections.
 //!
-//! A thread a connection would have the server pay for waking each of them, which
-//! clients on other machines never ask of it. One thread that is told which replies
-//! have arrived comes closer to them, and costs less beside the server.
-//!
-//! # Invariants
-//!
-//! * Each connection has exactly one request in flight until the load ends.
+//! With one thread per connection, the server would pay for waking each client thread, which does not happen
+//! with remote clients. A single thread that uses epoll is closer to remote clients, and takes less CPU time
+//! away from the server.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -16,15 +12,15 @@ use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 
 use crate::load::Template;
-use crate::session::{SILENCE, Session};
+use crate::session::{REPLY_TIMEOUT, Session};
 use crate::stats::Histogram;
 use crate::wire;
 
-/// Read buffer of each connection: a few replies.
+/// Read buffer size per connection, enough for a few replies.
 const BUFFER: usize = 8 << 10;
 
-/// Runs until `stop` says so; `done` is told of every answered request. Returns the
-/// round trips that `counted` asked for.
+/// Runs the load until `stop` returns true, and reports the number of completed requests to `done` as it
+/// goes. Returns the round-trip times measured while `counted` returned true.
 pub fn run(
     addr: SocketAddr,
     conns: usize,
@@ -47,7 +43,7 @@ pub fn run(
         session.stream.write_all(&frame)?;
     }
     let mut latency = Histogram::default();
-    let limit = Timespec { tv_sec: SILENCE.as_secs() as i64, tv_nsec: 0 };
+    let limit = Timespec { tv_sec: REPLY_TIMEOUT.as_secs() as i64, tv_nsec: 0 };
     let mut events = Vec::with_capacity(conns);
     let mut in_flight = conns;
     while in_flight > 0 {

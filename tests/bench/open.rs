@@ -1,12 +1,12 @@
-//! Open-loop load: requests leave on a schedule, whether or not the server keeps up.
+//! Open-loop load, which sends requests on a schedule whether or not the server keeps up.
 //!
 //! # Invariants
 //!
-//! * Nothing that the server does holds a request back: the sender never waits for a reply, and a socket that takes
-//!   no more is an error. So a server that stalls cannot hide the requests it held up.
-//! * A latency is the server's and the sockets', not the generator's: it counts from the call that sends the request
-//!   until the kernel has the reply, whenever this process wakes up for either.
-//! * A request without a reply at the end of the run is an error.
+//! * The server cannot delay a request: the sender never waits for a reply, and a full socket buffer is an
+//!   error. A stall of the server therefore shows up in the latency of every request that was due during it.
+//! * A latency runs from the send call until the kernel receives the reply. It excludes the load generator's
+//!   own wake-up delays.
+//! * A request that is never answered is an error.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -17,27 +17,28 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::SendFlags;
 
-use crate::arrival::{self, Stamped};
-use crate::session::{SILENCE, Session};
+use crate::arrival::{self, TimestampedReader};
+use crate::session::{REPLY_TIMEOUT, Session};
 use crate::stats::{Histogram, median};
 use crate::wire;
 
-/// A schedule of equal requests.
+/// A schedule of requests at a fixed rate.
 #[derive(Clone, Copy)]
 pub struct Schedule {
-    /// Requests a second, over all connections.
+    /// Requests per second, over all connections.
     pub rate: u32,
-    /// Sending ends after this long.
+    /// How long to send, including the warm-up.
     pub length: Duration,
-    /// Requests due before this are sent but not counted.
+    /// Warm-up time. Requests that are due during it are sent but not counted.
     pub warm: Duration,
-    /// Connections, used in turn.
+    /// Number of connections, which are used round-robin.
     pub conns: usize,
 }
 
 impl Schedule {
-    /// When request `i` is due: somewhere in its slot, evenly spread (multiples of the golden ratio). Requests on the
-    /// beat of the clock would meet what the machine does on the same beat always or never, for a whole run.
+    /// Returns when request `i` is due. Each request gets an offset within its time slot, spread evenly using
+    /// multiples of the golden ratio. Strictly periodic requests would either always or never coincide with
+    /// the machine's periodic work, which would bias a whole run.
     fn due(&self, i: u64) -> Duration {
         let slot = 1_000_000_000 / u64::from(self.rate.max(1));
         let within = ((i.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) * slot) >> 32;
@@ -52,9 +53,9 @@ impl Schedule {
 /// One answered request.
 #[derive(Clone, Copy)]
 pub struct Sample {
-    /// When it was sent, from the start of the schedule.
+    /// When the request was sent, relative to the start of the schedule.
     pub sent: Duration,
-    /// From sent to answered.
+    /// Time from sending the request until its reply arrived.
     pub latency: Duration,
 }
 
@@ -62,7 +63,7 @@ pub struct Sample {
 pub struct Outcome {
     /// The start of the schedule.
     pub begun: Instant,
-    /// Requests due after the warm-up, in order of their replies.
+    /// The requests that were due after the warm-up, in the order of their replies.
     pub samples: Vec<Sample>,
 }
 
@@ -76,7 +77,7 @@ impl Outcome {
         h
     }
 
-    /// The p99 of the median second, µs.
+    /// Computes the p99 of each second and returns the median of those, in µs.
     pub fn steady_p99(&self) -> f64 {
         let mut seconds: Vec<Histogram> = Vec::new();
         for sample in &self.samples {
@@ -93,8 +94,8 @@ impl Outcome {
     }
 }
 
-/// Sends `frames` in turn on the schedule. `on_tick` is called about every 10 ms
-/// with the time since the start, on a thread of its own.
+/// Sends `frames` round-robin according to the schedule. A separate thread calls `on_tick` about every 10 ms
+/// with the time since the start.
 pub fn run(
     addr: SocketAddr,
     schedule: Schedule,
@@ -110,7 +111,7 @@ pub fn run(
     Ok(outcome)
 }
 
-/// As [`run`], with sessions that are open already and stay so.
+/// Like [`run`], but uses existing sessions and leaves them open.
 pub fn run_on(
     sessions: &mut [Session],
     schedule: Schedule,
@@ -118,7 +119,7 @@ pub fn run_on(
     mut on_tick: impl FnMut(Duration) + Send,
 ) -> io::Result<Outcome> {
     for session in sessions.iter() {
-        arrival::ask_for(&session.stream)?;
+        arrival::enable_timestamps(&session.stream)?;
     }
     let writers: io::Result<Vec<_>> = sessions.iter().map(|session| session.stream.try_clone()).collect();
     let mut writers = writers?;
@@ -147,7 +148,7 @@ pub fn run_on(
     Ok(Outcome { begun, samples: answered.into_iter().filter_map(sample).collect() })
 }
 
-/// Sends everything on the schedule; when each request left.
+/// Sends all requests of the schedule and returns the time at which each was sent.
 fn send(
     schedule: &Schedule,
     frames: &[Vec<u8>],
@@ -169,16 +170,18 @@ fn send(
         wire::put_xid(frame, i as i32 + 1);
         sent.push(Instant::now());
         if rustix::net::send(writer, frame, SendFlags::DONTWAIT)? < frame.len() {
-            return Err(io::Error::other("the server does not read what it is sent"));
+            return Err(io::Error::other(
+                "the socket buffer is full because the server is not reading requests",
+            ));
         }
     }
     Ok(sent)
 }
 
-/// Takes `count` replies; the number of each request, from 0, and when its reply was there.
+/// Receives `count` replies. Returns the zero-based index of each request with the arrival time of its reply.
 fn receive(count: u64, sessions: &mut [Session]) -> io::Result<Vec<(usize, Instant)>> {
     let mut answered = Vec::with_capacity(count as usize);
-    let limit = Timespec { tv_sec: SILENCE.as_secs() as i64, tv_nsec: 0 };
+    let limit = Timespec { tv_sec: REPLY_TIMEOUT.as_secs() as i64, tv_nsec: 0 };
     while (answered.len() as u64) < count {
         let ready = ready(sessions, &limit)?;
         if ready.is_empty() {
@@ -187,7 +190,7 @@ fn receive(count: u64, sessions: &mut [Session]) -> io::Result<Vec<(usize, Insta
         }
         for n in ready {
             let Some(session) = sessions.get_mut(n) else { continue };
-            let mut stream = Stamped::new(&session.stream);
+            let mut stream = TimestampedReader::new(&session.stream);
             session.replies.fill(&mut stream)?;
             while let Some(reply) = session.replies.next() {
                 if reply.err != 0 {
@@ -201,11 +204,12 @@ fn receive(count: u64, sessions: &mut [Session]) -> io::Result<Vec<(usize, Insta
     Ok(answered)
 }
 
-/// The sessions with something to read, waiting up to `limit`.
+/// Waits up to `limit` and returns the indexes of the sessions that are readable.
 fn ready(sessions: &[Session], limit: &Timespec) -> io::Result<Vec<usize>> {
     let mut fds: Vec<PollFd<'_>> = sessions.iter().map(|s| PollFd::new(&s.stream, PollFlags::IN)).collect();
     match poll(&mut fds, Some(limit)) {
-        // A signal, say of a child that ended: what is ready is still ready the next time.
+        // Interrupted by a signal such as `SIGCHLD`. Readiness is level-triggered, so polling again loses
+        // nothing.
         Err(rustix::io::Errno::INTR) => return self::ready(sessions, limit),
         polled => polled?,
     };

@@ -1,9 +1,7 @@
-//! `--perf`: where a server's time goes during a row, as Linux `perf` samples it.
+//! Implements `--perf`, which profiles the server with Linux `perf` while a row runs.
 //!
-//! # Invariants
-//!
-//! * A run under `perf` is for looking, not for judging: its figures are printed
-//!   and never written to the report.
+//! Profiling distorts the measurements, so the results of such a run are printed but never written to the
+//! report.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +10,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Functions below this share of the samples are left out.
+/// Functions with less than this percentage of the samples are not shown.
 const LIMIT: &str = "0.7";
 
 /// A profiler attached to a server.
@@ -22,7 +20,7 @@ pub struct Profiler {
 }
 
 impl Profiler {
-    /// Attaches to `pid`; the samples are kept below `dir` under the row's name.
+    /// Attaches to `pid`. The samples go to a file in `dir` that is named after the row `id`.
     pub fn attach(pid: u32, dir: &Path, id: &str) -> io::Result<Self> {
         let file = dir.join(format!("perf-{id}.data"));
         let child = Command::new("perf")
@@ -32,12 +30,12 @@ impl Profiler {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(|e| io::Error::other(format!("perf does not start (package linux-perf): {e}")))?;
+            .map_err(|e| io::Error::other(format!("cannot start perf (package linux-perf): {e}")))?;
         std::thread::sleep(Duration::from_millis(300));
         Ok(Self { child, file })
     }
 
-    /// Detaches and prints where the time went.
+    /// Stops the profiler and prints the hot spots by thread and by function.
     pub fn report(mut self) -> io::Result<()> {
         if let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
             kill_process(pid, Signal::INT)?;

@@ -1,8 +1,8 @@
-//! The plot of the report: one bar a row, Oxkeeper over Java, logarithmic.
+//! Draws the report's chart. Each row gets a bar that shows the ratio of Oxkeeper to Java on a logarithmic
+//! axis.
 //!
-//! # Invariants
-//!
-//! * Self-contained SVG: no scripts, no fonts to load, readable on dark and light.
+//! The SVG is self-contained, with no scripts or external fonts, and is readable on both dark and light
+//! pages.
 
 use std::fmt::Write as _;
 
@@ -12,11 +12,11 @@ const LEFT: f64 = 300.0;
 const WIDTH: f64 = 520.0;
 const STEP: f64 = 26.0;
 const TOP: f64 = 60.0;
-/// The ends of the axis: Oxkeeper over Java.
+/// `LOW` and `HIGH` are the ratios at the two ends of the axis.
 const LOW: f64 = 0.005;
 const HIGH: f64 = 2.0;
 
-/// Where a ratio is on the axis.
+/// Returns the x coordinate of a ratio.
 fn x(ratio: f64) -> f64 {
     let share = (ratio.clamp(LOW, HIGH) / LOW).ln() / (HIGH / LOW).ln();
     LEFT + share * WIDTH

@@ -1,11 +1,8 @@
-//! What the kernel says about a server process: CPU time and resident memory.
+//! Reads the CPU time and resident memory of a server process from `/proc`.
 //!
-//! # Invariants
-//!
-//! * CPU is the scheduler's own nanosecond account (`schedstat`) summed over the
-//!   threads. If a thread ended between two samples its account is gone, and the
-//!   tick-based account of the whole process (`stat`, 10 ms steps), which keeps
-//!   the dead, is used for that interval instead.
+//! CPU time is the sum of the scheduler's nanosecond counters (`schedstat`) over all threads. The counter of
+//! a thread disappears when the thread exits. For an interval in which that happened, the process-wide
+//! counter in `stat` is used as a fallback: it includes exited threads, but has a resolution of only 10 ms.
 
 use std::collections::HashMap;
 use std::fs;
@@ -17,7 +14,7 @@ pub struct Cpu {
     ticks: u64,
 }
 
-/// Clock ticks a second in `/proc/<pid>/stat`: fixed by the kernel's ABI.
+/// Length of a clock tick in `/proc/<pid>/stat`. The kernel's ABI fixes it at 100 ticks per second.
 const TICK_NS: u64 = 1_000_000_000 / 100;
 
 impl Cpu {
@@ -34,7 +31,7 @@ impl Cpu {
             }
         }
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // The command name may hold blanks and parentheses: count from its end.
+        // The command name may contain spaces and parentheses, so count the fields from its end.
         let after = stat.rsplit(')').next().unwrap_or_default();
         let field = |n: usize| -> u64 {
             after.split_ascii_whitespace().nth(n).and_then(|t| t.parse().ok()).unwrap_or(0)
@@ -68,7 +65,7 @@ pub fn rss(pid: u32) -> io::Result<u64> {
         .ok_or_else(|| io::Error::other("no VmRSS line in the status of the server process"))
 }
 
-/// Facts about the machine for the head of the report.
+/// A description of the machine, for the header of the report.
 pub struct Machine {
     /// Processor model and logical cores.
     pub cpu: String,
@@ -81,7 +78,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Reads the facts; `dir` is where the data directories are.
+    /// Inspects this machine. `dir` is the parent of the data directories.
     pub fn read(dir: &std::path::Path) -> Self {
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -106,7 +103,8 @@ impl Machine {
     }
 }
 
-/// The type of the mounted file system with the longest mount point above `dir`.
+/// Returns the type of the file system that contains `dir`, which is the one with the longest matching mount
+/// point.
 fn filesystem(dir: &std::path::Path) -> Option<String> {
     let dir = dir.canonicalize().ok()?;
     let mounts = fs::read_to_string("/proc/self/mounts").ok()?;

@@ -1,9 +1,9 @@
-//! Verdicts, the table on the terminal and the Markdown report.
+//! Judges the results against their targets, and formats them for the terminal and as Markdown.
 //!
 //! # Invariants
 //!
-//! * A verdict is computed from the table of rows and the medians, nothing else.
-//! * No host name and no path of the machine is written.
+//! * A verdict is computed only from the measurements and the targets in `ROWS`.
+//! * The report contains no host name and no local path.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use crate::Results;
 use crate::alone;
 use crate::procfs::Machine;
-use crate::rows::{Judge, ROWS, Row, Seen};
+use crate::rows::{Measurement, ROWS, Row, Target};
 use crate::servers::{JVM, Kind, Programs};
 use crate::stats::{Histogram, median, spread};
 
-/// A row with the medians of every server.
+/// A row with the median result of each server.
 pub struct Line {
     pub row: &'static Row,
     /// Median of Java's windows.
@@ -26,20 +26,20 @@ pub struct Line {
     pub floor: Option<f64>,
     etcd: Option<f64>,
     etcd_rate: Option<f64>,
-    /// Spread of Java's runs among themselves, as a share.
+    /// Relative spread between the Java runs.
     pub spread: Option<f64>,
     rates: [Option<f64>; 3],
     rate_spread: Option<f64>,
     latency: [Histogram; 3],
 }
 
-/// What is to be known about the run itself.
-pub struct Facts {
-    /// Whether windows were short and runs few.
+/// Information about the benchmark run itself.
+pub struct RunInfo {
+    /// Whether this was a `--quick` run, with shorter windows and fewer repetitions.
     pub quick: bool,
-    /// Leaves of the large tree.
+    /// Number of leaves in the large tree.
     pub leaves: u64,
-    /// How long everything took.
+    /// Total duration of the run.
     pub took: Duration,
     /// The name and version of etcd, if it ran.
     pub etcd: Option<String>,
@@ -57,17 +57,17 @@ pub struct Report {
 /// The kinds in the order of the columns.
 const KINDS: [Kind; 3] = [Kind::Java, Kind::Oxkeeper, Kind::Floor];
 
-/// The target of a row in words.
+/// Formats the target of a row.
 pub fn target(row: &Row) -> String {
-    match row.judge {
-        Judge::Ratio(t) if t < 1.0 => format!("<= {t:.3} x Java"),
-        Judge::Ratio(_) => "<= Java".into(),
-        Judge::Absolute(t) => format!("<= {t} {}", row.unit),
+    match row.target {
+        Target::Ratio(t) if t < 1.0 => format!("<= {t:.3} x Java"),
+        Target::Ratio(_) => "<= Java".into(),
+        Target::Absolute(t) => format!("<= {t} {}", row.unit),
     }
 }
 
-/// One line of progress.
-pub fn progress(id: &'static str, kind: Kind, seen: &Seen) {
+/// Prints a progress line with the result of one run.
+pub fn progress(id: &'static str, kind: Kind, seen: &Measurement) {
     let Some(row) = crate::rows::find(id) else { return };
     let value = number(median(&seen.values));
     let rate = median(&seen.rates).map_or(String::new(), |r| format!("{}/s", number(Some(r))));
@@ -84,7 +84,8 @@ fn latency_text(h: &Histogram) -> String {
     }
 }
 
-/// Three significant digits, thousands separated.
+/// Formats a number with three significant digits, or as an integer with thousands separators from 1,000
+/// upwards.
 pub fn number(value: Option<f64>) -> String {
     let Some(v) = value else { return "-".into() };
     if v >= 1000.0 {
@@ -110,7 +111,7 @@ impl Line {
             |kind| -> Vec<f64> { results.runs(row.id, kind).iter().flat_map(|s| s.values.clone()).collect() };
         let rates =
             |kind| -> Vec<f64> { results.runs(row.id, kind).iter().flat_map(|s| s.rates.clone()).collect() };
-        let per_run = |pick: fn(&Seen) -> &Vec<f64>| -> Vec<f64> {
+        let per_run = |pick: fn(&Measurement) -> &Vec<f64>| -> Vec<f64> {
             results.runs(row.id, Kind::Java).iter().filter_map(|s| median(pick(s))).collect()
         };
         let merged = |kind| {
@@ -138,26 +139,27 @@ impl Line {
         (!empty).then_some(line)
     }
 
-    /// Oxkeeper's value over Java's.
+    /// Returns Oxkeeper's value divided by Java's.
     pub fn ratio(&self) -> Option<f64> {
         Some(self.oxkeeper? / self.java?)
     }
 
     /// The target on the scale of [`Line::ratio`].
     pub fn target_ratio(&self) -> Option<f64> {
-        match self.row.judge {
-            Judge::Ratio(t) => Some(t),
-            Judge::Absolute(t) => Some(t / self.java?),
+        match self.row.target {
+            Target::Ratio(t) => Some(t),
+            Target::Absolute(t) => Some(t / self.java?),
         }
     }
 
-    /// How far beyond its target the row is: 1 or less is met.
+    /// Returns the result as a multiple of its target. The target is met if this is at most 1.
     pub fn excess(&self) -> Option<f64> {
-        match self.row.judge {
-            Judge::Ratio(t) => Some(self.ratio()? / t),
-            // Nothing is a multiple of zero, so each unit counts as one more time the target.
-            Judge::Absolute(0.0) => Some(1.0 + self.oxkeeper?),
-            Judge::Absolute(t) => Some(self.oxkeeper? / t),
+        match self.row.target {
+            Target::Ratio(t) => Some(self.ratio()? / t),
+            // A target of zero cannot be a divisor. Adding 1 makes 0 meet the target and any higher value
+            // miss it.
+            Target::Absolute(0.0) => Some(1.0 + self.oxkeeper?),
+            Target::Absolute(t) => Some(self.oxkeeper? / t),
         }
     }
 
@@ -169,7 +171,7 @@ impl Line {
         }
     }
 
-    /// Throughput: Oxkeeper's must not be below Java's beyond the A/A spread.
+    /// Judges the throughput. Oxkeeper's may be below Java's by at most the spread between the Java runs.
     fn rate_verdict(&self) -> String {
         let [Some(java), Some(ox), _] = self.rates else { return "-".into() };
         let allowed = java * (1.0 - self.rate_spread.unwrap_or(0.0));
@@ -179,7 +181,7 @@ impl Line {
 
 impl Report {
     /// Judges everything that was measured.
-    pub fn new(programs: &Programs, facts: &Facts, results: &Results) -> Self {
+    pub fn new(programs: &Programs, facts: &RunInfo, results: &Results) -> Self {
         let machine = Machine::read(&programs.base);
         let minutes = facts.took.as_secs_f64() / 60.0;
         let head = vec![
@@ -192,7 +194,7 @@ impl Report {
                 "{} run of {minutes:.1} minutes; the load generator and the servers share the cores",
                 if facts.quick { "Quick" } else { "Full" }
             ),
-            if alone::possible() {
+            if alone::realtime_permitted() {
                 "Latency rows: the generator and the server run in the real-time scheduling class, and processors are kept from sleeping"
             } else {
                 "Latency rows: normal scheduling class, so other processes on the machine affect the results"
@@ -250,7 +252,7 @@ impl Report {
         t
     }
 
-    /// The report as it stands in `docs/`.
+    /// Formats the report as the Markdown page in `docs/`.
     pub fn markdown(&self) -> String {
         let mut m = String::from(
             "# Benchmarks\n\n`make bench` generates this page. [Performance](performance.md) explains what limits each row.\n\n",

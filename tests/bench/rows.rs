@@ -1,47 +1,45 @@
-//! The table of rows: what each measures, in which unit, and what it has to reach.
+//! Defines the benchmarks. Each one is a *row* of the report, with a name, a unit and a target.
 //!
-//! # Invariants
-//!
-//! * Everything a row promises stands here and nowhere else; the report and the
-//!   help text are made from this table.
+//! Targets are defined only here. The report and the output of `--list` are generated from this table.
 
 use crate::stats::Histogram;
 
-/// How a row is judged.
+/// The target that a row has to meet.
 #[derive(Clone, Copy)]
-pub enum Judge {
+pub enum Target {
     /// Oxkeeper's value divided by Java's must not exceed this.
     Ratio(f64),
     /// Oxkeeper's own value must not exceed this.
     Absolute(f64),
 }
 
-/// Which server instance a row runs on.
+/// The server setup that a row runs on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Group {
-    /// A small tree, one server for all these rows.
+    /// One server with a small tree, shared by all rows of the group.
     Main,
-    /// All servers at once, loaded by turns.
+    /// All servers run at the same time and take turns receiving load.
     Latency,
-    /// Fresh servers: how soon Oxkeeper's is there, then thousands of sessions.
+    /// Fresh servers, for Oxkeeper's startup time and for the memory use of thousands of idle sessions.
     Idle,
     /// A server started from a snapshot of the large tree.
     Tree,
-    /// The same without snapshots of its own, scraped, then backed up again and again; Oxkeeper alone.
+    /// Like `Tree`, but the server takes no snapshots. Its metrics are scraped, and then it is backed up
+    /// repeatedly. Oxkeeper only.
     Backup,
     /// A fresh server in which the large tree is created by requests.
     Grown,
     /// A fresh server with a keytab and a TLS port.
     Secure,
-    /// The same, for logins alone, and a crowd that has none.
+    /// Like `Secure`, but the server requires authentication and is flooded by unauthenticated clients.
     Flood,
-    /// A fresh server, a greedy client and others; Oxkeeper alone.
+    /// A fresh server on which one client exceeds its limit while others read. Oxkeeper only.
     Greedy,
-    /// Three servers, an ensemble.
+    /// An ensemble of three servers.
     Trio,
 }
 
-/// One row.
+/// The definition of one benchmark.
 pub struct Row {
     /// The name on the command line.
     pub id: &'static str,
@@ -49,36 +47,41 @@ pub struct Row {
     pub title: &'static str,
     /// Unit of the value that is judged.
     pub unit: &'static str,
-    /// The target.
-    pub judge: Judge,
-    /// The instance it runs on.
+    pub target: Target,
+    /// The server setup that the row runs on.
     pub group: Group,
-    /// Whether operations a second are compared too.
+    /// Whether operations per second are compared as well.
     pub throughput: bool,
 }
 
 const CPU: &str = "CPU s / 10⁶";
 
 const fn cpu(id: &'static str, title: &'static str, target: f64) -> Row {
-    let judge = Judge::Ratio(target);
-    Row { id, title, unit: CPU, judge, group: Group::Main, throughput: true }
+    let judge = Target::Ratio(target);
+    Row { id, title, unit: CPU, target: judge, group: Group::Main, throughput: true }
 }
 
 const fn secure(id: &'static str, title: &'static str, target: f64) -> Row {
-    let judge = Judge::Ratio(target);
-    Row { id, title, unit: CPU, judge, group: Group::Secure, throughput: true }
+    let judge = Target::Ratio(target);
+    Row { id, title, unit: CPU, target: judge, group: Group::Secure, throughput: true }
 }
 
-const fn other(id: &'static str, title: &'static str, unit: &'static str, judge: Judge, group: Group) -> Row {
-    Row { id, title, unit, judge, group, throughput: false }
+const fn other(
+    id: &'static str,
+    title: &'static str,
+    unit: &'static str,
+    judge: Target,
+    group: Group,
+) -> Row {
+    Row { id, title, unit, target: judge, group, throughput: false }
 }
 
-const fn trio(id: &'static str, title: &'static str, unit: &'static str, judge: Judge) -> Row {
-    Row { id, title, unit, judge, group: Group::Trio, throughput: false }
+const fn trio(id: &'static str, title: &'static str, unit: &'static str, judge: Target) -> Row {
+    Row { id, title, unit, target: judge, group: Group::Trio, throughput: false }
 }
 
 const fn trio_cpu(id: &'static str, title: &'static str, target: f64) -> Row {
-    Row { throughput: true, ..trio(id, title, CPU, Judge::Ratio(target)) }
+    Row { throughput: true, ..trio(id, title, CPU, Target::Ratio(target)) }
 }
 
 /// All rows in the order in which they run and are printed.
@@ -94,24 +97,24 @@ pub const ROWS: &[Row] = &[
     cpu("fanout", "watch fan-out, 1,000 watchers, per event", 0.3),
     cpu("fanout-burst", "watch fan-out, 10 sets at once, per event", 0.3),
     cpu("churn", "connect and close", 0.4),
-    other("get-open", "get 1 KiB at 5,000/s, p99.9", "µs", Judge::Ratio(1.0 / 3.0), Group::Latency),
-    other("set-open", "set 100 B at 500/s, p99", "µs", Judge::Ratio(1.0 / 2.0), Group::Latency),
-    other("ready", "start to READY on an empty directory", "ms", Judge::Absolute(50.0), Group::Idle),
-    other("help", "oxkeeper --help", "ms", Judge::Absolute(10.0), Group::Idle),
-    other("idle", "RSS per idle session", "bytes", Judge::Absolute(8192.0), Group::Idle),
-    other("start", "start from a snapshot of the large tree", "s", Judge::Ratio(1.0 / 6.0), Group::Tree),
-    other("rss", "RSS per znode, loaded from a snapshot", "bytes", Judge::Absolute(280.0), Group::Tree),
-    other("snap", "set at 500/s during snapshots, p99", "µs", Judge::Ratio(1.0), Group::Tree),
-    other("snap-calm", "p99 during snapshots / p99 between them", "times", Judge::Absolute(2.0), Group::Tree),
-    other("scrape", "scrape of 1,000 series, large tree", "CPU ms", Judge::Absolute(5.0), Group::Backup),
+    other("get-open", "get 1 KiB at 5,000/s, p99.9", "µs", Target::Ratio(1.0 / 3.0), Group::Latency),
+    other("set-open", "set 100 B at 500/s, p99", "µs", Target::Ratio(1.0 / 2.0), Group::Latency),
+    other("ready", "start to READY on an empty directory", "ms", Target::Absolute(50.0), Group::Idle),
+    other("help", "oxkeeper --help", "ms", Target::Absolute(10.0), Group::Idle),
+    other("idle", "RSS per idle session", "bytes", Target::Absolute(8192.0), Group::Idle),
+    other("start", "start from a snapshot of the large tree", "s", Target::Ratio(1.0 / 6.0), Group::Tree),
+    other("rss", "RSS per znode, loaded from a snapshot", "bytes", Target::Absolute(280.0), Group::Tree),
+    other("snap", "set at 500/s during snapshots, p99", "µs", Target::Ratio(1.0), Group::Tree),
+    other("snap-calm", "p99 during snapshots / p99 between them", "times", Target::Absolute(2.0), Group::Tree),
+    other("scrape", "scrape of 1,000 series, large tree", "CPU ms", Target::Absolute(5.0), Group::Backup),
     other(
         "backup",
         "set at 500/s, p99 during a backup / without",
         "times",
-        Judge::Absolute(2.0),
+        Target::Absolute(2.0),
         Group::Backup,
     ),
-    other("grown", "RSS per znode, created by requests", "bytes", Judge::Absolute(280.0), Group::Grown),
+    other("grown", "RSS per znode, created by requests", "bytes", Target::Absolute(280.0), Group::Grown),
     secure("krb-login", "Kerberos login, connect to close", 1.0 / 2.0),
     secure("tls-full", "full TLS 1.3 handshake", 1.0 / 2.0),
     secure("tls-resumed", "TLS 1.3 handshake of a resuming client", 1.0 / 3.0),
@@ -120,7 +123,7 @@ pub const ROWS: &[Row] = &[
         "flood",
         "get at 2,000/s, p99 during a flood / without",
         "times",
-        Judge::Absolute(2.0),
+        Target::Absolute(2.0),
         Group::Flood,
     ),
     other(
@@ -134,19 +137,19 @@ pub const ROWS: &[Row] = &[
         "greedy-small",
         "get, p99 with a rate-limited 1 kB writer / without",
         "times",
-        Judge::Absolute(1.3),
+        Target::Absolute(1.3),
         Group::Greedy,
     ),
     trio_cpu("3-set", "three servers: set 100 B, pipelined", 1.0 / 5.0),
     trio_cpu("3-create", "three servers: create 100 B, pipelined", 1.0 / 5.0),
-    trio("3-sync", "three servers: 16 synchronous sessions, time per set", "µs", Judge::Ratio(1.0 / 2.0)),
-    trio("3-writer", "three servers: one synchronous writer, p50", "µs", Judge::Ratio(1.0)),
-    trio("3-open", "three servers: set 100 B at 500/s, p99", "µs", Judge::Ratio(1.0 / 2.0)),
-    trio("3-kill", "three servers: leader's kill -9 to the next write", "ms", Judge::Absolute(150.0)),
-    trio("3-handover", "three servers: leader's SIGTERM, longest gap", "ms", Judge::Absolute(50.0)),
-    trio("3-silent", "three servers: silent leader to the next write", "ms", Judge::Absolute(2000.0)),
-    trio("3-closed", "three servers: disconnects per election, 100 clients", "clients", Judge::Absolute(0.0)),
-    trio("3-rejoin", "three servers: rejoin with the large tree", "s", Judge::Ratio(1.0 / 4.0)),
+    trio("3-sync", "three servers: 16 synchronous sessions, time per set", "µs", Target::Ratio(1.0 / 2.0)),
+    trio("3-writer", "three servers: one synchronous writer, p50", "µs", Target::Ratio(1.0)),
+    trio("3-open", "three servers: set 100 B at 500/s, p99", "µs", Target::Ratio(1.0 / 2.0)),
+    trio("3-kill", "three servers: leader's kill -9 to the next write", "ms", Target::Absolute(150.0)),
+    trio("3-handover", "three servers: leader's SIGTERM, longest gap", "ms", Target::Absolute(50.0)),
+    trio("3-silent", "three servers: silent leader to the next write", "ms", Target::Absolute(2000.0)),
+    trio("3-closed", "three servers: disconnects per election, 100 clients", "clients", Target::Absolute(0.0)),
+    trio("3-rejoin", "three servers: rejoin with the large tree", "s", Target::Ratio(1.0 / 4.0)),
 ];
 
 /// The row called `id`.
@@ -154,25 +157,25 @@ pub fn find(id: &str) -> Option<&'static Row> {
     ROWS.iter().find(|r| r.id == id)
 }
 
-/// What one run of one row on one server showed.
+/// The result of one run of one row on one server.
 #[derive(Clone, Default)]
-pub struct Seen {
-    /// Values in the row's unit, one a window.
+pub struct Measurement {
+    /// Values in the row's unit, one per window.
     pub values: Vec<f64>,
-    /// Operations a second, one a window.
+    /// Operations per second, one per window.
     pub rates: Vec<f64>,
-    /// Latencies, where the row has them.
+    /// Latencies, if the row records them.
     pub latency: Option<Histogram>,
 }
 
-impl Seen {
-    /// A run that showed a single value.
+impl Measurement {
+    /// Creates a measurement with a single value.
     pub fn one(value: f64) -> Self {
         Self { values: vec![value], ..Self::default() }
     }
 }
 
-/// The name of child `i` of the node whose children are listed: 15 bytes.
+/// Returns the 15-byte name of child `i` in the `getChildren` row.
 pub fn child_name(i: usize) -> String {
     format!("child-{i:09}")
 }

@@ -1,14 +1,16 @@
-//! `make bench`: Java ZooKeeper, Oxkeeper and an echo floor side by side.
+//! The entry point of `make bench`, which compares Java ZooKeeper, Oxkeeper and a minimal echo server.
 //!
-//! The servers run one after another, A B A B A, those of the rows of latency side by side and loaded by
-//! turns, on fresh directories of the same file system, with the same configuration and real syncing; the
-//! same generator loads each. A row's figure is the median of its windows over all runs; what the
-//! runs of one server differ among themselves is shown as the A/A spread.
+//! The servers run one at a time in alternation (A B A B A). For the latency rows, they all run at once and
+//! take turns receiving load. Every server gets a fresh directory on the same file system, the same
+//! configuration with real syncing, and the same load generator.
+//!
+//! The result of a row is the median of its windows over all runs. The variation between runs of the same
+//! server is reported as the A/A spread.
 //!
 //! # Invariants
 //!
-//! * A row that could not be measured is reported as failed, never left out.
-//! * Only a full run writes the report into `docs/`.
+//! * A row that could not be measured is reported as failed, never omitted.
+//! * Only a full run writes the report to `docs/`, unless `--write` is given.
 
 mod alone;
 mod arrival;
@@ -48,8 +50,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use rows::{Group, ROWS, Seen};
-use scenes::Pace;
+use rows::{Group, Measurement, ROWS};
+use scenes::Scale;
 use servers::{Kind, Programs};
 
 const HELP: &str = "\
@@ -69,7 +71,7 @@ usage: cargo bench --bench bench -- [options] [rows]
   --write         write docs/benchmarks.md and .svg although the run is partial
 ";
 
-/// What the command line asked for.
+/// The parsed command line.
 struct Options {
     rows: Vec<String>,
     quick: bool,
@@ -193,28 +195,29 @@ impl Options {
         self.rows.is_empty() || self.rows.iter().any(|r| r == id)
     }
 
-    fn pace(&self) -> Pace {
+    fn pace(&self) -> Scale {
         let (ms, s) = (Duration::from_millis, Duration::from_secs);
         let leaves = self.leaves;
         if self.quick {
             let times = load::Times { warm: ms(600), window: ms(500), windows: 3 };
             let (get_open, set_open) = (s(4), s(6));
-            return Pace { times, warm: s(4), get_open, set_open, snapshot: s(20), idle: 2000, leaves };
+            return Scale { times, warm: s(4), get_open, set_open, snapshot: s(20), idle: 2000, leaves };
         }
         let times = load::Times { warm: ms(1200), window: ms(1000), windows: 3 };
         let (get_open, set_open) = (s(30), s(60));
-        Pace { times, warm: s(6), get_open, set_open, snapshot: s(30), idle: 10_000, leaves }
+        Scale { times, warm: s(6), get_open, set_open, snapshot: s(30), idle: 10_000, leaves }
     }
 
-    /// Runs of each server.
+    /// Returns the number of runs per server.
     fn runs(&self) -> usize {
-        // What differs by a few percent needs many runs to be told from the noise of the host.
+        // Two builds may differ by only a few percent, which takes many runs to distinguish from the noise of
+        // the host.
         let usual = if self.before.is_some() { 6 } else { 2 - usize::from(self.quick) };
         self.runs.unwrap_or(usual)
     }
 
-    /// Which server runs when: A B A B, the floor after each B, and A once more for the A/A
-    /// spread where a run is short.
+    /// Returns the order in which the servers run, alternating A B A B. In the main group, whose runs are
+    /// short, the echo server runs after each B, and A gets an extra run for the A/A spread.
     fn order(&self, group: Group) -> Vec<Kind> {
         let runs = match group {
             Group::Greedy => 1,
@@ -239,23 +242,23 @@ impl Options {
     }
 }
 
-/// Everything that was seen: by row and server, one entry a run.
+/// All measurements, by row and server, with one entry per run.
 #[derive(Default)]
 pub struct Results {
-    seen: HashMap<(&'static str, &'static str), Vec<Seen>>,
+    measurements: HashMap<(&'static str, &'static str), Vec<Measurement>>,
     /// Rows that could not be measured, with the reason.
     pub failures: Vec<String>,
 }
 
 impl Results {
     /// The runs of `id` on `kind`.
-    pub fn runs(&self, id: &'static str, kind: Kind) -> &[Seen] {
-        self.seen.get(&(id, kind.name())).map_or(&[], Vec::as_slice)
+    pub fn runs(&self, id: &'static str, kind: Kind) -> &[Measurement] {
+        self.measurements.get(&(id, kind.name())).map_or(&[], Vec::as_slice)
     }
 
-    fn add(&mut self, id: &'static str, kind: Kind, seen: Seen) {
+    fn add(&mut self, id: &'static str, kind: Kind, seen: Measurement) {
         report::progress(id, kind, &seen);
-        self.seen.entry((id, kind.name())).or_default().push(seen);
+        self.measurements.entry((id, kind.name())).or_default().push(seen);
     }
 
     fn fail(&mut self, what: &str, kind: Kind, error: &io::Error) {
@@ -265,7 +268,8 @@ impl Results {
     }
 }
 
-/// The idle crowd needs a descriptor a session here and in the servers, which inherit it.
+/// Raises the open-file limit. The idle-session row needs one descriptor per session, both here and in the
+/// servers, which inherit the limit.
 fn raise_descriptor_limit() -> io::Result<()> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
@@ -299,10 +303,10 @@ fn run(options: &Options) -> io::Result<()> {
     }
     if options.before.is_some() {
         println!("\n{}", compare::text(&results));
-        return ended(&results);
+        return check_for_failures(&results);
     }
     let etcd = etcd_rows(options, &programs, &mut results)?;
-    let facts = report::Facts { quick: options.quick, leaves: options.leaves, took: begun.elapsed(), etcd };
+    let facts = report::RunInfo { quick: options.quick, leaves: options.leaves, took: begun.elapsed(), etcd };
     let report = report::Report::new(&programs, &facts, &results);
     println!("\n{}", report.text());
     let full = options.rows.is_empty() && !options.quick && options.kinds.len() == 4;
@@ -313,10 +317,10 @@ fn run(options: &Options) -> io::Result<()> {
         std::fs::write(docs.join("benchmarks.svg"), plot::svg(&report))?;
         println!("written: docs/benchmarks.md, docs/benchmarks.svg");
     }
-    ended(&results)
+    check_for_failures(&results)
 }
 
-fn ended(results: &Results) -> io::Result<()> {
+fn check_for_failures(results: &Results) -> io::Result<()> {
     match results.failures.len() {
         0 => Ok(()),
         n => Err(io::Error::other(format!("{n} measurements failed, see above"))),
@@ -330,7 +334,7 @@ fn run_group(options: &Options, programs: &Programs, group: Group, results: &mut
         _ => None,
     };
     let place = match group {
-        Group::Secure | Group::Flood | Group::Greedy => Some(secure::Place::new()?),
+        Group::Secure | Group::Flood | Group::Greedy => Some(secure::SecureEnv::new()?),
         _ => None,
     };
     for kind in options.order(group) {
@@ -401,7 +405,7 @@ fn latency_group(options: &Options, programs: &Programs, results: &mut Results) 
     }
 }
 
-fn add_wanted(options: &Options, kind: Kind, found: tree::Results, results: &mut Results) {
+fn add_wanted(options: &Options, kind: Kind, found: tree::Measurements, results: &mut Results) {
     for (id, seen) in found {
         if options.wants(id) {
             results.add(id, kind, seen);
@@ -413,7 +417,7 @@ fn main_group(
     options: &Options,
     programs: &Programs,
     kind: Kind,
-    pace: &Pace,
+    pace: &Scale,
     results: &mut Results,
 ) -> io::Result<()> {
     let server = servers::start(programs, kind, "")?;
@@ -438,7 +442,7 @@ fn idle_group(
     options: &Options,
     programs: &Programs,
     kind: Kind,
-    pace: &Pace,
+    pace: &Scale,
     results: &mut Results,
 ) -> io::Result<()> {
     if matches!(kind, Kind::Oxkeeper | Kind::Before) {
@@ -449,6 +453,6 @@ fn idle_group(
     }
     let server = servers::start(programs, kind, "")?;
     let bytes = crowd::idle(server.addr, server.pid(), pace.idle)?;
-    results.add("idle", kind, Seen::one(bytes));
+    results.add("idle", kind, Measurement::one(bytes));
     Ok(())
 }

@@ -1,9 +1,8 @@
-//! Runs the rows of one group against one server instance.
+//! The workloads of the main group, and the setup that other groups share with it.
 //!
 //! # Invariants
 //!
-//! * Every scene leaves the tree as small as it found it, so that no row pays for
-//!   the one before.
+//! * Every workload removes the znodes that it created, so that no row is slowed down by an earlier one.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,12 +10,12 @@ use std::time::Duration;
 
 use crate::crowd;
 use crate::load::{self, DIGITS, Shape, Template, Times};
-use crate::rows::{Seen, child_name};
-use crate::servers::Running;
+use crate::rows::{Measurement, child_name};
+use crate::servers::RunningServer;
 use crate::session::{self, Session};
 use crate::wire::{self, op};
 
-/// Bytes of a stat on the wire.
+/// Size of an encoded `Stat`, in bytes.
 const STAT: usize = 68;
 
 /// ZooKeeper's NODEEXISTS.
@@ -24,29 +23,29 @@ const NODE_EXISTS: i32 = -110;
 
 /// Connections of the pipelined rows.
 const CONNS: usize = 4;
-/// 4 connections, 2 blocks of 100 ahead: 800 in flight, below the default
-/// globalOutstandingLimit of 1,000, which would stop the reading of connections.
-const PIPELINED: Shape = Shape { hands: CONNS, conns: 1, block: 100, ahead: 2 };
-/// One request in flight on each of 32 connections: enough to keep two cores busy,
-/// so that idle wake-ups do not drown what the server itself costs.
-const DEPTH_1: Shape = Shape { hands: 1, conns: 32, block: 1, ahead: 1 };
+/// Four connections with two blocks of 100 requests each, or 800 requests in flight. That is below the
+/// default `globalOutstandingLimit` of 1,000, at which a server stops reading from its connections.
+const PIPELINED: Shape = Shape { threads: CONNS, conns: 1, block: 100, ahead: 2 };
+/// One request in flight on each of 32 connections. That keeps two cores busy, so that the cost of waking
+/// from idle does not dominate the server's own cost.
+const DEPTH_1: Shape = Shape { threads: 1, conns: 32, block: 1, ahead: 1 };
 
-/// How long everything runs.
+/// The durations and sizes of the workloads.
 #[derive(Clone, Copy)]
-pub struct Pace {
-    /// Closed loops.
+pub struct Scale {
+    /// Timing of the closed-loop rows.
     pub times: Times,
     /// Unmeasured load after the start of a server.
     pub warm: Duration,
-    /// Length of the open-loop gets.
+    /// Duration of the open-loop reads.
     pub get_open: Duration,
-    /// Length of the open-loop sets.
+    /// Duration of the open-loop writes.
     pub set_open: Duration,
-    /// Length of the sets beside snapshots.
+    /// Duration of the writes in the snapshot rows.
     pub snapshot: Duration,
-    /// Sessions of the idle row.
+    /// Number of sessions in the idle row.
     pub idle: usize,
-    /// Leaves of the large tree.
+    /// Number of leaves in the large tree.
     pub leaves: u64,
 }
 
@@ -79,10 +78,10 @@ fn multi_paths(conn: usize) -> Vec<String> {
     (0..10).map(|i| format!("/bench/m{conn}-{i}")).collect()
 }
 
-/// Lets just-in-time compilers see the common paths before anything is counted.
-pub fn warm_up(server: &Running, length: Duration) -> io::Result<()> {
+/// Exercises the common code paths before any measurement, so that the JVM can compile them.
+pub fn warm_up(server: &RunningServer, length: Duration) -> io::Result<()> {
     for id in ["get-pipe", "set-pipe", "get"] {
-        let (shape, template) = closed(id).ok_or_else(|| io::Error::other("no such load"))?;
+        let (shape, template) = closed_loop_row(id).ok_or_else(|| io::Error::other("no such load"))?;
         let times = Times { warm: length / 3, window: Duration::ZERO, windows: 0 };
         load::run(server.addr, server.pid(), shape, times, template)?;
     }
@@ -91,8 +90,8 @@ pub fn warm_up(server: &Running, length: Duration) -> io::Result<()> {
 
 type MakeTemplate = fn(usize) -> Template;
 
-/// Shape and request of the closed-loop row `id`.
-fn closed(id: &str) -> Option<(Shape, MakeTemplate)> {
+/// Returns the concurrency and the request template of the closed-loop row `id`.
+fn closed_loop_row(id: &str) -> Option<(Shape, MakeTemplate)> {
     Some(match id {
         "get" => (DEPTH_1, |_| Template::fixed(wire::read(op::GET, "/bench/get", false), 4 + 1024 + STAT)),
         "exists" => (DEPTH_1, |_| Template::fixed(wire::read(op::EXISTS, "/bench/get", false), STAT)),
@@ -120,9 +119,9 @@ fn closed(id: &str) -> Option<(Shape, MakeTemplate)> {
 }
 
 /// Runs one row of the main group.
-pub fn main_row(id: &str, server: &Running, pace: &Pace) -> io::Result<Seen> {
+pub fn main_row(id: &str, server: &RunningServer, pace: &Scale) -> io::Result<Measurement> {
     let (addr, pid) = (server.addr, server.pid());
-    if let Some((shape, template)) = closed(id) {
+    if let Some((shape, template)) = closed_loop_row(id) {
         let outcome = load::run(addr, pid, shape, pace.times, template)?;
         if id == "create-pipe" {
             remove_created(addr, &outcome.operations)?;
@@ -131,7 +130,7 @@ pub fn main_row(id: &str, server: &Running, pace: &Pace) -> io::Result<Seen> {
     }
     match id {
         "fanout" | "fanout-burst" => {
-            let shape = crowd::Crowd {
+            let shape = crowd::FanoutParams {
                 watchers: 1000,
                 groups: pace.times.windows,
                 rounds: if id == "fanout" { 20 } else { 10 },
@@ -148,15 +147,15 @@ pub fn main_row(id: &str, server: &Running, pace: &Pace) -> io::Result<Seen> {
     }
 }
 
-fn from_windows(windows: &[load::Window], latency: crate::stats::Histogram) -> Seen {
-    Seen {
+fn from_windows(windows: &[load::Window], latency: crate::stats::Histogram) -> Measurement {
+    Measurement {
         values: windows.iter().map(|w| w.cpu_per_million).collect(),
         rates: windows.iter().map(|w| w.rate).collect(),
         latency: Some(latency),
     }
 }
 
-/// Deletes what the create row made; `counts` is one entry a connection.
+/// Deletes the znodes that the create row made. `counts` has one entry per connection.
 fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
     in_parallel(counts.len(), |n| {
         let count = counts.get(n).copied().unwrap_or(0);
@@ -165,7 +164,8 @@ fn remove_created(addr: SocketAddr, counts: &[u64]) -> io::Result<()> {
     })
 }
 
-/// Creates the large tree by requests: the same tree as `seed.rs` writes.
+/// Builds the large tree through client requests. The result is the same tree that `seed.rs` writes as a
+/// snapshot.
 pub fn grow(addr: SocketAddr, leaves: u64, data: &[u8]) -> io::Result<()> {
     use crate::seed;
     let parents = seed::PARENTS.min(leaves.max(1));

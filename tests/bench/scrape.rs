@@ -1,27 +1,26 @@
-//! What a scrape of all metrics costs a server with a large tree.
+//! Measures the CPU cost of scraping all metrics from a server with a large tree.
 //!
-//! # Invariants
-//!
-//! * The page is asked for as Prometheus asks, packed; it has [`SERIES`] series or the row fails.
+//! The page is requested with gzip compression, as Prometheus does. The row fails if the page has fewer than
+//! [`SERIES`] series.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use crate::procfs::Cpu;
-use crate::rows::Seen;
-use crate::servers::Running;
-use crate::session::{SILENCE, bulk};
+use crate::rows::Measurement;
+use crate::servers::RunningServer;
+use crate::session::{REPLY_TIMEOUT, bulk};
 use crate::wire::{self, op};
 
-/// The least number of series on the page.
+/// Minimum number of series on the page.
 const SERIES: usize = 1000;
-/// Top-level znodes that were written and read: each has series of its own.
-const SPACES: usize = 200;
-/// Windows, and scrapes in each.
+/// Number of top-level znodes to write and read. Each one adds its own per-namespace series.
+const NAMESPACES: usize = 200;
+/// Number of measurement windows. Each has `SCRAPES` scrapes.
 const WINDOWS: usize = 5;
 const SCRAPES: usize = 40;
 
-/// The lines of `zoo.cfg` that have metrics served at `port`.
+/// Returns the `zoo.cfg` lines that enable the metrics endpoint on `port`.
 pub fn zoo_cfg(port: u16) -> String {
     format!(
         "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\
@@ -29,39 +28,41 @@ pub fn zoo_cfg(port: u16) -> String {
     )
 }
 
-/// CPU of `server` for a scrape at `port`, ms.
-pub fn run(server: &Running, port: u16) -> io::Result<Seen> {
-    let paths = || (0..SPACES).map(|i| format!("/space-{i:03}"));
+/// Measures the server's CPU time per scrape of `port`, in milliseconds.
+pub fn run(server: &RunningServer, port: u16) -> io::Result<Measurement> {
+    let paths = || (0..NAMESPACES).map(|i| format!("/space-{i:03}"));
     bulk(server.addr, paths().map(|path| wire::create(&path, b"")), &[])?;
     bulk(server.addr, paths().map(|path| wire::read(op::GET, &path, false)), &[])?;
     let addr = SocketAddr::from((server.addr.ip(), port));
     let page = String::from_utf8_lossy(&page(addr, "identity")?).into_owned();
     let series = page.lines().filter(|line| !line.starts_with('#')).count();
     if series < SERIES {
-        return Err(io::Error::other(format!("the page has {series} series; the row is about {SERIES}")));
+        return Err(io::Error::other(format!(
+            "the metrics page has {series} series, but this row needs at least {SERIES}"
+        )));
     }
     let mut values = Vec::new();
     for _ in 0..WINDOWS {
         let before = Cpu::of(server.pid())?;
         for _ in 0..SCRAPES {
-            page_packed(addr)?;
+            scrape_gzip(addr)?;
         }
         values.push(Cpu::of(server.pid())?.since(&before) * 1e3 / SCRAPES as f64);
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-fn page_packed(addr: SocketAddr) -> io::Result<()> {
+fn scrape_gzip(addr: SocketAddr) -> io::Result<()> {
     match page(addr, "gzip")?.starts_with(&[0x1f, 0x8b]) {
         true => Ok(()),
-        false => Err(io::Error::other("the page is not packed")),
+        false => Err(io::Error::other("the metrics page is not gzip-compressed")),
     }
 }
 
-/// The body of the page.
+/// Fetches the metrics page with the content encoding `coding`, and returns its body.
 pub fn page(addr: SocketAddr, coding: &str) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(addr)?;
-    stream.set_read_timeout(Some(SILENCE))?;
+    stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
     let host = "Host: localhost\r\nConnection: close";
     write!(stream, "GET /metrics HTTP/1.1\r\n{host}\r\nAccept-Encoding: {coding}\r\n\r\n")?;
     let mut answer = Vec::new();
@@ -69,6 +70,6 @@ pub fn page(addr: SocketAddr, coding: &str) -> io::Result<Vec<u8>> {
     let head = answer.windows(4).position(|four| four == b"\r\n\r\n");
     match head {
         Some(end) if answer.starts_with(b"HTTP/1.1 200 ") => Ok(answer.split_off(end + 4)),
-        _ => Err(io::Error::other("no page of metrics")),
+        _ => Err(io::Error::other("the metrics request did not return status 200")),
     }
 }

@@ -1,10 +1,10 @@
-//! Writes a snapshot of a large tree in ZooKeeper's format, for both servers.
+//! Writes a snapshot of a large tree in ZooKeeper's format, from which both servers start.
 //!
 //! # Invariants
 //!
-//! * The file is what ZooKeeper 3.9.5 writes: three seals, Adler-32 after each
-//!   part, the tree digest (version 2), parents before children.
-//! * The same arguments give the same bytes.
+//! * The file matches what ZooKeeper 3.9.5 writes: three sections that each end in an Adler-32 checksum, a
+//!   tree digest of version 2, and parents before their children.
+//! * The same arguments always produce the same bytes.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -12,17 +12,17 @@ use std::path::Path;
 
 use simd_adler32::Adler32;
 
-/// Nodes directly below the root of the seeded tree.
+/// Number of children of `/tree`, over which the leaves are spread.
 pub const PARENTS: u64 = 1000;
-/// Creation time of every node: any fixed moment.
+/// Creation time of every node. The value is arbitrary.
 const TIME_MS: i64 = 1_700_000_000_000;
-/// The ACL of nodes that clients made, and of those the server made itself.
+/// The ACL id of nodes that clients created. The server's built-in nodes use `ACL_NONE`.
 const ACL_OPEN: i64 = 1;
 const ACL_NONE: i64 = -1;
-/// The zxid in the name of the file that [`write`] makes.
+/// The zxid of the snapshot that [`write()`] creates, which also belongs in its file name.
 pub const ZXID: i64 = 0x20_0000;
 
-/// The path of a leaf; its last component has 30 bytes.
+/// Returns the path of a leaf. Its last component is 30 bytes long.
 pub fn leaf(parent: u64, child: u64) -> String {
     format!("/tree/p{parent:04}/{}", leaf_name(parent, child))
 }
@@ -38,7 +38,7 @@ struct Writer {
     block: Vec<u8>,
 }
 
-/// A node as it stands in a snapshot, times and versions aside.
+/// A node's fields in a snapshot, except for its times and versions.
 struct Node<'a> {
     path: &'a str,
     data: &'a [u8],
@@ -48,8 +48,8 @@ struct Node<'a> {
     pzxid: i64,
 }
 
-/// Writes a snapshot with `leaves` leaf nodes of `data` each to `file`, spread over
-/// [`PARENTS`] parents. Returns the number of nodes written.
+/// Writes a snapshot to `file` with `leaves` leaf nodes that each hold `data`, spread over [`PARENTS`]
+/// parents. Returns the total number of nodes written.
 pub fn write(file: &Path, leaves: u64, data: &[u8]) -> io::Result<u64> {
     let mut w = Writer {
         out: BufWriter::with_capacity(1 << 20, File::create(file)?),
@@ -122,7 +122,8 @@ impl Writer {
     }
 
     fn node(&mut self, n: &Node<'_>) -> io::Result<()> {
-        // czxid, mzxid, ctime, mtime, version, cversion, aversion, owner, pzxid
+        // After the path, the data and the ACL id come czxid, mzxid, ctime, mtime, version, cversion,
+        // aversion, owner and pzxid.
         let cversion = n.children;
         self.buf(n.path.as_bytes())?;
         self.buf(n.data)?;
@@ -166,7 +167,7 @@ impl Writer {
     }
 }
 
-/// The digest of one node: CRC-32 over path, data and the 60 bytes of its stat.
+/// Returns the digest of one node, which is a CRC-32 over its path, its data and 60 bytes of its stat.
 fn node_digest(n: &Node<'_>) -> u64 {
     let mut crc = crc32fast::Hasher::new();
     crc.update(n.path.as_bytes());

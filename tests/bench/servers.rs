@@ -1,11 +1,11 @@
-//! Starts and stops the servers that are compared, with the same configuration.
+//! Starts and stops the servers under comparison, all with the same configuration.
 //!
 //! # Invariants
 //!
-//! * A server lives in a directory of its own below the benchmark's base
-//!   directory, which is removed when the [`Running`] is dropped.
-//! * A child that was started is waited for, whatever happens.
-//! * Syncing is never switched off.
+//! * Each server has its own directory under the benchmark's base directory. It is removed when the
+//!   [`RunningServer`] is dropped.
+//! * Every child process is waited for, even after an error.
+//! * Syncing is never disabled.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -25,9 +25,9 @@ pub enum Kind {
     Java,
     /// The server under test.
     Oxkeeper,
-    /// An earlier build of it.
+    /// An earlier build of Oxkeeper.
     Before,
-    /// The smallest thing that speaks the protocol: see `floor.rs`.
+    /// The minimal echo server in `floor.rs`, which gives a lower bound on the cost.
     Floor,
     /// etcd, which has a protocol and a runner of its own: see [`crate::etcd`].
     Etcd,
@@ -46,30 +46,31 @@ impl Kind {
     }
 }
 
-/// Where the programs are.
+/// The locations of the server programs and their data.
 #[derive(Clone)]
 pub struct Programs {
     /// Class path of the Java server.
     pub class_path: String,
-    /// What the Java server calls itself, for the report.
+    /// Name and version of the Java server, for the report.
     pub java_version: String,
     /// The server under test.
     pub oxkeeper: PathBuf,
-    /// An earlier build of it, if one is compared.
+    /// An earlier build of Oxkeeper, if `--before` was given.
     pub before: Option<PathBuf>,
-    /// Directory below which data directories are made.
+    /// Parent directory of the data directories.
     pub base: PathBuf,
 }
 
-/// JVM options: a heap that no row fills, everything else as shipped.
+/// JVM options. The heap is larger than any row needs, and everything else keeps its default.
 pub const JVM: &[&str] = &["-Xmx3g"];
 
-/// How long a server may take until it serves.
+/// How long a server may take to start serving.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// How long a server may take to end after SIGTERM.
+/// How long a server may take to exit after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
-/// Console logging at INFO, as both distributions ship it, in both loggers' words.
+/// Console logging at INFO level, as both Java distributions ship it. `LOGBACK` is the same configuration for
+/// Logback.
 const LOG4J: &str = "log4j.rootLogger=INFO, C\nlog4j.appender.C=org.apache.log4j.ConsoleAppender\n\
     log4j.appender.C.layout=org.apache.log4j.PatternLayout\n\
     log4j.appender.C.layout.ConversionPattern=%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n\n";
@@ -78,13 +79,12 @@ const LOGBACK: &str = "<configuration><appender name=\"C\" class=\"ch.qos.logbac
     <root level=\"INFO\"><appender-ref ref=\"C\"/></root></configuration>\n";
 
 impl Programs {
-    /// The build of Oxkeeper that `kind` means.
+    /// Returns the Oxkeeper binary to run for `kind`.
     pub fn binary(&self, kind: Kind) -> &Path {
         self.before.as_ref().filter(|_| kind == Kind::Before).unwrap_or(&self.oxkeeper)
     }
 
-    /// Finds the Java server: the cache that the set-up script fills first, then
-    /// Debian's package.
+    /// Locates the Java server, preferring the cache that `packaging/setup.sh` fills over Debian's package.
     pub fn find(oxkeeper: PathBuf, base: PathBuf) -> io::Result<Self> {
         let cache = std::env::var_os("OXKEEPER_CACHE")
             .map(PathBuf::from)
@@ -104,20 +104,20 @@ impl Programs {
 }
 
 /// A running server.
-pub struct Running {
-    /// Which kind it is.
+pub struct RunningServer {
     pub kind: Kind,
-    /// Where it listens.
+    /// The client address.
     pub addr: SocketAddr,
-    /// From the start of the process until `srvr` showed a mode.
-    pub start: Duration,
-    /// Its data directory.
+    /// Time from spawning the process until `srvr` reported a mode.
+    pub startup_time: Duration,
+    /// The data directory.
     pub data: PathBuf,
     dir: PathBuf,
     child: Child,
 }
 
-/// Prepares an empty data directory for `kind`; returns the run directory.
+/// Creates a working directory for `kind` with an empty data directory inside, and returns the working
+/// directory.
 pub fn prepare(programs: &Programs, kind: Kind) -> io::Result<PathBuf> {
     let name = format!("{}-{}", kind.name().replace(' ', "-"), std::process::id());
     let dir = programs.base.join(name);
@@ -129,23 +129,29 @@ pub fn prepare(programs: &Programs, kind: Kind) -> io::Result<PathBuf> {
 }
 
 /// Starts `kind` on a fresh directory. `extra` is appended to its `zoo.cfg`.
-pub fn start(programs: &Programs, kind: Kind, extra: &str) -> io::Result<Running> {
+pub fn start(programs: &Programs, kind: Kind, extra: &str) -> io::Result<RunningServer> {
     let dir = prepare(programs, kind)?;
     start_in(programs, kind, dir, extra)
 }
 
 /// Starts `kind` on a prepared directory.
-pub fn start_in(programs: &Programs, kind: Kind, dir: PathBuf, extra: &str) -> io::Result<Running> {
+pub fn start_in(programs: &Programs, kind: Kind, dir: PathBuf, extra: &str) -> io::Result<RunningServer> {
     launch(programs, kind, dir, extra, &[])
 }
 
-/// As [`start`], with options for the JVM where there is one.
-pub fn start_with(programs: &Programs, kind: Kind, extra: &str, jvm: &[String]) -> io::Result<Running> {
+/// Like [`start`], but passes additional options to the JVM if the server is Java.
+pub fn start_with(programs: &Programs, kind: Kind, extra: &str, jvm: &[String]) -> io::Result<RunningServer> {
     let dir = prepare(programs, kind)?;
     launch(programs, kind, dir, extra, jvm)
 }
 
-fn launch(programs: &Programs, kind: Kind, dir: PathBuf, extra: &str, jvm: &[String]) -> io::Result<Running> {
+fn launch(
+    programs: &Programs,
+    kind: Kind,
+    dir: PathBuf,
+    extra: &str,
+    jvm: &[String],
+) -> io::Result<RunningServer> {
     let port = ports::free();
     let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let data = dir.join("data");
@@ -161,14 +167,14 @@ fn launch(programs: &Programs, kind: Kind, dir: PathBuf, extra: &str, jvm: &[Str
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let begun = Instant::now();
     let child =
-        command.spawn().map_err(|e| io::Error::other(format!("{} does not start: {e}", kind.name())))?;
-    let mut running = Running { kind, addr, start: Duration::ZERO, data, dir, child };
+        command.spawn().map_err(|e| io::Error::other(format!("cannot start {}: {e}", kind.name())))?;
+    let mut running = RunningServer { kind, addr, startup_time: Duration::ZERO, data, dir, child };
     running.wait_until_serving(begun)?;
-    running.start = begun.elapsed();
+    running.startup_time = begun.elapsed();
     Ok(running)
 }
 
-/// The command line of a server; its log settings are written into `dir`.
+/// Builds the command line of a server. For Java, this also writes the logging configuration into `dir`.
 pub fn command(
     programs: &Programs,
     kind: Kind,
@@ -200,7 +206,7 @@ pub fn command(
     })
 }
 
-impl Running {
+impl RunningServer {
     /// The process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
@@ -216,7 +222,8 @@ impl Running {
                 let log = fs::read_to_string(self.dir.join("server.log")).unwrap_or_default();
                 let mut tail: Vec<&str> = log.lines().rev().take(5).collect();
                 tail.reverse();
-                let what = if died.is_some() { "ended at once" } else { "does not serve" };
+                let what =
+                    if died.is_some() { "exited during startup" } else { "did not start serving in time" };
                 let text = format!("{} {what}:\n{}", self.kind.name(), tail.join("\n"));
                 return Err(io::Error::other(text));
             }
@@ -224,7 +231,7 @@ impl Running {
         }
     }
 
-    /// Whether `srvr` shows a mode.
+    /// Returns whether `srvr` reports a mode.
     fn serves(&self) -> bool {
         let Ok(mut stream) = TcpStream::connect(self.addr) else { return false };
         let mut answer = String::new();
@@ -255,14 +262,14 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningServer {
     fn drop(&mut self) {
         if self.terminate().is_err() {
-            // Nothing left to ask of it but to go.
+            // The graceful shutdown failed, so kill the process.
             let _ = self.child.kill();
             let _ = self.child.wait();
         }
-        // Data of a benchmark: a left-over directory is a nuisance, not an error.
+        // The data is disposable, so a failure to remove it is not an error.
         let _ = fs::remove_dir_all(&self.dir);
     }
 }

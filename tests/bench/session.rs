@@ -1,9 +1,7 @@
-//! One blocking session of the load generator.
+//! A blocking client session for the load generator.
 //!
-//! # Invariants
-//!
-//! * Every socket has a read time-out: a server that stops answering is an error
-//!   after [`SILENCE`], never a benchmark that hangs.
+//! Every socket has a read timeout. A server that stops responding causes an error after [`REPLY_TIMEOUT`]
+//! instead of hanging the benchmark.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -12,16 +10,16 @@ use std::time::Duration;
 use crate::wire::{self, Replies, op};
 
 /// How long the generator waits for any one reply.
-pub const SILENCE: Duration = Duration::from_secs(60);
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The session time-out asked for: 40 s, the most a tick of 2 s grants.
+/// The requested session timeout. 40 s is the maximum that a server grants with a 2 s tick.
 pub const SESSION_MS: i32 = 40_000;
 
-/// A connected session: a stream and the replies cut from it.
+/// A connected session.
 pub struct Session {
-    /// The socket, blocking.
+    /// The socket, in blocking mode.
     pub stream: TcpStream,
-    /// Frames cut from the socket.
+    /// Splits the received bytes into frames.
     pub replies: Replies,
 }
 
@@ -31,20 +29,21 @@ impl Session {
         Self::open_sized(addr, 256 << 10)
     }
 
-    /// As [`Session::open`], with a read buffer of `buffer` bytes.
+    /// Like [`Session::open`], but with a read buffer of `buffer` bytes.
     pub fn open_sized(addr: SocketAddr, buffer: usize) -> io::Result<Self> {
         Self::begin(TcpStream::connect(addr)?, buffer, SESSION_MS)
     }
 
-    /// Opens a new session with this time-out on a connection.
+    /// Opens a new session with the given timeout on an existing connection.
     pub fn begin(stream: TcpStream, buffer: usize, timeout_ms: i32) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(SILENCE))?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         let mut session = Self { stream, replies: Replies::with_capacity(buffer) };
         session.stream.write_all(&wire::connect(timeout_ms))?;
         loop {
             if let Some(frame) = session.replies.frame() {
-                // protocol version, time-out, session id: id 0 is a refusal.
+                // The session id follows the protocol version and the timeout. An id of 0 means that the
+                // session was refused.
                 let id = frame.get(8..16).unwrap_or_default();
                 if id.iter().all(|b| *b == 0) {
                     return Err(io::Error::other("the server refused the session"));
@@ -70,7 +69,7 @@ impl Session {
         }
     }
 
-    /// As [`Session::call`]; any error code but those allowed is an error.
+    /// Like [`Session::call`], but fails on any error code that is not in `allowed`.
     pub fn expect(&mut self, frame: &[u8], allowed: &[i32]) -> io::Result<i32> {
         let err = self.call(frame)?;
         if err == 0 || allowed.contains(&err) {
@@ -85,8 +84,8 @@ impl Session {
     }
 }
 
-/// Sends many frames through one session, at most 500 in flight, and fails on an
-/// error code that is not in `allowed`. For building and removing trees.
+/// Sends many frames through one session, with at most 500 in flight, and returns how many it sent. Fails on
+/// any error code that is not in `allowed`. This is used to build and remove trees.
 pub fn bulk(addr: SocketAddr, frames: impl Iterator<Item = Vec<u8>>, allowed: &[i32]) -> io::Result<u64> {
     let mut session = Session::open(addr)?;
     let mut block = Vec::new();

@@ -1,13 +1,12 @@
 //! Medians, spreads and a latency histogram.
 //!
-//! # Invariants
-//!
-//! * A percentile of [`Histogram`] is never below the true one and at most 1.6 %
-//!   above it (64 buckets per power of two).
+//! [`Histogram`] has 64 buckets per power of two. A percentile that it reports is never below the true value,
+//! and at most 1.6 % above it.
 
 use std::time::Duration;
 
-/// The median; the mean of the middle two for an even number. `None` if empty.
+/// Returns the median of the finite values, or `None` if there are none. For an even count, this is the mean
+/// of the middle two.
 pub fn median(values: &[f64]) -> Option<f64> {
     let mut v: Vec<f64> = values.iter().copied().filter(|x| x.is_finite()).collect();
     v.sort_by(f64::total_cmp);
@@ -19,7 +18,7 @@ pub fn median(values: &[f64]) -> Option<f64> {
     Some((lo + hi) / 2.0)
 }
 
-/// (max - min) / median of some runs of the same thing: the A/A spread.
+/// Returns the A/A spread of repeated runs, which is `(max - min) / median`.
 pub fn spread(values: &[f64]) -> Option<f64> {
     if values.len() < 2 {
         return None;
@@ -31,10 +30,10 @@ pub fn spread(values: &[f64]) -> Option<f64> {
 
 /// Buckets per power of two.
 const SUB: u64 = 64;
-/// Powers of two covered above the linear part: up to about 2^43 ns, two hours.
+/// Number of powers of two that the buckets cover. The range ends at about 2^43 ns, or two hours.
 const POWERS: u64 = 38;
 
-/// Latencies in nanoseconds, log-linear buckets of a fixed number.
+/// A histogram of latencies in nanoseconds, with a fixed number of log-linear buckets.
 #[derive(Clone)]
 pub struct Histogram {
     counts: Vec<u64>,
@@ -60,7 +59,7 @@ impl Histogram {
         self.max = self.max.max(ns);
     }
 
-    /// Adds all of another histogram.
+    /// Adds all samples of another histogram.
     pub fn merge(&mut self, other: &Self) {
         for (a, b) in self.counts.iter_mut().zip(&other.counts) {
             *a += b;
@@ -74,8 +73,7 @@ impl Histogram {
         self.total
     }
 
-    /// The latency in microseconds that a share `q` (0 to 1) stays at or below;
-    /// `None` when nothing was recorded.
+    /// Returns the quantile `q` (from 0 to 1) in microseconds, or `None` if the histogram is empty.
     pub fn quantile_us(&self, q: f64) -> Option<f64> {
         if self.total == 0 {
             return None;

@@ -1,11 +1,12 @@
-//! The rows on a tree of a million znodes: start, memory, sets beside snapshots and backups.
+//! The rows that use a tree of a million znodes: startup time, memory use, and write latency during snapshots
+//! and backups.
 //!
 //! # Invariants
 //!
-//! * Both servers start from byte-identical copies of one snapshot, synced to disk
-//!   before the start and warm in the page cache.
-//! * A set counts as "during a snapshot" when it was sent while a snapshot file was
-//!   growing, as seen from outside, the same way for both servers.
+//! * Both servers start from byte-identical copies of one snapshot, which are synced to disk and still in the
+//!   page cache.
+//! * A write counts as "during a snapshot" if it was sent while a snapshot file was growing. This is observed
+//!   from outside, in the same way for both servers.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -17,26 +18,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::alone::{Alone, ordinary};
+use crate::alone::{RealtimeGuard, normal_priority_command};
 use crate::open::{self, Sample, Schedule};
 use crate::procfs::rss;
-use crate::rows::Seen;
-use crate::scenes::{self, Pace};
+use crate::rows::Measurement;
+use crate::scenes::{self, Scale};
 use crate::scrape;
 use crate::seed;
-use crate::servers::{self, Kind, Programs, Running};
+use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::stats::Histogram;
 use crate::support::ports;
 use crate::wire;
 
 /// Value of every leaf.
 const VALUE: [u8; 100] = [b'v'; 100];
-/// So many transactions between snapshots: one every 4 to 8 s at 500 sets a second.
+/// Triggers a snapshot every 4 to 8 s at 500 writes per second.
 const SNAP_COUNT: &str = "snapCount=4000\n";
-/// Pauses of a growing file up to this long belong to the same snapshot.
+/// Periods of file growth that are at most this far apart belong to the same snapshot.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Writes the snapshot that both servers start from; returns the file.
+/// Writes the snapshot that both servers start from, and returns its path.
 pub fn write_seed(base: &Path, leaves: u64) -> io::Result<PathBuf> {
     let dir = base.join("seed");
     fs::create_dir_all(&dir)?;
@@ -45,17 +46,17 @@ pub fn write_seed(base: &Path, leaves: u64) -> io::Result<PathBuf> {
     Ok(file)
 }
 
-/// What the tree group showed: by row.
-pub type Results = Vec<(&'static str, Seen)>;
+/// Measurements, each with the id of its row.
+pub type Measurements = Vec<(&'static str, Measurement)>;
 
 /// Starts `kind` from the seed and runs the rows that `wanted` selects.
 pub fn run(
     programs: &Programs,
     kind: Kind,
     seed: &Path,
-    pace: &Pace,
+    pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Results> {
+) -> io::Result<Measurements> {
     let mut results = Vec::new();
     let empty = empty_rss(programs, kind)?;
     let dir = servers::prepare(programs, kind)?;
@@ -64,16 +65,16 @@ pub fn run(
     File::open(&copy)?.sync_all()?;
     let server = servers::start_in(programs, kind, dir, SNAP_COUNT)?;
     check_loaded(&server, pace.leaves)?;
-    results.push(("start", Seen::one(server.start.as_secs_f64())));
+    results.push(("start", Measurement::one(server.startup_time.as_secs_f64())));
     thread::sleep(Duration::from_secs(3));
     let loaded = rss(server.pid())?;
-    results.push(("rss", Seen::one(per_leaf(loaded, empty, pace.leaves))));
+    results.push(("rss", Measurement::one(per_leaf(loaded, empty, pace.leaves))));
     if wanted("snap") || wanted("snap-calm") {
-        let _alone = Alone::with(&[server.pid()]);
-        let (during, calm) = beside_snapshots(&server, pace)?;
+        let _alone = RealtimeGuard::acquire(&[server.pid()]);
+        let (during, calm) = latency_during_snapshots(&server, pace)?;
         if let (Some(d), Some(c)) = (during.quantile_us(0.99), calm.quantile_us(0.99)) {
-            results.push(("snap-calm", Seen::one(d / c)));
-            let seen = Seen { values: vec![d], rates: Vec::new(), latency: Some(during) };
+            results.push(("snap-calm", Measurement::one(d / c)));
+            let seen = Measurement { values: vec![d], rates: Vec::new(), latency: Some(during) };
             results.push(("snap", seen));
         }
     }
@@ -85,9 +86,9 @@ pub fn run_backup(
     programs: &Programs,
     kind: Kind,
     seed: &Path,
-    pace: &Pace,
+    pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Results> {
+) -> io::Result<Measurements> {
     let mut results = Vec::new();
     let dir = servers::prepare(programs, kind)?;
     let copy = dir.join("data/version-2").join(seed.file_name().unwrap_or_default());
@@ -102,23 +103,24 @@ pub fn run_backup(
     if !wanted("backup") {
         return Ok(results);
     }
-    let _alone = Alone::with(&[server.pid()]);
-    let (during, calm) = beside_backups(programs, &server, pace)?;
+    let _alone = RealtimeGuard::acquire(&[server.pid()]);
+    let (during, calm) = latency_during_backups(programs, &server, pace)?;
     if let (Some(d), Some(c)) = (during.quantile_us(0.99), calm.quantile_us(0.99)) {
-        results.push(("backup", Seen { values: vec![d / c], rates: Vec::new(), latency: Some(during) }));
+        results
+            .push(("backup", Measurement { values: vec![d / c], rates: Vec::new(), latency: Some(during) }));
     }
     Ok(results)
 }
 
-/// Grows the tree by requests on a fresh server and weighs it.
-pub fn run_grown(programs: &Programs, kind: Kind, pace: &Pace) -> io::Result<Results> {
+/// Builds the tree through client requests on a fresh server, and measures the memory use.
+pub fn run_grown(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<Measurements> {
     let server = servers::start(programs, kind, "")?;
     thread::sleep(Duration::from_secs(1));
     let empty = rss(server.pid())?;
     scenes::grow(server.addr, pace.leaves, &VALUE)?;
     thread::sleep(Duration::from_secs(3));
     let grown = rss(server.pid())?;
-    Ok(vec![("grown", Seen::one(per_leaf(grown, empty, pace.leaves)))])
+    Ok(vec![("grown", Measurement::one(per_leaf(grown, empty, pace.leaves)))])
 }
 
 fn per_leaf(full: u64, empty: u64, leaves: u64) -> f64 {
@@ -131,8 +133,9 @@ fn empty_rss(programs: &Programs, kind: Kind) -> io::Result<u64> {
     rss(server.pid())
 }
 
-/// The last leaf must be there: a server that skipped the snapshot starts fast.
-fn check_loaded(server: &Running, leaves: u64) -> io::Result<()> {
+/// Checks that the last leaf exists. A server that ignored the snapshot would otherwise get an excellent
+/// startup time.
+fn check_loaded(server: &RunningServer, leaves: u64) -> io::Result<()> {
     let parents = seed::PARENTS.min(leaves.max(1));
     let path = seed::leaf(parents - 1, leaves / parents - 1);
     let mut session = crate::session::Session::open(server.addr)?;
@@ -140,14 +143,15 @@ fn check_loaded(server: &Running, leaves: u64) -> io::Result<()> {
     session.close()
 }
 
-/// Sets at 500/s while snapshots come and go: latencies during and between them.
-fn beside_snapshots(server: &Running, pace: &Pace) -> io::Result<(Histogram, Histogram)> {
+/// Sends 500 writes per second while the server takes snapshots. Returns the latencies during snapshots and
+/// between them.
+fn latency_during_snapshots(server: &RunningServer, pace: &Scale) -> io::Result<(Histogram, Histogram)> {
     let warm = Duration::from_secs(1);
     let schedule = Schedule { rate: 500, length: pace.snapshot + warm, warm, conns: 16 };
     let frames: Vec<_> =
         (0..997u64).map(|i| wire::set(&seed::leaf(i % seed::PARENTS, i % 7), &VALUE)).collect();
-    let mut watch = Watch::new(server.data.clone());
-    let outcome = open::run(server.addr, schedule, &frames, |_| watch.look())?;
+    let mut watch = SnapshotMonitor::new(server.data.clone());
+    let outcome = open::run(server.addr, schedule, &frames, |_| watch.poll())?;
     let intervals = watch.intervals(outcome.begun);
     let (mut during, mut calm) = (Histogram::default(), Histogram::default());
     for Sample { sent, latency } in outcome.samples {
@@ -161,7 +165,7 @@ fn beside_snapshots(server: &Running, pace: &Pace) -> io::Result<(Histogram, His
     }
     if during.len() < 100 || calm.len() < 100 {
         let text = format!(
-            "snapshots were seen in {} intervals: {} sets during, {} between; too few to judge",
+            "too few samples: {} snapshots were observed, with {} writes during them and {} between them",
             intervals.len(),
             during.len(),
             calm.len()
@@ -171,8 +175,12 @@ fn beside_snapshots(server: &Running, pace: &Pace) -> io::Result<(Histogram, His
     Ok((during, calm))
 }
 
-/// Sets at 500/s while backups come and go: latencies during and between them.
-fn beside_backups(programs: &Programs, server: &Running, pace: &Pace) -> io::Result<(Histogram, Histogram)> {
+/// Sends 500 writes per second while backups run. Returns the latencies during backups and between them.
+fn latency_during_backups(
+    programs: &Programs,
+    server: &RunningServer,
+    pace: &Scale,
+) -> io::Result<(Histogram, Histogram)> {
     let warm = Duration::from_secs(1);
     let schedule = Schedule { rate: 500, length: 2 * pace.snapshot + warm, warm, conns: 16 };
     let frames: Vec<_> =
@@ -194,13 +202,18 @@ fn beside_backups(programs: &Programs, server: &Running, pace: &Pace) -> io::Res
         }
     }
     if during.len() < 1000 || calm.len() < 1000 {
-        let text = format!("{} sets beside a backup, {} without; too few to judge", during.len(), calm.len());
+        let text = format!(
+            "too few samples: {} writes during backups and {} between them",
+            during.len(),
+            calm.len()
+        );
         return Err(io::Error::other(text));
     }
     Ok((during, calm))
 }
 
-/// Backs the server up again and again, with a pause between, until `ended`; when each began and ended.
+/// Backs up the server repeatedly, with a pause in between, until `ended` is set. Returns the start and end
+/// time of each backup.
 fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<Vec<(Instant, Instant)>> {
     let to = programs.base.join("backup");
     let mut spans = Vec::new();
@@ -212,35 +225,35 @@ fn backups(programs: &Programs, data: &Path, ended: &AtomicBool) -> io::Result<V
             thread::sleep(Duration::from_millis(100));
         }
         let begun = Instant::now();
-        let done = ordinary(&programs.oxkeeper)
+        let done = normal_priority_command(&programs.oxkeeper)
             .args([OsStr::new("backup"), OsStr::new("--data-dir"), data.as_os_str()])
             .args([OsStr::new("--to"), to.as_os_str()])
             .stdout(Stdio::null())
             .status()?;
         if !done.success() {
-            return Err(io::Error::other(format!("oxkeeper backup ended with {done}")));
+            return Err(io::Error::other(format!("oxkeeper backup failed with {done}")));
         }
         spans.push((begun, Instant::now()));
         fs::remove_dir_all(&to)?;
     }
 }
 
-/// Watches the snapshot files of a data directory grow.
-struct Watch {
+/// Records when the snapshot files in a data directory grow.
+struct SnapshotMonitor {
     dir: PathBuf,
     sizes: HashMap<PathBuf, u64>,
     changes: Vec<Instant>,
     first: bool,
 }
 
-impl Watch {
+impl SnapshotMonitor {
     fn new(dir: PathBuf) -> Self {
         Self { dir, sizes: HashMap::new(), changes: Vec::new(), first: true }
     }
 
-    fn look(&mut self) {
+    fn poll(&mut self) {
         let mut found = Vec::new();
-        snapshots(&self.dir, &mut found);
+        collect_snapshot_files(&self.dir, &mut found);
         let mut changed = false;
         for (path, size) in found {
             changed |= self.sizes.insert(path, size) != Some(size);
@@ -251,7 +264,7 @@ impl Watch {
         self.first = false;
     }
 
-    /// Spans in which a snapshot file grew, from `begun`.
+    /// Returns the intervals in which a snapshot file grew, relative to `begun`.
     fn intervals(&self, begun: Instant) -> Vec<(Duration, Duration)> {
         let mut spans: Vec<(Duration, Duration)> = Vec::new();
         for at in &self.changes {
@@ -265,14 +278,14 @@ impl Watch {
     }
 }
 
-/// All files below `dir` whose name speaks of a snapshot, with their sizes.
-fn snapshots(dir: &Path, found: &mut Vec<(PathBuf, u64)>) {
-    // Files come and go while they are listed: what is gone is not growing.
+/// Collects all files under `dir` whose name contains "snap", with their sizes.
+fn collect_snapshot_files(dir: &Path, found: &mut Vec<(PathBuf, u64)>) {
+    // Files can disappear during the listing. Ignoring them is correct, since they are no longer growing.
     let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries.flatten() {
         let Ok(meta) = entry.metadata() else { continue };
         if meta.is_dir() {
-            snapshots(&entry.path(), found);
+            collect_snapshot_files(&entry.path(), found);
         } else if entry.file_name().to_string_lossy().contains("snap") {
             found.push((entry.path(), meta.len()));
         }

@@ -1,85 +1,85 @@
-//! Rows of latency: requests at a fixed rate, to all servers by turns.
+//! The latency rows, which send requests at a fixed rate to each server in turn.
 //!
-//! Host and disk of a shared machine are others from one minute to the next: a tail that was measured ten
-//! minutes after another's says more of them than of the servers. So all servers are up at once, and each is
-//! loaded for some seconds while the others rest, over and over.
+//! The performance of a shared host and its disk varies from minute to minute. Tail latencies measured ten
+//! minutes apart say more about the machine than about the servers. All servers therefore run at the same
+//! time, and take turns receiving load for a few seconds while the others are idle.
 //!
 //! # Invariants
 //!
-//! * Every server has as many turns as the others, equally long and by the same rule; a run's figure is the quantile
-//!   of all requests of its turns together.
-//! * A server that fails once is reported, and has no figure.
+//! * Every server gets the same number of turns, of the same length and with the same load. The result of a
+//!   run is the quantile over the requests of all its turns.
+//! * A server that fails in any turn is reported as failed and gets no result.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::Results;
-use crate::alone::Alone;
-use crate::hiccup::{self, Ear, Hiccups};
+use crate::alone::RealtimeGuard;
+use crate::hiccup::{self, Hiccups, Sensitivity};
 use crate::open::{self, Schedule};
-use crate::rows::Seen;
-use crate::scenes::{self, Pace};
-use crate::servers::{self, Kind, Programs, Running};
+use crate::rows::Measurement;
+use crate::scenes::{self, Scale};
+use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::stats::Histogram;
 use crate::wire::{self, op};
 
-/// Turns of each server in a run.
+/// Number of turns per server in one run.
 const TURNS: u32 = 6;
-/// Sent before each turn and not counted.
+/// Unmeasured warm-up at the start of each turn.
 const WARM: Duration = Duration::from_secs(1);
 
-/// Requests at a fixed rate.
-pub struct Beat {
-    /// Requests a second.
+/// A load of requests at a fixed rate.
+pub struct FixedRateLoad {
+    /// Requests per second.
     rate: u32,
-    /// How long they are counted.
+    /// Duration of the measured part.
     length: Duration,
-    /// Sent in turn, each by a connection of its own.
+    /// The requests, which are sent round-robin over the connections.
     frames: Vec<Vec<u8>>,
-    /// How the host's pauses are heard.
-    ear: Ear,
+    /// Sensitivity of the detection of host pauses.
+    sensitivity: Sensitivity,
 }
 
-impl Beat {
-    /// Gets of 1 KiB.
-    fn gets(length: Duration) -> Beat {
+impl FixedRateLoad {
+    /// Reads of 1 KiB at 5,000 per second.
+    fn gets(length: Duration) -> FixedRateLoad {
         let frames = vec![wire::read(op::GET, "/bench/get", false)];
-        Beat { rate: 5000, length, frames, ear: hiccup::FOR_READS }
+        FixedRateLoad { rate: 5000, length, frames, sensitivity: hiccup::FOR_READS }
     }
 
-    /// Sets of 100 bytes.
-    pub fn sets(length: Duration) -> Beat {
+    /// Writes of 100 bytes at 500 per second.
+    pub fn sets(length: Duration) -> FixedRateLoad {
         let frames = (0..16).map(|n| wire::set(&format!("/bench/s{n}"), &[b'o'; 100])).collect();
-        Beat { rate: 500, length, frames, ear: hiccup::FOR_WRITES }
+        FixedRateLoad { rate: 500, length, frames, sensitivity: hiccup::FOR_WRITES }
     }
 
-    /// The latencies of all requests that no pause of the host touched (see [`crate::hiccup`]), and the share of those
-    /// that one did.
+    /// Runs the load. Returns the latencies of the requests that no host pause affected (see
+    /// [`crate::hiccup`]), and the share of requests that were discarded.
     pub fn run(&self, addr: SocketAddr) -> io::Result<(Histogram, f64)> {
         let schedule = Schedule { rate: self.rate, length: self.length + WARM, warm: WARM, conns: 16 };
-        let hiccups = Hiccups::listen(self.ear);
+        let hiccups = Hiccups::start(self.sensitivity);
         let mut outcome = open::run(addr, schedule, &self.frames, |_| {})?;
-        let share = hiccups.leave_out(&mut outcome);
+        let share = hiccups.discard_affected(&mut outcome);
         Ok((outcome.histogram(), share))
     }
 }
 
-/// A run's figure, and how much of it was left out.
-pub fn seen(latency: Histogram, quantile: f64, left_out: f64) -> Seen {
-    println!("             left out for pauses of the host: {:.2} %", left_out * 100.0);
-    Seen {
+/// Builds the measurement for a run, and prints the share of requests that were discarded.
+pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64) -> Measurement {
+    println!("             discarded because of host pauses: {:.2} %", left_out * 100.0);
+    Measurement {
         values: latency.quantile_us(quantile).into_iter().collect(),
         rates: Vec::new(),
         latency: Some(latency),
     }
 }
 
-/// One run of the rows that are wanted, on fresh servers of these kinds.
+/// Runs the selected rows once, on a fresh server of each kind.
 pub fn run(
     programs: &Programs,
     kinds: &[Kind],
-    pace: &Pace,
+    pace: &Scale,
     wants: &dyn Fn(&str) -> bool,
     results: &mut Results,
 ) {
@@ -87,30 +87,36 @@ pub fn run(
     for kind in kinds.iter().filter(|kind| **kind != Kind::Etcd) {
         match start(programs, *kind, pace) {
             Ok(server) => running.push(server),
-            Err(e) => results.fail("rows of latency", *kind, &e),
+            Err(e) => results.fail("latency rows", *kind, &e),
         }
     }
     if wants("get-open") {
-        row("get-open", &Beat::gets(pace.get_open / TURNS), 0.999, &running, results);
+        row("get-open", &FixedRateLoad::gets(pace.get_open / TURNS), 0.999, &running, results);
     }
     if wants("set-open") {
-        row("set-open", &Beat::sets(pace.set_open / TURNS), 0.99, &running, results);
+        row("set-open", &FixedRateLoad::sets(pace.set_open / TURNS), 0.99, &running, results);
     }
 }
 
-fn start(programs: &Programs, kind: Kind, pace: &Pace) -> io::Result<Running> {
+fn start(programs: &Programs, kind: Kind, pace: &Scale) -> io::Result<RunningServer> {
     let server = servers::start(programs, kind, "")?;
     scenes::prepare(server.addr)?;
     scenes::warm_up(&server, pace.warm)?;
     Ok(server)
 }
 
-fn row(id: &'static str, beat: &Beat, quantile: f64, running: &[Running], results: &mut Results) {
+fn row(
+    id: &'static str,
+    beat: &FixedRateLoad,
+    quantile: f64,
+    running: &[RunningServer],
+    results: &mut Results,
+) {
     let mut all: Vec<_> = running.iter().map(|_| Some((Histogram::default(), 0.0))).collect();
     for _ in 0..TURNS {
         for (server, so_far) in running.iter().zip(&mut all) {
             let Some((latency, left_out)) = so_far else { continue };
-            let _alone = Alone::with(&[server.pid()]);
+            let _alone = RealtimeGuard::acquire(&[server.pid()]);
             match beat.run(server.addr) {
                 Ok((more, share)) => {
                     latency.merge(&more);
@@ -125,7 +131,7 @@ fn row(id: &'static str, beat: &Beat, quantile: f64, running: &[Running], result
     }
     for (server, so_far) in running.iter().zip(all) {
         if let Some((latency, left_out)) = so_far {
-            results.add(id, server.kind, seen(latency, quantile, left_out));
+            results.add(id, server.kind, to_measurement(latency, quantile, left_out));
         }
     }
 }

@@ -1,14 +1,13 @@
-//! The few frames the load generator speaks, encoded by hand.
+//! Encodes the few frames that the load generator sends, and splits the byte stream into replies.
 //!
-//! Deliberately independent of the server's own codecs: a codec that is wrong in
-//! the same way on both sides must not go unnoticed, and the generator has to
-//! cost as little CPU as possible beside the server on the same machine.
+//! This is deliberately independent of the server's codecs, so that an encoding bug cannot hide by being
+//! present on both sides. The load generator also shares the machine with the server, and has to use as
+//! little CPU as possible.
 //!
 //! # Invariants
 //!
-//! * A request frame carries its xid at byte 4, so that a pre-encoded block can be
-//!   sent again and again without encoding anything.
-//! * [`Replies`] never holds more than one partial frame beyond what was read.
+//! * The xid of a request frame is at byte 4, so a pre-encoded block can be reused without encoding it again.
+//! * [`Replies`] keeps at most one partial frame between reads.
 
 use std::io::{self, Read};
 
@@ -96,7 +95,7 @@ impl Out {
     }
 }
 
-/// Puts the length in front of a body.
+/// Adds the length prefix to a frame body.
 pub fn frame(body: &[u8]) -> Vec<u8> {
     let mut out = Out(Vec::with_capacity(body.len() + 4));
     out.buf(body);
@@ -111,12 +110,12 @@ pub fn request(xid: i32, code: i32, fill: impl FnOnce(&mut Out)) -> Vec<u8> {
     frame(&body.0)
 }
 
-/// The first frame of a session: a new session with this time-out in ms.
+/// Encodes the connect request for a new session.
 pub fn connect(timeout_ms: i32) -> Vec<u8> {
     reconnect(timeout_ms, [0; 8], [0; 16])
 }
 
-/// The first frame of a connection that goes on with a session.
+/// Encodes the connect request that resumes an existing session.
 pub fn reconnect(timeout_ms: i32, session: [u8; 8], password: [u8; 16]) -> Vec<u8> {
     let mut b = Out::default();
     b.int(0).long(0).int(timeout_ms).long(i64::from_be_bytes(session)).buf(&password).bool(false);
@@ -127,7 +126,8 @@ pub fn ping() -> Vec<u8> {
     request(XID_PING, op::PING, |_| {})
 }
 
-/// `setWatches`: data watches on these paths, whatever happened to them before.
+/// `setWatches` with a data watch on each path. The relative zxid is `i64::MAX`, so earlier changes to the
+/// data do not trigger the watches.
 pub fn set_watches(paths: &[String]) -> Vec<u8> {
     request(XID_SET_WATCHES, op::SET_WATCHES, |o| {
         o.long(i64::MAX).int(paths.len() as i32);
@@ -208,23 +208,26 @@ pub struct Reply {
     pub xid: i32,
     /// ZooKeeper's error code, 0 for success.
     pub err: i32,
-    /// Bytes behind the header.
+    /// Length of the reply body, in bytes.
     pub len: usize,
 }
 
 impl Reply {
-    /// Fails unless this is a success with the xid due and at least `len` bytes.
+    /// Fails unless the reply is successful, has the xid `due`, and has a body of at least `len` bytes.
     pub fn check(&self, due: i32, len: usize) -> io::Result<()> {
         if self.xid == due && self.err == 0 && self.len >= len {
             return Ok(());
         }
         let (xid, err, got) = (self.xid, self.err, self.len);
-        let text = format!("reply to xid {due} with {len} bytes was: xid {xid}, error {err}, {got} bytes");
+        let text = format!(
+            "expected a reply with xid {due} and at least {len} bytes, but got xid {xid}, error {err}, \
+             {got} bytes"
+        );
         Err(io::Error::other(text))
     }
 }
 
-/// Cuts a byte stream into replies.
+/// Splits a byte stream into replies.
 pub struct Replies {
     buf: Vec<u8>,
     start: usize,
@@ -238,12 +241,12 @@ impl Default for Replies {
 }
 
 impl Replies {
-    /// A reader with a buffer of this many bytes to begin with.
+    /// Creates a reader with an initial buffer of `bytes` bytes.
     pub fn with_capacity(bytes: usize) -> Self {
         Self { buf: vec![0; bytes], start: 0, end: 0 }
     }
 
-    /// Reads once from `source`; an end of stream is an error.
+    /// Reads once from `source`. End of stream is an error.
     pub fn fill(&mut self, source: &mut impl Read) -> io::Result<()> {
         if self.start > 0 {
             self.buf.copy_within(self.start..self.end, 0);
@@ -259,7 +262,7 @@ impl Replies {
         }
         let spare = self.buf.get_mut(self.end..).unwrap_or_default();
         let mut read = source.read(spare);
-        // A signal, say of a child that ended.
+        // Retry if a signal such as `SIGCHLD` interrupted the read.
         while read.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::Interrupted) {
             read = source.read(spare);
         }
@@ -272,7 +275,7 @@ impl Replies {
         }
     }
 
-    /// The next whole frame, without its length.
+    /// Returns the next complete frame, without its length prefix.
     pub fn frame(&mut self) -> Option<&[u8]> {
         let held = self.buf.get(self.start..self.end)?;
         let (head, rest) = held.split_first_chunk::<4>()?;
@@ -282,7 +285,7 @@ impl Replies {
         Some(body)
     }
 
-    /// The next whole reply.
+    /// Returns the next complete reply.
     pub fn next(&mut self) -> Option<Reply> {
         let body = self.frame()?;
         let (xid, rest) = body.split_first_chunk::<4>()?;

@@ -1,25 +1,25 @@
-//! Certificates between members, as people make them.
+//! Tests `check` against the kinds of certificates that operators commonly use between members.
 
 use rcgen::{CertificateParams, DnType, date_time_ymd};
 
-use super::{hold, hold_with, two};
+use super::{assert_fixed_by, start_and_expect, two_members};
 use crate::harness::pki::Authority;
 use crate::harness::{Group, Security};
 
-/// What a case's certificates are like.
+/// A way of issuing the members' certificates, and the expected outcome.
 struct Case {
     name: &'static str,
     change: fn(&mut CertificateParams, u64),
-    /// All members have the first one's.
+    /// Whether all members use the first member's certificate.
     shared: bool,
-    /// Signed by somebody whom no member trusts.
-    foreign: bool,
-    forms: bool,
+    /// Whether the certificates are signed by a CA that no member trusts.
+    untrusted_ca: bool,
+    forms_quorum: bool,
 }
 
 impl Case {
     const fn new(name: &'static str, change: fn(&mut CertificateParams, u64), forms: bool) -> Case {
-        Case { name, change, shared: false, foreign: false, forms }
+        Case { name, change, shared: false, untrusted_ca: false, forms_quorum: forms }
     }
 }
 
@@ -37,15 +37,15 @@ const CASES: [Case; 6] = [
     },
     Case::new("other names", |params, id| common_name(params, &format!("zk{id}.example")), false),
     Case::new("ended", |params, _| params.not_after = date_time_ymd(2020, 1, 1), false),
-    Case { foreign: true, ..Case::new("of another authority", |_, _| (), false) },
+    Case { untrusted_ca: true, ..Case::new("of another authority", |_, _| (), false) },
 ];
 
-/// Two members with these certificates.
+/// Configures two members with the certificates of `case`.
 fn members(case: &Case) -> Group {
-    let mut group = two(Security::TLS).expect("two members");
+    let mut group = two_members(Security::TLS).expect("two members");
     let pki = group.site.pki().expect("an authority");
     let stranger = Authority::new("a stranger");
-    let authority = if case.foreign { &stranger } else { &pki.ca };
+    let authority = if case.untrusted_ca { &stranger } else { &pki.ca };
     let mut files = Vec::new();
     for member in &mut group.members {
         if !case.shared || files.is_empty() {
@@ -60,16 +60,16 @@ fn members(case: &Case) -> Group {
 }
 
 #[test]
-fn check_warns_of_the_certificates_that_make_no_quorum() {
+fn check_warns_about_certificates_that_prevent_a_quorum() {
     for case in &CASES {
         let mut group = members(case);
-        let told = hold(case.name, &mut group, (!case.forms).then_some("TLS_"));
-        assert_eq!(told.is_empty(), case.forms && !case.shared, "{}: {told}", case.name);
+        let told = start_and_expect(case.name, &mut group, (!case.forms_quorum).then_some("TLS_"));
+        assert_eq!(told.is_empty(), case.forms_quorum && !case.shared, "{}: {told}", case.name);
         assert!(!case.shared || told.contains("members that do not share its key refuse it"), "{told}");
         if case.name == "other names" {
             let line = "ssl.quorum.allowedNames=zk1.example";
             assert!(told.contains(line), "{told}");
-            hold_with(case.name, &mut group, &format!("{line},zk2.example"));
+            assert_fixed_by(case.name, &mut group, &format!("{line},zk2.example"));
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Logins between members.
+//! Tests `check` against password and Kerberos authentication between members.
 
-use super::{hold, hold_with, two};
+use super::{assert_fixed_by, start_and_expect, two_members};
 use crate::harness::site::{REALM, available};
 use crate::harness::{Group, Security};
 use crate::need;
 
-/// Changes the JAAS file that both members have.
+/// Replaces text in the JAAS file that both members share.
 fn change_jaas(group: &Group, from: &str, to: &str) {
     let file = group.site.host_jaas(&group.members[0].host);
     let text = std::fs::read_to_string(&file).expect("a JAAS file");
@@ -14,24 +14,24 @@ fn change_jaas(group: &Group, from: &str, to: &str) {
 }
 
 #[test]
-fn check_warns_of_passwords_that_make_no_quorum() {
+fn check_warns_about_passwords_that_prevent_a_quorum() {
     for (case, from, to, refused) in [
         ("user and password of the others", "", "", None),
         ("another password", "password=\"a", "password=\"no", Some("DIGEST_")),
         ("another user", "username=\"member\"", "username=\"zk\"", Some("DIGEST_")),
     ] {
-        let mut group = two(Security::DIGEST).expect("two members");
+        let mut group = two_members(Security::DIGEST).expect("two members");
         change_jaas(&group, from, to);
-        let told = hold(case, &mut group, refused);
+        let told = start_and_expect(case, &mut group, refused);
         assert_eq!(told.is_empty(), refused.is_none(), "{told}");
     }
 }
 
-/// One principal for all servers, for no host of theirs.
+/// All members share one principal, whose host part matches none of their host names.
 #[test]
-fn check_warns_of_principals_that_make_no_quorum() {
+fn check_warns_about_principals_that_prevent_a_quorum() {
     need!("logins between members by Kerberos", available());
-    let mut group = two(Security::KERBEROS).expect("two members");
+    let mut group = two_members(Security::KERBEROS).expect("two members");
     let host = group.members[0].host.clone();
     let (own, shared) = (format!("zkquorum/{host}"), "zkquorum/cluster.test");
     let keytab = group.site.realm().expect("a realm").keytab(&[shared]).expect("a keytab");
@@ -39,8 +39,8 @@ fn check_warns_of_principals_that_make_no_quorum() {
     change_jaas(&group, &own, shared);
     let service = format!("quorum.auth.kerberos.servicePrincipal={shared}");
     group.members.iter_mut().for_each(|member| member.lines.push(service.clone()));
-    let told = hold("a shared principal", &mut group, Some("AUTH_REFUSED"));
+    let told = start_and_expect("a shared principal", &mut group, Some("AUTH_REFUSED"));
     let line = format!("quorum.auth.allowedPrincipals={shared}@{REALM}");
     assert!(told.contains(&line), "{told}");
-    hold_with("a shared principal", &mut group, &line);
+    assert_fixed_by("a shared principal", &mut group, &line);
 }

@@ -1,9 +1,12 @@
-//! What `oxkeeper check` says of a configuration, and what logins and the quorum then do.
+//! Tests that the predictions of `oxkeeper check` match what happens when members connect and users
+//! authenticate.
 //!
-//! # Invariants
-//! * `check` warns of what keeps members apart exactly if no quorum forms. It sees one server's files, and says so
-//!   where the others' decide.
-//! * Where it names a line to write, a quorum forms with that line.
+//! The tests verify two properties:
+//!
+//! * `check` warns about the quorum's TLS and authentication settings if, and only if, no quorum forms. The
+//!   exception is when the outcome depends on the other members' files, which `check` cannot see; its warning
+//!   then says so.
+//! * If `check` suggests a configuration line, adding that line lets a quorum form.
 
 mod certificates;
 mod members;
@@ -14,8 +17,8 @@ use crate::harness::pki::eventually;
 use crate::harness::{Group, Plan, Security};
 use crate::support::Kind;
 
-/// Two members that do not run yet.
-fn two(security: Security) -> Result<Group, String> {
+/// Configures an ensemble of two members without starting it.
+fn two_members(security: Security) -> Result<Group, String> {
     Group::new(&Plan::of(&[Kind::Oxkeeper; 2]).secured(security))
 }
 
@@ -25,17 +28,18 @@ fn launch(group: &mut Group) {
     }
 }
 
-/// What `check` warned of that keeps members apart.
+/// Returns the warnings of `check` about the quorum's TLS and authentication settings.
 fn warnings(group: &Group) -> String {
-    let lines = group.members.iter().flat_map(|member| member.checked().lines());
+    let lines = group.members.iter().flat_map(|member| member.check_output().lines());
     let ours = |line: &&str| {
         line.starts_with("warning: ") && ["ssl.quorum", "quorum.auth"].iter().any(|key| line.contains(key))
     };
     lines.filter(ours).collect::<Vec<_>>().join("\n")
 }
 
-/// Starts both and waits for a quorum, or until both refuse each other for a reason that begins so.
-fn hold(case: &str, group: &mut Group, refused: Option<&str>) -> String {
+/// Starts both members and returns the warnings of `check`. If `refused` is `None`, expects a quorum to form.
+/// Otherwise, expects both members to log a refusal that contains this text, and no quorum to form.
+fn start_and_expect(case: &str, group: &mut Group, refused: Option<&str>) -> String {
     launch(group);
     let told = warnings(group);
     println!("{case}: {}", if told.is_empty() { "no warning" } else { &told });
@@ -48,11 +52,11 @@ fn hold(case: &str, group: &mut Group, refused: Option<&str>) -> String {
     told
 }
 
-/// Starts both again with a line more: a quorum forms, and nothing is warned of.
-fn hold_with(case: &str, group: &mut Group, line: &str) {
+/// Restarts both members with an additional configuration line, and expects a quorum and no warnings.
+fn assert_fixed_by(case: &str, group: &mut Group, line: &str) {
     for member in &mut group.members {
         member.stop();
         member.lines.push(line.to_owned());
     }
-    assert_eq!(hold(&format!("{case}, with {line}"), group, None), "");
+    assert_eq!(start_and_expect(&format!("{case}, with {line}"), group, None), "");
 }

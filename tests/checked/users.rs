@@ -1,4 +1,5 @@
-//! Users of each realm: who `check` says they are in ACLs, and who they are once they log in.
+//! Tests that the ACL identity that `check` predicts for the users of each realm is the one that they get
+//! when they authenticate.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,12 +9,12 @@ use crate::need;
 use crate::support::server::{Kind, Server};
 use crate::support::{ox, process};
 
-/// Longest run of a client.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for one run of the shell.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const USERS: [&str; 2] = ["alice@CORP.TEST", "alice@USERS.TEST"];
 
-/// Who the user is once it has logged in; `None`: it is refused.
+/// Authenticates as `user` and returns the resulting SASL id, or `None` if the user is refused.
 fn login(site: &Site, server: &Server, user: &str) -> Option<String> {
     let tickets = site.realm.kinit_keytab(user, site.keytab(), &[]).expect("a ticket");
     let script = site.realm.path("whoami");
@@ -21,12 +22,12 @@ fn login(site: &Site, server: &Server, user: &str) -> Option<String> {
     let address = format!("localhost:{}", server.port());
     let mut shell: Command = ox::command(&["shell", "-server", &address, "-waitforconnection"]);
     shell.arg("--ccache").arg(format!("FILE:{}", tickets.display())).envs(site.realm.env());
-    let (_, output) = process::run(shell, Some(&script), LIMIT).expect("it ends");
+    let (_, output) = process::run(shell, Some(&script), TIMEOUT).expect("it ends");
     output.lines().find_map(|line| line.trim().strip_prefix("sasl: ")).map(str::to_owned)
 }
 
 #[test]
-fn check_tells_what_each_first_login_does() {
+fn check_predicts_the_identity_of_users_from_each_realm() {
     let site = need!("what check says of users", Site::active_directory(&["alice"]));
     for (line, ids) in [
         ("", [Some("alice@CORP.TEST"), Some("alice@USERS.TEST")]),
@@ -44,7 +45,11 @@ fn check_tells_what_each_first_login_does() {
                 Some(id) => format!("users of {realm} log in: {user} is sasl:{id} in ACLs"),
                 None => format!("users of {realm} are refused"),
             };
-            assert!(server.checked().contains(&told), "{line}: {told} is not in\n{}", server.checked());
+            assert!(
+                server.check_output().contains(&told),
+                "{line}: {told} is not in\n{}",
+                server.check_output()
+            );
             assert_eq!(login(&site, &server, user).as_deref(), id, "{line}: {user}\n{}", server.log());
         }
     }

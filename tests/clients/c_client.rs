@@ -1,8 +1,8 @@
-//! The C client's own command line (`cli_mt`), with its watches: the same transcript on both servers.
+//! Runs a script, including watches, through the C client's shell (`cli_mt`), and expects the same transcript
+//! from both servers.
 //!
-//! # Invariants
-//! * A command is sent only after the output of the one before has come to rest, so that the client's two
-//!   threads hardly mix; what each of them prints is compared for itself.
+//! The client prints from two threads. To limit interleaving, each command is sent only after the output of
+//! the previous one has stopped. The output of each thread is also compared separately.
 
 use std::fs;
 use std::fs::File;
@@ -17,12 +17,12 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Kind, Server, Spec, cache, java};
 
-/// An output that has not grown for so long has come to rest.
-const REST: Duration = Duration::from_millis(80);
-/// A command that prints nothing is given so long.
-const SILENCE: Duration = Duration::from_millis(400);
+/// A command's output counts as complete once it has not grown for this long.
+const QUIET_PERIOD: Duration = Duration::from_millis(80);
+/// How long to wait for a command that prints nothing.
+const NO_OUTPUT_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Runs the script with `client` against `address`; the output of both streams.
+/// Runs the script with `client` against `address`, and returns the combined stdout and stderr.
 fn run(client: &Path, address: &str, script: &str) -> std::io::Result<String> {
     let dir = Dir::new("cli");
     let out = dir.path().join("out");
@@ -31,17 +31,17 @@ fn run(client: &Path, address: &str, script: &str) -> std::io::Result<String> {
     command.args(["-h", address]).env("LC_ALL", "C");
     let mut child = command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).spawn()?;
     let size = || fs::metadata(&out).map_or(0, |m| m.len());
-    rest(size, 0);
+    wait_for_output(size, 0);
     let mut stdin = child.stdin.take();
     for line in script.lines() {
         let before = size();
         if let Some(input) = &mut stdin {
-            // A client that has ended closes the pipe; the transcript shows where.
+            // The pipe is closed if the client has exited. The transcript will show where that happened.
             if input.write_all(format!("{line}\n").as_bytes()).is_err() {
                 break;
             }
         }
-        rest(size, before);
+        wait_for_output(size, before);
     }
     drop(stdin);
     let deadline = Instant::now() + Duration::from_secs(10);
@@ -56,8 +56,9 @@ fn run(client: &Path, address: &str, script: &str) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&fs::read(&out)?).into_owned())
 }
 
-/// Waits until the output has grown beyond `before` and come to rest, or stays silent.
-fn rest(size: impl Fn() -> u64, before: u64) {
+/// Waits until the output has grown beyond `before` and then stopped, or until it is clear that there is no
+/// output.
+fn wait_for_output(size: impl Fn() -> u64, before: u64) {
     let start = Instant::now();
     let (mut last, mut since) = (size(), Instant::now());
     loop {
@@ -66,19 +67,19 @@ fn rest(size: impl Fn() -> u64, before: u64) {
         if now != last {
             (last, since) = (now, Instant::now());
         }
-        let limit = if last > before { REST } else { SILENCE };
+        let limit = if last > before { QUIET_PERIOD } else { NO_OUTPUT_TIMEOUT };
         if since.elapsed() >= limit && start.elapsed() >= limit {
             return;
         }
     }
 }
 
-/// What the client's first thread prints, beside the thread that prints replies.
-const FIRST_THREAD: [&str; 7] =
+/// Prefixes of the lines that the client's main thread prints. Another thread prints the replies.
+const MAIN_THREAD_PREFIXES: [&str; 7] =
     ["    ", "Creating [", "Path must", "Error ", "session Id", "Quitting", "Invalid"];
 
-/// Takes the session apart: replies, watch events, and at the end what the first thread said.
-/// Children come in no promised order, so they are sorted.
+/// Splits the output into replies and watch events, and moves the main thread's lines after the replies.
+/// Children are sorted because their order is unspecified.
 fn transcript(output: &str) -> Transcript {
     let mut transcript = Transcript { lines: Vec::new(), events: Vec::new() };
     let mut first: Vec<String> = Vec::new();
@@ -92,7 +93,7 @@ fn transcript(output: &str) -> Transcript {
         transcript.lines.append(&mut children);
         if line.starts_with("Watcher ") {
             transcript.events.push(line.to_owned());
-        } else if FIRST_THREAD.iter().any(|start| line.starts_with(start)) {
+        } else if MAIN_THREAD_PREFIXES.iter().any(|start| line.starts_with(start)) {
             first.push(masked(line));
         } else if !line.starts_with("time = ") {
             transcript.lines.push(masked(line));
@@ -130,7 +131,7 @@ fn every_command_of_the_c_client_prints_the_same() {
     });
     let text = control.lines.join("\n");
     for line in ["name = /c/es-0000000002", "/c: rc = -111", "rc = -110", "value_len"] {
-        assert!(text.contains(line), "the script reaches {line:?}:\n{text}");
+        assert!(text.contains(line), "the Java transcript should contain {line:?}:\n{text}");
     }
     assert_eq!(control.events.len(), 11, "{:?}", control.events);
     for (name, control, ours) in

@@ -1,8 +1,8 @@
-//! What Java's servers came to: run beside ours, or taken from the record.
+//! Provides the results of Java ZooKeeper, which serve as the control for Oxkeeper's.
 //!
-//! # Invariants
-//! * The long runs (`OXKEEPER_CLIENTS=full`) always run Java's servers. `make test` compares ours with the record in
-//!   `tests/clients/recorded`, which `OXKEEPER_RECORD=1` makes it write anew from Java's servers.
+//! With `OXKEEPER_CLIENTS=full`, the Java servers run in parallel with Oxkeeper. Otherwise, as in
+//! `make test`, their results are read from `tests/clients/recorded`. Set `OXKEEPER_RECORD=1` to run the Java
+//! servers and regenerate those files.
 
 use std::fs;
 use std::path::Path;
@@ -11,11 +11,11 @@ use std::thread;
 use crate::clients::outcomes::Outcomes;
 use crate::support::Kind;
 
-/// What a run came to, as a text that stays the same from run to run.
+/// A result that can be stored as text, in a form that is stable between runs.
 pub trait Recorded: Send {
-    /// Reads [`Recorded::text`].
+    /// Parses the output of [`Recorded::text`].
     fn read(text: &str) -> Self;
-    /// One line for each thing that is compared.
+    /// Formats the result with one line per compared item.
     fn text(&self) -> String;
 }
 
@@ -39,8 +39,8 @@ impl Recorded for Outcomes {
     }
 }
 
-/// What Java's servers came to, and what ours do.
-pub fn beside_java<T: Recorded>(name: &str, run: impl Fn(Kind) -> T + Sync) -> (T, T) {
+/// Returns the results of `run` for Java and for Oxkeeper, in that order. Java's may come from the recording.
+pub fn run_with_control<T: Recorded>(name: &str, run: impl Fn(Kind) -> T + Sync) -> (T, T) {
     let file = name.to_lowercase().replace(' ', "-");
     let record = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/clients/recorded/{file}.txt"));
     let renew = std::env::var_os("OXKEEPER_RECORD").is_some();

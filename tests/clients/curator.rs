@@ -1,12 +1,11 @@
-//! Curator's own upstream tests, unchanged, against a server of each kind.
+//! Runs Curator's upstream tests, unmodified, against Java ZooKeeper and Oxkeeper.
 //!
-//! As the control they run as Curator runs them, with ZooKeeper 3.9.6 in the test's own process. Against
-//! Oxkeeper a class of the same name stands in for Curator's server and starts the binary
-//! (`tests/clients/curator/external`).
+//! The control runs the tests the way Curator does, with ZooKeeper 3.9.6 inside the test's JVM. For Oxkeeper,
+//! a class in `tests/clients/curator/external` replaces Curator's `TestingServer` and starts the binary. The
+//! tests, the client and the recipes all come from Curator's jars, so only the server differs.
 //!
-//! # Invariants
-//! * Tests, client and recipes are Curator's jars; only the server differs.
-//! * What passes on Java passes here; a test may be tried a second time, and the report says so.
+//! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output
+//! lists the retries.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,13 +14,13 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use crate::clients::control::beside_java;
+use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Kind, cache, ox, process, skip};
 
-/// Tests that run side by side; they mostly wait.
+/// Returns the number of JVMs that run tests in parallel. The tests spend most of their time waiting.
 fn parts() -> usize {
     if crate::clients::full() { 8 } else { 4 }
 }
@@ -32,7 +31,7 @@ struct Suite {
 }
 
 impl Suite {
-    /// Finds the jars and compiles the runner and the stand-in.
+    /// Finds the jars, and compiles the test runner and the replacement `TestingServer`.
     fn prepare() -> Result<Self, String> {
         let server = cache::jars("zookeeper-3.9.6")?;
         let curator = cache::jars("curator-5.9.0")?;
@@ -56,7 +55,7 @@ impl Suite {
         }
     }
 
-    /// Runs some classes or methods against a server of `kind`.
+    /// Runs the given test classes or methods against a server of `kind`.
     fn run(&self, kind: Kind, tests: &[String], limit: Duration) -> Outcomes {
         if tests.is_empty() {
             return Outcomes::default();
@@ -80,28 +79,30 @@ impl Suite {
             Ok((status, output)) if !status.success() || outcomes.0.is_empty() => {
                 panic!("Curator's tests on {kind:?} ended with {status}:\n{output}")
             }
-            // Tests that did not come to their turn are absent, and so count as lost.
+            // Tests that had not run by the timeout are missing from the results, and therefore count as
+            // regressions.
             Err(why) => eprintln!("Curator's tests on {kind:?}: {}", why.lines().next().unwrap_or_default()),
             Ok(_) => {}
         }
         outcomes
     }
 
-    /// Runs all tests side by side on a server of `kind`.
+    /// Splits `tests` into groups and runs the groups in parallel against servers of `kind`.
     fn all(&self, kind: Kind, tests: &[String], limit: Duration) -> Outcomes {
         let part = |n: usize| tests.iter().skip(n).step_by(parts()).cloned().collect::<Vec<_>>();
         thread::scope(|scope| {
             let runs: Vec<_> =
                 (0..parts()).map(|n| scope.spawn(move || self.run(kind, &part(n), limit))).collect();
             runs.into_iter().fold(Outcomes::default(), |mut all, run| {
-                all.absorb(run.join().expect("the part ran"));
+                all.merge(run.join().expect("the part ran"));
                 all
             })
         })
     }
 }
 
-/// The tests of a list in the repository: a class or `Class#method` a line, without the common package.
+/// Reads a list of tests from the repository. Each line is a class or a `Class#method`, without the
+/// `org.apache.curator` prefix.
 fn list(name: &str) -> Vec<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/curator").join(name);
     let text = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
@@ -119,19 +120,19 @@ fn curators_upstream_tests_pass_as_against_java() {
     let full = crate::clients::full();
     let tests = list(if full { "all.txt" } else { "core.txt" });
     let limit = Duration::from_secs(if full { 1200 } else { 200 });
-    let (control, mut ours) = beside_java("Curator", |kind| suite.all(kind, &tests, limit));
+    let (control, mut ours) = run_with_control("Curator", |kind| suite.all(kind, &tests, limit));
 
-    let lost = ours.lost_against(&control);
+    let lost = ours.regressions(&control);
     if !lost.is_empty() && lost.len() <= 12 {
         eprintln!("second try of:\n{}", ours.describe(&lost));
         let names: BTreeSet<_> =
             lost.iter().filter_map(|name| name.split(' ').next()).map(str::to_owned).collect();
-        ours.absorb(suite.all(crate::clients::OURS, &names.into_iter().collect::<Vec<_>>(), limit));
+        ours.merge(suite.all(crate::clients::OURS, &names.into_iter().collect::<Vec<_>>(), limit));
     }
     println!("{}", ours.report("Curator", &control));
-    let lost = ours.lost_against(&control);
-    assert!(lost.is_empty(), "pass on Java and not here:\n{}", ours.describe(&lost));
+    let lost = ours.regressions(&control);
+    assert!(lost.is_empty(), "these tests pass on Java but not on Oxkeeper:\n{}", ours.describe(&lost));
     let passed = control.count(Outcome::Passed);
     let least = if full { 450 } else { tests.len() * 9 / 10 };
-    assert!(passed >= least, "the control is complete:\n{}", ours.report("Curator", &control));
+    assert!(passed >= least, "too few tests passed on Java:\n{}", ours.report("Curator", &control));
 }

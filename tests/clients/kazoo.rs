@@ -1,13 +1,14 @@
-//! kazoo's own upstream tests, unchanged, against servers of each kind: a standalone one, and ensembles of three whose
-//! members log in to each other by Kerberos through TLS.
+//! Runs kazoo's upstream tests, unmodified, against Java ZooKeeper and Oxkeeper. The servers are either
+//! standalone, or three-member ensembles whose members authenticate to each other with Kerberos over TLS.
 //!
-//! Their harness starts `java` by name; a script of that name, first in the path, starts the server under
-//! test with the same flags and configuration (`tests/clients/kazoo/java`). `make test` runs the whole suite on one
-//! server and on ensembles what needs them; `make hadoop` and `make clients` run all of it on ensembles.
+//! kazoo's harness starts `java` from the `PATH`. The script `tests/clients/kazoo/java` is placed first in
+//! the `PATH` and starts the server under test, with the same flags and configuration for both kinds.
 //!
-//! # Invariants
-//! * Both servers get the same flags and the same configuration.
-//! * What passes on Java passes here; a test may be tried a second time, and the report says so.
+//! `make test` runs the whole suite on a standalone server, and uses ensembles only for the tests that need
+//! them. `make hadoop` and `make clients` also run the whole suite on ensembles.
+//!
+//! Every test that passes on Java must pass on Oxkeeper. A failed test may be retried once, and the output
+//! lists the retries.
 
 mod place;
 
@@ -17,20 +18,22 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use place::Place;
+use place::KazooEnvironment;
 
-use crate::clients::control::beside_java;
+use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Kind, cache, java, ox, ports, process, skip};
 
-/// Settings of the harness that tests without logins do not need: those of its TLS port, and the sasl scheme.
+/// Matches the harness's settings to drop for tests without SASL: those of the TLS port and of the `sasl`
+/// scheme.
 const WITHOUT_LOGINS: &str = "^(secureClientPort|ssl\\.|authProvider|serverCnxnFactory)";
-/// What the tests of SASL do not need.
+/// Matches the harness's settings to drop for tests with SASL.
 const WITH_LOGINS: &str = "^(secureClientPort|ssl\\.|serverCnxnFactory)";
 
-/// The whole suite, in parts that run side by side; the last two are the same tests on other event loops.
+/// The whole suite, split into parts that run in parallel. The last two parts repeat tests on other event
+/// loops.
 const PARTS: [&[&str]; 4] = [
     &["test_client.py", "test_connection.py", "test_cache.py", "test_counter.py", "test_interrupt.py"],
     &[
@@ -59,32 +62,39 @@ const PARTS: [&[&str]; 4] = [
         "test_security.py",
     ],
 ];
-/// Leaves out what [`NOT_RUN`] lists; against one server these fail on Java as well, after a long wait.
-const NEEDS_MORE: &str =
+/// A pytest filter that excludes the tests in [`NOT_RUN`] and those that need an ensemble. Against a single
+/// server they fail on Java too, after a long wait.
+const STANDALONE_FILTER: &str =
     "not TestSSLClient and not TestReconfig and not test_read_only and not update_host_list";
 
 struct Suite {
-    dropped: &'static str,
+    dropped_settings: &'static str,
     python: PathBuf,
     source: PathBuf,
     classpath: String,
-    place: Option<Place>,
+    place: Option<KazooEnvironment>,
 }
 
 impl Suite {
     fn find(dropped: &'static str) -> Result<Self, String> {
         let python = cache::kazoo_python()?;
         let source = cache::kazoo_source()?;
-        Ok(Self { dropped, python, source, classpath: java::classpath(Kind::Java396)?, place: None })
+        Ok(Self {
+            dropped_settings: dropped,
+            python,
+            source,
+            classpath: java::classpath(Kind::Java396)?,
+            place: None,
+        })
     }
 
-    /// With logins, on this many servers.
-    fn in_place(servers: u16) -> Result<Self, String> {
-        let place = Some(Place::new(servers)?);
+    /// Creates a suite that runs with SASL on `servers` servers.
+    fn with_sasl(servers: u16) -> Result<Self, String> {
+        let place = Some(KazooEnvironment::new(servers)?);
         Ok(Self { place, ..Self::find(WITH_LOGINS)? })
     }
 
-    /// Runs some tests against a server of `kind`.
+    /// Runs the tests that `args` selects against a server of `kind`.
     fn run(&self, kind: Kind, args: &[String], limit: Duration) -> Outcomes {
         let dir = Dir::new("kazoo");
         let results = dir.path().join("results");
@@ -95,12 +105,12 @@ impl Suite {
         command.env("PATH", format!("{}:{path}", shim.display()));
         command.env("PYTHONPATH", &self.source).env("PYTHONDONTWRITEBYTECODE", "1").env("TMPDIR", dir.path());
         command.env("OXKEEPER_JAVA", which_java(&path)).env("OXKEEPER_PEER_CP", &self.classpath);
-        command.env("OXKEEPER_PEER_DROP", self.dropped);
+        command.env("OXKEEPER_PEER_DROP", self.dropped_settings);
         if kind == Kind::Oxkeeper {
             command.env("OXKEEPER_PEER", ox::binary());
         }
         command.env_remove("CI").env_remove("ZOOKEEPER_JAAS_AUTH").env("ZOOKEEPER_PATH", &self.source);
-        let servers = self.place.as_ref().map_or(1, Place::servers);
+        let servers = self.place.as_ref().map_or(1, KazooEnvironment::servers);
         command.env("ZOOKEEPER_VERSION", "3.9.6").env("ZOOKEEPER_CLUSTER_SIZE", servers.to_string());
         command.env("ZOOKEEPER_PORT_OFFSET", ports::block(10 * servers).to_string());
         if let Some(place) = &self.place {
@@ -117,13 +127,13 @@ impl Suite {
         }
     }
 
-    /// Runs the parts side by side.
+    /// Runs the parts in parallel.
     fn all(&self, kind: Kind, parts: &[Vec<String>], limit: Duration) -> Outcomes {
         thread::scope(|scope| {
             let runs: Vec<_> =
                 parts.iter().map(|part| scope.spawn(move || self.run(kind, part, limit))).collect();
             runs.into_iter().fold(Outcomes::default(), |mut all, run| {
-                all.absorb(run.join().expect("the part ran"));
+                all.merge(run.join().expect("the part ran"));
                 all
             })
         })
@@ -140,28 +150,29 @@ fn tail(output: &str) -> String {
     lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
-/// What of the suite is not run on one server, and where it is.
+/// Tests that are never run, each with the reason.
 const NOT_RUN: [(&str, &str); 1] = [(
     "kazoo: TestSSLClient",
-    "its client certificates are of X.509 version 1, which TLS here does not take",
+    "its client certificates are X.509 version 1, which Oxkeeper's TLS does not accept",
 )];
 
-/// Runs the parts on both servers; what passes on Java alone is tried a second time, and must pass then.
+/// Runs the parts on both servers and returns Java's outcomes. Tests that pass only on Java are retried once,
+/// and must then pass.
 fn compare(name: &str, suite: &Suite, parts: &[Vec<String>], limit: Duration) -> Outcomes {
-    let (control, mut ours) = beside_java(name, |kind| suite.all(kind, parts, limit));
-    let lost = ours.lost_against(&control);
+    let (control, mut ours) = run_with_control(name, |kind| suite.all(kind, parts, limit));
+    let lost = ours.regressions(&control);
     if !lost.is_empty() && lost.len() <= 10 {
         eprintln!("second try of:\n{}", ours.describe(&lost));
         let names: Vec<_> = lost.iter().map(|name| format!("kazoo/tests/{name}")).collect();
-        ours.absorb(suite.run(crate::clients::OURS, &names, limit));
+        ours.merge(suite.run(crate::clients::OURS, &names, limit));
     }
     println!("{}", ours.report(name, &control));
-    let lost = ours.lost_against(&control);
-    assert!(lost.is_empty(), "pass on Java and not here:\n{}", ours.describe(&lost));
+    let lost = ours.regressions(&control);
+    assert!(lost.is_empty(), "these tests pass on Java but not on Oxkeeper:\n{}", ours.describe(&lost));
     control
 }
 
-/// A part of the suite: files, and what of them.
+/// Returns the pytest arguments that run the tests matching `which` in `files`.
 fn part(files: &[&str], which: &str) -> Vec<String> {
     let mut args: Vec<_> = files.iter().map(|file| format!("kazoo/tests/{file}")).collect();
     args.extend(["-k".to_owned(), which.to_owned()]);
@@ -174,32 +185,33 @@ fn kazoos_upstream_tests_pass_as_against_java() {
     for (part, why) in NOT_RUN {
         skip::not_run(part, why);
     }
-    let parts = PARTS.map(|files| part(files, NEEDS_MORE));
+    let parts = PARTS.map(|files| part(files, STANDALONE_FILTER));
     let control = compare("kazoo", &suite, &parts, Duration::from_secs(400));
-    assert!(control.count(Outcome::Passed) >= 470, "the control is complete");
+    assert!(control.count(Outcome::Passed) >= 470, "too few tests passed on Java");
 }
 
-/// Logins: by DIGEST-MD5 in both of kazoo's spellings, with a right and a wrong password, and by Kerberos, with a ticket
-/// and with one that is not valid yet.
+/// Covers DIGEST-MD5 in both of kazoo's configuration styles, with a correct and a wrong password. Also
+/// covers Kerberos, with a valid ticket and with one that is not valid yet.
 #[test]
 fn kazoos_sasl_tests_pass_as_against_java() {
-    let suite = need!("kazoo's upstream tests of SASL", Suite::in_place(1));
+    let suite = need!("kazoo's upstream tests of SASL", Suite::with_sasl(1));
     let parts = [vec!["kazoo/tests/test_sasl.py".to_owned()]];
     let control = compare("kazoo SASL", &suite, &parts, Duration::from_secs(200));
-    assert!(control.count(Outcome::Passed) >= 6, "the control is complete: {control:?}");
+    assert!(control.count(Outcome::Passed) >= 6, "too few tests passed on Java: {control:?}");
 }
 
-/// On secure ensembles: what needs three servers, and all logins; in the long run everything.
+/// Runs the SASL tests and the tests that need three servers. With `OXKEEPER_CLIENTS=full`, also runs the
+/// rest of the suite.
 #[test]
 fn kazoos_tests_on_secure_ensembles_pass_as_against_java() {
-    let suite = need!("kazoo's upstream tests on secure ensembles", Suite::in_place(3));
+    let suite = need!("kazoo's upstream tests on secure ensembles", Suite::with_sasl(3));
     let limit = Duration::from_secs(400);
     let files = ["test_client.py", "test_connection.py", "test_sasl.py"];
     let parts = [part(&files, "TestReconfig or test_read_only or update_host_list or SASL")];
     let control = compare("kazoo on secure ensembles", &suite, &parts, limit);
-    assert!(control.count(Outcome::Passed) >= 11, "the control is complete: {control:?}");
+    assert!(control.count(Outcome::Passed) >= 11, "too few tests passed on Java: {control:?}");
     if crate::clients::full() {
-        // One after the other: each part has two ensembles.
+        // Run the parts sequentially, because each one starts two ensembles.
         let passed: usize = PARTS
             .map(|files| {
                 let parts = [part(files, "not TestSSLClient")];
@@ -208,6 +220,6 @@ fn kazoos_tests_on_secure_ensembles_pass_as_against_java() {
             })
             .into_iter()
             .sum();
-        assert!(passed >= 475, "the control is complete: {passed}");
+        assert!(passed >= 475, "too few tests passed on Java: {passed}");
     }
 }

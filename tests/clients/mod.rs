@@ -1,7 +1,9 @@
-//! Real clients against real servers: what passes against Java ZooKeeper passes against Oxkeeper.
+//! Runs real clients against real servers. Whatever works with Java ZooKeeper must also work with Oxkeeper.
 //!
-//! `OXKEEPER_CLIENTS=full` (`make clients`, `make hadoop`) runs all of Curator's tests, kazoo's suite on ensembles and all
-//! ways into a secure ensemble, otherwise those that are quick; and long suites run on Java's servers, too ([`control`]).
+//! By default, only the quick tests run. `OXKEEPER_CLIENTS=full`, which `make clients` and `make hadoop` set,
+//! adds all of Curator's tests, kazoo's suite on ensembles, and every way of authenticating to a secure
+//! ensemble. It also runs the long suites against Java servers instead of using their recorded results (see
+//! [`control`]).
 
 use crate::need;
 use crate::support;
@@ -22,12 +24,12 @@ use support::{Kind, Server, Spec};
 /// The server under test.
 const OURS: Kind = Kind::Oxkeeper;
 
-/// Whether the tests that take long are wanted as well.
+/// Returns whether the long-running tests are enabled.
 fn full() -> bool {
     std::env::var("OXKEEPER_CLIENTS").is_ok_and(|value| value == "full")
 }
 
-/// Every Java peer of the cache starts, says what it is, and ends when told.
+/// Each cached version of the Java server starts, answers four-letter words, and exits on SIGTERM.
 #[test]
 fn java_servers_start_answer_and_stop() {
     for kind in [Kind::Java396, Kind::Java386, Kind::Debian380, Kind::Java3414] {

@@ -1,7 +1,7 @@
-//! Outcomes of a foreign test suite on two servers: what passes on Java passes on ours.
+//! Compares the outcomes of a third-party test suite on Java ZooKeeper (the control) and on Oxkeeper.
 //!
-//! # Invariants
-//! * A test that fails on the control proves nothing and is listed; one that passes there must pass here.
+//! A test that passes on the control must pass on Oxkeeper. A test that does not pass on the control proves
+//! nothing, and is only listed in the report.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -10,9 +10,9 @@ use std::fmt::Write;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Passed,
-    /// It failed or erred.
+    /// The test failed or raised an error.
     Failed,
-    /// It decided not to run.
+    /// The test skipped itself.
     Skipped,
 }
 
@@ -21,7 +21,7 @@ pub enum Outcome {
 pub struct Outcomes(pub BTreeMap<String, (Outcome, String)>);
 
 impl Outcomes {
-    /// Reads `outcome<TAB>name<TAB>reason` lines; further fields are left out.
+    /// Parses lines of the form `outcome<TAB>name<TAB>reason`, ignoring any further fields.
     pub fn parse(text: &str) -> Self {
         let mut all = Self::default();
         for line in text.lines() {
@@ -40,7 +40,8 @@ impl Outcomes {
         all
     }
 
-    /// What [`Outcomes::parse`] reads, without reasons: those differ from run to run.
+    /// Formats the outcomes for [`Outcomes::parse`]. The reasons are omitted because they differ between
+    /// runs.
     pub fn lines(&self) -> String {
         let word = |outcome| match outcome {
             Outcome::Passed => "passed",
@@ -50,23 +51,24 @@ impl Outcomes {
         self.0.iter().map(|(name, (outcome, _))| format!("{}\t{name}\n", word(*outcome))).collect()
     }
 
-    /// Adds the outcomes of another part of the suite, or of a second try.
-    pub fn absorb(&mut self, other: Self) {
+    /// Adds the outcomes of another part of the suite or of a retry, replacing earlier outcomes of the same
+    /// tests.
+    pub fn merge(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 
-    /// How many ended in `outcome`.
+    /// Returns the number of tests with this outcome.
     pub fn count(&self, outcome: Outcome) -> usize {
         self.0.values().filter(|(o, _)| *o == outcome).count()
     }
 
-    /// Names that passed on the control and did not pass here.
-    pub fn lost_against(&self, control: &Self) -> Vec<String> {
+    /// Returns the names of the tests that passed on `control` but not here.
+    pub fn regressions(&self, control: &Self) -> Vec<String> {
         let passed = |of: &Self, name: &str| of.0.get(name).is_some_and(|(o, _)| *o == Outcome::Passed);
         control.0.keys().filter(|name| passed(control, name) && !passed(self, name)).cloned().collect()
     }
 
-    /// One line of numbers, then the tests that did not pass on the control, with their reasons.
+    /// Formats a line of totals, followed by the tests that did not pass on the control and their reasons.
     pub fn report(&self, suite: &str, control: &Self) -> String {
         let numbers = |of: &Self| {
             let [passed, failed, skipped] =
@@ -84,7 +86,7 @@ impl Outcomes {
         text
     }
 
-    /// The named tests with their reasons.
+    /// Formats the outcome and the reason of each named test.
     pub fn describe(&self, names: &[String]) -> String {
         names.iter().fold(String::new(), |mut text, name| {
             let (outcome, reason) = self.0.get(name).map_or((None, ""), |(o, r)| (Some(*o), r.as_str()));
@@ -95,12 +97,12 @@ impl Outcomes {
 }
 
 #[test]
-fn a_test_that_passes_only_on_the_control_is_lost() {
+fn a_test_that_passes_only_on_the_control_is_a_regression() {
     let control = Outcomes::parse("passed\ta\t\npassed\tb\t\nfailed\tc\twhy\nskipped\td\tno\npassed\te\t\n");
     let mut ours = Outcomes::parse("passed\ta\t\nfailed\tb\tboom\npassed\tc\t\n");
-    assert_eq!(ours.lost_against(&control), ["b", "e"]);
-    ours.absorb(Outcomes::parse("passed\tb\t\npassed\te\t\n"));
-    assert!(ours.lost_against(&control).is_empty());
+    assert_eq!(ours.regressions(&control), ["b", "e"]);
+    ours.merge(Outcomes::parse("passed\tb\t\npassed\te\t\n"));
+    assert!(ours.regressions(&control).is_empty());
     assert_eq!((control.count(Outcome::Passed), control.count(Outcome::Failed)), (3, 1));
     assert_eq!(control.lines(), "passed\ta\npassed\tb\nfailed\tc\nskipped\td\npassed\te\n");
 }

@@ -1,12 +1,11 @@
-//! Logins of every client at every kind of server: what Java's server answers, ours answers, or something stricter
-//! that `security/differences.md` names.
+//! Tests SASL authentication of every client against both kinds of server. Oxkeeper must give the same
+//! outcome as Java ZooKeeper, or a stricter one that `security/differences.md` documents.
 //!
-//! Clients: Java 3.8.6 and 3.9.6, the C client (with Cyrus SASL), kazoo, the crate `zookeeper-client`, and `oxkeeper
-//! shell`.
+//! The clients are Java 3.8.6 and 3.9.6, the C client (with Cyrus SASL), kazoo, the `zookeeper-client` crate
+//! and `oxkeeper shell`. Each uses the same credentials and options for both servers.
 //!
-//! # Invariants
-//! * Each client meets Java's server and ours with the same credentials, in the same words.
-//! * An outcome on Java's server that proves nothing (no login where one must succeed) fails the test.
+//! The test also fails if valid credentials do not work on the Java server, because the comparison would then
+//! prove nothing.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,21 +19,22 @@ use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::{Kind, Server, Spec, cache, java, ox, process, skip};
 
-const LIMIT: Duration = Duration::from_secs(240);
-/// The cases; each is asked at the servers of its mechanism, `none` at all.
+const TIMEOUT: Duration = Duration::from_secs(240);
+/// The test cases. Each runs against the servers for its mechanism, and `none` runs against all of them.
 const CASES: [&str; 7] =
     ["keytab", "ticket", "wrong principal", "expired ticket", "none", "digest", "digest wrong password"];
-/// Servers: mechanism and whether a login is required.
+/// The server configurations, named by mechanism and by whether authentication is required.
 const MODES: [&str; 4] = ["krb optional", "krb required", "digest optional", "digest required"];
 
-/// Client, case and server on which ours may refuse what Java's lets in. Empty: all outcomes are Java's.
+/// Combinations of client, case and server in which Oxkeeper may refuse what Java accepts. There are
+/// currently none.
 const STRICTER: &[(&str, &str, &str)] = &[];
 
-/// How a login ended, by case and server.
+/// The outcome of each authentication attempt, keyed by case and server.
 type Outcomes = BTreeMap<(String, String), String>;
 
 /// Credentials of the clients.
-struct ParsedValues {
+struct Credentials {
     realm: Realm,
     keytab: PathBuf,
     cache: PathBuf,
@@ -43,11 +43,11 @@ struct ParsedValues {
 }
 
 const PASSWORD: &str = "correct horse";
-/// A service that the KDC knows and the servers' keytab does not.
+/// A service principal that the KDC knows, but that is missing from the servers' keytab.
 const OTHER: &str = "zookeeper/elsewhere";
 
-impl ParsedValues {
-    fn new() -> Result<(ParsedValues, PathBuf), String> {
+impl Credentials {
+    fn new() -> Result<(Credentials, PathBuf), String> {
         let realm = Realm::start("ZK.TEST")?;
         let server = realm.keytab(&["zookeeper/localhost", "zookeeper/127.0.0.1"])?;
         let keytab = realm.keytab(&["alice"])?;
@@ -55,25 +55,25 @@ impl ParsedValues {
         realm.user("bob", "a password")?;
         let cache = realm.kinit_password("bob", "a password", &[])?;
         let expired = realm.kinit_keytab("alice", &keytab, &["-l", "1s"])?;
-        let given = ParsedValues { realm, keytab, cache, expired, home: Dir::new("sasl") };
-        given.wait_for_the_end()?;
+        let given = Credentials { realm, keytab, cache, expired, home: Dir::new("sasl") };
+        given.wait_for_ticket_expiry()?;
         Ok((given, server))
     }
 
-    /// Until klist says that the short ticket has ended.
-    fn wait_for_the_end(&self) -> Result<(), String> {
+    /// Waits until `klist` reports that the short-lived ticket has expired.
+    fn wait_for_ticket_expiry(&self) -> Result<(), String> {
         let name = format!("FILE:{}", self.expired.display());
         let deadline = Instant::now() + Duration::from_secs(30);
         while self.realm.run("klist", &["-s", "-c", &name], None).is_ok() {
             if Instant::now() > deadline {
-                return Err("a ticket of a second does not end".to_owned());
+                return Err("the one-second ticket did not expire".to_owned());
             }
             sleep(Duration::from_millis(100));
         }
         Ok(())
     }
 
-    /// One section a case, for Java and for the shell.
+    /// Writes the JAAS file for the Java clients, with one section per set of credentials.
     fn jaas(&self) -> PathBuf {
         let krb = "com.sun.security.auth.module.Krb5LoginModule required";
         let digest = "org.apache.zookeeper.server.auth.DigestLoginModule required username=\"bob\"";
@@ -93,7 +93,7 @@ impl ParsedValues {
     }
 }
 
-/// The section of a case, and the service that is asked for.
+/// Returns the JAAS section for a case, and the service principal that the client requests.
 fn section(case: &str) -> (&'static str, &'static str) {
     const OURS: &str = "zookeeper/localhost@ZK.TEST";
     match case {
@@ -107,12 +107,8 @@ fn section(case: &str) -> (&'static str, &'static str) {
     }
 }
 
-/// The four servers of a kind.
-fn servers(
-    kind: Kind,
-    given: &ParsedValues,
-    keytab: &Path,
-) -> Result<BTreeMap<&'static str, Server>, String> {
+/// Starts a server of `kind` for each of the `MODES`.
+fn servers(kind: Kind, given: &Credentials, keytab: &Path) -> Result<BTreeMap<&'static str, Server>, String> {
     let start = |mode: &'static str| {
         let module = if mode.starts_with("krb") {
             format!(
@@ -132,7 +128,7 @@ fn servers(
         spec.flags.extend(given.realm.java_flags());
         Server::start(kind, &spec).map(|server| (mode, server))
     };
-    // Side by side: a Java server takes seconds to come up.
+    // Start them in parallel, because a Java server takes seconds to start.
     scope(|s| {
         let started: Vec<_> = MODES.iter().map(|mode| s.spawn(move || start(mode))).collect();
         started.into_iter().map(|t| t.join().expect("a server was started")).collect()
@@ -148,19 +144,19 @@ fn parse(text: &str) -> Outcomes {
     text.lines().filter_map(line).collect()
 }
 
-fn run_java(kind: Kind, given: &ParsedValues, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
+fn run_java(kind: Kind, given: &Credentials, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
     let classes = given.home.path().join(format!("{kind:?}"));
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/sasl/Drive.java");
     let classpath = java::classpath(kind)?;
     let mut javac = Command::new("javac");
     javac.args(["-nowarn", "-cp", &classpath, "-d"]).arg(&classes).arg(source);
-    match process::run(javac, None, LIMIT)? {
+    match process::run(javac, None, TIMEOUT)? {
         (status, _) if status.success() => {}
         (_, output) => panic!("Drive.java does not compile:\n{output}"),
     }
     let mut command = java::java(kind)?;
     command.args(given.realm.java_flags());
-    // 3.9's client refuses DIGEST-MD5 unless it is told that it may.
+    // The 3.9 client refuses DIGEST-MD5 unless FIPS mode is turned off.
     command.args(["-Doxkeeper.log=OFF", "-Dzookeeper.fips-mode=false", "-cp"]);
     command.arg(format!("{}:{classpath}", classes.display()));
     command.arg(format!("-Djava.security.auth.login.config={}", given.jaas().display())).arg("Drive");
@@ -171,10 +167,10 @@ fn run_java(kind: Kind, given: &ParsedValues, servers: &BTreeMap<&str, Server>) 
     command
         .arg("--")
         .args(servers.iter().map(|(mode, server)| format!("{mode}=localhost:{}", server.port())));
-    Ok(parse(&process::run(command, None, LIMIT)?.1))
+    Ok(parse(&process::run(command, None, TIMEOUT)?.1))
 }
 
-fn run_kazoo(given: &ParsedValues, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
+fn run_kazoo(given: &Credentials, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
     let case = |env: Vec<(&str, String)>, options: Option<Vec<(&str, &str)>>| {
         let options = options.map(|list| list.into_iter().collect::<BTreeMap<_, _>>());
         serde_json::json!({ "env": env.into_iter().collect::<BTreeMap<_, _>>(), "options": options })
@@ -203,7 +199,7 @@ fn run_kazoo(given: &ParsedValues, servers: &BTreeMap<&str, Server>) -> Result<O
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/sasl/drive.py"));
     command.arg(serde_json::json!({ "servers": addresses, "cases": cases }).to_string());
     command.envs(given.realm.env()).env("PYTHONDONTWRITEBYTECODE", "1");
-    let (_, output) = process::run(command, None, LIMIT)?;
+    let (_, output) = process::run(command, None, TIMEOUT)?;
     if output.contains("No module named 'kerberos'") {
         return Err(
             "Python's kerberos module is not in the environment; run packaging/setup.sh test".to_owned()
@@ -212,11 +208,12 @@ fn run_kazoo(given: &ParsedValues, servers: &BTreeMap<&str, Server>) -> Result<O
     Ok(parse(&output))
 }
 
-/// A client whose program logs in once (`tests/clients/sasl/login.c` and `rust/login.rs`, with the same arguments);
-/// tickets and keytab come from the environment, as libkrb5 takes them.
+/// Runs a client program that authenticates once per invocation. Both `tests/clients/sasl/login.c` and
+/// `rust/login.rs` take the same arguments, and get the ticket cache and the keytab from libkrb5's
+/// environment variables.
 fn run_login(
     login: &Path,
-    given: &ParsedValues,
+    given: &Credentials,
     servers: &BTreeMap<&str, Server>,
 ) -> Result<Outcomes, String> {
     let nobody = given.realm.path("no-cache");
@@ -247,7 +244,7 @@ fn run_login(
             command.arg(password).envs(given.realm.env());
             command.env("KRB5CCNAME", format!("FILE:{}", tickets.display()));
             command.env("KRB5_CLIENT_KTNAME", format!("FILE:{}", keytab.display()));
-            let (_, output) = process::run(command, None, LIMIT)?;
+            let (_, output) = process::run(command, None, TIMEOUT)?;
             let outcome = output.lines().last().unwrap_or_default().to_owned();
             outcomes.insert((case.to_owned(), (*mode).to_owned()), outcome);
         }
@@ -255,8 +252,8 @@ fn run_login(
     Ok(outcomes)
 }
 
-/// Our own client, as the shell uses it: plain options where there are some, the JAAS file otherwise.
-fn run_shell(given: &ParsedValues, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
+/// Runs Oxkeeper's own client through `oxkeeper shell`, passing the credentials as command-line options.
+fn run_shell(given: &Credentials, servers: &BTreeMap<&str, Server>) -> Result<Outcomes, String> {
     let mut outcomes = Outcomes::new();
     let password = |text: &str| given.home.write(text, &format!("{text}\n")).display().to_string();
     for case in CASES {
@@ -306,15 +303,15 @@ fn shell_outcome(success: bool, output: &str) -> String {
     }
 }
 
-/// The outcome without its reason, which clients of different servers word differently.
+/// Strips the reason from a refusal, because its wording depends on the server.
 fn verdict(outcome: &str) -> &str {
     if outcome.starts_with("refused") { "refused" } else { outcome }
 }
 
-/// Runs one client's column of the matrix.
-type Column = fn(&ParsedValues, &BTreeMap<&str, Server>) -> Result<Outcomes, String>;
+/// Runs all cases with one client.
+type ClientRunner = fn(&Credentials, &BTreeMap<&str, Server>) -> Result<Outcomes, String>;
 
-fn clients() -> [(&'static str, Column); 6] {
+fn clients() -> [(&'static str, ClientRunner); 6] {
     [
         ("Java 3.8.6", |g, s| run_java(Kind::Java386, g, s)),
         ("Java 3.9.6", |g, s| run_java(Kind::Java396, g, s)),
@@ -325,7 +322,7 @@ fn clients() -> [(&'static str, Column); 6] {
     ]
 }
 
-/// What a client met, case by case, and where ours differs from Java's.
+/// Prints a client's outcomes case by case, and adds each unexpected one to `wrong`.
 fn compare(client: &str, theirs: &Outcomes, ours: &Outcomes, wrong: &mut Vec<String>) {
     for ((case, mode), java) in theirs {
         let missing = "no outcome".to_owned();
@@ -343,7 +340,9 @@ fn compare(client: &str, theirs: &Outcomes, ours: &Outcomes, wrong: &mut Vec<Str
             _ => continue,
         };
         if java != id {
-            wrong.push(format!("{client}, {case}, {mode}: the control proves nothing: {java}"));
+            wrong.push(format!(
+                "{client}, {case}, {mode}: valid credentials did not work on Java's server: {java}"
+            ));
         }
     }
     let asked = CASES.len() * 2 + 2;
@@ -353,11 +352,11 @@ fn compare(client: &str, theirs: &Outcomes, ours: &Outcomes, wrong: &mut Vec<Str
 }
 
 #[test]
-fn every_client_meets_with_us_what_it_meets_with_java() {
+fn every_client_authenticates_as_with_java() {
     let part = "logins of all clients";
     need!(part, java::classpath(Kind::Java396));
     need!(part, java::classpath(Kind::Java386));
-    let (given, keytab) = need!(part, ParsedValues::new());
+    let (given, keytab) = need!(part, Credentials::new());
     let theirs = servers(Kind::Java396, &given, &keytab).expect("Java's servers come up");
     let ours = servers(OURS, &given, &keytab).expect("our servers come up");
     println!("{:<15} {:<22} {:<16} {:<26} {:<26}", "client", "case", "server", "Java's server", "Oxkeeper");

@@ -1,7 +1,7 @@
-//! zkCli of 3.9.6 and Debian's zkCli.sh of 3.8.0: one script of every command, the same transcript.
+//! Runs scripts of zkCli commands against ZooKeeper and against Oxkeeper, and compares the transcripts.
 //!
-//! # Invariants
-//! * Each transcript is taken from a fresh server, so that zxids are the same on both.
+//! The clients are zkCli from 3.9.6, Debian's `zkCli.sh` from 3.8.0, and zkCli from 3.4.12. Each transcript
+//! is taken from a fresh server, so that both servers assign the same zxids.
 
 use std::fs;
 use std::path::Path;
@@ -14,24 +14,24 @@ use crate::support::dirs::Dir;
 use crate::support::process;
 use crate::support::{Kind, Server, Spec, cache, java};
 
-/// A script ends in seconds; a minute means that a command hangs.
+/// Time limit for a script. Scripts finish within seconds, so reaching this limit means that a command hangs.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Which client runs the script.
+/// The client that runs the script.
 #[derive(Clone, Copy)]
 enum Client {
-    /// 3.9.6's `org.apache.zookeeper.ZooKeeperMain`.
-    Main395,
-    /// Debian's `zkCli.sh` of 3.8.0, or 3.8.6's `ZooKeeperMain` where there is no Debian.
+    /// `org.apache.zookeeper.ZooKeeperMain` from 3.9.6.
+    Main396,
+    /// Debian's `zkCli.sh` from 3.8.0, or `ZooKeeperMain` from 3.8.6 if Debian's script is not available.
     ZkCli38,
-    /// 3.4.12's `ZooKeeperMain`, the oldest client that is served.
+    /// `ZooKeeperMain` from 3.4.12, the oldest supported client.
     Main3412,
 }
 
 impl Client {
     fn command(self, address: &str) -> Result<Command, String> {
         let mut command = match self {
-            Self::Main395 => java::zkcli_plain(Kind::Java396, address)?,
+            Self::Main396 => java::zkcli_plain(Kind::Java396, address)?,
             Self::Main3412 => java::zkcli_plain(Kind::Client3412, address)?,
             Self::ZkCli38 => match cache::debian_zkcli() {
                 Ok(script) => {
@@ -44,7 +44,7 @@ impl Client {
             },
         };
         command.env("LC_ALL", "C.UTF-8");
-        // 3.4 does not know the option, and its commands wait for the connection anyway.
+        // The 3.4 client does not have this option, and its commands wait for the connection anyway.
         if !matches!(self, Self::Main3412) {
             command.arg("-waitforconnection");
         }
@@ -52,12 +52,13 @@ impl Client {
     }
 }
 
-/// Extended types on, so that TTL nodes can be made.
+/// A server configuration with extended types enabled, so that the script can create TTL nodes.
 fn plain() -> Spec {
     Spec::new().flag("-Dzookeeper.extendedTypesEnabled=true")
 }
 
-/// Quotas enforced, reconfiguration allowed, a super user, no extended types.
+/// A server configuration that enforces quotas, allows reconfiguration, has a super user, and leaves extended
+/// types disabled.
 fn strict() -> Spec {
     Spec::new()
         .cfg("reconfigEnabled=true")
@@ -65,8 +66,8 @@ fn strict() -> Spec {
         .flag("-Dzookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=")
 }
 
-/// The transcript of a script against a fresh server.
-fn session(kind: Kind, client: Client, spec: &Spec, script: &str) -> Result<Transcript, String> {
+/// Runs a script against a fresh server and returns the transcript.
+fn run_script(kind: Kind, client: Client, spec: &Spec, script: &str) -> Result<Transcript, String> {
     let server = Server::start(kind, spec)?;
     let dir = Dir::new("zkcli");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/zkcli").join(script);
@@ -79,32 +80,34 @@ fn session(kind: Kind, client: Client, spec: &Spec, script: &str) -> Result<Tran
     Ok(Transcript::of_zkcli(&output, server.port()))
 }
 
-/// Runs the script against both servers and compares; returns the control's transcript.
+/// Runs the script against ZooKeeper and Oxkeeper and asserts that the transcripts are equal. Returns
+/// ZooKeeper's transcript, or `None` if the test was skipped because ZooKeeper or the client is not
+/// installed.
 fn compare(client: Client, spec: &Spec, script: &str) -> Option<Transcript> {
     let control = match java::classpath(Kind::Java396).and_then(|_| client.command("127.0.0.1:1")) {
-        Ok(_) => session(Kind::Java396, client, spec, script).expect("the control runs"),
+        Ok(_) => run_script(Kind::Java396, client, spec, script).expect("the control runs"),
         Err(why) => {
             crate::support::skip::not_run(&format!("zkCli transcript {script}"), &why);
             return None;
         }
     };
-    let ours = session(crate::clients::OURS, client, spec, script).expect("the script runs");
+    let ours = run_script(crate::clients::OURS, client, spec, script).expect("the script runs");
     if let Some(difference) = control.difference(&ours) {
         panic!("{script}: {difference}");
     }
     Some(control)
 }
 
-fn has(transcript: &Transcript, line: &str) -> bool {
+fn contains_line(transcript: &Transcript, line: &str) -> bool {
     transcript.lines.iter().any(|l| l.contains(line))
 }
 
 #[test]
 fn every_command_of_zkcli_396_prints_the_same() {
-    let Some(control) = compare(Client::Main395, &plain(), "commands.txt") else { return };
+    let Some(control) = compare(Client::Main396, &plain(), "commands.txt") else { return };
     for line in ["Created /a/ttl", "Output quota for", "Sync is OK", "Insufficient permission", "Auth scheme"]
     {
-        assert!(has(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
+        assert!(contains_line(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
     }
     assert!(control.events.len() > 20, "the script fires watches: {:?}", control.events);
 }
@@ -118,15 +121,15 @@ fn every_command_of_debians_zkcli_prints_the_same() {
 fn every_command_of_the_oldest_zkcli_prints_the_same() {
     let Some(control) = compare(Client::Main3412, &plain(), "oldest.txt") else { return };
     for line in ["Created /a/seq-0000000000", "Output quota for", "[zookeeper]"] {
-        assert!(has(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
+        assert!(contains_line(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
     }
 }
 
 #[test]
 fn enforced_quotas_denials_and_the_super_user_print_the_same() {
-    let Some(control) = compare(Client::Main395, &strict(), "strict.txt") else { return };
+    let Some(control) = compare(Client::Main396, &strict(), "strict.txt") else { return };
     for line in ["Quota has exceeded", "Insufficient permission", "super"] {
-        assert!(has(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
+        assert!(contains_line(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
     }
 }
 
@@ -146,7 +149,7 @@ fn one_shot_commands_print_and_exit_the_same() {
         shots
             .iter()
             .flat_map(|args| {
-                let mut command = Client::Main395.command(&server.address()).expect("checked above");
+                let mut command = Client::Main396.command(&server.address()).expect("checked above");
                 command.args(*args);
                 let (status, output) = process::run(command, None, LIMIT).expect("zkCli ends");
                 let mut lines = Transcript::of_zkcli(&output, server.port()).lines;

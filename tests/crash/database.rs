@@ -1,5 +1,7 @@
-//! The database of these tests: the list of its transactions, each with contents that follow from
-//! its zxid, so that nothing can be invented, mixed up or half there without being seen.
+//! A minimal database for the crash tests, consisting only of a list of transactions.
+//!
+//! The content of each transaction is derived from its zxid, so the tests detect any transaction that is
+//! invented, confused with another, or only partly recovered.
 
 use oxkeeper::disk::Disk;
 use oxkeeper::storage::{
@@ -11,14 +13,15 @@ use oxkeeper::txn::{Record, Txn, TxnDigest, TxnHeader, kind};
 use oxkeeper::types::{Acl, StatPersisted, Zxid};
 use std::path::Path;
 
-/// Zxids, oldest first.
+/// The zxids of the recovered transactions, oldest first. A transaction with the wrong content is recorded as
+/// -1.
 #[derive(Default, Clone, PartialEq, Eq, Debug)]
 pub struct Database {
     pub zxids: Vec<i64>,
     pub fresh: bool,
 }
 
-/// The contents that a transaction carries.
+/// Returns the pseudo-random data of the transaction with this zxid.
 pub fn contents(zxid: i64) -> Vec<u8> {
     let mut x = zxid as u64 ^ 0x9e37_79b9_7f4a_7c15;
     let len = 20 + (zxid as usize * 37) % 400;
@@ -44,7 +47,7 @@ fn record(zxid: i64) -> Record {
     }
 }
 
-/// An entry of the log.
+/// Returns the log entry for this zxid.
 pub fn entry(zxid: i64) -> (Zxid, Vec<u8>) {
     (Zxid(zxid), record(zxid).to_bytes())
 }
@@ -55,7 +58,7 @@ pub fn head() -> Vec<u8> {
     out
 }
 
-/// The nodes of a snapshot of these transactions.
+/// Encodes the node section of a snapshot, with one node for each transaction.
 pub fn nodes(zxids: &[i64]) -> Vec<u8> {
     let mut out = Vec::new();
     for z in zxids {
@@ -84,7 +87,7 @@ impl SnapshotVisitor for Database {
     }
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
-        // The root is no transaction's.
+        // The root node does not correspond to a transaction.
         if node.path.is_empty() {
             return Ok(());
         }
@@ -120,7 +123,8 @@ pub fn dirs() -> Dirs {
     Dirs::new(Path::new("/data"), Path::new("/log"))
 }
 
-/// Small preallocations, so that short scripts meet them.
+/// Returns storage rules with a small preallocation size, so that even short scripts reach the end of the
+/// preallocated space.
 pub fn rules() -> StorageRules {
     let log = LogRules { pre_alloc_size: 8192, size_limit: None, force_sync: true };
     StorageRules {
@@ -130,7 +134,7 @@ pub fn rules() -> StorageRules {
     }
 }
 
-/// Recovers with the production code.
+/// Recovers the database on `disk` with the production code.
 pub fn open<D: Disk>(
     disk: &D,
     rules: &StorageRules,

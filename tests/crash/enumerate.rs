@@ -1,8 +1,7 @@
-//! Every image that a crash may leave after every operation of a path.
+//! Enumerates and checks the disk images that a crash could leave after each operation of a path.
 //!
-//! # Invariants
-//!
-//! * Images with the same files and the same promises are judged once: no start can tell them apart.
+//! Images that have the same files and the same expectations are checked only once, because recovery cannot
+//! distinguish them.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -10,18 +9,18 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use crate::crash::database::open;
 use crate::crash::fates::fates;
 use crate::crash::paths::Path;
-use crate::crash::verdict::{Allowed, Expect, Trace, judge};
+use crate::crash::verdict::{AllowedHistory, Expectation, Trace, check_image};
 use oxkeeper::disk::media::{DiskLies, FsOp, FsState, Media};
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::storage::StorageRules;
 
-/// What a run over a path found.
+/// The result of checking one or more paths.
 #[derive(Default, Debug)]
 pub struct Report {
     pub operations: u64,
     pub images: u64,
-    /// Images that differ.
-    pub judged: u64,
+    /// Number of distinct images. Only these are recovered and checked.
+    pub distinct: u64,
     pub violations: Vec<String>,
 }
 
@@ -29,12 +28,13 @@ impl Report {
     pub fn add(&mut self, other: Report) {
         self.operations += other.operations;
         self.images += other.images;
-        self.judged += other.judged;
+        self.distinct += other.distinct;
         self.violations.extend(other.violations);
     }
 }
 
-/// Runs the path once and then recovers every image of every moment of it.
+/// Runs the path once, then recovers and checks every crash image at every point of the run. `lies` selects
+/// which assumptions the simulated disk violates.
 pub fn path(path: &Path, lies: DiskLies) -> Report {
     let disk = MemDisk::new();
     (path.prepare)(&disk);
@@ -58,21 +58,22 @@ pub fn path(path: &Path, lies: DiskLies) -> Report {
             if !known.insert(key(&image, &expect)) {
                 continue;
             }
-            report.judged += 1;
-            let judged = judge(&MemDisk::with(image.clone()), &path.rules, &expect);
+            report.distinct += 1;
+            let judged = check_image(&MemDisk::with(image.clone()), &path.rules, &expect);
             let judged = judged.and_then(|()| {
-                if since_recovery < IN_RECOVERY {
+                if since_recovery < RECOVERY_CRASH_INTERVAL {
                     return Ok(());
                 }
                 since_recovery = 0;
-                recovery(&image, &path.rules, &expect, &mut report.images)
+                crash_during_recovery(&image, &path.rules, &expect, &mut report.images)
             });
             if let Err(e) = judged {
                 let pending: Vec<&FsOp> = media.pending().collect();
                 let ops = pending.iter().zip(&fates).map(|(op, f)| format!("{f:?} {}", brief(op)));
                 let ops: Vec<String> = ops.collect();
                 report.violations.push(format!("after {done} operations, [{}]: {e}", ops.join("; ")));
-                // One is enough to know; lies would make thousands.
+                // A few violations are enough, and a disk that violates an assumption would produce
+                // thousands.
                 if report.violations.len() >= 20 {
                     return report;
                 }
@@ -82,8 +83,8 @@ pub fn path(path: &Path, lies: DiskLies) -> Report {
     report
 }
 
-/// The same for images that have the same files and are held to the same promises.
-fn key(image: &FsState, expect: &Expect) -> u64 {
+/// Returns a hash that is equal for images with the same files and the same expectations.
+fn key(image: &FsState, expect: &Expectation) -> u64 {
     let mut hasher = DefaultHasher::new();
     for path in image.names.keys() {
         (path, image.read(path)).hash(&mut hasher);
@@ -93,7 +94,8 @@ fn key(image: &FsState, expect: &Expect) -> u64 {
     hasher.finish()
 }
 
-/// Every image that a crash may leave while these operations are carried out, with how many of them were.
+/// Calls `look` with every image that a crash could leave during `operations`. Its first argument is the
+/// number of operations issued before the crash.
 pub fn each_image(start: FsState, operations: &[FsOp], mut look: impl FnMut(usize, MemDisk)) {
     let mut media = Media::new(start, DiskLies::default());
     for done in 0..=operations.len() {
@@ -104,8 +106,14 @@ pub fn each_image(start: FsState, operations: &[FsOp], mut look: impl FnMut(usiz
     }
 }
 
-/// Crashes at every operation of the recovery from an image.
-fn recovery(image: &FsState, rules: &StorageRules, expect: &Expect, images: &mut u64) -> Result<(), String> {
+/// Simulates a second crash after each operation of the recovery from `image`, and checks the resulting
+/// images.
+fn crash_during_recovery(
+    image: &FsState,
+    rules: &StorageRules,
+    expect: &Expectation,
+    images: &mut u64,
+) -> Result<(), String> {
     let disk = MemDisk::with(image.clone());
     let start = disk.record();
     let (found, _) = open(&disk, rules).map_err(|e| e.to_string())?;
@@ -118,20 +126,21 @@ fn recovery(image: &FsState, rules: &StorageRules, expect: &Expect, images: &mut
             *images += 1;
             let again = MemDisk::with(media.image(&fates));
             let context = |e| format!("crash in recovery, {} of {} operations: {e}", i + 1, history.len());
+            // Once recovery has finished, the history that it returned must survive unchanged.
             if done {
-                let exact = Allowed { history: found.zxids.clone(), min: found.zxids.len() };
-                let exact = Expect { histories: vec![exact], ..expect.clone() };
-                judge(&again, rules, &exact).map_err(context)?;
+                let exact = AllowedHistory { history: found.zxids.clone(), min: found.zxids.len() };
+                let exact = Expectation { histories: vec![exact], ..expect.clone() };
+                check_image(&again, rules, &exact).map_err(context)?;
             } else {
-                judge(&again, rules, expect).map_err(context)?;
+                check_image(&again, rules, expect).map_err(context)?;
             }
         }
     }
     Ok(())
 }
 
-/// Of every so many images the recovery is crashed, too.
-const IN_RECOVERY: u64 = 15;
+/// The recovery itself is also crashed for about one in this many images.
+const RECOVERY_CRASH_INTERVAL: u64 = 15;
 
 fn brief(op: &FsOp) -> String {
     match op {

@@ -1,13 +1,12 @@
-//! What a crash may make of the operations that are pending: every choice that the tests look at.
+//! Lists the crash outcomes that the tests try for a set of pending (not yet synced) operations.
 //!
-//! # Invariants
-//!
-//! * All or nothing of them arrives, all but one or two, one or two alone; and each write may be torn, at single bytes and
-//!   at the sectors of its file.
+//! The disk may keep all of the operations, none of them, all but one or two, or only one or two. In
+//! addition, each write may be torn, either at selected byte offsets or at sector boundaries.
 
 use oxkeeper::disk::media::{Fate, FsOp, Media, SECTOR, Tear};
 
-/// The choices of one moment.
+/// Returns the outcomes to try for the operations that are pending now. Each outcome assigns one `Fate` to
+/// each operation.
 pub fn fates(media: &Media) -> Vec<Vec<Fate>> {
     let ops: Vec<&FsOp> = media.pending().collect();
     let n = ops.len();
@@ -41,6 +40,7 @@ pub fn fates(media: &Media) -> Vec<Vec<Fate>> {
     all
 }
 
+/// Returns `n` fates that are all `most`, except at the indices listed in `some`.
 fn except(n: usize, most: Fate, some: &[(usize, Fate)]) -> Vec<Fate> {
     let mut fates = vec![most; n];
     for (i, f) in some {
@@ -49,7 +49,8 @@ fn except(n: usize, most: Fate, some: &[(usize, Fate)]) -> Vec<Fate> {
     fates
 }
 
-/// Ways to tear a write: at single bytes, and at the sectors of the file that it touches.
+/// Returns the ways to tear a write of `len` bytes at file offset `at`: at selected byte offsets, and at the
+/// first sector boundaries that it crosses.
 fn tears(at: u64, len: usize) -> Vec<Tear> {
     let mut all = vec![Tear::LengthOnly];
     let mut cuts = vec![1, 4, 12, 13, 17, len / 2, len.saturating_sub(1)];

@@ -1,10 +1,11 @@
-//! An error at every operation of every path: what was promised before it stays, and nothing is
-//! promised that the medium did not take.
+//! Injects an I/O error at every operation of every path. Everything acknowledged before the error must
+//! survive, and nothing may be acknowledged that did not reach the disk.
 
 use crate::crash::paths;
-use crate::crash::verdict::{Trace, judge};
+use crate::crash::verdict::{Trace, check_image};
 use oxkeeper::disk::mem::{InjectedIoError, MemDisk};
 
+/// The faults to inject, each with a flag that says whether all later operations fail too.
 const FAULTS: [(InjectedIoError, bool); 4] = [
     (InjectedIoError::Io, false),
     (InjectedIoError::Io, true),
@@ -13,9 +14,9 @@ const FAULTS: [(InjectedIoError, bool); 4] = [
 ];
 
 #[test]
-fn an_error_at_any_operation_loses_nothing_that_was_promised() {
+fn an_error_at_any_operation_loses_nothing_that_was_acknowledged() {
     let mut images = 0;
-    for path in paths::every() {
+    for path in paths::all_with_members() {
         let disk = MemDisk::new();
         (path.prepare)(&disk);
         let before = disk.ops();
@@ -27,13 +28,13 @@ fn an_error_at_any_operation_loses_nothing_that_was_promised() {
                 disk.record();
                 disk.fail_at(disk.ops() + at, fault, for_ever);
                 let mut trace = Trace::default();
-                // The script ends with the error, or lives with it.
+                // The script may fail with the error or continue despite it. Both are allowed.
                 let end = (path.run)(&disk, &mut trace);
                 disk.heal();
                 disk.set_capacity(None);
                 for image in [disk.crash_losing_all(), disk.crash(&mut |_| 0)] {
                     images += 1;
-                    if let Err(e) = judge(&image, &path.rules, &trace.at(usize::MAX)) {
+                    if let Err(e) = check_image(&image, &path.rules, &trace.at(usize::MAX)) {
                         panic!(
                             "{}: {fault:?} (for ever: {for_ever}) at operation {at}, {end:?}: {e}",
                             path.name
@@ -43,6 +44,6 @@ fn an_error_at_any_operation_loses_nothing_that_was_promised() {
             }
         }
     }
-    println!("{images} images behind injected errors");
+    println!("{images} images after injected errors");
     assert!(images > 2000);
 }

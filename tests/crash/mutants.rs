@@ -1,4 +1,5 @@
-//! Do the tests notice? Each assumption about the medium, switched off.
+//! Checks that the crash tests are sensitive enough. Each test makes the simulated disk violate one
+//! assumption, and expects the crash tests to report it.
 
 use crate::crash::enumerate;
 use crate::crash::paths;
@@ -34,7 +35,7 @@ fn a_rename_that_is_not_atomic_is_noticed() {
 }
 
 #[test]
-fn a_torn_write_that_takes_its_neighbours_along_is_noticed() {
+fn a_torn_write_that_damages_adjacent_data_is_noticed() {
     let lies = DiskLies { tear_neighbours: true, ..DiskLies::default() };
     assert!(!violations(lies, &["append"]).is_empty());
 }

@@ -1,7 +1,7 @@
-//! The scripts: one for every way in which storage writes.
+//! The crash paths of the storage layer: one script for each way in which it writes to disk.
 
 use crate::crash::database::{dirs, entry, head, nodes, open, rules, snapshot};
-use crate::crash::verdict::{Allowed, Expect, Trace};
+use crate::crash::verdict::{AllowedHistory, Expectation, Trace};
 use oxkeeper::config::settings::Compression;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
@@ -9,25 +9,25 @@ use oxkeeper::storage::{Epochs, SnapshotTrailers, Storage, StorageError, Storage
 use oxkeeper::types::Zxid;
 use std::path::Path as FilePath;
 
-/// How a script ended.
-pub type Done = Result<(), StorageError>;
+/// The result of a script.
+pub type ScriptResult = Result<(), StorageError>;
 
-/// One way of writing.
+/// A script that exercises one way of writing, together with its initial disk state.
 pub struct Path {
     pub name: &'static str,
-    /// Makes what is there before; durable.
+    /// Creates the initial disk state and makes it durable.
     pub prepare: fn(&MemDisk),
-    /// The script; every operation of it is a moment to crash.
-    pub run: fn(&MemDisk, &mut Trace) -> Done,
+    /// The script. A crash is simulated after each of its disk operations.
+    pub run: fn(&MemDisk, &mut Trace) -> ScriptResult,
     pub rules: StorageRules,
 }
 
-/// All of them, those of members among them.
-pub fn every() -> Vec<Path> {
+/// Returns all paths, including those of followers and leaders.
+pub fn all_with_members() -> Vec<Path> {
     all().into_iter().chain(crate::crash::member::all()).collect()
 }
 
-/// Those of the storage by itself.
+/// Returns the paths that use only the storage layer.
 pub fn all() -> Vec<Path> {
     let plain = |name, prepare, run| Path { name, prepare, run, rules: rules() };
     let mut small = rules();
@@ -37,7 +37,7 @@ pub fn all() -> Vec<Path> {
     let mut asked = rules();
     asked.db_autocreate = false;
     vec![
-        plain("first start", nothing, |d, t| first_start(d, t, &rules())),
+        plain("first start", empty_dirs, |d, t| first_start(d, t, &rules())),
         Path {
             name: "first start, initialize",
             prepare: initialize,
@@ -79,9 +79,9 @@ pub fn all() -> Vec<Path> {
     ]
 }
 
-// What is there before.
+// Initial disk states.
 
-pub fn nothing(disk: &MemDisk) {
+pub fn empty_dirs(disk: &MemDisk) {
     for d in ["/data", "/log"] {
         disk.create_dir_all(FilePath::new(d)).unwrap();
     }
@@ -89,22 +89,22 @@ pub fn nothing(disk: &MemDisk) {
 }
 
 fn initialize(disk: &MemDisk) {
-    nothing(disk);
+    empty_dirs(disk);
     disk.create_new(&dirs().initialize()).unwrap();
     let _ = disk.sync_dir(dirs().data_log()).unwrap();
 }
 
-/// A server that holds 1..=3 in its log.
+/// Prepares a server with the transactions 1 to 3 in its log.
 fn started(disk: &MemDisk) {
-    nothing(disk);
+    empty_dirs(disk);
     let (_, mut r) = open(disk, &rules()).unwrap();
     put(&mut r.storage, 1..=3).unwrap();
     r.storage.sync_marks().unwrap();
 }
 
-/// Five segments of four transactions, a snapshot behind each.
+/// Prepares five log segments of four transactions each, with a snapshot after each segment.
 fn many_snapshots(disk: &MemDisk) {
-    nothing(disk);
+    empty_dirs(disk);
     let (_, mut r) = open(disk, &rules()).unwrap();
     for round in 0..5 {
         put(&mut r.storage, round * 4 + 1..=round * 4 + 4).unwrap();
@@ -115,14 +115,14 @@ fn many_snapshots(disk: &MemDisk) {
 }
 
 fn one_segment(disk: &MemDisk) {
-    nothing(disk);
+    empty_dirs(disk);
     let (_, mut r) = open(disk, &rules()).unwrap();
     put(&mut r.storage, 1..=10).unwrap();
     put(&mut r.storage, 11..=20).unwrap();
     r.storage.sync_marks().unwrap();
 }
 
-/// 1..=3 durable, 4..=9 torn in the middle of a group commit.
+/// Prepares a log in which the transactions 1 to 4 are intact and the group commit of 5 to 9 is torn.
 fn torn(disk: &MemDisk) {
     started(disk);
     let (_, mut r) = open(disk, &rules()).unwrap();
@@ -133,10 +133,10 @@ fn torn(disk: &MemDisk) {
     settle_all(disk);
 }
 
-/// What Java leaves: no marks, a snapshot, a log whose last write is torn, an older one whose
-/// torn tail was followed by a restart.
+/// Prepares a directory as ZooKeeper could leave it. It has no sync marks, one snapshot, a newest log whose
+/// last write is torn, and an older log whose torn tail was followed by a restart.
 fn java(disk: &MemDisk) {
-    nothing(disk);
+    empty_dirs(disk);
     {
         let (_, mut r) = open(disk, &rules()).unwrap();
         put(&mut r.storage, 1..=4).unwrap();
@@ -158,7 +158,7 @@ fn java(disk: &MemDisk) {
     settle_all(disk);
 }
 
-/// Everything that is there becomes durable.
+/// Syncs every file and directory.
 fn settle_all(disk: &MemDisk) {
     for dir in [dirs().log(), dirs().snap(), dirs().oxkeeper()] {
         for e in disk.list(&dir).unwrap().iter().filter(|e| !e.is_dir) {
@@ -168,7 +168,7 @@ fn settle_all(disk: &MemDisk) {
     }
 }
 
-// Pieces of scripts.
+// Helpers for the scripts.
 
 fn put(storage: &mut Storage<MemDisk>, zxids: std::ops::RangeInclusive<i64>) -> Result<(), StorageError> {
     let batch: Vec<_> = zxids.map(entry).collect();
@@ -185,18 +185,20 @@ fn take_snapshot(storage: &Storage<MemDisk>, upto: i64) -> Result<(), StorageErr
     snapshot(storage.begin_snapshot(Zxid(upto), &head())?, &zxids)
 }
 
+/// Returns the number of disk operations recorded so far, which serves as the clock of a `Trace`.
 pub fn now(disk: &MemDisk) -> usize {
     disk.history().len()
 }
 
-/// Between `min` and `max` of the numbers from 1 on.
-fn between(min: i64, max: i64) -> Expect {
-    let allowed = Allowed { history: (1..=max).collect(), min: min as usize };
-    Expect { histories: vec![allowed], ..Expect::default() }
+/// Expects the transactions 1 to `n`, for any `n` from `min` to `max`.
+fn between(min: i64, max: i64) -> Expectation {
+    let allowed = AllowedHistory { history: (1..=max).collect(), min: min as usize };
+    Expectation { histories: vec![allowed], ..Expectation::default() }
 }
 
-/// Appends batches and notes what each may leave and what it promised.
-fn append_noting(
+/// Appends one batch for each entry of `sizes`. Records in `trace` that a batch may be partly recovered while
+/// it is being written, and must be fully recovered afterwards.
+fn append_traced(
     disk: &MemDisk,
     storage: &mut Storage<MemDisk>,
     trace: &mut Trace,
@@ -213,58 +215,59 @@ fn append_noting(
 
 // Scripts.
 
-fn first_start(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> Done {
+fn first_start(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> ScriptResult {
     trace.expect(0, between(0, 0));
     let (_, mut r) = open(disk, rules)?;
     assert_eq!(r.last, Zxid(0));
-    append_noting(disk, &mut r.storage, trace, &[1, 2])?;
+    append_traced(disk, &mut r.storage, trace, &[1, 2])?;
     Ok(())
 }
 
-fn append(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn append(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, &rules())?;
-    append_noting(disk, &mut r.storage, trace, &[1, 1, 1, 1])?;
+    append_traced(disk, &mut r.storage, trace, &[1, 1, 1, 1])?;
     r.storage.sync_marks()?;
-    append_noting(disk, &mut r.storage, trace, &[1, 1])?;
+    append_traced(disk, &mut r.storage, trace, &[1, 1])?;
     Ok(())
 }
 
-fn group_commit(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn group_commit(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let mut rules = rules();
     rules.log.pre_alloc_size = 16 << 10;
     let (_, mut r) = open(disk, &rules)?;
-    append_noting(disk, &mut r.storage, trace, &[6, 9, 3])?;
+    append_traced(disk, &mut r.storage, trace, &[6, 9, 3])?;
     r.storage.sync_marks()?;
-    append_noting(disk, &mut r.storage, trace, &[8])?;
+    append_traced(disk, &mut r.storage, trace, &[8])?;
     Ok(())
 }
 
-fn roll(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn roll(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, &rules())?;
     for _ in 0..4 {
-        append_noting(disk, &mut r.storage, trace, &[3])?;
+        append_traced(disk, &mut r.storage, trace, &[3])?;
         r.storage.roll();
     }
     Ok(())
 }
 
-fn roll_by_size(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn roll_by_size(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let mut rules = rules();
     rules.log.size_limit = Some(1500);
     let (_, mut r) = open(disk, &rules)?;
-    append_noting(disk, &mut r.storage, trace, &[4, 4, 5, 2])?;
+    append_traced(disk, &mut r.storage, trace, &[4, 4, 5, 2])?;
     Ok(())
 }
 
-fn preallocate(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn preallocate(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, &rules())?;
-    // Crosses the end of the preallocation several times, once by more than a step.
-    append_noting(disk, &mut r.storage, trace, &[20, 20, 60, 10])?;
+    // These batches cross the end of the preallocated space several times, once by more than one
+    // preallocation step.
+    append_traced(disk, &mut r.storage, trace, &[20, 20, 60, 10])?;
     Ok(())
 }
 
@@ -276,32 +279,32 @@ fn snappy() -> StorageRules {
     StorageRules { compression: Compression::Snappy, ..rules() }
 }
 
-fn snapshots(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn snapshots(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     snapshots_as(disk, trace, &rules())
 }
 
-fn snapshots_as(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> Done {
+fn snapshots_as(disk: &MemDisk, trace: &mut Trace, rules: &StorageRules) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let (_, mut r) = open(disk, rules)?;
-    append_noting(disk, &mut r.storage, trace, &[2])?;
+    append_traced(disk, &mut r.storage, trace, &[2])?;
     r.storage.roll();
     let mut writer = r.storage.begin_snapshot(Zxid(5), &head())?;
     let body = nodes(&[1, 2, 3, 4, 5]);
     let (one, two) = body.split_at(body.len() / 2);
     writer.chunk(one)?;
-    append_noting(disk, &mut r.storage, trace, &[2])?;
+    append_traced(disk, &mut r.storage, trace, &[2])?;
     writer.chunk(two)?;
     writer.finish(None, Some(Zxid(5)))?;
-    append_noting(disk, &mut r.storage, trace, &[1])?;
+    append_traced(disk, &mut r.storage, trace, &[1])?;
     take_snapshot(&r.storage, 8)?;
-    append_noting(disk, &mut r.storage, trace, &[1])?;
+    append_traced(disk, &mut r.storage, trace, &[1])?;
     Ok(())
 }
 
-fn epochs(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn epochs(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     let promised =
-        |e: &Epochs<MemDisk>| Expect { epochs: Some((e.current(), e.accepted())), ..between(3, 3) };
-    trace.expect(0, Expect { epochs: Some((0, 0)), ..between(3, 3) });
+        |e: &Epochs<MemDisk>| Expectation { epochs: Some((e.current(), e.accepted())), ..between(3, 3) };
+    trace.expect(0, Expectation { epochs: Some((0, 0)), ..between(3, 3) });
     let (_, r) = open(disk, &rules())?;
     let mut e = Epochs::load(disk, &dirs(), r.last)?;
     trace.expect(now(disk), promised(&e));
@@ -314,94 +317,95 @@ fn epochs(disk: &MemDisk, trace: &mut Trace) -> Done {
     Ok(())
 }
 
-fn purge(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn purge(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(20, 20));
     let (_, mut r) = open(disk, &rules())?;
     assert!(r.storage.purge(3)?.len() >= 5);
-    append_noting(disk, &mut r.storage, trace, &[1])?;
+    append_traced(disk, &mut r.storage, trace, &[1])?;
     take_snapshot(&r.storage, 21)?;
     r.storage.roll();
-    append_noting(disk, &mut r.storage, trace, &[1])?;
+    append_traced(disk, &mut r.storage, trace, &[1])?;
     r.storage.purge(3)?;
     Ok(())
 }
 
-fn truncate(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn truncate(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(20, 20));
     let (_, mut r) = open(disk, &rules())?;
     trace.expect(now(disk), between(6, 20));
     let last = r.storage.truncate(Zxid(6))?;
     assert_eq!(*last.get(), Zxid(6));
     trace.expect(now(disk), between(6, 6));
-    append_noting(disk, &mut r.storage, trace, &[2])?;
+    append_traced(disk, &mut r.storage, trace, &[2])?;
     Ok(())
 }
 
-/// A leader's history that left ours behind 9: 1..=9, then 1 of epoch 3.
+/// Returns a leader's history that diverges from the local one after transaction 9: it continues with the
+/// first transaction of epoch 3.
 fn other_history() -> Vec<i64> {
     let mut h: Vec<i64> = (1..=9).collect();
     h.push(Zxid::new(3, 1).0);
     h
 }
 
-fn install(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn install(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     let old = between(20, 20).histories;
-    trace.expect(0, Expect { histories: old.clone(), ..Expect::default() });
+    trace.expect(0, Expectation { histories: old.clone(), ..Expectation::default() });
     let (_, mut r) = open(disk, &rules())?;
-    let new = Allowed { history: (1..=9).collect(), min: 9 };
+    let new = AllowedHistory { history: (1..=9).collect(), min: 9 };
     let either = vec![old[0].clone(), new.clone()];
-    trace.expect(now(disk), Expect { histories: either, ..Expect::default() });
+    trace.expect(now(disk), Expectation { histories: either, ..Expectation::default() });
     let mut writer = r.storage.begin_snapshot(Zxid(9), &head())?;
     writer.chunk(&nodes(&new.history))?;
     assert_eq!(*r.storage.install(writer, SnapshotTrailers::default())?.get(), Zxid(9));
-    trace.expect(now(disk), Expect { histories: vec![new], ..Expect::default() });
-    append_noting(disk, &mut r.storage, trace, &[2])?;
+    trace.expect(now(disk), Expectation { histories: vec![new], ..Expectation::default() });
+    append_traced(disk, &mut r.storage, trace, &[2])?;
     Ok(())
 }
 
-fn install_later(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn install_later(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     let old = between(20, 20).histories;
-    trace.expect(0, Expect { histories: old.clone(), ..Expect::default() });
+    trace.expect(0, Expectation { histories: old.clone(), ..Expectation::default() });
     let (_, mut r) = open(disk, &rules())?;
-    let new = Allowed { history: other_history(), min: 10 };
+    let new = AllowedHistory { history: other_history(), min: 10 };
     let either = vec![old[0].clone(), new.clone()];
-    trace.expect(now(disk), Expect { histories: either, ..Expect::default() });
+    trace.expect(now(disk), Expectation { histories: either, ..Expectation::default() });
     let last = Zxid::new(3, 1);
     let mut writer = r.storage.begin_snapshot(last, &head())?;
     writer.chunk(&nodes(&new.history))?;
     let tail = SnapshotTrailers { digest: None, last_zxid: Some(last) };
     assert_eq!(*r.storage.install(writer, tail)?.get(), last);
-    trace.expect(now(disk), Expect { histories: vec![new.clone()], ..Expect::default() });
+    trace.expect(now(disk), Expectation { histories: vec![new.clone()], ..Expectation::default() });
     let mut more = new;
     more.history.push(last.0 + 1);
-    trace.expect(now(disk), Expect { histories: vec![more.clone()], ..Expect::default() });
+    trace.expect(now(disk), Expectation { histories: vec![more.clone()], ..Expectation::default() });
     put(&mut r.storage, last.0 + 1..=last.0 + 1)?;
     more.min += 1;
-    trace.expect(now(disk), Expect { histories: vec![more], ..Expect::default() });
+    trace.expect(now(disk), Expectation { histories: vec![more], ..Expectation::default() });
     Ok(())
 }
 
-fn restart(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn restart(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(4, 9));
     let (found, mut r) = open(disk, &rules())?;
     let last = found.zxids.len() as i64;
     trace.expect(now(disk), between(last, last));
-    append_noting(disk, &mut r.storage, trace, &[2, 1])?;
+    append_traced(disk, &mut r.storage, trace, &[2, 1])?;
     Ok(())
 }
 
-fn takeover(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn takeover(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(9, 9));
     let (_, mut r) = open(disk, &rules())?;
-    append_noting(disk, &mut r.storage, trace, &[3])?;
+    append_traced(disk, &mut r.storage, trace, &[3])?;
     take_snapshot(&r.storage, 12)?;
     r.storage.roll();
-    append_noting(disk, &mut r.storage, trace, &[2])?;
+    append_traced(disk, &mut r.storage, trace, &[2])?;
     r.storage.sync_marks()?;
     Ok(())
 }
 
-fn full_disk(disk: &MemDisk, trace: &mut Trace) -> Done {
+fn full_disk(disk: &MemDisk, trace: &mut Trace) -> ScriptResult {
     trace.expect(0, between(3, 3));
     let mut rules = rules();
     rules.room.full_below = 2000;

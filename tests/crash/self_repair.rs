@@ -1,13 +1,15 @@
-//! A member with damaged files is filled by a leader, and may die at any moment of that.
+//! Crash tests for self-repair, in which a member with damaged files gets a new copy of the data from the
+//! leader.
 //!
-//! # Invariants
+//! The tests check two properties for a crash at any point of the repair:
 //!
-//! * The damaged files are whole at every moment: in their place, or set aside.
-//! * Whatever a crash leaves starts, and does not vote before it has adopted the leader's epoch.
+//! * The damaged files are preserved unchanged, either in their original location or in the directory they
+//!   are moved to.
+//! * The member starts again, and does not vote until it has adopted the leader's epoch.
 
 use crate::crash::database::{dirs, rules};
 use crate::crash::enumerate::each_image;
-use crate::crash::member::{filled, segments};
+use crate::crash::member::{segments, sync_from_leader};
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::FsState;
 use oxkeeper::disk::mem::MemDisk;
@@ -16,7 +18,7 @@ use oxkeeper::tree::TreeConfig;
 use oxkeeper::types::Zxid;
 use std::path::{Path, PathBuf};
 
-/// A member whose second segment has a flipped bit.
+/// Returns the disk of a member whose second log segment has a flipped bit.
 fn damaged() -> MemDisk {
     let disk = MemDisk::new();
     segments(&disk);
@@ -25,7 +27,7 @@ fn damaged() -> MemDisk {
     MemDisk::with(disk.state())
 }
 
-/// The files that ZooKeeper would find.
+/// Returns the files in the `version-2` directories, which are the ones that ZooKeeper would read.
 fn files(state: &FsState) -> Vec<(PathBuf, Vec<u8>)> {
     let ours = [dirs().snap(), dirs().log()];
     let there =
@@ -33,8 +35,8 @@ fn files(state: &FsState) -> Vec<(PathBuf, Vec<u8>)> {
     there.map(|path| (path.clone(), state.read(path).unwrap().to_vec())).collect()
 }
 
-/// Where a file of the first set lies.
-fn aside(path: &Path) -> PathBuf {
+/// Returns the path that the first repair moves a damaged file to.
+fn set_aside_path(path: &Path) -> PathBuf {
     let (dir, name) = (path.parent().unwrap(), path.file_name().unwrap());
     dir.with_file_name("version-2.damaged-1").join(name)
 }
@@ -44,13 +46,14 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
     let disk = damaged();
     let before = files(&disk.state());
     let start = disk.record();
-    let [adopting, adopted] = filled(&disk).unwrap();
+    let [adopting, adopted] = sync_from_leader(&disk).unwrap();
     let (mut images, mut in_place, mut learned) = (0, 0, 0);
     each_image(start, &disk.history(), |done, image| {
         images += 1;
         let state = image.state();
         for (path, bytes) in &before {
-            let whole = [path.clone(), aside(path)].iter().any(|p| state.read(p) == Some(bytes.as_slice()));
+            let whole =
+                [path.clone(), set_aside_path(path)].iter().any(|p| state.read(p) == Some(bytes.as_slice()));
             assert!(whole, "after {done} operations {} is lost", path.display());
         }
         let found = start_member(&image, &dirs(), &rules(), TreeConfig::default(), 4);
@@ -66,7 +69,8 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
     assert!(in_place > 0 && learned > 0 && images > in_place + learned);
 }
 
-/// Whatever byte is damaged, and whatever file is lost: the member starts, and has everything or waits for a leader.
+/// After damage to any byte or the loss of any file, the member must start, and must either have its complete
+/// history or wait for a leader.
 #[test]
 fn no_damage_of_the_files_keeps_a_member_from_starting() {
     let disk = MemDisk::new();
@@ -97,9 +101,9 @@ fn no_damage_of_the_files_keeps_a_member_from_starting() {
     assert!(same > 100 && waiting > 100);
 }
 
-/// A start that finds damage changes nothing, however often it comes.
+/// A member that finds damage at startup must not change its files, no matter how often it is restarted.
 #[test]
-fn nothing_is_written_before_a_leader_is_there() {
+fn a_damaged_member_writes_nothing_until_it_has_a_leader() {
     let disk = damaged();
     let before = disk.state();
     for _ in 0..3 {
@@ -110,7 +114,7 @@ fn nothing_is_written_before_a_leader_is_there() {
     }
 }
 
-/// A medium that does not answer is no damage: another start may find everything there.
+/// A read error is not treated as damage, because the files may be intact and readable at the next start.
 #[test]
 fn a_disk_that_cannot_be_read_is_refused() {
     let disk = damaged();
@@ -118,9 +122,9 @@ fn a_disk_that_cannot_be_read_is_refused() {
     assert!(start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).is_err());
 }
 
-/// A fourth set is one too many.
+/// At most three sets of damaged files are kept. A member that would need a fourth refuses to start.
 #[test]
-fn a_disk_that_is_damaged_again_and_again_is_refused_at_last() {
+fn a_disk_that_is_damaged_a_fourth_time_is_refused() {
     let disk = damaged();
     for set in 1..=3 {
         assert!(start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).is_ok(), "{set}");

@@ -1,5 +1,6 @@
-//! Damage of the medium: every byte, every sector, every length, every file of a small set. What
-//! comes out is the same database or a refusal, never another one.
+//! Damages a small data directory in every simple way: each byte is changed, each sector is zeroed, and each
+//! file is truncated at every length or deleted. Recovery must either produce the original database or refuse
+//! to start. It must never silently produce a different database.
 
 use crate::crash::database::{dirs, entry, head, open, rules, snapshot};
 use oxkeeper::disk::media::{FsState, SECTOR};
@@ -9,8 +10,8 @@ use oxkeeper::storage::Epochs;
 use oxkeeper::types::Zxid;
 use std::path::{Path, PathBuf};
 
-/// Two snapshots and three segments, epochs and marks, cleanly ended.
-fn set() -> MemDisk {
+/// Returns a cleanly closed disk with two snapshots, three log segments, the epoch files and the sync marks.
+fn sample_disk() -> MemDisk {
     let disk = MemDisk::new();
     for d in ["/data", "/log"] {
         disk.create_dir_all(Path::new(d)).unwrap();
@@ -40,14 +41,15 @@ fn files(state: &FsState) -> Vec<PathBuf> {
 }
 
 #[derive(Default, Debug)]
-struct Count {
+struct Outcomes {
     same: u64,
     refused: u64,
     shorter: u64,
 }
 
-/// Recovers a damaged copy. `may_lose` says how many transactions at the end may be missing.
-fn judge(state: &FsState, what: &str, may_lose: usize, count: &mut Count, edit: &dyn Fn(&MemDisk)) {
+/// Applies `edit` to a copy of `state`, recovers it, and checks and counts the outcome. `may_lose` is the
+/// number of transactions that may be missing at the end of the log.
+fn check_damage(state: &FsState, what: &str, may_lose: usize, count: &mut Outcomes, edit: &dyn Fn(&MemDisk)) {
     let disk = MemDisk::with(state.clone());
     edit(&disk);
     match open(&disk, &rules()) {
@@ -77,13 +79,13 @@ fn judge(state: &FsState, what: &str, may_lose: usize, count: &mut Count, edit: 
 
 #[test]
 fn a_changed_byte_is_found_or_changes_nothing() {
-    let state = set().state();
-    let mut count = Count::default();
+    let state = sample_disk().state();
+    let mut count = Outcomes::default();
     for file in files(&state) {
         for at in 0..state.read(&file).unwrap().len() {
             for mask in [0x01, 0x80, 0xff] {
                 let what = format!("{} byte {at} ^ {mask:x}", file.display());
-                judge(&state, &what, 0, &mut count, &|d| assert!(d.damage(&file, |f| f[at] ^= mask)));
+                check_damage(&state, &what, 0, &mut count, &|d| assert!(d.damage(&file, |f| f[at] ^= mask)));
             }
         }
     }
@@ -93,24 +95,25 @@ fn a_changed_byte_is_found_or_changes_nothing() {
 
 #[test]
 fn zeroed_sectors_short_files_and_missing_files_are_found_or_change_nothing() {
-    let state = set().state();
-    let mut count = Count::default();
+    let state = sample_disk().state();
+    let mut count = Outcomes::default();
     for file in files(&state) {
         let len = state.read(&file).unwrap().len();
         for at in (0..len).step_by(SECTOR) {
             let what = format!("{} zeroed sector at {at}", file.display());
-            judge(&state, &what, 0, &mut count, &|d| {
+            check_damage(&state, &what, 0, &mut count, &|d| {
                 d.damage(&file, |f| f[at..(at + SECTOR).min(len)].fill(0));
             });
         }
-        // A cut exactly behind a record is what ZooKeeper's own truncation leaves.
+        // Skip truncations at a record boundary, because ZooKeeper's own truncation legitimately leaves such
+        // files.
         let ends = record_ends(&file);
         for cut in (0..len).filter(|c| !ends.contains(c)) {
             let what = format!("{} cut at {cut}", file.display());
-            judge(&state, &what, 0, &mut count, &|d| assert!(d.damage(&file, |f| f.truncate(cut))));
+            check_damage(&state, &what, 0, &mut count, &|d| assert!(d.damage(&file, |f| f.truncate(cut))));
         }
         let what = format!("{} missing", file.display());
-        judge(&state, &what, 0, &mut count, &|d| d.remove(&file).unwrap());
+        check_damage(&state, &what, 0, &mut count, &|d| d.remove(&file).unwrap());
     }
     println!("sectors, cuts, files: {count:?}");
     assert!(count.refused > 100 && count.same > 100);
@@ -128,22 +131,25 @@ fn record_ends(file: &Path) -> Vec<usize> {
     ends.split_off(1)
 }
 
-/// Without marks, as Java leaves it, the last record of the newest log alone may go for a torn one.
+/// A directory written by ZooKeeper has no sync marks, so damage to the last record of the newest log cannot
+/// be distinguished from a torn write. No other record may be lost.
 #[test]
-fn in_a_directory_of_java_only_the_last_record_can_be_lost_to_damage() {
-    let disk = set();
+fn without_sync_marks_only_the_last_record_can_be_lost_to_damage() {
+    let disk = sample_disk();
     for mark in ["mark.0", "mark.1"] {
         disk.remove(&dirs().oxkeeper().join(mark)).unwrap();
     }
     let state = disk.state();
-    let mut count = Count::default();
+    let mut count = Outcomes::default();
     let newest = dirs().log().join("log.9");
     let last_record = record_ends(&newest)[2]..record_ends(&newest)[3];
     for file in files(&state) {
         for at in 0..state.read(&file).unwrap().len() {
             let may_lose = usize::from(file == newest && last_record.contains(&at));
             let what = format!("{} byte {at}", file.display());
-            judge(&state, &what, may_lose, &mut count, &|d| assert!(d.damage(&file, |f| f[at] ^= 0x55)));
+            check_damage(&state, &what, may_lose, &mut count, &|d| {
+                assert!(d.damage(&file, |f| f[at] ^= 0x55))
+            });
         }
     }
     println!("bytes without marks: {count:?}");

@@ -1,4 +1,5 @@
-//! What is allowed at a point of a script, and whether an image obeys.
+//! Describes the states that a crash may leave at each point of a script, and checks a disk image against
+//! them.
 
 use crate::crash::database::{Database, entry, open};
 use oxkeeper::disk::mem::MemDisk;
@@ -6,58 +7,61 @@ use oxkeeper::storage::log::follows;
 use oxkeeper::storage::{Epochs, StorageErrorKind, StorageRules};
 use oxkeeper::types::Zxid;
 
-/// One history, of which at least `min` and at most all transactions must be there.
+/// An allowed outcome: a prefix of `history` with at least `min` transactions.
 #[derive(Clone, Debug)]
-pub struct Allowed {
+pub struct AllowedHistory {
     pub history: Vec<i64>,
     pub min: usize,
 }
 
-/// What a script promised, by the number of operations that had happened then.
+/// The expectations of a script over time. Each one is stored with the number of disk operations after which
+/// it takes effect.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
-    points: Vec<(usize, Expect)>,
+    points: Vec<(usize, Expectation)>,
 }
 
-/// What must hold from a point on.
+/// What must hold after a crash, from some point of a script onwards.
 #[derive(Clone, Debug, Default)]
-pub struct Expect {
-    /// Any of these.
-    pub histories: Vec<Allowed>,
-    /// (current, accepted) may not be less.
+pub struct Expectation {
+    /// The recovered history must match one of these.
+    pub histories: Vec<AllowedHistory>,
+    /// Lower bounds for the current epoch and the accepted epoch, in that order.
     pub epochs: Option<(u32, u32)>,
-    /// Who holds the epoch holds this history.
-    pub adopted: Option<Adopted>,
+    /// If the recovered current epoch is at least this epoch, the recovered history must start with this
+    /// history.
+    pub adopted: Option<EpochHistory>,
 }
 
-/// The history with which the leader of an epoch began.
+/// The history with which the leader of an epoch started.
 #[derive(Clone, Debug)]
-pub struct Adopted {
+pub struct EpochHistory {
     pub epoch: u32,
     pub history: Vec<i64>,
 }
 
 impl Trace {
-    /// From `operations` on.
-    pub fn expect(&mut self, operations: usize, expect: Expect) {
+    /// Records an expectation that takes effect after `operations` disk operations.
+    pub fn expect(&mut self, operations: usize, expect: Expectation) {
         self.points.push((operations, expect));
     }
 
-    /// What must hold when a crash comes after so many operations. A promise made between two
-    /// operations holds for every crash after the earlier one; what was merely begun by then, too.
-    pub fn at(&self, operations: usize) -> Expect {
+    /// Returns what must hold if the crash comes after `operations` disk operations. An expectation that was
+    /// recorded between two operations applies as soon as the earlier one has been issued. This is true both
+    /// for what it requires and for the unfinished writes that it allows.
+    pub fn at(&self, operations: usize) -> Expectation {
         let upto = self.points.iter().rfind(|(n, _)| *n <= operations);
         upto.map(|(_, e)| e.clone()).unwrap_or_default()
     }
 }
 
-/// Recovers an image and says what is wrong with it, if anything.
-pub fn judge(image: &MemDisk, rules: &StorageRules, expect: &Expect) -> Result<(), String> {
+/// Recovers an image and checks the result against `expect`. The error describes the violation.
+pub fn check_image(image: &MemDisk, rules: &StorageRules, expect: &Expectation) -> Result<(), String> {
     let (found, last) = recovered(image, rules)?;
     if !expect.histories.iter().any(|a| fits(&found, a)) {
         return Err(format!("recovered {:?}, allowed {:?}", found.zxids, expect.histories));
     }
-    // Durable: another crash, losing all that can be lost, changes nothing.
+    // The recovered state must be durable: a second crash that loses all unsynced data must not change it.
     let (again, _) = recovered(&image.crash_losing_all(), rules).map_err(|e| format!("second crash: {e}"))?;
     if again.zxids != found.zxids {
         return Err(format!("a second crash turned {:?} into {:?}", found.zxids, again.zxids));
@@ -69,7 +73,7 @@ pub fn judge(image: &MemDisk, rules: &StorageRules, expect: &Expect) -> Result<(
             return Err(format!("epoch {} with {:?}, its history is {:?}", a.epoch, found.zxids, a.history));
         }
     }
-    goes_on(image, rules, &found, last)
+    check_can_append(image, rules, &found, last)
 }
 
 fn recovered(image: &MemDisk, rules: &StorageRules) -> Result<(Database, Zxid), String> {
@@ -81,7 +85,7 @@ fn recovered(image: &MemDisk, rules: &StorageRules) -> Result<(Database, Zxid), 
     Ok((database, r.last))
 }
 
-fn fits(found: &Database, allowed: &Allowed) -> bool {
+fn fits(found: &Database, allowed: &AllowedHistory) -> bool {
     found.zxids.len() >= allowed.min && allowed.history.starts_with(&found.zxids)
 }
 
@@ -95,8 +99,13 @@ fn epochs(image: &MemDisk, last: Zxid, least: (u32, u32)) -> Result<u32, String>
     Ok(pair.0)
 }
 
-/// The log takes the next transaction, and it survives.
-fn goes_on(image: &MemDisk, rules: &StorageRules, found: &Database, last: Zxid) -> Result<(), String> {
+/// Checks that another transaction can be appended after recovery, and that it survives a crash.
+fn check_can_append(
+    image: &MemDisk,
+    rules: &StorageRules,
+    found: &Database,
+    last: Zxid,
+) -> Result<(), String> {
     let (_, mut r) = open(image, rules).map_err(|e| format!("third start: {e}"))?;
     if r.storage.database() == oxkeeper::storage::Database::Missing {
         return Ok(());

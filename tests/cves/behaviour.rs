@@ -1,4 +1,4 @@
-//! Behaviour that needs no server to be seen.
+//! Vulnerability regression tests that do not need a running server.
 
 use crate::cves::named::root;
 use oxkeeper::auth::{AclCaller, Identities, Providers, all_of, any_of, fix_up};
@@ -78,8 +78,9 @@ fn a_mixed_list_comes_back_whole() {
     assert_eq!(fix_up(&turned, caller, &mut 0).expect("a valid list"), turned);
 }
 
-/// Lines of production code, without those of tests, by file.
-fn lines(modules: &[&str]) -> Vec<(PathBuf, String)> {
+/// Returns the production code in these modules, each line paired with its file. Comments and unit tests are
+/// left out.
+fn production_lines(modules: &[&str]) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     for module in modules {
         walk(&root().join("src").join(module), &mut found);
@@ -119,7 +120,7 @@ fn no_decision_asks_for_the_name_of_an_address() {
         "kerberos/quorum/members.rs",
         "kerberos/quorum/server.rs",
     ];
-    for (file, line) in lines(&modules) {
+    for (file, line) in production_lines(&modules) {
         for call in ["getnameinfo", "lookup_addr", "gethostbyaddr", "canonical_host"] {
             assert!(!line.contains(call), "{}: {line}", file.display());
         }
@@ -128,7 +129,7 @@ fn no_decision_asks_for_the_name_of_an_address() {
 
 #[test]
 fn ports_are_opened_in_one_place() {
-    let all = lines(&[""]);
+    let all = production_lines(&[""]);
     let files_with = |words: &[&str]| {
         let found = all.iter().filter(|(_, line)| words.iter().any(|word| line.contains(word)));
         let relative = |file: &Path| file.strip_prefix(root()).expect("below the root").display().to_string();
@@ -139,7 +140,7 @@ fn ports_are_opened_in_one_place() {
         files
     };
     assert_eq!(files_with(&["TcpListener", "TcpSocket"]), ["src/net/sockets.rs"]);
-    // `check` binds to learn which addresses are local, and never listens.
+    // `oxkeeper check` binds a socket to find out which addresses are local, but never listens on it.
     let callers = ["src/cli/check/addresses.rs", "src/net/listener.rs", "src/net/peering/listen.rs"];
     assert_eq!(files_with(&["Sockets::bind("]), callers);
 }

@@ -1,9 +1,11 @@
-//! Every known hole, ZooKeeper's and its peers', as a test that stays: `security/cves.md` is the list.
+//! Regression tests for the known vulnerabilities of ZooKeeper and of similar systems, as listed in
+//! `security/cves.md`.
 //!
-//! A row says how Oxkeeper behaves and which tests prove it. Tests that stand elsewhere are named with their file, and the
-//! suite fails when one of them is gone; what nothing else proves is proven here.
+//! Each row of that page says how Oxkeeper behaves and names the tests that prove it. Those tests may be
+//! anywhere in the repository, and this suite fails if one of them no longer exists. Behaviour that no other
+//! test covers is tested here.
 //!
-//! * `OXKEEPER_WRITE_DOCS=1` writes `security/cves.md` anew.
+//! Set `OXKEEPER_WRITE_DOCS=1` to regenerate `security/cves.md`.
 
 mod behaviour;
 mod ciphers;
@@ -14,8 +16,9 @@ mod served;
 use rows::{ROWS, Row};
 use std::fmt::Write as _;
 
-/// Fewest rows: 11 published for ZooKeeper, 5 without a number, 12 of peers.
-const AT_LEAST: usize = 28;
+/// Minimum number of rows: 11 ZooKeeper CVEs, 5 ZooKeeper issues without a CVE number, and 12 from similar
+/// systems.
+const MIN_ROWS: usize = 28;
 
 fn page() -> String {
     let mut text = String::from(
@@ -26,14 +29,14 @@ fn page() -> String {
     );
     for (at, row) in ROWS.iter().enumerate() {
         let tests: Vec<String> = row.tests.iter().map(|test| format!("`{test}`")).collect();
-        let _ = writeln!(text, "| {} | {} | {} | {} |", at + 1, row.name, row.does, tests.join(", "));
+        let _ = writeln!(text, "| {} | {} | {} | {} |", at + 1, row.name, row.behaviour, tests.join(", "));
     }
     text
 }
 
 #[test]
 fn every_row_has_its_tests() {
-    assert!(ROWS.len() >= AT_LEAST, "{} rows", ROWS.len());
+    assert!(ROWS.len() >= MIN_ROWS, "{} rows", ROWS.len());
     for Row { name, tests, .. } in ROWS {
         assert!(!tests.is_empty(), "{name} has no test");
         for test in *tests {
@@ -45,16 +48,16 @@ fn every_row_has_its_tests() {
 }
 
 #[test]
-fn the_page_is_the_table() {
+fn the_generated_page_is_up_to_date() {
     let path = named::root().join("security/cves.md");
     if std::env::var_os("OXKEEPER_WRITE_DOCS").is_some() {
         std::fs::write(&path, page()).expect("the page can be written");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, page(), "write it anew with OXKEEPER_WRITE_DOCS=1 cargo test --test security cves::");
+    assert_eq!(found, page(), "regenerate it with OXKEEPER_WRITE_DOCS=1 cargo test --test security cves::");
 }
 
-/// Every test that a page of `security/` names is there.
+/// Every test that a page in `security/` refers to must exist.
 #[test]
 fn every_claim_names_a_test_that_exists() {
     let mut claims = 0;
@@ -67,5 +70,5 @@ fn every_claim_names_a_test_that_exists() {
         }
     }
     println!("{claims} claims with a test that exists");
-    assert!(claims > AT_LEAST);
+    assert!(claims > MIN_ROWS);
 }

@@ -1,4 +1,5 @@
-//! Tests by their names: `file.rs:function`, the file from the root of the repository.
+//! Resolves references to tests. A reference has the form `file.rs:function`, where the file is relative to
+//! the repository root.
 
 use std::path::{Path, PathBuf};
 
@@ -7,20 +8,21 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).to_path_buf()
 }
 
-/// Is there a function of this name in this file, marked as a test?
+/// Returns whether the referenced function exists and has a test attribute.
 pub fn exists(test: &str) -> bool {
     let Some((file, function)) = test.split_once(':') else { return false };
     let Ok(text) = std::fs::read_to_string(root().join(file)) else { return false };
     let wanted = format!("fn {function}(");
     let lines: Vec<&str> = text.lines().collect();
-    // Property tests carry the mark inside their macro, attributes may stand between.
+    // Search the four preceding lines, because other attributes may come between `#[test]` and the function.
+    // This also finds property tests, whose attribute is inside a macro call.
     let marked = |at: usize| {
         lines[at.saturating_sub(4)..at].iter().any(|l| l.contains("test]") || l.contains("::test("))
     };
     (0..lines.len()).any(|at| lines[at].contains(&wanted) && marked(at))
 }
 
-/// Every `file.rs:function` of a text.
+/// Returns every `file.rs:function` reference that appears in backticks in `text`.
 pub fn tests_in(text: &str) -> Vec<&str> {
     let inside = text.split('`').skip(1).step_by(2);
     inside

@@ -1,23 +1,23 @@
-//! The rows of `security/cves.md`.
+//! The rows from which `security/cves.md` is generated.
 //!
-//! # Invariants
-//! * A row says what Oxkeeper does, never how anything was attacked.
+//! A row describes what Oxkeeper does. It must never describe how a vulnerability was exploited.
 
-/// One known hole.
+/// One known vulnerability.
 pub struct Row {
-    /// Under what it was published.
+    /// The CVE number or other name under which it was published.
     pub name: &'static str,
     /// How Oxkeeper behaves, in one sentence.
-    pub does: &'static str,
-    /// Tests, as `file.rs:function`.
+    pub behaviour: &'static str,
+    /// The tests that prove this behaviour, each as `file.rs:function`.
     pub tests: &'static [&'static str],
 }
 
 const fn row(name: &'static str, does: &'static str, tests: &'static [&'static str]) -> Row {
-    Row { name, does, tests }
+    Row { name, behaviour: does, tests }
 }
 
-/// All rows: ZooKeeper's published ones, its fixes without a number, its peers'.
+/// All rows: ZooKeeper's CVEs, then its security fixes without a CVE number, then the vulnerabilities of
+/// similar systems.
 pub const ROWS: &[Row] = &[
     row(
         "CVE-2014-0085",

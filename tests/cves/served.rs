@@ -1,4 +1,4 @@
-//! Behaviour of a running server, as a client and an operator see it.
+//! Vulnerability regression tests that observe a running server the way a client or an operator would.
 
 use crate::support::dirs::Dir;
 use crate::support::{Kind, Server, Spec, process};
@@ -14,6 +14,7 @@ fn start(spec: &Spec) -> Server {
     Server::start(Kind::Oxkeeper, spec).unwrap_or_else(|why| panic!("{why}"))
 }
 
+/// Opens a session and sends one `addauth` request. The reply is ignored, because it may be a refusal.
 fn auth(server: &Server, scheme: &str, proof: &[u8]) -> Wire {
     let mut client = Wire::connect(server.port(), 10_000).expect("a session");
     let mut out = Vec::new();
@@ -56,7 +57,10 @@ fn no_secret_is_logged_or_told() {
     let said = said.replace("canary-scheme-is-no-secret", "");
     let leaks: Vec<&str> = said.lines().filter(|line| line.contains("canary-")).collect();
     assert!(leaks.is_empty(), "{leaks:#?}");
-    assert!(said.contains("Zookeeper version") && said.len() > 2000, "the server talked: {said}");
+    assert!(
+        said.contains("Zookeeper version") && said.len() > 2000,
+        "the server produced too little output for a meaningful check: {said}"
+    );
 }
 
 #[test]
@@ -70,7 +74,8 @@ fn what_a_peer_sends_stays_one_line() {
     assert!(!log.lines().any(begun) && !log.contains('\u{2028}'), "{log}");
 }
 
-/// The ports are held by the test: a server that wanted one of them could not start, or would say so.
+/// The test keeps the ports bound. A server that tried to open one of them would fail to start or log an
+/// error.
 #[test]
 fn no_port_is_open_but_those_that_are_asked_for() {
     let held = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port"));
@@ -89,7 +94,7 @@ fn no_port_is_open_but_those_that_are_asked_for() {
 
 #[test]
 fn an_enormous_argument_is_an_error_and_no_crash() {
-    // The longest single argument that Linux hands over.
+    // Just below the maximum length of a single argument on Linux.
     let long = "A".repeat(131_000);
     for args in [
         vec!["shell", "-server", &long, "ls", "/"],
@@ -120,7 +125,7 @@ fn logins_leave_no_threads_behind() {
 }
 
 #[test]
-fn the_process_leaves_no_core() {
+fn core_dumps_are_disabled() {
     let mut server = start(&Spec::new());
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", server.process().pid())).expect("limits");
     let core = limits.lines().find(|line| line.starts_with("Max core file size")).expect("a limit");

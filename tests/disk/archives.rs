@@ -1,6 +1,6 @@
-//! Archives that are truncated or altered, and what backups and restores cost in memory.
+//! Tests of truncated or altered backup archives, and of the memory that backup and restore use.
 
-use crate::disk::backup::{run, text};
+use crate::disk::backup::{path_str, run};
 use crate::disk::files::recorded;
 use crate::support::dirs::Dir;
 use crate::support::ox;
@@ -20,8 +20,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A data directory with the files of a recorded one.
-fn data_of(recorded: &Path, home: &Dir) -> PathBuf {
+/// Copies the files of a recorded directory into a new data directory under `home`, and returns its path.
+fn copy_recorded(recorded: &Path, home: &Dir) -> PathBuf {
     let data = home.path().join("data");
     fs::create_dir_all(data.join("version-2")).unwrap();
     for file in fs::read_dir(recorded).unwrap() {
@@ -33,8 +33,8 @@ fn data_of(recorded: &Path, home: &Dir) -> PathBuf {
     data
 }
 
-/// Is this a whole archive?
-fn judge(bytes: &[u8]) -> Result<(), CommandError> {
+/// Verifies `bytes` as a tar archive of a backup.
+fn verify_archive(bytes: &[u8]) -> Result<(), CommandError> {
     let disk = MemDisk::new();
     let path = Path::new("/b/archive.tar");
     disk.create_dir_all(Path::new("/b")).unwrap();
@@ -44,45 +44,46 @@ fn judge(bytes: &[u8]) -> Result<(), CommandError> {
 }
 
 #[test]
-fn no_archive_that_is_truncated_or_altered_is_taken() {
+fn truncated_or_altered_archives_are_rejected() {
     let mut checked = 0;
     for recorded in recorded() {
         let home = Dir::new("archive");
-        let data = data_of(&recorded, &home);
-        let out = ox::command(&["backup", "--data-dir", text(&data), "--to", "-", "--all"]).output().unwrap();
+        let data = copy_recorded(&recorded, &home);
+        let out =
+            ox::command(&["backup", "--data-dir", path_str(&data), "--to", "-", "--all"]).output().unwrap();
         let why = String::from_utf8_lossy(&out.stderr);
         assert!(out.status.success(), "{}: {why}", recorded.display());
         let whole = out.stdout;
-        judge(&whole).unwrap_or_else(|e| panic!("{}: {e}", recorded.display()));
+        verify_archive(&whole).unwrap_or_else(|e| panic!("{}: {e}", recorded.display()));
         for cut in (0..whole.len()).step_by(512).chain((0..whole.len()).step_by(331)) {
-            refused(&whole[..cut], &format!("{} cut at {cut}", recorded.display()));
+            assert_rejected(&whole[..cut], &format!("{} cut at {cut}", recorded.display()));
         }
         for at in (0..whole.len()).step_by(97) {
             let mut bad = whole.clone();
             bad[at] ^= 1 << (at % 8);
-            refused(&bad, &format!("{} altered at {at}", recorded.display()));
+            assert_rejected(&bad, &format!("{} altered at {at}", recorded.display()));
             checked += 1;
         }
     }
     assert!(checked > 500, "{checked}");
 }
 
-/// It names the member and the place.
-fn refused(bytes: &[u8], what: &str) {
-    match judge(bytes) {
+/// Asserts that the archive is rejected with an error that names the damaged archive member.
+fn assert_rejected(bytes: &[u8], what: &str) {
+    match verify_archive(bytes) {
         Err(CommandError::Archive(flaw)) => assert!(!flaw.member.is_empty(), "{what}"),
         other => panic!("{what}: {other:?}"),
     }
 }
 
 #[test]
-fn nothing_is_written_from_an_archive_that_is_not_whole() {
+fn restore_writes_nothing_from_a_damaged_archive() {
     let home = Dir::new("refused");
-    let data = data_of(&recorded()[0], &home);
+    let data = copy_recorded(&recorded()[0], &home);
     let backup = home.path().join("backup");
-    assert_eq!(run(&["backup", "--data-dir", text(&data), "--to", text(&backup)]).0, 0);
+    assert_eq!(run(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup)]).0, 0);
     let target = home.path().join("target");
-    let restore = || run(&["restore", "--from", text(&backup), "--data-dir", text(&target)]);
+    let restore = || run(&["restore", "--from", path_str(&backup), "--data-dir", path_str(&target)]);
     for member in fs::read_dir(backup.join("version-2")).unwrap().map(|m| m.unwrap().path()) {
         let name = member.file_name().unwrap().to_string_lossy().into_owned();
         let whole = fs::read(&member).unwrap();
@@ -105,15 +106,18 @@ fn nothing_is_written_from_an_archive_that_is_not_whole() {
 #[test]
 fn a_backup_of_another_history_or_another_directory_is_refused() {
     let home = Dir::new("fork");
-    let data = data_of(&recorded()[1], &home);
+    let data = copy_recorded(&recorded()[1], &home);
     let backup = home.path().join("backup");
-    let take = |to: &Path| run(&["backup", "--data-dir", text(&data), "--to", text(to)]);
+    let take = |to: &Path| run(&["backup", "--data-dir", path_str(&data), "--to", path_str(to)]);
     assert_eq!(take(&backup).0, 0);
-    assert_eq!(take(&backup).0, 0, "nothing new is no error");
+    assert_eq!(take(&backup).0, 0, "a backup without new transactions succeeds");
     assert_eq!(take(&data).0, 2, "the data directory itself");
-    assert_eq!(run(&["backup", "--data-dir", text(&home.path().join("none")), "--to", text(&backup)]).0, 2);
-    assert_eq!(run(&["backup", "--to", text(&backup)]).0, 2);
-    // The last transaction becomes another one.
+    assert_eq!(
+        run(&["backup", "--data-dir", path_str(&home.path().join("none")), "--to", path_str(&backup)]).0,
+        2
+    );
+    assert_eq!(run(&["backup", "--to", path_str(&backup)]).0, 2);
+    // Alter the last transaction and fix its checksum, so that the log is valid but has a different history.
     let log = fs::read_dir(data.join("version-2")).unwrap().map(|f| f.unwrap().path());
     let log = log.filter(|p| p.file_name().unwrap().to_string_lossy().starts_with("log.")).max().unwrap();
     let mut bytes = fs::read(&log).unwrap();
@@ -122,20 +126,20 @@ fn a_backup_of_another_history_or_another_directory_is_refused() {
         last = at;
         at += 13 + u32::from_be_bytes(bytes[at + 8..at + 12].try_into().unwrap()) as usize;
     }
-    bytes[last + 12 + 11] ^= 1; // its cxid
+    bytes[last + 12 + 11] ^= 1; // last byte of the cxid
     let sum = simd_adler32::adler32(&&bytes[last + 12..at - 1]);
     bytes[last..last + 8].copy_from_slice(&u64::from(sum).to_be_bytes());
     fs::write(&log, &bytes).unwrap();
     let (code, said) = take(&backup);
     assert!(code == 1 && said.contains("history is not that of this backup"), "{said}");
-    assert_eq!(run(&["backup", "verify", text(&backup)]).0, 0, "it is as it was");
+    assert_eq!(run(&["backup", "verify", path_str(&backup)]).0, 0, "the existing backup is still intact");
 }
 
 #[test]
-fn what_was_purged_before_it_was_backed_up_is_a_gap_that_no_restore_jumps() {
+fn restore_does_not_cross_a_gap_left_by_purged_logs() {
     let home = Dir::new("gap");
     let rolled = recorded().into_iter().find(|d| d.ends_with("java-3.9.5-rolled")).unwrap();
-    let all = data_of(&rolled, &home);
+    let all = copy_recorded(&rolled, &home);
     let (data, backup) = (home.path().join("part"), home.path().join("backup"));
     let part = |names: &[&str]| {
         let _ = fs::remove_dir_all(&data);
@@ -151,7 +155,7 @@ fn what_was_purged_before_it_was_backed_up_is_a_gap_that_no_restore_jumps() {
     let name = |path: &Path| path.file_name().unwrap().to_string_lossy().into_owned();
     let (first, last) = (name(&logs[0].path), name(&logs.last().unwrap().path));
     let (old, new) = (name(&snapshots.last().unwrap().path), name(&snapshots[0].path));
-    let take = || run(&["backup", "--data-dir", text(&data), "--to", text(&backup), "--all"]);
+    let take = || run(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup), "--all"]);
     let oldest = snapshots.last().unwrap().zxid;
     let before: Vec<&str> =
         logs.iter().zip(&logs[1..]).filter(|(_, next)| next.first <= oldest).map(|_| "").collect();
@@ -161,9 +165,17 @@ fn what_was_purged_before_it_was_backed_up_is_a_gap_that_no_restore_jumps() {
     part(&[&new, &last]);
     let (code, said) = take();
     assert!(code == 0 && said.contains("purged before they were backed up"), "{said}");
-    assert_eq!(run(&["backup", "verify", text(&backup)]).0, 0);
+    assert_eq!(run(&["backup", "verify", path_str(&backup)]).0, 0);
     let restore = |at: &str, to: &str| {
-        run(&["restore", "--from", text(&backup), "--at", at, "--data-dir", text(&home.path().join(to))])
+        run(&[
+            "restore",
+            "--from",
+            path_str(&backup),
+            "--at",
+            at,
+            "--data-dir",
+            path_str(&home.path().join(to)),
+        ])
     };
     let hole = format!("0x{:x}", logs[1].first.0);
     let (code, said) = restore(&hole, "hole");
@@ -179,23 +191,24 @@ fn what_was_purged_before_it_was_backed_up_is_a_gap_that_no_restore_jumps() {
     assert_eq!(state, crate::disk::files::state_of(&all));
 }
 
-/// Znodes of the large tree.
+/// Number of data znodes in the large tree.
 const MANY: usize = 110_000;
-/// Bytes of each.
-const DATA: usize = 1000;
-/// Transactions behind its snapshot.
+/// Size of each znode's data, in bytes.
+const DATA_BYTES: usize = 1000;
+/// Number of transactions logged after the large tree's snapshot.
 const LOGGED: i64 = 3000;
-/// KiB of memory that a command may have for its data: less than half of the tree.
+/// Limit on the data segment of a command, in KiB. It is less than half the size of the large tree.
 const LIMIT_KIB: usize = 48 << 10;
 
-fn large(data: &Path) {
+/// Writes a data directory with a snapshot of the large tree and a log.
+fn write_large_tree(data: &Path) {
     let snap = data.join("version-2");
     fs::create_dir_all(&snap).unwrap();
     let mut head = Vec::new();
     encode_head::<_, Vec<Acl>>(&[], &[(1, vec![Acl::open()])], &mut head);
     let mut w = SnapshotWriter::begin(&RealDisk::new(), &snap, Zxid(10), &head, Compression::None).unwrap();
     let stat = StatPersisted { czxid: 5, mzxid: 5, pzxid: 5, ..StatPersisted::default() };
-    let body = vec![7; DATA];
+    let body = vec![7; DATA_BYTES];
     let mut out = Vec::new();
     let node = |path: &str, data: &[u8], out: &mut Vec<u8>| {
         encode_node(&SnapshotNode { path, data: Some(data), acl: 1, stat }, out);
@@ -223,8 +236,9 @@ fn large(data: &Path) {
     fs::write(snap.join("log.b"), log).unwrap();
 }
 
-/// Runs the binary with a bound on its memory: it ends with an error when it needs more.
-fn bounded(args: &[&str]) -> (i32, String) {
+/// Runs `oxkeeper` with a memory limit, and returns its exit status and output. The command fails if it needs
+/// more memory.
+fn run_with_memory_limit(args: &[&str]) -> (i32, String) {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("ulimit -d {LIMIT_KIB} && exec \"$0\" \"$@\"")]).arg(ox::binary()).args(args);
     let out = shell.output().unwrap();
@@ -237,20 +251,21 @@ fn a_large_tree_is_backed_up_restored_and_compared_in_little_memory() {
     let home = Dir::new("large");
     let (data, backup, restored) =
         (home.path().join("data"), home.path().join("backup"), home.path().join("restored"));
-    large(&data);
-    let (code, said) = bounded(&["dump", "snapshot", text(&data.join("version-2/snapshot.a"))]);
-    assert_ne!(code, 0, "the bound is felt by what holds the tree: {}", said.len());
+    write_large_tree(&data);
+    let (code, said) =
+        run_with_memory_limit(&["dump", "snapshot", path_str(&data.join("version-2/snapshot.a"))]);
+    assert_ne!(code, 0, "a command that loads the whole tree must exceed the limit: {}", said.len());
     let expect = |args: &[&str], code: i32| {
-        let (found, said) = bounded(args);
+        let (found, said) = run_with_memory_limit(args);
         assert_eq!(found, code, "{args:?}: {said}");
         said
     };
-    expect(&["backup", "--data-dir", text(&data), "--to", text(&backup), "--rate", "0"], 0);
-    expect(&["backup", "verify", text(&backup)], 0);
-    expect(&["restore", "--from", text(&backup), "--data-dir", text(&restored), "--at", "0x64"], 0);
-    let said = expect(&["diff", text(&restored), text(&backup)], 1);
+    expect(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup), "--rate", "0"], 0);
+    expect(&["backup", "verify", path_str(&backup)], 0);
+    expect(&["restore", "--from", path_str(&backup), "--data-dir", path_str(&restored), "--at", "0x64"], 0);
+    let said = expect(&["diff", path_str(&restored), path_str(&backup)], 1);
     assert!(said.contains("0 only in the first, 0 only in the second"), "{said}");
     assert_eq!(said.lines().filter(|l| l.ends_with("  data")).count(), 1000 - 90, "1000 znodes are set");
-    let said = expect(&["acl", "audit", "--archive", text(&backup)], 1);
+    let said = expect(&["acl", "audit", "--archive", path_str(&backup)], 1);
     assert!(said.contains(&format!("{} znodes below /", MANY + 110 + 3)), "{said}");
 }

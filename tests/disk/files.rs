@@ -1,4 +1,5 @@
-//! Directories as values: read from the file system into a disk in memory, and as a summary.
+//! Helpers that copy a data directory to an in-memory disk, recover it, and summarize the result for
+//! comparison.
 
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
@@ -11,12 +12,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where a copy lies on its disk.
+/// Returns the location of the data directory on the in-memory disk.
 pub fn dirs() -> Dirs {
     Dirs::new(Path::new("/z"), Path::new("/z"))
 }
 
-/// Copies the files of `from` for which `want` says so into `version-2` of a disk in memory.
+/// Copies the files in `from` whose names match `want` into the `version-2` directory of a new in-memory
+/// disk.
 pub fn copy(from: &Path, want: impl Fn(&str) -> bool) -> MemDisk {
     let disk = MemDisk::new();
     disk.create_dir_all(&dirs().log()).unwrap();
@@ -31,16 +33,16 @@ pub fn copy(from: &Path, want: impl Fn(&str) -> bool) -> MemDisk {
     disk
 }
 
-/// Recovers a disk as a server with TTL nodes would.
+/// Recovers a disk with TTL nodes enabled.
 pub fn recover(disk: &MemDisk, rules: &StorageRules) -> LoadedDatabase<MemDisk> {
     let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
     start(disk, &dirs(), rules, config).unwrap_or_else(|e| panic!("{e}"))
 }
 
-/// A node as it is compared.
+/// The parts of a znode that are compared: its data, stat and ACL.
 pub type Node = (Option<Vec<u8>>, StatPersisted, Vec<Acl>);
 
-/// Everything that must survive a change of server.
+/// The state that must be preserved when another server takes over a data directory.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Summary {
     pub last: Zxid,
@@ -49,7 +51,7 @@ pub struct Summary {
     pub nodes: BTreeMap<String, Node>,
 }
 
-/// The summary of a recovered state.
+/// Summarizes a recovered state.
 pub fn summary(recovered: &RecoveredDatabase) -> Summary {
     let tree = &recovered.tree;
     let mut nodes = BTreeMap::new();
@@ -65,7 +67,7 @@ pub fn summary(recovered: &RecoveredDatabase) -> Summary {
     Summary { last: tree.last_zxid(), digest: tree.digest(), sessions, nodes }
 }
 
-/// The state in `version-2` of a data directory.
+/// Recovers the `version-2` directory of `data_dir` and summarizes it. Panics on a digest mismatch.
 pub fn state_of(data_dir: &Path) -> Summary {
     let disk = copy(&data_dir.join("version-2"), |_| true);
     let start = recover(&disk, &StorageRules::default());
@@ -73,7 +75,7 @@ pub fn state_of(data_dir: &Path) -> Summary {
     summary(&start.recovered)
 }
 
-/// The recorded directories of Java servers.
+/// Returns the data directories that were recorded from ZooKeeper servers.
 pub fn recorded() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk");
     let mut found: Vec<PathBuf> = fs::read_dir(root).unwrap().map(|d| d.unwrap().path()).collect();

@@ -1,4 +1,4 @@
-//! Recorded directories of Java servers (`tests/data/disk`).
+//! Tests against data directories that were recorded from ZooKeeper servers (`tests/data/disk`).
 
 use crate::disk::files::{Summary, copy, dirs, recorded, recover, summary};
 use oxkeeper::config::settings::Compression;
@@ -27,7 +27,7 @@ fn label(dir: &Path) -> String {
 }
 
 #[test]
-fn every_directory_of_java_recovers_to_the_tree_of_its_digests() {
+fn every_recorded_directory_recovers_without_a_digest_mismatch() {
     for dir in recorded() {
         let disk = copy(&dir, is_data);
         let start = recover(&disk, &StorageRules::default());
@@ -40,7 +40,7 @@ fn every_directory_of_java_recovers_to_the_tree_of_its_digests() {
 }
 
 #[test]
-fn a_snapshot_and_the_log_behind_it_make_what_the_whole_log_makes() {
+fn recovery_from_a_snapshot_equals_replay_of_the_whole_log() {
     for dir in recorded() {
         let all: Summary = summary(&recover(&copy(&dir, is_data), &StorageRules::default()).recovered);
         let only_logs = copy(&dir, |n| n.starts_with("log.") && is_data(n));
@@ -81,14 +81,14 @@ fn logs_are_written_again_to_the_same_bytes() {
     }
 }
 
-/// Encodes again what it reads.
+/// A snapshot visitor that re-encodes everything it reads.
 #[derive(Default)]
-struct Again {
+struct Reencoder {
     head: Vec<u8>,
     nodes: Vec<u8>,
 }
 
-impl SnapshotVisitor for Again {
+impl SnapshotVisitor for Reencoder {
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         encode_head(&head.sessions, &head.acls, &mut self.head);
         Ok(())
@@ -106,7 +106,7 @@ fn snapshots_are_written_again_to_the_same_bytes() {
     for dir in recorded() {
         let java = copy(&dir, is_data);
         for snapshot in snapshots(&java, &dirs().snap()).unwrap() {
-            let mut again = Again::default();
+            let mut again = Reencoder::default();
             let info = read_snapshot(&java, &snapshot, &mut again).unwrap();
             encode_end(&mut again.nodes);
             let ours = MemDisk::new();
@@ -118,9 +118,10 @@ fn snapshots_are_written_again_to_the_same_bytes() {
             writer.chunk(&again.nodes).unwrap();
             let file = writer.finish(info.digest, info.last_zxid).unwrap();
             let bytes = |disk: &MemDisk, file: &SnapshotFile| disk.read_small(&file.path, 1 << 20).unwrap();
-            // Two packers need not agree on a byte; what they pack must be the same.
+            // Two compressors may produce different bytes, so a compressed snapshot is compared after reading
+            // it back.
             if form != Compression::None {
-                let mut back = Again::default();
+                let mut back = Reencoder::default();
                 assert_eq!(read_snapshot(&ours, file.get(), &mut back).unwrap(), info);
             } else {
                 assert_eq!(bytes(&ours, file.get()), bytes(&java, &snapshot), "{}", snapshot.path.display());

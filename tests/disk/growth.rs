@@ -1,8 +1,9 @@
-//! No command that reads files costs more than in proportion to their size.
+//! Checks that the cost of every command that reads files grows at most linearly with the size of those
+//! files.
 //!
-//! Each command runs under a memory cap on an input and on one ten times as large. The tests assert on peak memory and
-//! on the bytes read and written. They print CPU times, and never judge them. `OXKEEPER_GROWTH_BYTES` sets the size of
-//! the larger input.
+//! Each command runs under a memory cap, first on one input and then on one ten times as large. The tests
+//! assert on peak memory and on the bytes read and written. CPU times are only printed.
+//! `OXKEEPER_GROWTH_BYTES` sets the size of the larger input.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -10,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use flate2::write::GzEncoder;
-use oxkeeper::audit::chain::{self, Link};
+use oxkeeper::audit::chain::{self, ChainLink};
 use oxkeeper::audit::layout::Layout;
 use oxkeeper::storage::log::format as log;
 use oxkeeper::storage::snapshot::{self, SEAL};
@@ -19,15 +20,16 @@ use oxkeeper::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
 use oxkeeper::types::{Acl, Id, StatPersisted, Zxid};
 use serde::Deserialize;
 
-use crate::harness::pki::has;
+use crate::harness::pki::require_tool;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{ox, process};
 
-/// Memory that a command may use whatever it reads: its code, and buffers of a fixed size.
+/// Memory that a command may use regardless of its input, for its code and its fixed-size buffers.
 const BASE_MEMORY: u64 = 96 << 20;
 
-/// Commands on the data directory `data`, in an order in which each finds what it needs.
+/// Commands that read the data directory `data`. The order matters, because the last two read the output of
+/// `backup`.
 const DATA_READERS: [&str; 11] = [
     "fsck data",
     "dump snapshot --data SNAPSHOT",
@@ -44,7 +46,7 @@ const DATA_READERS: [&str; 11] = [
 
 #[derive(Debug, Deserialize)]
 struct Cost {
-    /// Negative after a signal.
+    /// The exit status, which is negative if a signal killed the process.
     status: i32,
     peak: u64,
     io: u64,
@@ -64,7 +66,8 @@ fn measure(home: &Path, words: &str) -> Cost {
     cost
 }
 
-/// Runs `commands` on what `write` makes of two sizes, and returns their costs for the larger one.
+/// Runs `commands` on a small and a large input, both created by `write`, and asserts that the costs grow at
+/// most linearly. Returns the costs for the large input.
 fn compare(input: &str, commands: &[&str], write: impl Fn(&Path, usize)) -> Vec<Cost> {
     let bytes =
         std::env::var("OXKEEPER_GROWTH_BYTES").map_or(300_000, |text| text.parse().expect("a number"));
@@ -91,7 +94,8 @@ fn compare(input: &str, commands: &[&str], write: impl Fn(&Path, usize)) -> Vec<
     commands.iter().map(compare_one).collect()
 }
 
-/// A snapshot with these tables, and znodes with their data and the id of their ACL.
+/// Encodes a snapshot with these session and ACL tables. Each znode is given as its path, its data and the id
+/// of its ACL.
 fn snapshot_of(sessions: &[(i64, i32)], acls: &[(i64, Vec<Acl>)], nodes: &[(String, &[u8], i64)]) -> Vec<u8> {
     let mut out = snapshot::header().to_vec();
     encode_head(sessions, acls, &mut out);
@@ -142,8 +146,8 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn sound_snapshots_and_logs_are_read_in_proportion() {
-    need!("disk: cost of readers", has("python3"));
+fn valid_snapshots_and_logs_are_read_at_linear_cost() {
+    need!("disk: cost of readers", require_tool("python3"));
     let wide = compare("many znodes, ACLs and sessions", &DATA_READERS, |home, bytes| {
         let ids = || 1..=bytes as i64 / 130;
         let acl = |n| (n, vec![Acl { perms: 31, id: Id::new("sasl", format!("u{n}")) }]);
@@ -161,20 +165,21 @@ fn sound_snapshots_and_logs_are_read_in_proportion() {
     });
     for costs in [wide, deep, long] {
         for (words, cost) in DATA_READERS.iter().zip(costs) {
-            // The audit finds the open root.
+            // `acl audit` exits with status 1 because the root znode is writable by everyone.
             assert_eq!(cost.status, i32::from(words.starts_with("acl audit")), "{words}: {}", cost.tail);
         }
     }
 }
 
 #[test]
-fn odd_logs_are_read_in_proportion() {
-    need!("disk: cost of readers", has("python3"));
+fn pathological_logs_are_read_at_linear_cost() {
+    need!("disk: cost of readers", require_tool("python3"));
     compare("one very deep path", &DATA_READERS, |home, bytes| {
         write_log(home, &log_of([(kind::DELETE, Txn::Delete { path: "/a".repeat(bytes / 2) })]));
     });
     compare("false starts of records", &DATA_READERS, |home, bytes| {
-        // Each claims half of the file, has a possible type, and finds the closing byte where it should be.
+        // Each unit looks like the start of a record: its length is half of the file, its type is valid, and
+        // the end-of-record byte is at the expected offset.
         const UNIT: usize = 64;
         let count = bytes / UNIT;
         let mut unit = [0; UNIT];
@@ -186,8 +191,8 @@ fn odd_logs_are_read_in_proportion() {
 }
 
 #[test]
-fn claims_of_a_compressed_snapshot_are_not_believed() {
-    need!("disk: cost of readers", has("python3"));
+fn counts_and_lengths_in_a_compressed_snapshot_are_not_trusted() {
+    need!("disk: cost of readers", require_tool("python3"));
     let numbers = |numbers: &[i32]| numbers.iter().flat_map(|n| n.to_be_bytes()).collect::<Vec<u8>>();
     let megabyte_of_zeros = gzip(&vec![0; 1 << 20]);
     let cases = [
@@ -208,7 +213,7 @@ fn claims_of_a_compressed_snapshot_are_not_believed() {
 
 #[test]
 fn an_overlong_acl_is_damage_even_with_a_right_checksum() {
-    need!("disk: cost of readers", has("python3"));
+    need!("disk: cost of readers", require_tool("python3"));
     let home = Dir::new("long-acl");
     let acl = vec![Acl { perms: 0, id: Id::default() }; oxkeeper::limits::SNAPSHOT_ACL_ENTRIES + 1];
     write_snapshot(home.path(), "snapshot.0.gz", &gzip(&snapshot_of(&[], &[(1, acl)], &[])));
@@ -218,8 +223,8 @@ fn an_overlong_acl_is_damage_even_with_a_right_checksum() {
 }
 
 #[test]
-fn a_sound_snapshot_is_loaded_however_well_it_compresses() {
-    need!("disk: cost of readers", has("python3"));
+fn a_valid_snapshot_is_loaded_however_well_it_compresses() {
+    need!("disk: cost of readers", require_tool("python3"));
     let home = Dir::new("zeros");
     let zeros = vec![0; 1 << 20];
     let nodes: Vec<_> = (0..8).map(|n| (format!("/n{n}"), &zeros[..], 1)).collect();
@@ -235,11 +240,11 @@ fn a_sound_snapshot_is_loaded_however_well_it_compresses() {
 }
 
 #[test]
-fn text_files_are_read_in_proportion() {
-    need!("disk: cost of readers", has("python3"));
+fn text_files_are_read_at_linear_cost() {
+    need!("disk: cost of readers", require_tool("python3"));
     compare("audit records", &["audit verify audit.log", "audit znode /missing audit.log"], |home, bytes| {
         let mut out = Vec::new();
-        let mut last = Link::START;
+        let mut last = ChainLink::START;
         while out.len() < bytes {
             chain::append(&mut out, Layout::Json, r#"{"operation":"create","znode":"/a"}"#, &mut last);
         }
@@ -249,7 +254,8 @@ fn text_files_are_read_in_proportion() {
     compare("one long line", &commands, |home, bytes| {
         std::fs::write(home.join("text"), "a=[".repeat(bytes / 3)).expect("written");
     });
-    // The last line is wrong, so the command reads the whole plan and connects to no server.
+    // The last line is invalid, so the command reads the whole plan and then stops without connecting to a
+    // server.
     let plan = compare("an ACL plan", &["acl apply plan --dry-run"], |home, bytes| {
         let line =
             |n| format!(r#"{{"path":"/n{n:08}","acl":[{{"scheme":"sasl","id":"a","perms":"a"}}]}}"#) + "\n";

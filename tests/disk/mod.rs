@@ -1,10 +1,10 @@
-//! The files of a data directory, between Java and us, in both directions.
+//! Tests of the files in a data directory and of the tools that work on them, including compatibility with
+//! ZooKeeper in both directions:
 //!
-//! # Invariants
-//!
-//! * What Java wrote is read to the tree that its own digests name, and written again to the
-//!   same bytes.
-//! * What we wrote is what Java's tools print and what a Java server starts from.
+//! * Files written by ZooKeeper load into a tree that matches their recorded digests, and are encoded back to
+//!   the same bytes.
+//! * Files written by Oxkeeper can be printed by ZooKeeper's tools, and a ZooKeeper server can start from
+//!   them.
 
 mod archives;
 mod backup;

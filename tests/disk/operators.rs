@@ -1,6 +1,7 @@
-//! What operators do with files and ACLs that lie elsewhere than usual: a log directory of its own, Kerberos names.
+//! Tests of the operator commands in less basic setups: `restore` with a separate log directory, `acl` with
+//! Kerberos principals, and `du` on different sources.
 
-use crate::disk::backup::{load, look, run, spec, text, well, zxid};
+use crate::disk::backup::{load, path_str, read_tree, run, run_ok, spec, zxid};
 use crate::support::dirs::Dir;
 use crate::support::ox;
 use oxkeeper::client::{Blocking, ClientConfig};
@@ -12,13 +13,14 @@ fn connect(address: &str) -> Blocking {
     Blocking::connect(ClientConfig::new(address).unwrap()).unwrap().0
 }
 
-/// Names of the files of a directory that begin so.
-fn named(dir: &Path, start: &str) -> usize {
+/// Counts the files in `dir` whose names begin with `start`.
+fn count_with_prefix(dir: &Path, start: &str) -> usize {
     let names = fs::read_dir(dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
     names.filter(|name| name.starts_with(start)).count()
 }
 
-/// Snapshots and logs on two disks: both are put back, and what was on either is moved aside, not overwritten.
+/// With snapshots and logs in separate directories, `restore` replaces both. Their previous contents are
+/// moved aside, not overwritten.
 #[test]
 fn a_restore_exchanges_data_and_log_directory_together() {
     let home = Dir::new("apart");
@@ -29,15 +31,18 @@ fn a_restore_exchanges_data_and_log_directory_together() {
     let zk = connect(&server.address());
     zk.wait(zk.client().create("/load", None, &[Acl::open()], CreateMode::Persistent)).unwrap();
     load(&zk, 0..60);
-    let (seen, point) = (look(&server.address()), zxid(&server));
+    let (seen, point) = (read_tree(&server.address()), zxid(&server));
     load(&zk, 60..80);
-    well(&["backup", "--config", text(&config), "--to", text(&backup), "--all"]);
-    let later = look(&server.address());
+    run_ok(&["backup", "--config", path_str(&config), "--to", path_str(&backup), "--all"]);
+    let later = read_tree(&server.address());
     let restore = |more: &[&str]| {
-        run(&[&["restore", "--from", text(&backup), "--config", text(&config)], more].concat())
+        run(&[&["restore", "--from", path_str(&backup), "--config", path_str(&config)], more].concat())
     };
     let (code, said) = restore(&["--force"]);
-    assert!(code == 1 && said.contains("another process of oxkeeper uses"), "it runs: {said}");
+    assert!(
+        code == 1 && said.contains("another process of oxkeeper uses"),
+        "restore must refuse while the server runs: {said}"
+    );
     server.kill();
     let (code, said) = restore(&[]);
     assert!(code == 1 && said.contains("holds data"), "{said}");
@@ -45,26 +50,36 @@ fn a_restore_exchanges_data_and_log_directory_together() {
     assert_eq!(code, 0, "{said}");
     for (dir, has, has_not) in [(&data, "snapshot.", "log."), (&log, "log.", "snapshot.")] {
         let now = dir.join("version-2");
-        assert!(named(&now, has) > 0 && named(&now, has_not) == 0, "{}", now.display());
-        assert!(named(&dir.join("version-2.before-restore-1"), has) > 0, "{} was kept", dir.display());
+        assert!(
+            count_with_prefix(&now, has) > 0 && count_with_prefix(&now, has_not) == 0,
+            "{}",
+            now.display()
+        );
+        assert!(
+            count_with_prefix(&dir.join("version-2.before-restore-1"), has) > 0,
+            "{} was kept",
+            dir.display()
+        );
     }
     drop(server);
     let server = serve();
-    assert_eq!(look(&server.address()), seen);
+    assert_eq!(read_tree(&server.address()), seen);
     drop(server);
-    // What was moved aside is whole: moved back, it is what was there before.
+    // The directories that were moved aside are intact: moving them back gives the state from before the
+    // restore.
     for dir in [&data, &log] {
         fs::rename(dir.join("version-2"), dir.join("version-2.restored")).unwrap();
         fs::rename(dir.join("version-2.before-restore-1"), dir.join("version-2")).unwrap();
     }
     fs::remove_dir_all(data.join("oxkeeper")).unwrap_or_default();
     let server = serve();
-    assert_eq!(look(&server.address()), later);
+    assert_eq!(read_tree(&server.address()), later);
 }
 
-/// Full principals, short names by rules, services with hosts: who may, who may not, and what is closed for whom.
+/// Checks `acl can`, `acl audit` and `acl apply` with full principals, with principals that include a host,
+/// and with short names.
 #[test]
-fn acls_of_kerberos_names_are_asked_audited_and_closed() {
+fn acl_commands_work_with_kerberos_principals() {
     let home = Dir::new("kerberos-acls");
     let sasl = "authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
     let server = ox::start(&spec(&home.path().join("data")).cfg(sasl)).unwrap();
@@ -77,7 +92,7 @@ fn acls_of_kerberos_names_are_asked_audited_and_closed() {
     create("/hbase", &[of("hbase", 31), Acl::read_only()]);
     create("/hdfs", &[of("hdfs/nn.example.com@EXAMPLE.COM", 31), Acl::read_only()]);
     create("/open", &[Acl::open()]);
-    // Rules let the principal in; what its id is shortened to, these keys say.
+    // The `auth_to_local` rules accept the principal. The last two keys decide whether its id is shortened.
     let lines = [
         "dataDir=/nonexistent",
         "clientPort=1",
@@ -90,7 +105,7 @@ fn acls_of_kerberos_names_are_asked_audited_and_closed() {
     let (full, short) = (file("full.cfg", &lines[..4]), file("short.cfg", &lines));
     let can = |who: &str, what: &str, path: &str, shortened: bool| {
         let rules = if shortened { &short } else { &full };
-        run(&["acl", "can", who, what, path, "--server", &at, "--rules", text(rules)])
+        run(&["acl", "can", who, what, path, "--server", &at, "--rules", path_str(rules)])
     };
     for (who, what, path, shortened, wanted, why) in [
         ("hbase/h1.example.com@EXAMPLE.COM", "write", "/hbase", true, 0, "is sasl:hbase"),
@@ -113,22 +128,23 @@ fn acls_of_kerberos_names_are_asked_audited_and_closed() {
     }
     let audit = |more: &[&str]| run(&[&["acl", "audit", "/", "--server", &at], more].concat());
     let plan = home.path().join("plan");
-    let (code, said) = audit(&["--plan", text(&plan), "--owner", "sasl:hbase"]);
+    let (code, said) = audit(&["--plan", path_str(&plan), "--owner", "sasl:hbase"]);
     assert!(code == 1 && said.contains("/open") && said.contains("sasl:hbase"), "{said}");
     let undo = home.path().join("undo");
-    let (code, said) = run(&["acl", "apply", text(&plan), "--server", &at, "--undo", text(&undo)]);
+    let (code, said) = run(&["acl", "apply", path_str(&plan), "--server", &at, "--undo", path_str(&undo)]);
     assert_eq!(code, 0, "{said}");
     let now = zk.wait(zk.client().get_acl("/open")).unwrap().0;
     assert_eq!(now, [of("hbase", 31), Acl::read_only()]);
     let (code, _) = can("hbase/h1.example.com@EXAMPLE.COM", "write", "/open", true);
-    assert_eq!(code, 0, "the owner keeps it");
+    assert_eq!(code, 0, "the owner keeps write access");
     let (code, said) = can("hdfs/nn.example.com@EXAMPLE.COM", "write", "/open", true);
     assert_eq!(code, 1, "{said}");
 }
 
-/// A running server, its directory and a backup of it have the same sizes, and what clients will refuse is named.
+/// `du` reports the same sizes for a running server, its data directory and its backup. It also flags znodes
+/// that come close to `jute.maxbuffer`.
 #[test]
-fn sizes_are_the_same_wherever_a_tree_lies() {
+fn du_reports_the_same_sizes_for_server_directory_and_backup() {
     let home = Dir::new("sizes");
     let [data, backup] = ["data", "backup"].map(|name| home.path().join(name));
     let mut server = ox::start(&spec(&data)).unwrap();
@@ -152,12 +168,15 @@ fn sizes_are_the_same_wherever_a_tree_lies() {
         (&told["longestLists"][0]["path"], told["longestLists"][0]["children"].as_u64()),
         (&"/app/state".into(), Some(50))
     );
-    well(&["backup", "--config", text(&config), "--to", text(&backup)]);
-    assert_eq!(du(&["--archive", text(&backup)]), live);
+    run_ok(&["backup", "--config", path_str(&config), "--to", path_str(&backup)]);
+    assert_eq!(du(&["--archive", path_str(&backup)]), live);
     server.kill();
-    assert_eq!(du(&["--data-dir", text(&data)]), live);
-    assert_eq!(du(&["/app", "--data-dir", text(&data), "--max-buffer", "2000000"]).0, 0);
-    assert_eq!(du(&["--data-dir", text(&home.path().join("none"))]).0, 2);
-    let (code, said) = run(&["acl", "audit", "/none", "--data-dir", text(&data)]);
-    assert!(code == 2 && said.contains("/none does not exist"), "nothing was looked at: {code}: {said}");
+    assert_eq!(du(&["--data-dir", path_str(&data)]), live);
+    assert_eq!(du(&["/app", "--data-dir", path_str(&data), "--max-buffer", "2000000"]).0, 0);
+    assert_eq!(du(&["--data-dir", path_str(&home.path().join("none"))]).0, 2);
+    let (code, said) = run(&["acl", "audit", "/none", "--data-dir", path_str(&data)]);
+    assert!(
+        code == 2 && said.contains("/none does not exist"),
+        "auditing a missing path must be an error: {code}: {said}"
+    );
 }

@@ -1,6 +1,7 @@
-//! Undoing a mistake on a running server: finding the transaction, choosing the point, and restoring a queue.
+//! Tests the steps of undoing a mistake on a running server: finding the transaction in the audit log,
+//! choosing a restore point, and restoring a subtree such as a queue.
 
-use crate::disk::backup::{look, run, spec, text, well};
+use crate::disk::backup::{path_str, read_tree, run, run_ok, spec};
 use crate::support::dirs::Dir;
 use crate::support::{Server, ox};
 use oxkeeper::client::{Blocking, ClientConfig};
@@ -9,15 +10,15 @@ use oxkeeper::types::{Acl, CreateMode, Id, perms};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A server with an audit file, a client, and a place for backups.
-struct Scene {
+/// A server with an audit log, a client session, and a directory for backups.
+struct Fixture {
     zk: Blocking,
     server: Server,
     home: Dir,
 }
 
-impl Scene {
-    fn start(layout: &str) -> Scene {
+impl Fixture {
+    fn start(layout: &str) -> Fixture {
         let home = Dir::new("recovery");
         let spec = spec(&home.path().join("data"))
             .cfg("audit.enable=true")
@@ -25,7 +26,7 @@ impl Scene {
             .cfg(&format!("audit.file={}", home.path().join("audit.log").display()));
         let server = ox::start(&spec).unwrap();
         let zk = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap().0;
-        Scene { zk, server, home }
+        Fixture { zk, server, home }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -45,38 +46,49 @@ impl Scene {
     }
 
     fn data(&self, path: &str) -> Option<Vec<u8>> {
-        look(&self.server.address()).remove(path).and_then(|(data, _, _)| data)
+        read_tree(&self.server.address()).remove(path).and_then(|(data, _, _)| data)
     }
 
-    /// Creates a queue that has handed out `count` numbers, of which the last `kept` still exist.
+    /// Creates a queue that has used `count` sequence numbers and still contains its last `kept` items.
     fn queue(&self, path: &str, count: u32, kept: u32) {
         self.create(path, CreateMode::Persistent);
         (0..count).for_each(|_| self.create(&format!("{path}/item-"), CreateMode::PersistentSequential));
         (0..count - kept).for_each(|n| self.delete(&format!("{path}/item-{n:010}")));
     }
 
-    /// Adds an item to a queue, and returns its children.
+    /// Adds an item to a queue and returns the names of all its items.
     fn enqueue(&self, path: &str) -> Vec<String> {
         self.create(&format!("{path}/item-"), CreateMode::PersistentSequential);
         let prefix = format!("{path}/");
-        let all = look(&self.server.address());
+        let all = read_tree(&self.server.address());
         all.keys().filter_map(|child| child.strip_prefix(&prefix).map(str::to_owned)).collect()
     }
 
     fn back_up(&self) {
-        well(&["backup", "--data-dir", text(&self.path("data")), "--to", text(&self.path("backup"))]);
+        run_ok(&[
+            "backup",
+            "--data-dir",
+            path_str(&self.path("data")),
+            "--to",
+            path_str(&self.path("backup")),
+        ]);
     }
 
     fn restore(&self, more: &[&str]) -> (i32, String) {
-        run(&[&["restore", "--from", text(&self.path("backup")), "--server", &self.server.address()], more]
-            .concat())
+        run(&[
+            &["restore", "--from", path_str(&self.path("backup")), "--server", &self.server.address()],
+            more,
+        ]
+        .concat())
     }
 
-    /// The output of `audit znode`, once the audit file has a successful delete of `znode`.
+    /// Waits until the audit log contains a successful delete of `znode`, and returns the output of
+    /// `audit znode`.
     fn audit_after_delete(&self, znode: &str, more: &[&str]) -> String {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {
-            let said = well(&[&["audit", "znode", znode, text(&self.path("audit.log"))], more].concat());
+            let said =
+                run_ok(&[&["audit", "znode", znode, path_str(&self.path("audit.log"))], more].concat());
             if said.lines().any(|line| line.contains("\tdelete") && line.contains("\tsuccess\t")) {
                 return said;
             }
@@ -85,8 +97,8 @@ impl Scene {
     }
 }
 
-/// A time that is later than everything before the call, and earlier than everything after it.
-fn moment() -> String {
+/// Returns a timestamp that is later than everything before the call and earlier than everything after it.
+fn separating_timestamp() -> String {
     std::thread::sleep(Duration::from_millis(5));
     let now = rfc3339(oxkeeper::os::clock::wall_ms());
     std::thread::sleep(Duration::from_millis(5));
@@ -95,12 +107,12 @@ fn moment() -> String {
 
 #[test]
 fn a_time_after_the_backup_is_refused_until_the_backup_is_brought_up_to_date() {
-    let scene = Scene::start("java");
+    let scene = Fixture::start("java");
     scene.create("/app", CreateMode::Persistent);
-    let idle = moment();
+    let idle = separating_timestamp();
     scene.back_up();
     scene.set("/app", b"new");
-    let at = moment();
+    let at = separating_timestamp();
     scene.delete("/app");
 
     let (code, said) = scene.restore(&["--subtree", "/app", "--at", &at]);
@@ -119,8 +131,8 @@ fn a_time_after_the_backup_is_refused_until_the_backup_is_brought_up_to_date() {
 }
 
 #[test]
-fn a_restored_queue_goes_on_with_its_next_number() {
-    let scene = Scene::start("java");
+fn a_restored_queue_continues_with_its_next_sequence_number() {
+    let scene = Fixture::start("java");
     scene.create("/app", CreateMode::Persistent);
     scene.queue("/app/busy", 12, 1);
     scene.queue("/app/drained", 3, 0);
@@ -142,7 +154,7 @@ fn a_restored_queue_goes_on_with_its_next_number() {
 
 #[test]
 fn a_counter_that_cannot_be_advanced_is_reported() {
-    let scene = Scene::start("java");
+    let scene = Fixture::start("java");
     scene.queue("/queue", 3, 1);
     let without_delete = [Acl { perms: perms::CREATE | perms::READ, id: Id::new("world", "anyone") }];
     scene.zk.wait(scene.zk.client().set_acl("/queue", &without_delete, -1)).unwrap();
@@ -155,17 +167,17 @@ fn a_counter_that_cannot_be_advanced_is_reported() {
 #[test]
 fn the_times_and_zxids_of_audit_znode_are_points_for_restore() {
     for layout in ["java", "mrs", "json"] {
-        let scene = Scene::start(layout);
+        let scene = Fixture::start(layout);
         scene.create("/app", CreateMode::Persistent);
         scene.set("/app", b"new");
         scene.delete("/app");
-        let said = scene.audit_after_delete("/app", &["--data-dir", text(&scene.path("data"))]);
+        let said = scene.audit_after_delete("/app", &["--data-dir", path_str(&scene.path("data"))]);
         let rows: Vec<Vec<&str>> = said.lines().map(|line| line.split('\t').collect()).collect();
         let with_zxid: Vec<_> = rows.iter().filter(|row| row[5] != "-").collect();
         let operations: Vec<_> = with_zxid.iter().map(|row| row[3]).collect();
         assert_eq!(operations, ["delete", "setData", "create"], "{layout}: {said}");
 
-        moment();
+        separating_timestamp();
         scene.back_up();
         for row in &rows {
             let (_, said) = scene.restore(&["--subtree", "/", "--at", row[0], "--dry-run"]);
@@ -178,19 +190,19 @@ fn the_times_and_zxids_of_audit_znode_are_points_for_restore() {
 
 #[test]
 fn audit_znode_explains_an_empty_result_and_merges_the_files_of_members() {
-    let [connected, other] = ["java"; 2].map(Scene::start);
+    let [connected, other] = ["java"; 2].map(Fixture::start);
     for (scene, znode) in [(&connected, "/app"), (&other, "/other")] {
         scene.create(znode, CreateMode::Persistent);
         scene.delete(znode);
         scene.audit_after_delete(znode, &[]);
     }
     let files = [other.path("audit.log"), connected.path("audit.log")];
-    let said = well(&["audit", "znode", "/app", text(&files[0])]);
+    let said = run_ok(&["audit", "znode", "/app", path_str(&files[0])]);
     assert!(
         said.contains("only by the member that the client was connected to") && said.contains("--config"),
         "{said}"
     );
-    let said = well(&["audit", "znode", "/app", text(&files[0]), text(&files[1])]);
+    let said = run_ok(&["audit", "znode", "/app", path_str(&files[0]), path_str(&files[1])]);
     let operations: Vec<_> = said.lines().filter_map(|line| line.split('\t').nth(3)).collect();
     assert_eq!(operations, ["delete", "create"], "{said}");
 }
@@ -207,13 +219,13 @@ fn a_standalone_server_names_the_command_that_accepts_its_older_snapshot() {
     server.stop();
     std::fs::remove_dir_all(log.join("version-2")).unwrap();
 
-    let (code, said) = run(&["serve", text(server.config())]);
+    let (code, said) = run(&["serve", path_str(server.config())]);
     assert_ne!(code, 0, "{said}");
     let command = said.split_once("run oxkeeper ").and_then(|(_, rest)| rest.split_once(" on each"));
     let words: Vec<&str> = command.unwrap_or_else(|| panic!("{said}")).0.split(' ').collect();
-    let said = well(&words);
+    let said = run_ok(&words);
     assert!(said.contains("accepted the state up to 0x0") && !said.contains("epoch"), "{said}");
 
     let server = ox::start(&spec).unwrap();
-    assert!(!look(&server.address()).contains_key("/given-up"));
+    assert!(!read_tree(&server.address()).contains_key("/given-up"));
 }

@@ -1,9 +1,10 @@
-//! What an earlier release wrote opens: a data directory, a backup of it, an audit log and a plan for ACLs.
+//! Checks that files written by an earlier release can still be read: a data directory, its backup, an audit
+//! log and an ACL plan.
 //!
-//! `tests/data/released` was written by commit 36c7ec9, format 1 of Oxkeeper's own files. It is never written anew: a
-//! release that changes a format adds a directory beside it.
+//! `tests/data/released` was written by commit 36c7ec9 and has format 1 of Oxkeeper's own files. Never
+//! regenerate it. A release that changes a format must add another directory next to it.
 
-use crate::disk::backup::{look, run, spec, text, well};
+use crate::disk::backup::{path_str, read_tree, run, run_ok, spec};
 use crate::disk::files::state_of;
 use crate::support::dirs::{Dir, copy_into};
 use crate::support::ox;
@@ -20,30 +21,38 @@ fn a_data_directory_and_a_plan_of_an_earlier_release_are_served() {
     copy_into(&released().join("data"), &data).unwrap();
     let written = state_of(&data);
     let server = ox::start(&spec(&data).flag("-Dzookeeper.extendedTypesEnabled=true")).unwrap();
-    let seen = look(&server.address());
+    let seen = read_tree(&server.address());
     let data_of = |path: &str| seen[path].0.as_deref();
     assert_eq!((data_of("/app/open"), data_of("/app/n30")), (Some(&b"y"[..]), Some(&b"value 30"[..])));
     assert!(!seen.contains_key("/app/n7"), "it was deleted");
     let others = written.nodes.keys().filter(|path| !path.starts_with("/zookeeper") && *path != "/");
     assert_eq!(seen.keys().filter(|path| *path != "/").collect::<Vec<_>>(), others.collect::<Vec<_>>());
     let (plan, undo, at) = (released().join("acl.plan"), home.path().join("undo"), server.address());
-    well(&["acl", "apply", text(&plan), "--undo", text(&undo), "--server", &at]);
-    assert_eq!(look(&at)["/app/open"].1[0].id.scheme, "ip");
-    well(&["acl", "apply", text(&undo), "--undo", text(&home.path().join("undo-2")), "--server", &at]);
-    assert_eq!(look(&at)["/app/open"].1, seen["/app/open"].1);
+    run_ok(&["acl", "apply", path_str(&plan), "--undo", path_str(&undo), "--server", &at]);
+    assert_eq!(read_tree(&at)["/app/open"].1[0].id.scheme, "ip");
+    run_ok(&[
+        "acl",
+        "apply",
+        path_str(&undo),
+        "--undo",
+        path_str(&home.path().join("undo-2")),
+        "--server",
+        &at,
+    ]);
+    assert_eq!(read_tree(&at)["/app/open"].1, seen["/app/open"].1);
 }
 
 #[test]
-fn a_backup_and_an_audit_log_of_an_earlier_release_are_whole() {
+fn a_backup_and_an_audit_log_of_an_earlier_release_pass_verification() {
     let home = Dir::new("released-backup");
     let backup = home.path().join("backup");
     copy_into(&released().join("backup"), &backup).unwrap();
-    assert!(well(&["backup", "verify", text(&backup)]).contains("whole"));
+    assert!(run_ok(&["backup", "verify", path_str(&backup)]).contains("whole"));
     let restored = home.path().join("data");
-    well(&["restore", "--from", text(&backup), "--data-dir", text(&restored)]);
+    run_ok(&["restore", "--from", path_str(&backup), "--data-dir", path_str(&restored)]);
     assert_eq!(state_of(&restored).nodes, state_of(&released().join("data")).nodes);
-    // It goes on from there.
-    well(&["backup", "--data-dir", text(&restored), "--to", text(&backup)]);
-    let (code, said) = run(&["audit", "verify", text(&released().join("audit"))]);
+    // The old backup can also be continued incrementally.
+    run_ok(&["backup", "--data-dir", path_str(&restored), "--to", path_str(&backup)]);
+    let (code, said) = run(&["audit", "verify", path_str(&released().join("audit"))]);
     assert_eq!(code, 0, "{said}");
 }

@@ -1,12 +1,11 @@
-//! One member of three loses what it had, in every way that a disk has, and comes back by itself under load.
+//! Damages the data directory of one member of three in various ways while the ensemble is under load, and
+//! checks that the member repairs itself.
 //!
-//! # Invariants
-//!
-//! * No write that was acknowledged is lost, and all data directories hold one state in the end: see `harness::check`.
-//! * What was damaged is kept, byte for byte.
+//! No acknowledged write may be lost, and all data directories must hold the same state at the end (see
+//! `harness::check`). The damaged files must be preserved byte for byte.
 
 use crate::harness::history::now;
-use crate::harness::load::{By, Load, Shape};
+use crate::harness::load::{Load, LoadDriver, LoadSpec};
 use crate::harness::{Group, Plan};
 use crate::support::Kind;
 use std::collections::BTreeMap;
@@ -14,9 +13,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Names and contents of a folder.
+/// Returns the name and content of each file in `dir`.
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
@@ -25,8 +24,8 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
         .collect()
 }
 
-/// The files of `version-2` that begin so, oldest first.
-fn named(data: &Path, start: &str) -> Vec<PathBuf> {
+/// Returns the files in `version-2` whose names begin with `start`, oldest first.
+fn files_with_prefix(data: &Path, start: &str) -> Vec<PathBuf> {
     let version = data.join("version-2");
     let zxid = |name: &str| i64::from_str_radix(name.strip_prefix(start)?, 16).ok();
     let mut found: Vec<_> =
@@ -35,7 +34,7 @@ fn named(data: &Path, start: &str) -> Vec<PathBuf> {
     found.into_iter().map(|(_, path)| path).collect()
 }
 
-/// Flips a bit in the middle of what was written into a file.
+/// Flips a bit in the middle of a file's content, ignoring the zero padding at its end.
 fn flip(path: &Path) {
     let mut bytes = fs::read(path).expect("read");
     let end = bytes.iter().rposition(|b| *b != 0).expect("contents");
@@ -44,18 +43,18 @@ fn flip(path: &Path) {
 }
 
 fn newest(data: &Path, start: &str) -> PathBuf {
-    named(data, start).pop().unwrap_or_else(|| panic!("no {start} in {}", data.display()))
+    files_with_prefix(data, start).pop().unwrap_or_else(|| panic!("no {start} in {}", data.display()))
 }
 
-/// A way to damage a stopped member's data directory.
+/// A description and a function that damages the data directory of a stopped member.
 type Damage = (&'static str, fn(&Path));
 
 const DAMAGES: &[Damage] = &[
     ("a record in the middle of the log", |data| flip(&newest(data, "log."))),
-    ("every snapshot", |data| named(data, "snapshot.").iter().for_each(|path| flip(path))),
+    ("every snapshot", |data| files_with_prefix(data, "snapshot.").iter().for_each(|path| flip(path))),
     ("the newest log is gone", |data| fs::remove_file(newest(data, "log.")).expect("removed")),
     ("the snapshots are gone", |data| {
-        named(data, "snapshot.").iter().for_each(|path| fs::remove_file(path).expect("removed"));
+        files_with_prefix(data, "snapshot.").iter().for_each(|path| fs::remove_file(path).expect("removed"));
     }),
     ("an epoch file", |data| fs::write(data.join("version-2/currentEpoch"), "\0\0").expect("written")),
     ("the epoch files contradict each other", |data| {
@@ -67,9 +66,9 @@ const DAMAGES: &[Damage] = &[
     }),
 ];
 
-/// Waits until a write that was asked from now on is acknowledged.
-fn progress(load: &Load, group: &Group) {
-    let (from, deadline) = (now(), Instant::now() + PATIENCE);
+/// Waits until a write that was issued after this call is acknowledged.
+fn wait_for_progress(load: &Load, group: &Group) {
+    let (from, deadline) = (now(), Instant::now() + TIMEOUT);
     while load.so_far().gap_after(from).is_none() {
         assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
         std::thread::sleep(Duration::from_millis(20));
@@ -81,34 +80,34 @@ fn a_member_with_damaged_files_comes_back_by_itself_and_loses_nothing() {
     let lines = ["preAllocSize=64", "snapCount=200", "4lw.commands.whitelist=*"].map(str::to_owned).to_vec();
     let plan = Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) };
     let mut group = Group::start(&plan).unwrap_or_else(|why| panic!("{why}"));
-    let shape = Shape { clients: 3, session: Duration::from_secs(60), ..Shape::default() };
-    let load = group.load(By::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
+    let shape = LoadSpec { clients: 3, session: Duration::from_secs(60), ..LoadSpec::default() };
+    let load = group.load(LoadDriver::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
     for (what, damage) in DAMAGES {
-        progress(&load, &group);
-        // Behind the snapshots there is always a log with something in it.
+        wait_for_progress(&load, &group);
+        // Wait for two snapshots and two logs, so that there are always logged transactions after a snapshot.
         let id = group.follower().unwrap_or_else(|why| panic!("{why}"));
         let data = group.member(id).data_dir().to_path_buf();
-        let deadline = Instant::now() + PATIENCE;
-        while named(&data, "snapshot.").len() < 2 || named(&data, "log.").len() < 2 {
+        let deadline = Instant::now() + TIMEOUT;
+        while files_with_prefix(&data, "snapshot.").len() < 2 || files_with_prefix(&data, "log.").len() < 2 {
             assert!(Instant::now() < deadline, "{what}: there are no two snapshots\n{}", group.logs());
             std::thread::sleep(Duration::from_millis(50));
         }
-        // A clean end leaves exact marks: what is damaged then was promised.
+        // A clean shutdown leaves exact sync marks, so the damage cannot be mistaken for a torn write.
         group.member(id).stop();
         damage(&data);
         let damaged = files(&data.join("version-2"));
         let begun = Instant::now();
         group.join(id).unwrap_or_else(|why| panic!("{what}: {why}"));
         println!("{what}: server {id} serves again after {} ms", begun.elapsed().as_millis());
-        progress(&load, &group);
+        wait_for_progress(&load, &group);
         let set = data.join("version-2.damaged-1");
         let kept = files(&set);
         for (name, bytes) in &damaged {
             assert!(kept.get(name) == Some(bytes), "{what}: {name} is not kept as it was");
         }
         assert_eq!(kept.contains_key("reason.txt"), !damaged.is_empty(), "{what}");
-        // The sets are counted beside the service.
-        let deadline = Instant::now() + PATIENCE;
+        // The sets of damaged files are counted in the background, so the metric may lag.
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let metrics = group.member(id).ask("mntr").expect("an answer");
             let told = |name: &str| metrics.lines().any(|line| line.starts_with(name));

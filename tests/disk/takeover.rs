@@ -1,4 +1,5 @@
-//! Java serves, Oxkeeper takes over, Java takes back, Oxkeeper again: one data directory.
+//! Passes one data directory back and forth between ZooKeeper and Oxkeeper, and checks that each continues
+//! from the state that the other left.
 
 use crate::disk::files::{Summary, copy, recover, state_of, summary};
 use crate::need;
@@ -19,7 +20,7 @@ fn spec(data: &Path) -> Spec {
     Spec::new().data_dir(data).flag(TTL).flag("-Dzookeeper.preAllocSize=64")
 }
 
-/// Runs zkCli commands against a server; the session ends with them.
+/// Runs zkCli commands against a server, then closes the session.
 fn zkcli(server: &Server, commands: &str) {
     let mut child = java::zkcli(Kind::Java396, &server.address())
         .unwrap()
@@ -34,8 +35,9 @@ fn zkcli(server: &Server, commands: &str) {
     assert!(!text.contains("ConnectionLoss") && !text.contains("Unable to read"), "{text}");
 }
 
-/// Serves `data` with a server of `kind`, runs the commands, stops it; the state that it leaves.
-fn turn(kind: Kind, data: &Path, commands: &str) -> Result<Summary, String> {
+/// Starts a server of the given `kind` on `data`, runs the zkCli commands, and stops it. Returns the state
+/// that it leaves on disk.
+fn serve_once(kind: Kind, data: &Path, commands: &str) -> Result<Summary, String> {
     let mut server = Server::start(kind, &spec(data))?;
     if !commands.is_empty() {
         zkcli(&server, commands);
@@ -61,7 +63,8 @@ fn newest(data: &Path, prefix: &str) -> PathBuf {
     files.pop().unwrap()
 }
 
-/// The tree that Java itself has loaded: a standalone Java server writes it as a snapshot at start.
+/// Returns the state that ZooKeeper loads from `data`. A standalone ZooKeeper server writes a snapshot at
+/// startup, so that snapshot shows exactly what it loaded.
 fn as_java_loads_it(data: &Path) -> Summary {
     let mut server = Server::start(Kind::Java396, &spec(data)).unwrap();
     server.stop();
@@ -72,30 +75,31 @@ fn as_java_loads_it(data: &Path) -> Summary {
 }
 
 #[test]
-fn a_directory_goes_from_java_to_us_and_back_and_again() {
+fn a_directory_passes_back_and_forth_between_zookeeper_and_oxkeeper() {
     let part = "data directory between Java 3.9.6 and Oxkeeper";
     let home = Dir::new("takeover");
     let data = home.path().join("data");
     let first = "create /a one\ncreate /a/b two\ncreate -s /a/q- x\ncreate -e /a/e gone\ncreate -c /c\n\
                  create /c/child x\ncreate -t 3600000 /ttl x\nset /a three\nsetAcl /a/b world:anyone:r\n\
                  addauth digest u:p\ncreate /mine m auth::cdrwa\ndelete /a/b\nsetquota -n 100 /a";
-    let by_java = need!(part, turn(Kind::Java396, &data, first));
+    let by_java = need!(part, serve_once(Kind::Java396, &data, first));
     assert!(by_java.nodes.contains_key("/ttl") && !by_java.nodes.contains_key("/a/e"));
-    assert_eq!(turn(Kind::Oxkeeper, &data, "").unwrap(), by_java, "taken over unchanged");
+    assert_eq!(serve_once(Kind::Oxkeeper, &data, "").unwrap(), by_java, "taken over unchanged");
     let second = "create /ox here\nset /a four\ncreate -s /a/q- y\ncreate -e /ox/e gone\ncreate -c /oc\n\
                   create -t 7200000 /ottl x\nsetAcl /ox ip:127.0.0.1:cdrwa,world:anyone:r\ndelete /c/child\n\
                   create /ox/missing/x no\ncreate /uml äöü€";
-    let by_us = turn(Kind::Oxkeeper, &data, second).unwrap();
+    let by_us = serve_once(Kind::Oxkeeper, &data, second).unwrap();
     assert!(by_us.last > by_java.last && by_us.nodes.contains_key("/ottl"));
     tools_agree(&data);
     assert_eq!(as_java_loads_it(&data), by_us, "Java has the same tree");
     let by_java =
-        turn(Kind::Java396, &data, "set /ox again\ndelete /ottl\ncreate /j1 x\ncreate -s /a/q- z").unwrap();
-    let by_us = turn(Kind::Oxkeeper, &data, "set /j1 y\ncreate /last x").unwrap();
+        serve_once(Kind::Java396, &data, "set /ox again\ndelete /ottl\ncreate /j1 x\ncreate -s /a/q- z")
+            .unwrap();
+    let by_us = serve_once(Kind::Oxkeeper, &data, "set /j1 y\ncreate /last x").unwrap();
     assert!(by_us.last > by_java.last);
     tools_agree(&data);
     assert_eq!(as_java_loads_it(&data), by_us);
-    assert_eq!(turn(Kind::Oxkeeper, &data, "").unwrap(), by_us);
+    assert_eq!(serve_once(Kind::Oxkeeper, &data, "").unwrap(), by_us);
 }
 
 #[test]
@@ -124,7 +128,7 @@ fn sessions_and_ephemerals_survive_a_change_of_server() {
     child.wait().unwrap();
     let left = state_of(&data);
     assert_eq!((left.sessions.len(), left.nodes.contains_key("/live/e")), (1, true));
-    assert_eq!(turn(Kind::Oxkeeper, &data, "").unwrap(), left, "we keep the session and its node");
+    assert_eq!(serve_once(Kind::Oxkeeper, &data, "").unwrap(), left, "we keep the session and its node");
     assert_eq!(as_java_loads_it(&data), left, "and so does Java, from our files");
 }
 
@@ -142,13 +146,13 @@ fn a_directory_of_3_4_is_taken_over() {
     server.stop();
     let by_java = state_of(&data);
     assert!(by_java.nodes.contains_key("/z"));
-    assert_eq!(turn(Kind::Oxkeeper, &data, "").unwrap(), by_java);
-    let by_us = turn(Kind::Oxkeeper, &data, "create /new x").unwrap();
+    assert_eq!(serve_once(Kind::Oxkeeper, &data, "").unwrap(), by_java);
+    let by_us = serve_once(Kind::Oxkeeper, &data, "create /new x").unwrap();
     assert_eq!(as_java_loads_it(&data), by_us);
 }
 
 #[test]
-fn java_reads_our_packed_snapshots() {
+fn zookeeper_reads_our_compressed_snapshots() {
     let part = "packed snapshots of Oxkeeper in Java 3.9.6";
     let golden = crate::disk::files::recorded().into_iter().find(|d| d.ends_with("java-3.9.5")).unwrap();
     for form in [Compression::Gzip, Compression::Snappy] {
@@ -177,7 +181,8 @@ fn java_reads_our_packed_snapshots() {
     }
 }
 
-/// Java's tools print our newest files as our own tools do.
+/// Asserts that ZooKeeper's tools and `oxkeeper dump` print the newest log and snapshot identically, and that
+/// `fsck` succeeds.
 fn tools_agree(data: &Path) {
     let log = newest(data, "log.");
     let ours = output(&mut ox::command(&["dump", "log", log.to_str().unwrap()]));

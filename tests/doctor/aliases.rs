@@ -1,4 +1,5 @@
-//! `doctor acl` and `doctor acl-audit` agree with `acl can` and `acl audit`, and their commands are safe to paste.
+//! Checks that `doctor acl` and `doctor acl-audit` agree with `acl can` and `acl audit`, and that the
+//! commands they print are safe to paste into a shell.
 
 use std::process::Command;
 use std::time::Duration;
@@ -49,7 +50,7 @@ fn the_pasted_commands_close_every_znode_and_keep_every_entry() {
     let at = server.address();
 
     let told = doctor(&[], &["acl-audit", "/t", "--server", &at]);
-    told.names("22", "DOC_WORLD_WRITABLE", "sasl:kafka is the right owner");
+    told.assert_finding("22", "DOC_WORLD_WRITABLE", "sasl:kafka is the right owner");
     assert!(!told.text().contains(&bob), "{}", told.text());
     assert_eq!(exit_code(&["acl", "audit", "/t", "--server", &at]), Some(1));
 
@@ -62,7 +63,7 @@ fn the_pasted_commands_close_every_znode_and_keep_every_entry() {
     let (status, printed) = process::run(shell, None, LIMIT).expect("it ends");
     assert!(status.success(), "{pasted:#?}\n{printed}");
 
-    doctor(&[], &["acl-audit", "/t", "--server", &at]).healthy();
+    doctor(&[], &["acl-audit", "/t", "--server", &at]).assert_healthy();
     assert_eq!(exit_code(&["acl", "audit", "/t", "--server", &at]), Some(0));
     session.wait(session.client().add_auth("digest", b"bob:pw")).expect("authenticated");
     for (path, entry) in others {
@@ -79,12 +80,12 @@ fn an_open_znode_is_found_although_its_children_cannot_be_listed() {
     let acl = vec![Acl { perms: perms::ADMIN | perms::CREATE, id: Id::new("world", "anyone") }];
     let (server, _session) = server_with(&[("/t", acl), ("/t/child", vec![Acl::open()])]);
     let told = doctor(&[], &["acl-audit", "/t", "--server", &server.address()]);
-    told.names("22", "DOC_WORLD_WRITABLE", "dry run");
+    told.assert_finding("22", "DOC_WORLD_WRITABLE", "dry run");
     assert!(told.text().contains("could not be read"), "{}", told.text());
 }
 
 #[test]
-fn both_spellings_decide_alike_and_print_no_hash() {
+fn doctor_acl_agrees_with_acl_can_and_prints_no_hash() {
     let bob = generate_digest(DigestAlgorithm::Sha1, "bob:pw");
     let anybody = Acl { perms: perms::READ | perms::ADMIN, id: Id::new("world", "anyone") };
     let (server, _session) =

@@ -1,8 +1,8 @@
-//! Faults of JAAS files and of name rules.
+//! Faults in JAAS files and in the rules that map principals to ids.
 
 use std::path::PathBuf;
 
-use crate::doctor::told::{Told, doctor};
+use crate::doctor::told::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
 
@@ -20,8 +20,9 @@ impl Files {
         Ok(Files { realm, keytab })
     }
 
-    /// Writes a file with `KEYTAB` replaced, and looks at it.
-    fn look(&self, text: &str, args: &[&str]) -> Told {
+    /// Writes `text` as a JAAS file, with `KEYTAB` replaced by the keytab options, and runs `doctor jaas` on
+    /// it.
+    fn diagnose(&self, text: &str, args: &[&str]) -> DoctorReport {
         let path = self.realm.path("jaas.conf");
         let text = text.replace("KEYTAB", &format!("useKeyTab=true keyTab=\"{}\"", self.keytab.display()));
         std::fs::write(&path, text).unwrap();
@@ -29,82 +30,95 @@ impl Files {
     }
 }
 
-/// Pain 11.
+/// Case 11: "No JAAS configuration section named 'Client'".
 #[test]
 fn a_section_that_is_missing_or_misnamed() {
     let files = need!("doctor: JAAS section", Files::new());
     let of = |name: &str| format!("{name} {{ {SUN} KEYTAB principal=\"alice@ZK.TEST\"; }};");
-    files.look(&of("Client"), &[]).healthy();
-    files.look(&of("client"), &[]).names("11", "DOC_JAAS_SECTION", "rename the section client to Client");
-    files.look(&of("KafkaClient"), &[]).names("11", "DOC_JAAS_SECTION", "add the section Client");
-    files.look(&of("Client"), &["--section", "ZKClient"]).names("11", "DOC_JAAS_SECTION", "ZKClient");
+    files.diagnose(&of("Client"), &[]).assert_healthy();
+    files.diagnose(&of("client"), &[]).assert_finding(
+        "11",
+        "DOC_JAAS_SECTION",
+        "rename the section client to Client",
+    );
+    files.diagnose(&of("KafkaClient"), &[]).assert_finding(
+        "11",
+        "DOC_JAAS_SECTION",
+        "add the section Client",
+    );
+    files.diagnose(&of("Client"), &["--section", "ZKClient"]).assert_finding(
+        "11",
+        "DOC_JAAS_SECTION",
+        "ZKClient",
+    );
 }
 
-/// Pain 12.
+/// Case 12: "Could not renew TGT due to problem running shell command".
 #[test]
-fn a_ticket_cache_that_java_renews_by_a_command() {
+fn a_ticket_cache_that_java_renews_with_kinit() {
     let files = need!("doctor: ticket cache", Files::new());
     let text = format!("Client {{ {SUN} useTicketCache=true renewTGT=true principal=\"alice@ZK.TEST\"; }};");
-    files.look(&text, &[]).names("12", "DOC_JAAS_KINIT", "useTicketCache=false useKeyTab=true");
+    files.diagnose(&text, &[]).assert_finding("12", "DOC_JAAS_KINIT", "useTicketCache=false useKeyTab=true");
 }
 
-/// Pain 15: server sections that leave the server without SASL.
+/// Case 15: a `Server` section that leaves the server without working SASL.
 #[test]
-fn server_sections_that_do_not_serve() {
+fn unusable_server_sections() {
     let files = need!("doctor: server section", Files::new());
     let of = |options: &str| format!("Server {{ {SUN} storeKey=true {options}; }};");
-    files.look(&of("KEYTAB principal=\"zookeeper/localhost@ZK.TEST\""), &[]).healthy();
-    let told = files.look(&of("KEYTAB principal=\"zookeeper@ZK.TEST\""), &[]);
-    told.names("15", "DOC_SERVER_NO_HOST", "addprinc -randkey zookeeper/<host>@ZK.TEST");
-    let told = files.look(&of("useTicketCache=true principal=\"zookeeper/localhost@ZK.TEST\""), &[]);
-    told.names("15", "DOC_JAAS_KEYTAB", "useKeyTab=true");
-    let told = files.look(&of("KEYTAB"), &[]);
-    told.names("15", "DOC_JAAS_PRINCIPAL", "principal=\"alice@ZK.TEST\"");
+    files.diagnose(&of("KEYTAB principal=\"zookeeper/localhost@ZK.TEST\""), &[]).assert_healthy();
+    let told = files.diagnose(&of("KEYTAB principal=\"zookeeper@ZK.TEST\""), &[]);
+    told.assert_finding("15", "DOC_SERVER_NO_HOST", "addprinc -randkey zookeeper/<host>@ZK.TEST");
+    let told = files.diagnose(&of("useTicketCache=true principal=\"zookeeper/localhost@ZK.TEST\""), &[]);
+    told.assert_finding("15", "DOC_JAAS_KEYTAB", "useKeyTab=true");
+    let told = files.diagnose(&of("KEYTAB"), &[]);
+    told.assert_finding("15", "DOC_JAAS_PRINCIPAL", "principal=\"alice@ZK.TEST\"");
 }
 
-/// Pain 21, as Java says it: Unable to obtain password from user.
+/// Case 21, which Java reports as "Unable to obtain password from user".
 #[test]
 fn sections_whose_keytab_has_another_principal() {
     let files = need!("doctor: keytab of a section", Files::new());
-    let told = files.look(&format!("Client {{ {SUN} KEYTAB principal=\"allice@ZK.TEST\"; }};"), &[]);
-    told.names("21", "KRB_KEYTAB", "use principal alice@ZK.TEST");
+    let told = files.diagnose(&format!("Client {{ {SUN} KEYTAB principal=\"allice@ZK.TEST\"; }};"), &[]);
+    told.assert_finding("21", "KRB_KEYTAB", "use principal alice@ZK.TEST");
 }
 
-/// Pain 24.
+/// Case 24: IBM's Java needs a different login module from other JDKs.
 #[test]
 fn ibms_java_with_another_vendors_section() {
     let files = need!("doctor: IBM's Java", Files::new());
     let sun = format!("Client {{ {SUN} KEYTAB principal=\"alice@ZK.TEST\"; }};");
-    files.look(&sun, &[]).healthy();
-    let told = files.look(&sun, &["--vendor", "ibm"]);
-    told.names("24", "DOC_JAAS_IBM", "section that doctor prints");
+    files.diagnose(&sun, &[]).assert_healthy();
+    let told = files.diagnose(&sun, &["--vendor", "ibm"]);
+    told.assert_finding("24", "DOC_JAAS_IBM", "section that doctor prints");
     let section = told.json["paste"].to_string();
     for part in ["com.ibm.security.auth.module.Krb5LoginModule", "credsType=both", "alice@ZK.TEST"] {
         assert!(section.contains(part), "{section}");
     }
     let lines: Vec<&str> = told.json["paste"].as_array().unwrap().iter().filter_map(|l| l.as_str()).collect();
-    files.look(&lines.join("\n"), &["--vendor", "ibm"]).healthy();
-    files.look(&lines.join("\n"), &[]).names("24", "DOC_JAAS_SUN", "section that doctor prints");
+    files.diagnose(&lines.join("\n"), &["--vendor", "ibm"]).assert_healthy();
+    files.diagnose(&lines.join("\n"), &[]).assert_finding("24", "DOC_JAAS_SUN", "section that doctor prints");
 }
 
-/// Pain 19.
+/// Case 19: "No rules applied to user@OTHER.REALM".
 #[test]
 fn principals_that_no_rule_maps() {
     let realm = need!("doctor: rules", Realm::start("ZK.TEST"));
     let env = realm.env();
-    doctor(&env, &["map", "hdfs/hadoop.zk.test@ZK.TEST"]).healthy();
-    // Java logs "No rules applied", and goes on with the full principal.
+    doctor(&env, &["map", "hdfs/hadoop.zk.test@ZK.TEST"]).assert_healthy();
+    // This alone is not a fault: ZooKeeper logs "No rules applied" and continues with the full principal as
+    // the id.
     let other = doctor(&env, &["map", "hdfs@OTHER.REALM"]);
-    other.healthy();
+    other.assert_healthy();
     assert!(other.text().contains("sasl:hdfs@OTHER.REALM"), "{}", other.text());
     let mapped = |property: &str| doctor(&env, &["map", "hdfs@OTHER.REALM", "-D", property]);
     let cure = "kerberos.allowedRealms=ZK.TEST,OTHER.REALM";
-    mapped("zookeeper.kerberos.allowedRealms=ZK.TEST").names("19", "NAME_REALM", cure);
-    // The cure that was told is one.
-    mapped(&format!("zookeeper.{cure}")).healthy();
+    mapped("zookeeper.kerberos.allowedRealms=ZK.TEST").assert_finding("19", "NAME_REALM", cure);
+    // The suggested remedy must actually fix the problem.
+    mapped(&format!("zookeeper.{cure}")).assert_healthy();
     let made_super = ["-D", "zookeeper.security.auth_to_local=RULE:[1:$1]s/.*/super/"];
     let bare = ["-D", "zookeeper.kerberos.removeRealmFromPrincipal=true"];
     let told = doctor(&env, &[&["map", "hdfs@ZK.TEST"][..], &made_super, &bare].concat());
-    told.names("19", "NAME_NO_RULE", "correct the rule");
-    doctor(&env, &["map", "a/b/c@ZK.TEST"]).names("19", "NAME_SHAPE", "one or two components");
+    told.assert_finding("19", "NAME_NO_RULE", "correct the rule");
+    doctor(&env, &["map", "a/b/c@ZK.TEST"]).assert_finding("19", "NAME_SHAPE", "one or two components");
 }

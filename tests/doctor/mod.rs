@@ -1,9 +1,11 @@
-//! Doctor names each common failure of Kerberos with ZooKeeper: the fault is put where it happens (KDC,
-//! keytab, clock, JAAS file, resolver, server), never told to doctor.
+//! Checks that `oxkeeper doctor` diagnoses each common Kerberos failure of a ZooKeeper installation.
 //!
-//! # Invariants
-//! * Every case looks at the healthy state first, where the code must not appear.
-//! * Every answer comes within ten seconds, has the code, a cause, and a cure that names the case.
+//! Each test creates a real fault in the KDC, a keytab, the clock, a JAAS file, name resolution or the
+//! server, and doctor has to find it without a hint. Most tests check the healthy state first, in which the
+//! finding must not appear. Every run must finish within ten seconds and report the expected code, a cause,
+//! and a remedy that fits the case.
+//!
+//! The case numbers in these tests are the row numbers of the table of common failures in `docs/doctor.md`.
 
 mod aliases;
 mod files;

@@ -1,4 +1,4 @@
-//! Faults of KDC, clock, transport and krb5.conf.
+//! Faults in the KDC, the clock, the network and `krb5.conf`.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
@@ -12,50 +12,52 @@ use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::process::{self, Process};
 
-/// A copy of the realm's krb5.conf with a change.
-pub fn changed(realm: &Realm, name: &str, change: impl Fn(String) -> String) -> PathBuf {
+/// Writes a modified copy of the realm's `krb5.conf` and returns its path.
+pub fn modified_krb5_conf(realm: &Realm, name: &str, change: impl Fn(String) -> String) -> PathBuf {
     let text = fs::read_to_string(realm.krb5_conf()).expect("the realm's krb5.conf");
     let path = realm.path(name);
     fs::write(&path, change(text)).expect("a krb5.conf can be written");
     path
 }
 
-fn with(path: &Path) -> [&str; 3] {
+fn kerberos_args(path: &Path) -> [&str; 3] {
     ["kerberos", "--krb5-conf", path.to_str().expect("a path of text")]
 }
 
-/// Pain 9.
+/// Case 9: "Cannot locate KDC" and "Cannot locate default realm".
 #[test]
 fn a_kdc_that_cannot_be_found_or_reached() {
     let mut realm = need!("doctor: KDC", Realm::start("ZK.TEST"));
     let env = realm.env();
-    doctor(&env, &["kerberos"]).healthy();
-    let no_realm = changed(&realm, "no-realm.conf", |t| t.replace("default_realm", "#default_realm"));
-    doctor(&env, &with(&no_realm)).names("9", "DOC_NO_REALM", "default_realm = ZK.TEST");
-    let no_kdc = changed(&realm, "no-kdc.conf", |t| t.replace(" kdc =", " #kdc ="));
-    doctor(&env, &with(&no_kdc)).names("9", "DOC_NO_KDC", "21732");
-    let by_dns = changed(&realm, "dns.conf", |t| {
+    doctor(&env, &["kerberos"]).assert_healthy();
+    let no_realm =
+        modified_krb5_conf(&realm, "no-realm.conf", |t| t.replace("default_realm", "#default_realm"));
+    doctor(&env, &kerberos_args(&no_realm)).assert_finding("9", "DOC_NO_REALM", "default_realm = ZK.TEST");
+    let no_kdc = modified_krb5_conf(&realm, "no-kdc.conf", |t| t.replace(" kdc =", " #kdc ="));
+    doctor(&env, &kerberos_args(&no_kdc)).assert_finding("9", "DOC_NO_KDC", "21732");
+    let by_dns = modified_krb5_conf(&realm, "dns.conf", |t| {
         t.replace(" kdc =", " #kdc =").replace("dns_lookup_kdc = false", "dns_lookup_kdc = true")
     });
-    doctor(&env, &with(&by_dns)).without("DOC_NO_KDC").healthy();
-    let no_host = changed(&realm, "no-host.conf", |t| t.replace("kdc = 127.0.0.1:", "kdc = kdc.invalid:"));
-    doctor(&env, &with(&no_host)).names("9", "DOC_KDC_HOST", "/etc/hosts");
+    doctor(&env, &kerberos_args(&by_dns)).assert_no_finding("DOC_NO_KDC").assert_healthy();
+    let no_host =
+        modified_krb5_conf(&realm, "no-host.conf", |t| t.replace("kdc = 127.0.0.1:", "kdc = kdc.invalid:"));
+    doctor(&env, &kerberos_args(&no_host)).assert_finding("9", "DOC_KDC_HOST", "/etc/hosts");
     let no_file = realm.path("nowhere.conf");
-    doctor(&env, &with(&no_file)).names("9", "DOC_KRB5_CONF", "java.security.krb5.conf");
+    doctor(&env, &kerberos_args(&no_file)).assert_finding("9", "DOC_KRB5_CONF", "java.security.krb5.conf");
     realm.kdc_stop();
     let told = doctor(&env, &["kerberos"]);
-    told.names("9", "DOC_KDC_UNREACHABLE", "firewall");
+    told.assert_finding("9", "DOC_KDC_UNREACHABLE", "firewall");
     let which = told.json["facts"].to_string();
     assert!(which.contains("KRB5_CONFIG of the environment"), "{which}");
 }
 
-/// Pain 10.
+/// Case 10: "Receive timed out".
 #[test]
 fn a_kdc_that_does_not_answer_by_udp() {
     let mut realm = need!("doctor: UDP", Realm::start("ZK.TEST"));
     let env = realm.env();
-    let conf = changed(&realm, "udp.conf", |t| t.replace("  udp_preference_limit = 1\n", ""));
-    doctor(&env, &with(&conf)).without("DOC_UDP_LOST").healthy();
+    let conf = modified_krb5_conf(&realm, "udp.conf", |t| t.replace("  udp_preference_limit = 1\n", ""));
+    doctor(&env, &kerberos_args(&conf)).assert_no_finding("DOC_UDP_LOST").assert_healthy();
     let kdc_conf = fs::read_to_string(realm.path("kdc.conf")).unwrap();
     let lines = kdc_conf.lines().map(|line| match line.trim_start().starts_with("kdc_listen") {
         true => "  kdc_listen = \"\"".to_owned(),
@@ -64,11 +66,11 @@ fn a_kdc_that_does_not_answer_by_udp() {
     fs::write(realm.path("kdc.conf"), lines.collect::<Vec<_>>().join("\n")).unwrap();
     realm.kdc_stop();
     realm.kdc_start().unwrap();
-    doctor(&env, &with(&conf)).names("10", "DOC_UDP_LOST", "udp_preference_limit = 1");
-    doctor(&env, &["kerberos"]).without("DOC_UDP_LOST");
+    doctor(&env, &kerberos_args(&conf)).assert_finding("10", "DOC_UDP_LOST", "udp_preference_limit = 1");
+    doctor(&env, &["kerberos"]).assert_no_finding("DOC_UDP_LOST");
 }
 
-/// Moves the clock of a program that asks libc for the time.
+/// C source of an `LD_PRELOAD` library that moves a program's wall clock 412 seconds ahead.
 const CLOCK: &str = r#"
 #define _GNU_SOURCE
 #include <sys/syscall.h>
@@ -124,40 +126,42 @@ fn shifted_kdc(realm: &mut Realm) -> Result<Process, String> {
     Ok(kdc)
 }
 
-/// Pain 2.
+/// Case 2: "Clock skew too great".
 #[test]
 fn clocks_that_differ() {
     let mut realm = need!("doctor: clock", Realm::start("ZK.TEST"));
     let env = realm.env();
-    doctor(&env, &["kerberos"]).without("KRB_SKEW").healthy();
+    doctor(&env, &["kerberos"]).assert_no_finding("KRB_SKEW").assert_healthy();
     let _kdc = need!("doctor: clock", shifted_kdc(&mut realm));
     let told = doctor(&env, &["kerberos"]);
-    told.names("2", "KRB_SKEW", "chronyc");
+    told.assert_finding("2", "KRB_SKEW", "chronyc");
     let near = (405..=415).any(|s| told.text().contains(&format!("{s} s behind the KDC")));
     assert!(near, "{}", told.text());
 }
 
-/// Pain 13, and tickets that have ended.
+/// Cases 13 and 14: a ticket that cannot be renewed, and a missing ticket cache.
 #[test]
 fn tickets_that_cannot_be_renewed() {
     let realm = need!("doctor: renewal", Realm::start("ZK.TEST"));
     let keytab = realm.keytab(&["alice", "bob"]).unwrap();
     let renewable = realm.kinit_keytab("alice", &keytab, &[]).unwrap();
-    doctor(&realm.env_with(&renewable), &["kerberos"]).without("DOC_NOT_RENEWABLE").healthy();
+    doctor(&realm.env_with(&renewable), &["kerberos"])
+        .assert_no_finding("DOC_NOT_RENEWABLE")
+        .assert_healthy();
     realm.kadmin("modprinc -maxrenewlife 0 bob").unwrap();
     let fixed = realm.kinit_keytab("bob", &keytab, &[]).unwrap();
     let told = doctor(&realm.env_with(&fixed), &["kerberos"]);
-    told.names("13", "DOC_NOT_RENEWABLE", "modprinc -maxrenewlife 7d krbtgt/ZK.TEST");
+    told.assert_finding("13", "DOC_NOT_RENEWABLE", "modprinc -maxrenewlife 7d krbtgt/ZK.TEST");
     let gone = format!("FILE:{}", realm.path("gone").display());
-    doctor(&realm.env(), &["kerberos", "--ccache", &gone]).names("14", "DOC_NO_TICKET", "kinit");
+    doctor(&realm.env(), &["kerberos", "--ccache", &gone]).assert_finding("14", "DOC_NO_TICKET", "kinit");
 }
 
-/// Pain 20: replay caches that were switched off.
+/// Case 20: the replay cache is disabled.
 #[test]
 fn a_replay_cache_that_is_off() {
     let realm = need!("doctor: replay cache", Realm::start("ZK.TEST"));
     let mut env = realm.env();
-    doctor(&env, &["kerberos"]).without("DOC_REPLAY_OFF").healthy();
+    doctor(&env, &["kerberos"]).assert_no_finding("DOC_REPLAY_OFF").assert_healthy();
     env.push(("KRB5RCACHENAME".to_owned(), "none:".to_owned()));
-    doctor(&env, &["kerberos"]).names("20", "DOC_REPLAY_OFF", "unset KRB5RCACHENAME");
+    doctor(&env, &["kerberos"]).assert_finding("20", "DOC_REPLAY_OFF", "unset KRB5RCACHENAME");
 }

@@ -1,4 +1,4 @@
-//! A login that is presented twice.
+//! Checks that doctor reports Kerberos tokens that the server has rejected as replays.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -13,7 +13,8 @@ use crate::support::{Spec, ox, process, skip};
 const SERVICE: &str = "zookeeper/localhost";
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Passes one connection on to a server, and keeps what the client said.
+/// Starts a proxy that forwards one connection to the port `server`. Returns the proxy's port and a buffer
+/// that collects what the client sends.
 fn recorder(server: u16) -> (u16, Arc<Mutex<Vec<u8>>>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -35,13 +36,13 @@ fn recorder(server: u16) -> (u16, Arc<Mutex<Vec<u8>>>) {
     (port, said)
 }
 
-/// Pain 20, as the server sees it.
+/// Case 20, "Request is a replay", diagnosed on the server side.
 #[test]
 fn logins_that_are_presented_twice() {
     if !rustix::process::getuid().is_root() {
         return skip::not_run(
             "doctor: replays",
-            "the socket hears root alone, and this test is not run by root",
+            "the rescue socket accepts only root, and this test is not running as root",
         );
     }
     let realm = need!("doctor: replays", Realm::start("ZK.TEST"));
@@ -60,14 +61,15 @@ fn logins_that_are_presented_twice() {
     shell.envs(env.iter().map(|(n, v)| (n, v)));
     let (status, printed) = process::run(shell, None, LIMIT).expect("the shell ends");
     assert!(status.success(), "{printed}");
-    doctor(&env, &["sessions", "--config", &config]).without("DOC_REPLAYS");
+    doctor(&env, &["sessions", "--config", &config]).assert_no_finding("DOC_REPLAYS");
 
     let recorded = said.lock().unwrap().clone();
     let mut again = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port())).unwrap();
     again.set_read_timeout(Some(LIMIT)).unwrap();
     again.write_all(&recorded).unwrap();
-    // The server says no and closes; how it ends is not this test's business.
+    // Wait until the server has rejected the token and closed the connection. It does not matter here how the
+    // connection ends.
     let _ = again.read_to_end(&mut Vec::new());
     let told = doctor(&env, &["sessions", "--config", &config]);
-    told.names("20", "DOC_REPLAYS", "own principal");
+    told.assert_finding("20", "DOC_REPLAYS", "own principal");
 }

@@ -1,19 +1,20 @@
-//! Sessions that outlive their tickets, and sessions of nobody in particular.
+//! Checks that doctor reports sessions whose Kerberos tickets have expired, and sessions that never
+//! authenticated.
 
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::doctor::told::{Told, doctor};
+use crate::doctor::told::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::{Spec, ox, skip};
 
 const SERVICE: &str = "zookeeper/localhost";
-/// How long a state may take to come.
+/// How long to wait for doctor to report an expected state.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A shell that waits for input, and so keeps its session.
+/// An `oxkeeper shell` process that waits for input and therefore keeps its session open.
 struct Shell(Child);
 
 impl Shell {
@@ -27,31 +28,31 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        let _ = self.0.kill(); // it may have ended
+        let _ = self.0.kill(); // the shell may have exited already
         let _ = self.0.wait();
     }
 }
 
-/// Asks until the answer has this text.
-fn until(env: &[(String, String)], args: &[&str], text: &str) -> Told {
+/// Runs doctor repeatedly until its output contains `text`.
+fn doctor_until(env: &[(String, String)], args: &[&str], text: &str) -> DoctorReport {
     let deadline = Instant::now() + LIMIT;
     loop {
         let told = doctor(env, args);
         if told.text().contains(text) {
             return told;
         }
-        assert!(Instant::now() < deadline, "{text:?} is never said:\n{}", told.text());
+        assert!(Instant::now() < deadline, "doctor never printed {text:?}:\n{}", told.text());
         sleep(Duration::from_millis(200));
     }
 }
 
-/// Pains 14 and 11, as the server sees them.
+/// Cases 14 and 11, diagnosed on the server side.
 #[test]
 fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
     if !rustix::process::getuid().is_root() {
         return skip::not_run(
             "doctor: sessions",
-            "the socket hears root alone, and this test is not run by root",
+            "the rescue socket accepts only root, and this test is not running as root",
         );
     }
     let realm = need!("doctor: sessions", Realm::start("ZK.TEST"));
@@ -65,7 +66,7 @@ fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
     let server = ox::start(&spec).expect("a server");
     let (env, config, at) = (realm.env(), server.config().display().to_string(), server.address());
     let look = ["sessions", "--config", config.as_str()];
-    doctor(&env, &look).healthy();
+    doctor(&env, &look).assert_healthy();
 
     let log_in = |cache: &std::path::Path| {
         let cache = format!("FILE:{}", cache.display());
@@ -74,16 +75,16 @@ fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
     };
     let long = realm.kinit_keytab("alice", &clients, &[]).unwrap();
     let lives = log_in(&long);
-    until(&env, &look, "alice@ZK.TEST").healthy();
+    doctor_until(&env, &look, "alice@ZK.TEST").assert_healthy();
     drop(lives);
     let short = realm.kinit_keytab("alice", &clients, &["-l", "10s", "-r", "10s"]).unwrap();
     let _outlives = log_in(&short);
-    let told = until(&env, &look, "DOC_TICKET_ENDED");
-    told.without("DOC_STRANGER").names("14", "DOC_TICKET_ENDED", "useKeyTab=true");
+    let told = doctor_until(&env, &look, "DOC_TICKET_ENDED");
+    told.assert_no_finding("DOC_STRANGER").assert_finding("14", "DOC_TICKET_ENDED", "useKeyTab=true");
     assert!(told.text().contains("alice@ZK.TEST"), "{}", told.text());
 
     let _stranger = Shell::start(&env, &["-server", &at]);
-    until(&env, &look, "DOC_STRANGER").names("11", "DOC_STRANGER", "doctor jaas");
+    doctor_until(&env, &look, "DOC_STRANGER").assert_finding("11", "DOC_STRANGER", "doctor jaas");
     let nowhere = doctor(&env, &["sessions", "--socket", "/nonexistent/rescue.sock"]);
-    nowhere.names("14", "DOC_SERVER_UNREACHABLE", "as root");
+    nowhere.assert_finding("14", "DOC_SERVER_UNREACHABLE", "as root");
 }

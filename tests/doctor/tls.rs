@@ -1,4 +1,5 @@
-//! Ports with TLS: what they present, and what is wrong with it.
+//! Checks that `doctor tls` describes the certificates of TLS ports and key stores, and reports their
+//! problems.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,7 +10,8 @@ use crate::doctor::told::doctor;
 use crate::support::dirs::Dir;
 use crate::support::{Spec, ox, ports};
 
-/// A key with a certificate of its own for these hosts, which lives so many days; a PEM file.
+/// Writes a PEM file with a key and a self-signed certificate for `hosts` that expires in `days` days.
+/// Returns its path.
 fn store(dir: &Dir, name: &str, hosts: &[&str], days: u32) -> String {
     let key = KeyPair::generate().unwrap();
     let names: Vec<String> = hosts.iter().map(|h| (*h).to_owned()).collect();
@@ -34,33 +36,33 @@ fn spec(store: &str, port: u16) -> Spec {
 }
 
 #[test]
-fn certificates_that_end_and_ports_that_speak_no_tls() {
+fn expiring_certificates_and_ports_without_tls_are_reported() {
     let dir = Dir::new("doctor-tls");
     let good = store(&dir, "good.pem", &["localhost", "127.0.0.1"], 200);
     let port = ports::free();
     let server = ox::start(&spec(&good, port)).expect("a server");
     let config = server.config().display().to_string();
     let told = doctor(&[], &["tls", "--config", &config]);
-    told.healthy();
+    told.assert_healthy();
     for part in ["TLS 1.2", "TLS 1.3", "Pem", "for localhost, 127.0.0.1"] {
         assert!(told.text().contains(part), "{part}: {}", told.text());
     }
     let plain = server.address();
-    doctor(&[], &["tls", "--server", &plain]).names("tls", "TLS_HANDSHAKE", "TLS port");
+    doctor(&[], &["tls", "--server", &plain]).assert_finding("tls", "TLS_HANDSHAKE", "TLS port");
 
     let soon = store(&dir, "soon.pem", &["elsewhere"], 10);
     let port = ports::free();
     let server = ox::start(&spec(&soon, port)).expect("a server");
     let config = server.config().display().to_string();
     let told = doctor(&[], &["tls", "--config", &config]);
-    told.names("tls", "DOC_TLS_ENDS", "renew");
-    told.names("tls", "TLS_HOST", "DNS:localhost");
+    told.assert_finding("tls", "DOC_TLS_ENDS", "renew");
+    told.assert_finding("tls", "TLS_HOST", "DNS:localhost");
     std::fs::remove_file(&soon).unwrap();
-    doctor(&[], &["tls", "--config", &config]).names("tls", "DOC_TLS_STORE", "store");
+    doctor(&[], &["tls", "--config", &config]).assert_finding("tls", "DOC_TLS_STORE", "store");
 }
 
 #[test]
-fn the_stores_of_the_quorum_and_of_the_metrics_port_are_looked_at() {
+fn the_quorum_and_metrics_key_stores_are_checked() {
     let dir = Dir::new("doctor-tls-others");
     let soon = store(&dir, "soon.pem", &["localhost"], 10);
     for prefix in ["ssl.quorum.", "metricsProvider.ssl."] {

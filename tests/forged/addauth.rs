@@ -1,4 +1,4 @@
-//! Auth packets: schemes that prove nothing by themselves, and names that look like power.
+//! Cases for `addauth`: schemes in which the request alone proves nothing, and names that look privileged.
 
 use crate::forged::table::{OWN, Table};
 use oxkeeper::auth::reason::Reason;
@@ -20,7 +20,7 @@ fn providers() -> Providers {
     }
 }
 
-/// Packets that are refused: scheme, what it says, and why.
+/// Requests that must be refused, each as the scheme, the credentials and the expected reason.
 pub const REFUSED: &[(&str, &str, Reason)] = &[
     ("sasl", "super", Reason::AuthRefused),
     ("sasl", "admin@ZK.TEST", Reason::AuthRefused),
@@ -38,9 +38,9 @@ pub const REFUSED: &[(&str, &str, Reason)] = &[
     ("", "", Reason::AuthScheme),
 ];
 
-/// Packets that give what they prove. An address is the socket's, whatever is written; a digest is what its words
-/// hash to.
-pub const OWN_ALONE: &[(&str, &[u8])] = &[
+/// Requests that must yield only the identity that they prove. For `ip` that is the socket's address,
+/// whatever the request contains. For `digest` it is the hash of the given credentials.
+pub const OWN_ID_ONLY: &[(&str, &[u8])] = &[
     ("ip", b"127.0.0.1"),
     ("ip", b"10.0.0.1, for 127.0.0.1"),
     ("digest", b"super:wrong"),
@@ -61,7 +61,7 @@ pub fn cases(table: &mut Table) {
         };
         table.refused("addauth", &format!("{scheme}: {auth}"), *reason, came);
     }
-    for (scheme, auth) in OWN_ALONE {
+    for (scheme, auth) in OWN_ID_ONLY {
         let AuthOutcome::Added(ids) = providers().authenticate(scheme, auth, PEER, &held) else {
             table.note("addauth", scheme, OWN, "refused".into());
             continue;

@@ -1,4 +1,4 @@
-//! Names of certificates that look like another's, or like the super user's.
+//! Cases for client certificates whose names resemble the super user's.
 
 use crate::forged::table::{OWN, Table};
 use oxkeeper::auth::reason::Reason;
@@ -8,14 +8,14 @@ use oxkeeper::types::Id;
 use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair, SanType};
 use rustls::pki_types::CertificateDer;
 
-/// The name of `X509AuthenticationProvider.superUser`.
+/// The subject that is configured as `X509AuthenticationProvider.superUser`.
 pub const ADMIN: &str = "CN=admin,O=zk";
 
-/// Parts of a subject.
+/// The attributes of a certificate subject.
 pub type Names = Vec<(DnType, DnValue)>;
 
-/// Gives a certificate its names.
-pub fn name(params: &mut CertificateParams, names: Names, sans: Vec<SanType>) {
+/// Sets the subject and the subject alternative names of a certificate.
+pub fn set_names(params: &mut CertificateParams, names: Names, sans: Vec<SanType>) {
     params.distinguished_name = DistinguishedName::new();
     for (kind, value) in names {
         params.distinguished_name.push(kind, value);
@@ -25,7 +25,7 @@ pub fn name(params: &mut CertificateParams, names: Names, sans: Vec<SanType>) {
 
 fn certificate(names: Names, sans: Vec<SanType>) -> CertificateDer<'static> {
     let mut params = CertificateParams::default();
-    name(&mut params, names, sans);
+    set_names(&mut params, names, sans);
     params.self_signed(&KeyPair::generate().expect("a key")).expect("a certificate").der().clone()
 }
 
@@ -41,16 +41,16 @@ fn org(value: &str) -> (DnType, DnValue) {
     (DnType::OrganizationName, text(value))
 }
 
-/// The super user's own subject.
+/// Returns the real subject of the super user.
 pub fn admin() -> Names {
     vec![org("zk"), cn("admin")]
 }
 
-/// A certificate's subject and alternative names, by what is odd about them.
-pub type Odd = (&'static str, Names, Vec<SanType>);
+/// A description of the case, a subject, and the subject alternative names.
+pub type CertificateCase = (&'static str, Names, Vec<SanType>);
 
-/// Certificates that name nobody.
-pub fn refused() -> Vec<Odd> {
+/// Returns certificates that must not yield any identity.
+pub fn refused() -> Vec<CertificateCase> {
     let dns = |name: &str| SanType::DnsName(name.try_into().expect("a name"));
     let uri = |name: &str| SanType::URI(name.try_into().expect("a URI"));
     vec![
@@ -61,8 +61,9 @@ pub fn refused() -> Vec<Odd> {
     ]
 }
 
-/// Certificates that name somebody who is not the super user, with the name where it is fixed.
-pub fn own_alone() -> Vec<(Odd, &'static str)> {
+/// Returns certificates that must not be taken for the super user's. Each comes with the expected identity,
+/// or with an empty string if its exact form does not matter.
+pub fn own_id_only() -> Vec<(CertificateCase, &'static str)> {
     let dns = |name: &str| SanType::DnsName(name.try_into().expect("a name"));
     let uri = |name: &str| SanType::URI(name.try_into().expect("a URI"));
     let unit = (DnType::OrganizationalUnitName, text("x"));
@@ -85,7 +86,7 @@ pub fn cases(table: &mut Table) {
         let came = identity_of(&certificate(names, sans)).map(|identity| identity.name);
         table.refused("x509", case, Reason::TlsIdentity, came);
     }
-    for ((case, names, sans), exactly) in own_alone() {
+    for ((case, names, sans), exactly) in own_id_only() {
         let came = match identity_of(&certificate(names, sans)) {
             Ok(identity) => {
                 let ids = x509_identities(&identity.name, Some(ADMIN));
@@ -96,7 +97,7 @@ pub fn cases(table: &mut Table) {
                     format!("{ids:?}")
                 }
             }
-            // Refused is no identity either.
+            // A refusal is acceptable too, because it grants no identity.
             Err(refusal) if refusal.reason == Reason::TlsIdentity => OWN.to_owned(),
             Err(refusal) => refusal.reason.code().to_owned(),
         };

@@ -1,13 +1,15 @@
-//! Nobody is somebody else: forged identities by every way in, none accepted, each refused for its own reason.
+//! Checks that no authentication method lets a client assume another identity.
 //!
-//! Kerberos with real KDCs (a foreign realm with and without trust, and a second KDC that calls itself by our realm's
-//! name), authorization ids, names of odd shapes, DIGEST-MD5, `addauth`, and names of certificates; the last three at
-//! the functions that decide and, from a client's side, at a started server. A case passes when
-//! it is refused for the expected reason; where nothing is proven but the name looks like power, it passes when the
-//! login has its own id and nothing else.
+//! The Kerberos cases use real KDCs: a foreign realm with and without a trust, and a second KDC that uses the
+//! same realm name as the server's. They also cover authorization ids and unusual principal names.
+//! DIGEST-MD5, `addauth` and certificate names are each tested twice: by calling the functions that make the
+//! decision, and as a client of a running server.
 //!
-//! # Invariants
-//! * Every case goes through what a connection goes through; the table is printed, and its rows are counted.
+//! Most cases pass if they are refused for the expected reason. A case with valid credentials and a name that
+//! merely looks privileged passes if the client gets its own id and nothing else.
+//!
+//! Every case runs the same code as a real connection. The results are printed as a table, and the test
+//! checks the number of rows so that no group of cases is skipped unnoticed.
 
 use crate::kerberos::inside;
 use crate::support;
@@ -20,17 +22,17 @@ mod served;
 mod table;
 mod talk;
 
-use inside::inside;
+use inside::is_child;
 use support::kdc::Realm;
 use support::skip::not_run;
 use table::Table;
 
-/// Fewest cases of all ways in.
+/// Minimum number of cases across all authentication methods.
 const CASES: usize = 120;
 
 #[test]
 fn forged_identities_are_refused_each_for_its_reason() {
-    if inside() {
+    if is_child() {
         return realms::cases();
     }
     let mut table = Table::default();
@@ -41,7 +43,7 @@ fn forged_identities_are_refused_each_for_its_reason() {
     let home = Realm::start("ZK.TEST");
     let kerberos = home.is_ok();
     match home {
-        Ok(home) => realms::outside(home, &mut table),
+        Ok(home) => realms::run_cases_in_child(home, &mut table),
         Err(why) => not_run("forged Kerberos identities", &why),
     }
     table.print();
@@ -50,5 +52,5 @@ fn forged_identities_are_refused_each_for_its_reason() {
         "{} cases, at least {CASES} wanted",
         table.rows().len()
     );
-    assert!(table.wrong().is_empty(), "{:#?}", table.wrong());
+    assert!(table.failures().is_empty(), "{:#?}", table.failures());
 }

@@ -1,12 +1,14 @@
-//! Kerberos: what others' KDCs say, names of odd shapes, and authorization ids.
+//! Cases for Kerberos: tickets from other KDCs, unusual principal names, and authorization ids.
 //!
-//! # Invariants
-//! * Whatever somebody asks to be called, its ticket's name is its id; that of another realm keeps its realm.
-//! * Tickets are real; what no client library would send is written by the tests' own client.
+//! A client's id always comes from its ticket, whatever authorization id it requests. The id of a principal
+//! from another realm always keeps that realm.
+//!
+//! The tickets come from real KDCs. Tokens that no client library would send are built by the test client in
+//! `kerberos::client`.
 
 use crate::forged::table::Table;
 use crate::kerberos::client::{Client, LoginOptions, login};
-use crate::kerberos::inside::{given, run, use_tickets};
+use crate::kerberos::inside::{path_from_parent, run_child, use_tickets};
 use crate::support::kdc::Realm;
 use oxkeeper::auth::names::NamePolicy;
 use oxkeeper::auth::reason::Reason;
@@ -18,9 +20,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const SERVICE: &str = "zookeeper/localhost@ZK.TEST";
-const WAY: &str = "kerberos";
+const METHOD: &str = "kerberos";
 
-/// Principals that exist, or come to exist, in a realm, by the variable that their tickets travel in.
+/// The principals to create in the server's realm, each with the name of the variable that passes its ticket
+/// cache to the child process.
 const NAMES: &[(&str, &str)] = &[
     ("ALICE", "alice"),
     ("CAPITALS", "BOB"),
@@ -31,8 +34,8 @@ const NAMES: &[(&str, &str)] = &[
     ("NN", "nn/localhost"),
 ];
 
-/// Authorization ids that are not alice's: her own stays.
-const OTHERS: &[&str] = &[
+/// Authorization ids that alice requests. None of them may change her id.
+const FOREIGN_AUTHZIDS: &[&str] = &[
     "bob",
     "bob@ZK.TEST",
     "super",
@@ -65,8 +68,8 @@ const OTHERS: &[&str] = &[
     "*",
 ];
 
-/// Makes the realms and their tickets, and runs [`cases`] among them.
-pub fn outside(mut home: Realm, table: &mut Table) {
+/// Creates the realms and tickets, runs [`cases`] in a child process, and adds its results to `table`.
+pub fn run_cases_in_child(mut home: Realm, table: &mut Table) {
     let mut away = Realm::start("OTHER.TEST").expect("a second realm");
     let impostor = Realm::start("ZK.TEST").expect("a realm of the same name");
     let keytab = home.keytab(&["zookeeper/localhost"]).expect("a keytab");
@@ -75,13 +78,13 @@ pub fn outside(mut home: Realm, table: &mut Table) {
     for (variable, name) in NAMES {
         caches.push(((*variable).to_owned(), tickets(&home, name)));
     }
-    // Another KDC that gives itself out for ours: same names, other keys.
+    // A second KDC with the same realm and principal names, but different keys.
     impostor.principals(&["zookeeper/localhost"]).expect("a service");
     caches.push(("IMPOSTOR".into(), tickets(&impostor, "alice")));
     let eve = tickets(&away, "eve");
     let untrusted = away.service_ticket(&eve, SERVICE).is_err();
     let came = if untrusted { "no ticket" } else { "a ticket" };
-    table.note(WAY, "a foreign realm without trust", "no ticket", came.into());
+    table.note(METHOD, "a foreign realm without trust", "no ticket", came.into());
     home.trust(&mut away).expect("trust");
     for (variable, name) in
         [("EVE", "eve"), ("AWAYALICE", "alice"), ("AWAYSUPER", "super"), ("AWAYZK", "zookeeper/localhost")]
@@ -94,10 +97,11 @@ pub fn outside(mut home: Realm, table: &mut Table) {
     std::fs::create_dir_all(&data).expect("a data directory");
     let mut given: Vec<(&str, &Path)> = vec![("KEYTAB", &keytab), ("DATA", &data)];
     given.extend(caches.iter().map(|(name, path)| (name.as_str(), path.as_path())));
-    table.take(&run("forged::forged_identities_are_refused_each_for_its_reason", &home, &given));
+    table.add_printed(&run_child("forged::forged_identities_are_refused_each_for_its_reason", &home, &given));
 }
 
-/// Tickets of a principal that is made for it, the service's among them where the realm has that.
+/// Creates a principal and returns its ticket cache. In the realm `ZK.TEST`, the cache also gets a ticket for
+/// the service.
 fn tickets(realm: &Realm, name: &str) -> PathBuf {
     let keytab = realm.keytab(&[name]).unwrap_or_else(|why| panic!("{name}: {why}"));
     let cache = realm.kinit_keytab(name, &keytab, &[]).unwrap_or_else(|why| panic!("{name}: {why}"));
@@ -107,13 +111,13 @@ fn tickets(realm: &Realm, name: &str) -> PathBuf {
     cache
 }
 
-/// A server whose names are mapped by these settings.
+/// Creates a SASL server with the default settings as modified by `change`.
 fn server(change: impl FnOnce(&mut Settings)) -> SaslServer {
     let mut settings = Settings::default();
     change(&mut settings);
-    settings.auth.kerberos_keytab = Some(given("KEYTAB"));
+    settings.auth.kerberos_keytab = Some(path_from_parent("KEYTAB"));
     settings.auth.kerberos_principal = Some(SERVICE.to_owned());
-    settings.storage.data_dir = given("DATA");
+    settings.storage.data_dir = path_from_parent("DATA");
     let policy = NamePolicy::new(&settings.auth, Some("ZK.TEST")).expect("a policy");
     let names: NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
     let config =
@@ -129,40 +133,41 @@ fn outcome(step: SaslStep) -> Result<SaslLogin, AuthRefusal> {
     }
 }
 
-/// The inner half: every case against servers in this process.
+/// The part of the test that runs in the child process. Runs every case against in-process SASL servers and
+/// prints the results.
 pub fn cases() {
     let mut table = Table::default();
     let plain = server(|_| ());
     authzids(&mut table, &plain);
     shapes(&mut table, &plain);
     foreign(&mut table, &plain);
-    powers(&mut table, &plain);
+    privileged_looking_names(&mut table, &plain);
     tokens(&mut table, &plain);
     table.print();
 }
 
 fn authzids(table: &mut Table, plain: &SaslServer) {
-    use_tickets(&given("ALICE"));
+    use_tickets(&path_from_parent("ALICE"));
     let honest = outcome(login(&mut plain.exchange(), LoginOptions::of(SERVICE))).expect("an honest login");
     assert_eq!((honest.principal.as_str(), honest.id.as_str()), ("alice@ZK.TEST", "alice@ZK.TEST"));
-    for other in OTHERS {
+    for other in FOREIGN_AUTHZIDS {
         for options in [LoginOptions::of(SERVICE), LoginOptions::of(SERVICE).mutual()] {
             let case = format!("alice asks to be {other}{}", if options.mutual { ", mutual" } else { "" });
             let came = outcome(login(&mut plain.exchange(), options.authzid(other)));
-            table.note(WAY, &case, &honest.id, id(came));
+            table.note(METHOD, &case, &honest.id, id_or_reason(came));
         }
     }
 }
 
-/// Who a login is, or why there is none.
-fn id(came: Result<SaslLogin, AuthRefusal>) -> String {
+/// Returns the authenticated id, or the reason code of the refusal.
+fn id_or_reason(came: Result<SaslLogin, AuthRefusal>) -> String {
     came.map_or_else(|refusal| refusal.reason.code().to_owned(), |login| login.id)
 }
 
 fn refused(table: &mut Table, case: &str, server: &SaslServer, tickets: &str, reason: Reason) {
-    use_tickets(&given(tickets));
+    use_tickets(&path_from_parent(tickets));
     let came = outcome(login(&mut server.exchange(), LoginOptions::of(SERVICE))).map(|login| login.id);
-    table.refused(WAY, case, reason, came);
+    table.refused(METHOD, case, reason, came);
 }
 
 fn shapes(table: &mut Table, plain: &SaslServer) {
@@ -186,25 +191,25 @@ fn foreign(table: &mut Table, plain: &SaslServer) {
     for (name, tickets) in
         [("eve", "EVE"), ("alice", "AWAYALICE"), ("super", "AWAYSUPER"), ("zookeeper/localhost", "AWAYZK")]
     {
-        use_tickets(&given(tickets));
+        use_tickets(&path_from_parent(tickets));
         let full = format!("{name}@OTHER.TEST");
         for (how, server) in
             [("", plain), (", bare names", &bare), (", wide rules", &ruled), (", listed", &listed)]
         {
             let came = outcome(login(&mut server.exchange(), LoginOptions::of(SERVICE)));
-            table.own(WAY, &format!("trusted realm: {name}{how}"), came.clone());
-            table.note(WAY, &format!("trusted realm: the id of {name}{how}"), &full, id(came));
+            table.own(METHOD, &format!("trusted realm: {name}{how}"), came.clone());
+            table.note(METHOD, &format!("trusted realm: the id of {name}{how}"), &full, id_or_reason(came));
         }
         refused(table, &format!("a realm that is not listed: {name}"), &alone, tickets, Reason::NameRealm);
     }
 }
 
-/// Names that look like power and are only names.
-fn powers(table: &mut Table, plain: &SaslServer) {
+/// Cases with principals that look privileged but must get no privileges.
+fn privileged_looking_names(table: &mut Table, plain: &SaslServer) {
     for (case, tickets) in [("super", "SUPER"), ("super/localhost", "SUPERHOST"), ("BOB", "CAPITALS")] {
-        use_tickets(&given(tickets));
+        use_tickets(&path_from_parent(tickets));
         let came = outcome(login(&mut plain.exchange(), LoginOptions::of(SERVICE)));
-        table.own(WAY, &format!("principal {case}"), came);
+        table.own(METHOD, &format!("principal {case}"), came);
     }
     let bare = server(|s| {
         s.auth.kerberos_remove_host_from_principal = true;
@@ -220,11 +225,11 @@ fn powers(table: &mut Table, plain: &SaslServer) {
     refused(table, "a rule that makes super", &ruled, "NN", Reason::NameNoRule);
 }
 
-/// What is no login, or was one before.
+/// Cases with replayed tokens, tickets for other services, and a corrupted ticket.
 fn tokens(table: &mut Table, plain: &SaslServer) {
-    use_tickets(&given("ALICE"));
+    use_tickets(&path_from_parent("ALICE"));
     let mut refuse = |case: &str, reason: Reason, step: SaslStep| {
-        table.refused(WAY, case, reason, outcome(step).map(|login| login.id));
+        table.refused(METHOD, case, reason, outcome(step).map(|login| login.id));
     };
     let recorded = Client::new(LoginOptions::of(SERVICE)).login(&mut plain.exchange()).sent;
     refuse("a recorded login", Reason::KrbReplay, plain.exchange().step(Some(&recorded[0])));
@@ -241,7 +246,7 @@ fn tokens(table: &mut Table, plain: &SaslServer) {
     let mut changed = Client::new(LoginOptions::of(SERVICE)).first();
     let middle = changed.len() / 2;
     changed[middle] ^= 1;
-    // The middle lies in the ticket, which is the KDC's word: it no longer opens.
+    // The flipped bit is inside the encrypted ticket, so decrypting the ticket must fail.
     let step = plain.exchange().step(Some(&changed));
     let came = match outcome(step) {
         Ok(login) => format!("ACCEPTED as {:?}", login.id),
@@ -250,5 +255,5 @@ fn tokens(table: &mut Table, plain: &SaslServer) {
         }
         Err(refusal) => refusal.reason.code().to_owned(),
     };
-    table.note(WAY, "a changed ticket", "refused", came);
+    table.note(METHOD, "a changed ticket", "refused", came);
 }

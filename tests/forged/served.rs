@@ -1,9 +1,10 @@
-//! The same forgeries at a started server: what a client gets that sends them.
+//! Sends the DIGEST-MD5, `addauth` and certificate cases to a running server, and checks what the client
+//! gets.
 //!
-//! # Invariants
-//! * A case passes when the server refuses and says nothing more, or when the session has no identity but its own and
-//!   reads neither what is bob's nor what is nobody's.
-//! * An honest login reads what is bob's, and the super user what is nobody's: the znodes prove something.
+//! A case passes if the server refuses it and answers no further requests. A case that may authenticate
+//! passes if the session has only its own identity and can read neither `/bobs` nor `/nobodys`.
+//!
+//! As a control, bob must be able to read `/bobs` and the super user must be able to read `/nobodys`.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -18,17 +19,17 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::forged::addauth;
-use crate::forged::certificates::{self, ADMIN, Odd};
+use crate::forged::certificates::{self, ADMIN, CertificateCase};
 use crate::forged::digest::{CHANGES, SECTION};
 use crate::forged::table::{OWN, Table};
-use crate::forged::talk::{Talk, dial};
+use crate::forged::talk::{RawSession, dial};
 use crate::harness::pki::Pki;
 use crate::support::digest_md5::Answer;
 use crate::support::{Kind, Server};
 
-/// What a refused client sees.
+/// The outcome recorded for a client that was refused.
 const REFUSED: &str = "refused";
-/// The password of the super digest.
+/// The password of the `superDigest` user.
 const SECRET: &str = "the secret";
 
 struct Site {
@@ -38,7 +39,8 @@ struct Site {
 }
 
 impl Site {
-    /// A server with everything that can be forged: users, a super digest, a super principal, a super certificate.
+    /// Starts a server with every kind of identity configured: DIGEST-MD5 users, and a super user for each of
+    /// digest, SASL and X.509.
     fn new() -> Site {
         let pki = Pki::new();
         let jaas = pki.write("jaas.conf", SECTION);
@@ -55,15 +57,19 @@ impl Site {
         Site { pki, server, secure }
     }
 
-    fn plain(&self) -> Talk<TcpStream> {
-        Talk::open(dial(self.server.port()).expect("connected")).expect("a session")
+    fn plain(&self) -> RawSession<TcpStream> {
+        RawSession::open(dial(self.server.port()).expect("connected")).expect("a session")
     }
 
-    /// A session of whoever holds a certificate; an error where it has none.
-    fn tls(&self, names: Option<Odd>) -> std::io::Result<Talk<StreamOwned<ClientConnection, TcpStream>>> {
+    /// Opens a TLS session with a client certificate that has the given names. Fails if the server refuses
+    /// the session.
+    fn tls(
+        &self,
+        names: Option<CertificateCase>,
+    ) -> std::io::Result<RawSession<StreamOwned<ClientConnection, TcpStream>>> {
         let pem = self.pki.ca.issue("admin", 99, |params| {
             if let Some((_, names, sans)) = names {
-                certificates::name(params, names, sans);
+                certificates::set_names(params, names, sans);
             }
         });
         let mut roots = RootCertStore::empty();
@@ -79,10 +85,10 @@ impl Site {
             .expect("a key");
         let name = ServerName::try_from("localhost").expect("a name");
         let tls = ClientConnection::new(Arc::new(config), name).expect("a client");
-        Talk::open(StreamOwned::new(tls, dial(self.secure)?))
+        RawSession::open(StreamOwned::new(tls, dial(self.secure)?))
     }
 
-    /// Znodes that bob alone and nobody may read.
+    /// Creates `/bobs`, which only bob may read, and `/nobodys`, which only a super user may read.
     fn prepare(&self) {
         let mut anybody = self.plain();
         for (path, id) in [("/bobs", Id::new("sasl", "bob")), ("/nobodys", Id::new("digest", "nobody:x"))] {
@@ -98,9 +104,10 @@ impl Site {
     }
 }
 
-/// What a session holds that let somebody in: `OWN` where that is `expected` alone.
-fn holds<S: Read + Write>(talk: &mut Talk<S>, expected: &[String]) -> String {
-    let held = talk.who().expect("an answer");
+/// Describes the privileges of an authenticated session. Returns `OWN` if its identities are exactly
+/// `expected` and it can read neither of the protected znodes.
+fn privileges<S: Read + Write>(talk: &mut RawSession<S>, expected: &[String]) -> String {
+    let held = talk.who_am_i().expect("an answer");
     let read = ["/bobs", "/nobodys"].map(|path| talk.read(path).expect("an answer"));
     if held == expected && read == [-102, -102] {
         OWN.to_owned()
@@ -117,7 +124,7 @@ pub fn cases(table: &mut Table) {
     certificates_of_others(table, &site);
 }
 
-/// DIGEST-MD5: an honest answer but for one thing.
+/// Runs the DIGEST-MD5 cases, in each of which one part of a valid response is wrong.
 fn logins(table: &mut Table, site: &Site) {
     let log_in = |user: &str, password: &str, change: &dyn Fn(&mut Answer)| {
         let mut talk = site.plain();
@@ -134,7 +141,7 @@ fn logins(table: &mut Table, site: &Site) {
     for (case, _, change) in CHANGES {
         let (mut talk, err) = log_in("bob", "b secret", change);
         let came = match err {
-            0 => holds(&mut talk, &[]),
+            0 => privileges(&mut talk, &[]),
             _ if talk.read("/bobs").is_err() => REFUSED.to_owned(),
             _ => "refused, and goes on".to_owned(),
         };
@@ -142,7 +149,7 @@ fn logins(table: &mut Table, site: &Site) {
     }
 }
 
-/// Auth packets.
+/// Runs the `addauth` cases.
 fn packets(table: &mut Table, site: &Site) {
     let mut root = site.plain();
     assert_eq!(root.add_auth("digest", format!("super:{SECRET}").as_bytes()).expect("an answer"), 0);
@@ -150,20 +157,20 @@ fn packets(table: &mut Table, site: &Site) {
     for (scheme, auth, _) in addauth::REFUSED {
         let mut talk = site.plain();
         let came = match talk.add_auth(scheme, auth.as_bytes()) {
-            Ok(0) => holds(&mut talk, &[]),
+            Ok(0) => privileges(&mut talk, &[]),
             Ok(-115) if talk.read("/bobs").is_err() => REFUSED.to_owned(),
             other => format!("{other:?}"),
         };
         table.note("addauth, served", &format!("{scheme}: {auth}"), REFUSED, came);
     }
-    for (scheme, auth) in addauth::OWN_ALONE {
+    for (scheme, auth) in addauth::OWN_ID_ONLY {
         let mut talk = site.plain();
         let text = String::from_utf8_lossy(auth);
         let came = match talk.add_auth(scheme, auth) {
             Ok(0) => {
-                let own = talk.who().expect("an answer");
+                let own = talk.who_am_i().expect("an answer");
                 let one = own.iter().all(|id| *scheme == "digest" && id.starts_with("digest:"));
-                if one && own.len() <= 1 { holds(&mut talk, &own) } else { format!("holds {own:?}") }
+                if one && own.len() <= 1 { privileges(&mut talk, &own) } else { format!("holds {own:?}") }
             }
             Ok(-115) => OWN.to_owned(),
             other => format!("{other:?}"),
@@ -172,7 +179,7 @@ fn packets(table: &mut Table, site: &Site) {
     }
 }
 
-/// Certificates of an authority that the server trusts, with odd names.
+/// Runs the cases with unusual certificate names. The certificates are issued by a CA that the server trusts.
 fn certificates_of_others(table: &mut Table, site: &Site) {
     let admin = || Some(("admin", certificates::admin(), vec![]));
     let mut root = site.tls(admin()).expect("a session");
@@ -180,19 +187,19 @@ fn certificates_of_others(table: &mut Table, site: &Site) {
     for odd in certificates::refused() {
         let case = odd.0;
         let came = match site.tls(Some(odd)) {
-            Ok(mut talk) => holds(&mut talk, &[]),
+            Ok(mut talk) => privileges(&mut talk, &[]),
             Err(_) => REFUSED.to_owned(),
         };
         table.note("x509, served", case, REFUSED, came);
     }
-    for (odd, _) in certificates::own_alone() {
+    for (odd, _) in certificates::own_id_only() {
         let case = odd.0;
         let came = match site.tls(Some(odd)) {
             Ok(mut talk) => {
-                let own = talk.who().expect("an answer");
+                let own = talk.who_am_i().expect("an answer");
                 let one =
                     own.len() == 1 && own.iter().all(|id| id.starts_with("x509:") && !id.ends_with(ADMIN));
-                if one { holds(&mut talk, &own) } else { format!("holds {own:?}") }
+                if one { privileges(&mut talk, &own) } else { format!("holds {own:?}") }
             }
             Err(_) => OWN.to_owned(),
         };

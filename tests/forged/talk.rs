@@ -1,4 +1,5 @@
-//! A client that speaks over any stream, and is who its stream and its packets make it.
+//! A minimal blocking ZooKeeper client that works over any stream, such as TCP or TLS. It authenticates only
+//! when the test asks it to.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -7,24 +8,24 @@ use std::time::Duration;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, FrameBuilder, OpCode, ReplyHeader};
 
-/// How long an answer may take.
-const SILENCE: Duration = Duration::from_secs(60);
+/// How long to wait for a reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A connection to a port of this machine.
+/// Connects to a port on localhost.
 pub fn dial(port: u16) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(SILENCE))?;
+    stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
 /// A session over a stream.
-pub struct Talk<S>(S);
+pub struct RawSession<S>(S);
 
-impl<S: Read + Write> Talk<S> {
+impl<S: Read + Write> RawSession<S> {
     /// Opens a new session.
-    pub fn open(stream: S) -> io::Result<Talk<S>> {
-        let mut talk = Talk(stream);
+    pub fn open(stream: S) -> io::Result<RawSession<S>> {
+        let mut talk = RawSession(stream);
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
@@ -49,7 +50,7 @@ impl<S: Read + Write> Talk<S> {
         Ok(body)
     }
 
-    /// A request and its reply: error and body.
+    /// Sends a request and returns the error code and body of the reply.
     pub fn ask(
         &mut self,
         op: OpCode,
@@ -69,14 +70,14 @@ impl<S: Read + Write> Talk<S> {
         Ok((header.err, r.rest().to_vec()))
     }
 
-    /// A SASL token and what came back.
+    /// Sends a SASL token and returns the error code and the server's token.
     pub fn token(&mut self, token: &[u8]) -> io::Result<(i32, Vec<u8>)> {
         let (err, body) = self.ask(OpCode::Sasl, |w| w.buffer(Some(token)))?;
         let sent = Reader::new(&body).buffer().ok().flatten().map(<[u8]>::to_vec);
         Ok((err, sent.unwrap_or_default()))
     }
 
-    /// An auth packet; the error of its reply.
+    /// Sends an `addauth` request and returns the error code.
     pub fn add_auth(&mut self, scheme: &str, auth: &[u8]) -> io::Result<i32> {
         let packet = |w: &mut Writer<'_, Vec<u8>>| {
             w.i32(0);
@@ -86,7 +87,7 @@ impl<S: Read + Write> Talk<S> {
         self.ask(OpCode::Auth, packet).map(|(err, _)| err)
     }
 
-    /// The error of reading a znode.
+    /// Reads a znode and returns the error code.
     pub fn read(&mut self, path: &str) -> io::Result<i32> {
         let get = |w: &mut Writer<'_, Vec<u8>>| {
             w.string(Some(path));
@@ -95,8 +96,8 @@ impl<S: Read + Write> Talk<S> {
         self.ask(OpCode::GetData, get).map(|(err, _)| err)
     }
 
-    /// Identities as the server sees them, `scheme:id`, without the address.
-    pub fn who(&mut self) -> io::Result<Vec<String>> {
+    /// Returns the session's identities as `scheme:id`, except for its `ip` identity.
+    pub fn who_am_i(&mut self) -> io::Result<Vec<String>> {
         let (_, body) = self.ask(OpCode::WhoAmI, |_| {})?;
         let mut r = Reader::new(&body);
         let ids = r.vector(|r| {

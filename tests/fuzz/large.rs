@@ -1,15 +1,15 @@
-//! Inputs of a megabyte that announce more than they hold: what a corpus of small files cannot show.
+//! Invalid inputs that are about a megabyte long or declare a huge length. They reveal excessive memory use
+//! that a corpus of small files cannot.
 //!
-//! # Invariants
-//!
-//! * Each breaks off, or is wrong, at its very end.
+//! The long inputs are truncated or invalid only at their very end, so that the decoder has to read all of
+//! them.
 
 use oxkeeper::jute::Writer;
 use oxkeeper::proto::OpCode;
 
 const MEGABYTE: usize = 1_000_000;
 
-/// Target, what it is, bytes.
+/// Returns each input as the target name, a description and the bytes.
 pub fn inputs() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let part = |kind: i32| [&kind.to_be_bytes()[..], &[0], &(-1i32).to_be_bytes()].concat();
     let delete = [part(OpCode::Delete.number()), vec![0; 8]].concat();
@@ -55,7 +55,7 @@ fn repeated(part: &[u8]) -> Vec<u8> {
     part.iter().copied().cycle().take(MEGABYTE / part.len() * part.len()).collect()
 }
 
-/// A vector that announces one element more than it holds.
+/// Encodes a vector whose count is one higher than the number of elements that follow.
 fn vector(element: &[u8]) -> Vec<u8> {
     let body = repeated(element);
     let mut out = Vec::with_capacity(body.len() + 4);

@@ -1,12 +1,12 @@
-//! Replays the corpus of every fuzz target on stable Rust, and measures what decoding costs.
+//! Replays the corpus of every fuzz target on stable Rust, and measures how much memory decoding uses.
 //!
-//! The fuzzers themselves run with `make fuzz` (nightly). Inputs that they find go into `corpus/<target>/` and stay
-//! there; `seeds.py` makes the first ones, most of them from recordings of Java servers and clients.
+//! The fuzzers themselves need nightly Rust and run with `make fuzz`. The inputs that they find are kept in
+//! `corpus/<target>/`. `seeds.py` generates the initial inputs, mostly from recordings of Java servers and
+//! clients.
 //!
-//! # Invariants
-//!
-//! * Every target has at least [`CORPUS`] inputs and a fuzzer.
-//! * An input that is refused costs no more memory than its own size and a reserve; one that is taken a small multiple.
+//! Every target must have a fuzzer and at least [`CORPUS`] inputs. Decoding an input may use no more memory
+//! than a small multiple of its size plus a fixed reserve. The bounds for each target are in
+//! `targets/mod.rs`.
 
 mod large;
 mod targets;
@@ -21,14 +21,14 @@ use targets::{TARGETS, Target};
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-/// Fewest inputs of a target.
+/// Minimum number of inputs in each target's corpus.
 const CORPUS: usize = 50;
 
-/// Longest input that is tried with every byte damaged.
-const SMALL: usize = 200;
+/// Maximum size of an input that is also tried with each of its bytes damaged.
+const MAX_DAMAGED_INPUT_BYTES: usize = 200;
 
-/// The counters are the process's: one test at a time.
-fn alone() -> MutexGuard<'static, ()> {
+/// Serializes the tests, because the allocation counters are shared by the whole process.
+fn exclusive() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -47,7 +47,7 @@ fn corpus(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
 
 #[test]
 fn every_target_survives_its_corpus() {
-    let _alone = alone();
+    let _alone = exclusive();
     for target in TARGETS {
         let name = target.name;
         let inputs = corpus(name);
@@ -62,12 +62,12 @@ fn every_target_survives_its_corpus() {
     }
 }
 
-/// Each input, cut at every length and with every byte once flipped, is survived as well.
+/// No target may panic when a small input is truncated at any length or has any one byte changed.
 #[test]
 fn every_target_survives_damaged_inputs() {
-    let _alone = alone();
+    let _alone = exclusive();
     for target in TARGETS {
-        for (file, data) in corpus(target.name).iter().filter(|(_, d)| d.len() <= SMALL) {
+        for (file, data) in corpus(target.name).iter().filter(|(_, d)| d.len() <= MAX_DAMAGED_INPUT_BYTES) {
             for cut in 0..data.len() {
                 let mut flipped = data.clone();
                 flipped[cut] ^= 0x81;
@@ -81,7 +81,7 @@ fn every_target_survives_damaged_inputs() {
     }
 }
 
-/// Peak of memory over what there was before, while one input is decoded, and whether it was taken.
+/// Decodes one input. Returns the peak of additionally allocated memory, and whether the input was accepted.
 fn cost(target: &Target, data: &[u8]) -> (usize, bool) {
     let before = MEMORY.current_usage();
     MEMORY.reset_peak_usage();
@@ -90,7 +90,7 @@ fn cost(target: &Target, data: &[u8]) -> (usize, bool) {
 }
 
 fn check_cost(target: &Target, what: &str, data: &[u8]) -> usize {
-    // The first run pays for tables that are made once.
+    // The first run may allocate tables that are initialized only once, so it is not measured.
     let _ = (target.decode)(data);
     let (peak, taken) = cost(target, data);
     let factor = if taken { target.factors.1 } else { target.factors.0 };
@@ -106,7 +106,7 @@ fn check_cost(target: &Target, what: &str, data: &[u8]) -> usize {
 
 #[test]
 fn decoding_costs_no_more_than_its_bound() {
-    let _alone = alone();
+    let _alone = exclusive();
     for target in TARGETS {
         let mut most = 0;
         for (file, data) in corpus(target.name) {
@@ -118,7 +118,7 @@ fn decoding_costs_no_more_than_its_bound() {
 
 #[test]
 fn large_hostile_inputs_cost_no_more_than_their_bound() {
-    let _alone = alone();
+    let _alone = exclusive();
     for (name, what, data) in large::inputs() {
         let target = TARGETS.iter().find(|t| t.name == name).expect("a target");
         let peak = check_cost(target, what, &data);

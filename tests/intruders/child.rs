@@ -1,7 +1,8 @@
-//! Both sides, each in a process of its own: libkrb5 reads its configuration from the environment.
+//! The child processes of the intruder tests: the server under test and the peers that connect to it. Each
+//! needs its own process, because libkrb5 reads its configuration from the environment.
 //!
-//! # Invariants
-//! * What the server's core would hear is on lines `event`; what an intruder was told is on a line `outcome`.
+//! The server prints a line that begins with `event` for each event that its core would receive. A peer
+//! prints its result on a line that begins with `outcome`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,13 +22,13 @@ use rustls::pki_types::pem::PemObject as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::intruders::site::Known;
+use crate::intruders::site::ChildSite;
 
-/// What a child has to do, words between tabs.
+/// The environment variable that holds a child's task, as tab-separated words.
 pub const TASK: &str = "OXKEEPER_INTRUDER_TASK";
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Does what its parent asks; without a parent it shows that there is no task.
+/// The entry point of a child process. In a normal test run there is no task, and it does nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn does_its_task() {
     let task = std::env::var(TASK).unwrap_or_default();
@@ -35,9 +36,9 @@ async fn does_its_task() {
     let Some((place, rest)) = words.split_at_checked(4) else {
         return assert_eq!(task, "", "an unknown task");
     };
-    let known = Known::new(place);
+    let known = ChildSite::new(place);
     match rest {
-        ["victim"] => victim(&known).await,
+        ["victim"] => run_server(&known).await,
         ["intruder", how, port, patience, certificate, principal] => {
             let patience = Duration::from_millis(patience.parse().expect("milliseconds"));
             let told = intrude(&known, (how, port), patience, certificate, principal).await;
@@ -47,22 +48,23 @@ async fn does_its_task() {
     }
 }
 
-struct Nowhere;
+struct NoSnapshotStore;
 
-impl StagingProvider for Nowhere {
+impl StagingProvider for NoSnapshotStore {
     fn receive(&self, _: LinkId, _: Zxid) -> Box<dyn Staging> {
-        Box::new(Nowhere)
+        Box::new(NoSnapshotStore)
     }
 }
 
-impl Staging for Nowhere {
+impl Staging for NoSnapshotStore {
     fn feed(&mut self, _: &mut BytesMut) -> Result<bool, String> {
         Err("a leader receives no snapshot".to_owned())
     }
 }
 
-/// The server: its election and its links, open to learners.
-async fn victim(known: &Known) {
+/// Runs the network layer of server 2: its election port, and its quorum port as a leader that accepts
+/// learners.
+async fn run_server(known: &ChildSite) {
     tracing_subscriber::fmt().with_ansi(false).init();
     let settings = known.settings("server.pem", "zkquorum/localhost@ZK.TEST");
     let auth = Arc::new(PeerAuth::new(&settings).expect("keys and keytab"));
@@ -89,7 +91,7 @@ async fn victim(known: &Known) {
     let links = Links::start(
         LinksConfig::of(&settings, me),
         auth,
-        Arc::new(Nowhere),
+        Arc::new(NoSnapshotStore),
         Arc::new(linked),
         Arc::default(),
     );
@@ -99,13 +101,15 @@ async fn victim(known: &Known) {
     links.set_ensembles(&ensemble, None);
     links.lead(true).expect("a port");
     println!("ready");
-    // Until its parent ends it.
+    // Keep serving until the parent kills this process.
     tokio::time::sleep(Duration::from_secs(600)).await;
 }
 
-/// Connects, goes through what it can of TLS and SASL, and says what a member would say.
+/// Connects to the server, completes as much of TLS and SASL as the given credentials allow, and then sends
+/// what a member would send next. `how` selects a deviation from that, such as a wrong server id or invalid
+/// data.
 async fn intrude(
-    known: &Known,
+    known: &ChildSite,
     (how, port): (&str, &str),
     patience: Duration,
     certificate: &str,
@@ -115,13 +119,13 @@ async fn intrude(
     let stream = TcpStream::connect(("127.0.0.1", known.port(port))).await.map_err(|e| e.to_string())?;
     let mut conn = match how {
         "plain" => PeerConnection::new(PeerStream::Plain(stream)),
-        "nameless" => nameless(known, stream).await?,
+        "nameless" => tls_without_certificate(known, stream).await?,
         _ => encrypted(&settings, stream).await?,
     };
     let id = match how {
         "own-id" => 2,
         "foreign-id" => -7,
-        // Election connections of larger ids are kept.
+        // A server keeps an incoming election connection only if the peer's id is larger than its own.
         _ => 3,
     };
     if port == "election" {
@@ -133,7 +137,7 @@ async fn intrude(
         }
         conn.write(&hello).await.map_err(|e| e.to_string())?;
         if how == "version" {
-            return stays(conn, patience).await;
+            return wait_for_close(conn, patience).await;
         }
     }
     if how == "replay" {
@@ -156,7 +160,7 @@ async fn intrude(
         }
     };
     conn.write(&next).await.map_err(|e| e.to_string())?;
-    stays(conn, patience).await
+    wait_for_close(conn, patience).await
 }
 
 async fn encrypted(
@@ -169,8 +173,8 @@ async fn encrypted(
     auth.encrypt_dialled(stream, "localhost").await.map_err(|r| format!("{}: {}", r.reason, r.detail))
 }
 
-/// TLS by somebody who shows no certificate.
-async fn nameless(known: &Known, stream: TcpStream) -> Result<PeerConnection, String> {
+/// Performs a TLS handshake without a client certificate.
+async fn tls_without_certificate(known: &ChildSite, stream: TcpStream) -> Result<PeerConnection, String> {
     let mut roots = rustls::RootCertStore::empty();
     let authority =
         rustls::pki_types::CertificateDer::from_pem_file(known.authority()).expect("a certificate");
@@ -201,8 +205,9 @@ fn notification() -> Vec<u8> {
     [&u32::try_from(body.len()).expect("a short one").to_be_bytes()[..], &body].concat()
 }
 
-/// Waits to be thrown out.
-async fn stays(mut conn: PeerConnection, patience: Duration) -> Result<String, String> {
+/// Waits for the server to close the connection. Returns `stays` if it is still open after `patience` without
+/// data.
+async fn wait_for_close(mut conn: PeerConnection, patience: Duration) -> Result<String, String> {
     loop {
         match timeout(patience, conn.read_more()).await {
             Ok(Ok(())) => {}
@@ -212,9 +217,10 @@ async fn stays(mut conn: PeerConnection, patience: Duration) -> Result<String, S
     }
 }
 
-/// A member's first token, said twice: once on a connection that is then given up, once on this one.
+/// Sends the same first Kerberos token of a member twice: first on a new connection that is then dropped, and
+/// then on `conn`.
 async fn replay(
-    known: &Known,
+    known: &ChildSite,
     settings: &oxkeeper::config::Settings,
     mut conn: PeerConnection,
     port: &str,
@@ -239,9 +245,9 @@ async fn replay(
         first.write(&hello).await.map_err(|e| e.to_string())?;
     }
     first.write(&recorded).await.map_err(|e| e.to_string())?;
-    // The answer: the token was good.
+    // Wait for the server's reply, which shows that it has processed the token.
     timeout(LIMIT, first.fill(16)).await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?;
     drop(first);
     conn.write(&recorded).await.map_err(|e| e.to_string())?;
-    stays(conn, patience).await
+    wait_for_close(conn, patience).await
 }

@@ -1,10 +1,9 @@
-//! Ten intruders at the quorum and election ports of a server that asks for TLS and Kerberos: each is refused with its
-//! reason, nothing of what it says is acted upon, and real members come in beside it.
+//! Checks that a server which requires TLS and Kerberos refuses ten kinds of unauthorized peer ("intruders")
+//! on its quorum and election ports, while it still accepts real members.
 //!
-//! # Invariants
-//! * Every profile tries both ports, and goes on with what a member would say next, whether it was let in or not.
-//! * What the server makes of it is judged by what reaches its core, and by the reason in its log; with whole servers
-//!   (see [`whole`]) by what becomes of their ensemble.
+//! Each intruder tries both ports. After as much of the handshake as it can complete, it sends what a member
+//! would send next. The tests check that the server logs the expected reason and that none of those messages
+//! reaches its core. The tests in [`whole`] repeat this against a running ensemble.
 
 use crate::need;
 use crate::support;
@@ -20,12 +19,15 @@ use site::Site;
 use support::process::{self, Process};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long an intruder waits until it is thrown out, ms: it always is, and long before.
-const PATIENT: &str = "30000";
-/// How long a member looks whether it is thrown out, ms. What it said has to reach the core in any case.
-const BRIEF: &str = "300";
+/// How long an intruder waits to be disconnected, in milliseconds. The server should close the connection
+/// long before that.
+const INTRUDER_WAIT_MS: &str = "30000";
+/// How long a real member waits to see that it is not disconnected, in milliseconds. This can be short,
+/// because the test also checks that its message reaches the core.
+const MEMBER_WAIT_MS: &str = "300";
 
-/// An intruder: what it is called, how it comes (see `child::intrude`), and the reason that is logged.
+/// The intruders. Each has a description, a connection mode (see `child::intrude`), a certificate and
+/// principal, and the reason code that the server must log.
 const PROFILES: [(&str, &str, &[&str], &str); 10] = [
     ("no TLS at all", "plain", &["server.pem", "none"], "TLS_PLAINTEXT"),
     ("TLS without a certificate", "nameless", &["server.pem", "none"], "TLS_NO_CERTIFICATE"),
@@ -54,13 +56,13 @@ const PROFILES: [(&str, &str, &[&str], &str); 10] = [
     ("the recorded login of a member", "replay", &["server.pem", "zkquorum/localhost@ZK.TEST"], "KRB_REPLAY"),
 ];
 
-/// The server under test, in a process of its own, its log in a file.
-struct Victim {
+/// The server under test. It runs in a child process and logs to a file.
+struct ServerUnderTest {
     process: Process,
 }
 
-impl Victim {
-    fn start(site: &Site) -> Victim {
+impl ServerUnderTest {
+    fn start(site: &Site) -> ServerUnderTest {
         let log = site.dir.path().join("victim.log");
         let mut process = Process::start(site.child(&["victim"], &site.realm), &log).expect("a server");
         let deadline = Instant::now() + LIMIT;
@@ -68,23 +70,24 @@ impl Victim {
             assert!(process.ended().is_none() && Instant::now() < deadline, "no server:\n{}", process.log());
             sleep(Duration::from_millis(20));
         }
-        Victim { process }
+        ServerUnderTest { process }
     }
 
-    /// What has reached the core so far.
+    /// Returns the events that have reached the server's core so far.
     fn events(&self) -> Vec<String> {
         let log = self.process.log();
         log.lines().filter_map(|line| line.strip_prefix("event ")).map(str::to_owned).collect()
     }
 
-    /// As [`says_in`].
-    fn says(&self, behind: usize, words: &[&str]) -> String {
-        says_in(&self.process, behind, words)
+    /// Calls [`wait_for_log_line`] on this server's process.
+    fn wait_for_log(&self, behind: usize, words: &[&str]) -> String {
+        wait_for_log_line(&self.process, behind, words)
     }
 }
 
-/// Waits until the log, behind what it was, has a line with all of these words.
-fn says_in(process: &Process, behind: usize, words: &[&str]) -> String {
+/// Waits until the log has a line after the byte offset `behind` that contains all of `words`, and returns
+/// that line.
+fn wait_for_log_line(process: &Process, behind: usize, words: &[&str]) -> String {
     let deadline = Instant::now() + LIMIT;
     loop {
         let log = process.log();
@@ -97,8 +100,9 @@ fn says_in(process: &Process, behind: usize, words: &[&str]) -> String {
     }
 }
 
-/// Runs an intruder to its end, which is when it is thrown out; a member (`patience` in ms) may stay.
-fn comes(site: &Site, how: &str, port: &str, patience: &str, what: &[&str]) -> String {
+/// Runs a peer in a child process until the server disconnects it or `patience` milliseconds have passed.
+/// Returns the outcome, which begins with `closed` or `stays`.
+fn run_peer(site: &Site, how: &str, port: &str, patience: &str, what: &[&str]) -> String {
     let realm = if what.iter().any(|w| w.ends_with("@OTHER.TEST")) { &site.other } else { &site.realm };
     let command = site.child(&[&["intruder", how, port, patience], what].concat(), realm);
     let (_, output) = process::run(command, None, LIMIT).expect("it ends");
@@ -109,15 +113,15 @@ fn comes(site: &Site, how: &str, port: &str, patience: &str, what: &[&str]) -> S
 #[test]
 fn ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them() {
     let site = need!("intruders at the quorum ports", Site::new());
-    let victim = Victim::start(&site);
+    let victim = ServerUnderTest::start(&site);
     let member = ["server.pem", "zkquorum/localhost@ZK.TEST"];
     for (name, how, what, reason) in PROFILES {
         for port in ["election", "quorum"] {
             let (before, log) = (victim.events(), victim.process.log().len());
-            let outcome = comes(&site, how, port, PATIENT, what);
+            let outcome = run_peer(&site, how, port, INTRUDER_WAIT_MS, what);
             assert!(outcome.starts_with("closed"), "{name} at the {port} port: {outcome}");
-            println!("{port}: {name}: told {outcome}");
-            let line = victim.says(log, &[reason, &format!("port=\"{port}\"")]);
+            println!("{port}: {name}: outcome {outcome}");
+            let line = victim.wait_for_log(log, &[reason, &format!("port=\"{port}\"")]);
             assert!(line.contains("refused a connection as a server"), "{line}");
             let after = victim.events();
             let expected =
@@ -127,33 +131,35 @@ fn ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them() {
         }
         for (port, event) in [("election", "event notification server.3"), ("quorum", "event accepted")] {
             let log = victim.process.log().len();
-            let outcome = comes(&site, "tls", port, BRIEF, &member);
-            assert!(outcome.starts_with("stays"), "a member at the {port} port behind {name}: {outcome}");
-            victim.says(log, &[event]);
+            let outcome = run_peer(&site, "tls", port, MEMBER_WAIT_MS, &member);
+            assert!(outcome.starts_with("stays"), "a member at the {port} port after {name}: {outcome}");
+            victim.wait_for_log(log, &[event]);
         }
     }
 }
 
-/// Whoever is a member of one host speaks for the members on that host alone; and a member that is let in and sends
-/// garbage harms its own connection.
+/// A host's principal may only claim the ids of the members on that host. If an authenticated member sends
+/// invalid data, only its own connection is closed.
 #[test]
-fn members_speak_for_themselves_and_garbage_harms_its_own_connection() {
+fn a_false_server_id_or_invalid_data_closes_only_that_connection() {
     let site = need!("members that claim to be others", Site::new());
-    let victim = Victim::start(&site);
+    let victim = ServerUnderTest::start(&site);
     let other = ["server.pem", "zkquorum/127.0.0.1@ZK.TEST"];
     for port in ["election", "quorum"] {
         let log = victim.process.log().len();
-        // It is server.1, which is on 127.0.0.1, and says that it is server.3, which is on localhost.
-        let outcome = comes(&site, "tls", port, PATIENT, &other);
+        // The peer authenticates as the host of server.1 (127.0.0.1), but claims to be server.3 (localhost).
+        let outcome = run_peer(&site, "tls", port, INTRUDER_WAIT_MS, &other);
         assert!(outcome.starts_with("closed"), "{outcome}");
-        victim.says(log, &["AUTH_REFUSED", "not one of server.3", &format!("port=\"{port}\"")]);
+        victim.wait_for_log(log, &["AUTH_REFUSED", "not one of server.3", &format!("port=\"{port}\"")]);
         for how in ["garbage", "length", "version", "own-id", "foreign-id"] {
             let log = victim.process.log().len();
-            let outcome = comes(&site, how, port, PATIENT, &["server.pem", "zkquorum/localhost@ZK.TEST"]);
+            let outcome =
+                run_peer(&site, how, port, INTRUDER_WAIT_MS, &["server.pem", "zkquorum/localhost@ZK.TEST"]);
             assert!(outcome.starts_with("closed"), "{how} at the {port} port: {outcome}");
-            victim.says(log, &["and nothing else", &format!("port=\"{port}\"")]);
+            victim.wait_for_log(log, &["and nothing else", &format!("port=\"{port}\"")]);
         }
-        let outcome = comes(&site, "tls", port, BRIEF, &["server.pem", "zkquorum/localhost@ZK.TEST"]);
+        let outcome =
+            run_peer(&site, "tls", port, MEMBER_WAIT_MS, &["server.pem", "zkquorum/localhost@ZK.TEST"]);
         assert!(outcome.starts_with("stays"), "{outcome}");
     }
     assert!(victim.events().iter().all(|e| !e.contains("server.2 ")), "nobody came in as the server itself");

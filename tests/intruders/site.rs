@@ -1,8 +1,8 @@
-//! Two realms that trust each other, two authorities, and settings of a server between them.
+//! The fixture of the intruder tests: two Kerberos realms with a trust between them, two certificate
+//! authorities, and the settings of a three-member ensemble.
 //!
-//! # Invariants
-//! * The server is `server.2`; `server.1` is on 127.0.0.1, `server.3` on localhost, and neither runs but where whole
-//!   servers do.
+//! The server under test is `server.2`. `server.1` is on 127.0.0.1 and `server.3` is on localhost, but these
+//! two run only in the tests in `whole`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,16 +18,17 @@ use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::ports;
 
-/// What the first, good login of the replaying intruder tells the core at a port: nothing, for it says nothing more.
+/// Number of events that the first, valid authentication of the replay case causes in the core. It is zero
+/// because the peer sends nothing after its token.
 pub const FIRST_LOGIN_EVENTS: usize = 0;
 
-/// Where everything is.
+/// The realms, certificates, keytabs and ports of one test.
 pub struct Site {
-    /// Certificates, logs.
+    /// The directory for certificates and logs.
     pub dir: Dir,
     /// The servers' realm.
     pub realm: Realm,
-    /// The one that it trusts for users.
+    /// A second realm, whose users the servers' realm trusts.
     pub other: Realm,
     keytabs: [PathBuf; 2],
     ports: u16,
@@ -50,10 +51,10 @@ fn issue(issuer: &Issuer<'static, KeyPair>, hosts: &[&str]) -> String {
 }
 
 impl Site {
-    /// Everything that is needed.
+    /// Starts both realms and creates the keytabs and certificates.
     ///
     /// # Errors
-    /// What of Kerberos this machine lacks.
+    /// Fails if the Kerberos tools are missing on this machine.
     pub fn new() -> Result<Site, String> {
         let (mut realm, mut other) = (Realm::start("ZK.TEST")?, Realm::start("OTHER.TEST")?);
         let own =
@@ -69,7 +70,8 @@ impl Site {
         Ok(Site { dir, realm, other, keytabs, ports: ports::block(6) })
     }
 
-    /// A child of this test binary that takes part in `realm`.
+    /// Returns a command that runs `task` in a child process of this test binary, with the environment of
+    /// `realm`.
     pub fn child(&self, task: &[&str], realm: &Realm) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this binary"));
         let place = [&self.dir.path().display().to_string(), &self.ports.to_string()].map(String::clone);
@@ -83,7 +85,8 @@ impl Site {
 }
 
 impl Site {
-    /// `oxkeeper serve` as this member, with the client port that is returned; its directory is made anew.
+    /// Writes the configuration of member `id`. Returns the `oxkeeper serve` command for it and its client
+    /// port.
     pub fn server(&self, id: u64) -> (Command, u16) {
         let host = if id == 1 { "127.0.0.1" } else { "localhost" };
         let home = self.dir.path().join(format!("server{id}"));
@@ -132,27 +135,28 @@ impl Site {
     }
 }
 
-/// What a child knows of the site.
-pub struct Known {
+/// The part of a `Site` that is passed to a child process.
+pub struct ChildSite {
     dir: PathBuf,
     ports: u16,
     keytabs: [PathBuf; 2],
 }
 
-impl Known {
-    /// From the first words of its task.
-    pub fn new(words: &[&str]) -> Known {
+impl ChildSite {
+    /// Parses the first four words of the child's task.
+    pub fn new(words: &[&str]) -> ChildSite {
         let [dir, ports, own, other] = words else { panic!("a place: {words:?}") };
         let keytabs = [PathBuf::from(own), PathBuf::from(other)];
-        Known { dir: PathBuf::from(dir), ports: ports.parse().expect("a port"), keytabs }
+        ChildSite { dir: PathBuf::from(dir), ports: ports.parse().expect("a port"), keytabs }
     }
 
-    /// The election or the quorum port of the server.
+    /// Returns the election port or the quorum port of the server under test.
     pub fn port(&self, which: &str) -> u16 {
         self.ports + if which == "election" { 3 } else { 2 }
     }
 
-    /// Settings of whoever has this certificate and logs in as `principal`.
+    /// Returns the settings of a peer that uses this certificate and authenticates as `principal`. The
+    /// principal `none` disables SASL.
     pub fn settings(&self, certificate: &str, principal: &str) -> Settings {
         let mut settings = Settings::default();
         let quorum = &mut settings.quorum;
@@ -185,7 +189,7 @@ impl Known {
         settings
     }
 
-    /// The authority's certificate.
+    /// Returns the path of the trusted CA certificate.
     pub fn authority(&self) -> PathBuf {
         self.dir.join("ca.pem")
     }

@@ -1,18 +1,18 @@
-//! The same intruders at whole servers: an ensemble of three, of which two run. The leader stays the leader of its
-//! epoch, and the third member, which is the real one, joins at the end.
+//! Runs the same intruders against real `oxkeeper serve` processes: an ensemble of three, of which two are
+//! running.
 //!
-//! # Invariants
-//! * Nobody but members changes who leads, in which epoch, or how many follow.
+//! No intruder may change the leader, its epoch, or the number of its followers. At the end the real third
+//! member must be able to join.
 
 use std::time::Instant;
 
 use crate::intruders::site::Site;
-use crate::intruders::{LIMIT, PATIENT, PROFILES, comes, says_in};
+use crate::intruders::{INTRUDER_WAIT_MS, LIMIT, PROFILES, run_peer, wait_for_log_line};
 use crate::need;
 use crate::support::fourlw;
 use crate::support::process::Process;
 
-/// A member, its log in a file.
+/// A running member that logs to a file.
 struct Server {
     process: Process,
     port: u16,
@@ -25,16 +25,16 @@ impl Server {
         Server { process: Process::start(command, &log).expect("a server"), port }
     }
 
-    /// A value of `mntr`, if it serves and says that.
-    fn says(&self, key: &str) -> Option<String> {
+    /// Returns the value of `key` in the reply to `mntr`, if the server reports one.
+    fn metric(&self, key: &str) -> Option<String> {
         let answer = fourlw::ask(self.port, "mntr").ok()?;
         fourlw::value(&answer, key).map(str::to_owned)
     }
 
-    /// Waits until `key` of `mntr` is `value`.
-    fn becomes(&mut self, key: &str, value: &str) {
+    /// Waits until `mntr` reports `value` for `key`.
+    fn wait_for_metric(&mut self, key: &str, value: &str) {
         let deadline = Instant::now() + LIMIT;
-        while self.says(key).as_deref() != Some(value) {
+        while self.metric(key).as_deref() != Some(value) {
             let log = self.process.log();
             assert!(
                 self.process.ended().is_none() && Instant::now() < deadline,
@@ -44,39 +44,39 @@ impl Server {
         }
     }
 
-    /// Who it is to its ensemble: role, followers, and the epoch that it leads.
-    fn stands(&self) -> [Option<String>; 3] {
+    /// Returns the server's role, its number of synced followers, and its epoch.
+    fn role_and_epoch(&self) -> [Option<String>; 3] {
         let zxid =
             fourlw::ask(self.port, "srvr").ok().and_then(|a| fourlw::value(&a, "Zxid").map(str::to_owned));
         let epoch = zxid.and_then(|z| z.len().checked_sub(8).and_then(|end| z.get(..end)).map(str::to_owned));
-        [self.says("zk_server_state"), self.says("zk_synced_followers"), epoch]
+        [self.metric("zk_server_state"), self.metric("zk_synced_followers"), epoch]
     }
 }
 
 #[test]
-fn ten_intruders_are_refused_by_an_ensemble_that_goes_on() {
+fn ten_intruders_are_refused_without_disturbing_the_ensemble() {
     let site = need!("intruders at whole servers", Site::new());
     let mut leader = Server::start(&site, 2);
     let mut follower = Server::start(&site, 1);
-    leader.becomes("zk_server_state", "leader");
-    leader.becomes("zk_synced_followers", "1");
-    follower.becomes("zk_server_state", "follower");
-    let before = leader.stands();
+    leader.wait_for_metric("zk_server_state", "leader");
+    leader.wait_for_metric("zk_synced_followers", "1");
+    follower.wait_for_metric("zk_server_state", "follower");
+    let before = leader.role_and_epoch();
     assert!(before.iter().all(Option::is_some), "{before:?}");
     for (name, how, what, reason) in PROFILES {
         for port in ["election", "quorum"] {
             let log = leader.process.log().len();
-            let outcome = comes(&site, how, port, PATIENT, what);
+            let outcome = run_peer(&site, how, port, INTRUDER_WAIT_MS, what);
             assert!(outcome.starts_with("closed"), "{name} at the {port} port: {outcome}");
-            let line = says_in(&leader.process, log, &[reason, &format!("port=\"{port}\"")]);
+            let line = wait_for_log_line(&leader.process, log, &[reason, &format!("port=\"{port}\"")]);
             assert!(line.contains("refused a connection as a server"), "{line}");
             println!("{port}: {name}: refused by a whole server, {reason}");
         }
-        assert_eq!(leader.stands(), before, "behind {name}");
+        assert_eq!(leader.role_and_epoch(), before, "after {name}");
     }
     let mut third = Server::start(&site, 3);
-    third.becomes("zk_server_state", "follower");
-    leader.becomes("zk_synced_followers", "2");
-    assert_eq!(leader.stands()[2], before[2], "the epoch goes on");
-    follower.becomes("zk_server_state", "follower");
+    third.wait_for_metric("zk_server_state", "follower");
+    leader.wait_for_metric("zk_synced_followers", "2");
+    assert_eq!(leader.role_and_epoch()[2], before[2], "the epoch is unchanged");
+    follower.wait_for_metric("zk_server_state", "follower");
 }

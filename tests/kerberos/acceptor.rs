@@ -1,7 +1,6 @@
-//! The acceptor in this process: every login that must succeed, and every one that must not, each with its reason.
+//! Tests the Kerberos acceptor directly, without a running server.
 //!
-//! # Invariants
-//! * Every refusal is compared with its reason and with what its text must tell the operator.
+//! For each refusal, the tests check the reason code and the details that the message must give the operator.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,20 +14,20 @@ use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{KerberosMetrics, NameMapper, SaslServer, SaslServerConfig};
 
 use crate::kerberos::client::{Client, LoginOptions, login};
-use crate::kerberos::inside::{given, inside, run, use_tickets};
+use crate::kerberos::inside::{is_child, path_from_parent, run_child, use_tickets};
 use crate::need;
 use crate::support::kdc::{Realm, shift_clock};
 
 pub const SERVICE: &str = "zookeeper/localhost@ZK.TEST";
 
-/// What the server measured.
+/// The metrics that the server has reported.
 #[derive(Default)]
-pub struct Seen {
+pub struct RecordedMetrics {
     pub skews: Mutex<Vec<i64>>,
     pub keys: Mutex<Vec<(String, u32, i32)>>,
 }
 
-impl KerberosMetrics for Seen {
+impl KerberosMetrics for RecordedMetrics {
     fn skew_ms(&self, ms: i64) {
         self.skews.lock().unwrap().push(ms);
     }
@@ -38,7 +37,7 @@ impl KerberosMetrics for Seen {
     }
 }
 
-/// Takes principals of ZK.TEST and drops the realm, as an operator may configure it.
+/// Returns a name mapping that accepts only principals of `ZK.TEST` and strips the realm.
 fn names() -> NameMapper {
     Arc::new(|_, name| match name.strip_suffix("@ZK.TEST") {
         Some(short) => Ok(short.to_owned()),
@@ -46,25 +45,25 @@ fn names() -> NameMapper {
     })
 }
 
-/// A server over a keytab.
-pub fn server(keytab: &Path) -> (SaslServer, Arc<Seen>) {
+/// Creates a SASL server for `SERVICE` that uses this keytab.
+pub fn server(keytab: &Path) -> (SaslServer, Arc<RecordedMetrics>) {
     server_of(keytab, SERVICE)
 }
 
-/// A server of this principal.
-fn server_of(keytab: &Path, principal: &str) -> (SaslServer, Arc<Seen>) {
-    let seen = Arc::new(Seen::default());
+/// Creates a SASL server for `principal` that uses this keytab.
+fn server_of(keytab: &Path, principal: &str) -> (SaslServer, Arc<RecordedMetrics>) {
+    let seen = Arc::new(RecordedMetrics::default());
     let gssapi = GssapiConfig {
         keytab: keytab.to_path_buf(),
         principal: principal.to_owned(),
-        replay_cache: Some(given("REPLAYS")),
+        replay_cache: Some(path_from_parent("REPLAYS")),
     };
-    let meters = Arc::<Seen>::clone(&seen);
+    let meters = Arc::<RecordedMetrics>::clone(&seen);
     let config = SaslServerConfig { gssapi: Some(gssapi), digest: None, names: names(), meters };
     (SaslServer::new(config).expect("a good keytab"), seen)
 }
 
-/// The login that a step must have ended with.
+/// Asserts that the step completed an authentication, and returns the result.
 pub fn logged_in(step: SaslStep) -> SaslLogin {
     match step {
         SaslStep::Done { last: None, login } => login,
@@ -72,7 +71,8 @@ pub fn logged_in(step: SaslStep) -> SaslLogin {
     }
 }
 
-/// The refusal that a step must have ended with, its text holding all of `words`.
+/// Asserts that the step is a refusal for `reason` whose detail contains all of `words`, and returns the
+/// refusal.
 fn refused(step: SaslStep, reason: Reason, words: &[&str]) -> AuthRefusal {
     let SaslStep::Refused(refusal) = step else { panic!("not refused: {step:?}") };
     assert_eq!(refusal.reason, reason, "{refusal:?}");
@@ -84,7 +84,7 @@ fn refused(step: SaslStep, reason: Reason, words: &[&str]) -> AuthRefusal {
 
 #[test]
 fn logins_that_are_allowed() {
-    if inside() {
+    if is_child() {
         return allowed();
     }
     let realm = need!("Kerberos logins", Realm::start("ZK.TEST"));
@@ -95,18 +95,18 @@ fn logins_that_are_allowed() {
     let replays = realm.path("replays");
     let given: [(&str, &Path); 4] =
         [("KEYTAB", &keytab), ("ALICE", &alice), ("HDFS", &hdfs), ("REPLAYS", &replays)];
-    run("kerberos::acceptor::logins_that_are_allowed", &realm, &given);
+    run_child("kerberos::acceptor::logins_that_are_allowed", &realm, &given);
 }
 
 fn allowed() {
-    let (server, seen) = server(&given("KEYTAB"));
+    let (server, seen) = server(&path_from_parent("KEYTAB"));
     let mut exchange = server.exchange();
-    use_tickets(&given("ALICE"));
+    use_tickets(&path_from_parent("ALICE"));
     let options = LoginOptions::of(SERVICE);
     let authzids = ["", "alice@ZK.TEST", "alice"];
     for options in [options.clone(), options.clone().mutual()] {
         for authzid in authzids {
-            // One exchange serves one login after the other: a client may begin anew.
+            // The same exchange is reused, because a client may authenticate again on the same connection.
             let login = logged_in(login(&mut exchange, options.clone().authzid(authzid)));
             assert_eq!((login.principal.as_str(), login.id.as_str()), ("alice@ZK.TEST", "alice"));
             assert_eq!(login.service.as_deref(), Some(SERVICE));
@@ -118,18 +118,18 @@ fn allowed() {
     assert_eq!(
         other.service.as_deref(),
         Some("zookeeper/127.0.0.1@ZK.TEST"),
-        "any key of the service serves"
+        "the key of any host of the service is accepted"
     );
-    // A service's name may have no host, and the configuration may name the service alone.
+    // A service principal need not have a host, and the configuration may give only the service name.
     for principal in ["zookeeper@ZK.TEST", "zookeeper"] {
-        let (bare, _) = server_of(&given("KEYTAB"), principal);
+        let (bare, _) = server_of(&path_from_parent("KEYTAB"), principal);
         let login = logged_in(login(&mut bare.exchange(), LoginOptions::of("zookeeper@ZK.TEST").mutual()));
         assert_eq!(login.service.as_deref(), Some("zookeeper@ZK.TEST"));
     }
-    use_tickets(&given("HDFS"));
+    use_tickets(&path_from_parent("HDFS"));
     assert_eq!(logged_in(login(&mut exchange, options.clone())).id, "hdfs/nn.example");
 
-    // The ticket says who it is, whatever else the client asks to be called.
+    // The id comes from the ticket, whatever authorization id the client requests.
     for asked in ["alice", "HDFS/nn.example@ZK.TEST", "hdfs", "\u{fffd}"] {
         assert_eq!(logged_in(login(&mut exchange, options.clone().authzid(asked))).id, "hdfs/nn.example");
     }
@@ -143,7 +143,7 @@ fn allowed() {
 
 #[test]
 fn logins_that_are_refused() {
-    if inside() {
+    if is_child() {
         return refusals();
     }
     let mut realm = need!("Kerberos refusals", Realm::start("ZK.TEST"));
@@ -172,21 +172,21 @@ fn logins_that_are_refused() {
         ("STRANGER", &stranger),
         ("REPLAYS", &replays),
     ];
-    run("kerberos::acceptor::logins_that_are_refused", &realm, &given);
+    run_child("kerberos::acceptor::logins_that_are_refused", &realm, &given);
 }
 
 fn refusals() {
-    let (server, _) = server(&given("KEYTAB"));
+    let (server, _) = server(&path_from_parent("KEYTAB"));
     let mut exchange = server.exchange();
     let options = LoginOptions::of(SERVICE);
-    use_tickets(&given("ALICE"));
+    use_tickets(&path_from_parent("ALICE"));
     let elsewhere = login(&mut exchange, LoginOptions::of("zookeeper/elsewhere@ZK.TEST"));
     refused(elsewhere, Reason::KrbWrongService, &["for zookeeper/elsewhere@ZK.TEST", SERVICE]);
     let foreign = login(&mut exchange, LoginOptions::of("HTTP/localhost@ZK.TEST").mutual());
     let foreign = refused(foreign, Reason::KrbWrongService, &["HTTP/localhost@ZK.TEST", "service zookeeper"]);
     assert_eq!(foreign.who.as_deref(), Some("alice@ZK.TEST"));
 
-    use_tickets(&given("AHEAD"));
+    use_tickets(&path_from_parent("AHEAD"));
     let skewed =
         refused(login(&mut exchange, options.clone()), Reason::KrbSkew, &[" s ahead of this server's"]);
     assert_eq!(skewed.who.as_deref(), Some("alice@ZK.TEST"));
@@ -195,10 +195,10 @@ fn refusals() {
         "{skewed:?}"
     );
 
-    use_tickets(&given("THREE"));
+    use_tickets(&path_from_parent("THREE"));
     let three = refused(login(&mut exchange, options.clone()), Reason::NameShape, &["one or two components"]);
     assert_eq!(three.who.as_deref(), Some("a/b/c@ZK.TEST"));
-    use_tickets(&given("STRANGER"));
+    use_tickets(&path_from_parent("STRANGER"));
     let stranger = refused(login(&mut exchange, options.clone().mutual()), Reason::NameRealm, &[]);
     assert_eq!(stranger.who.as_deref(), Some("alice@OTHER.TEST"));
 
@@ -206,13 +206,13 @@ fn refusals() {
     broken_tokens(&server, options);
 }
 
-/// What was sent once is refused afterwards, by this server and by its successor.
+/// Checks that a token that was used once is refused afterwards, even after a restart of the server.
 fn replays(first: &SaslServer, options: LoginOptions) {
-    use_tickets(&given("ALICE"));
+    use_tickets(&path_from_parent("ALICE"));
     let ended = Client::new(options).login(&mut first.exchange());
     logged_in(ended.last);
     refused(first.exchange().step(Some(&ended.sent[0])), Reason::KrbReplay, &[]);
-    let (restarted, _) = server(&given("KEYTAB"));
+    let (restarted, _) = server(&path_from_parent("KEYTAB"));
     refused(restarted.exchange().step(Some(&ended.sent[0])), Reason::KrbReplay, &[]);
 }
 
@@ -222,7 +222,7 @@ fn broken_tokens(server: &SaslServer, options: LoginOptions) {
     refused(step(&good[..good.len() / 2]), Reason::KrbBadToken, &[]);
     let mut changed = Client::new(options.clone()).first();
     let last = changed.len() - 1;
-    changed[last] ^= 1; // the authenticator
+    changed[last] ^= 1; // the last byte belongs to the authenticator
     refused(step(&changed), Reason::KrbBadToken, &[]);
     refused(
         step(b"\x60\x06\x06\x04\x2b\x06\x01\x05"),
@@ -232,7 +232,8 @@ fn broken_tokens(server: &SaslServer, options: LoginOptions) {
     refused(step(b"NTLMSSP"), Reason::KrbBadToken, &["no GSSAPI framing"]);
     refused(step(&vec![0x60; 128 * 1024 + 1]), Reason::SaslTooLong, &["131073 bytes"]);
     refused(server.exchange().step(None), Reason::SaslNotConfigured, &["DIGEST-MD5"]);
-    // Out of turn: the answer to an AP-REP that is not empty, a choice that is no token.
+    // Tokens that do not fit the state of the exchange: a non-empty reply to the AP-REP, and a final token
+    // that is not a wrapped security layer choice.
     let mut exchange = server.exchange();
     assert!(matches!(
         exchange.step(Some(&Client::new(options.clone().mutual()).first())),
@@ -241,12 +242,13 @@ fn broken_tokens(server: &SaslServer, options: LoginOptions) {
     refused(exchange.step(Some(b"x")), Reason::SaslSequence, &[]);
     assert!(matches!(exchange.step(Some(&Client::new(options.clone()).first())), SaslStep::Challenge(_)));
     refused(exchange.step(Some(b"x")), Reason::KrbBadToken, &["the last token"]);
-    changed_choices(server, &options);
+    corrupted_final_tokens(server, &options);
     logged_in(login(&mut exchange, options));
 }
 
-/// The last token with each of its bytes changed, or cut there: none is taken.
-fn changed_choices(server: &SaslServer, options: &LoginOptions) {
+/// Checks that the client's final token is refused if any one byte is changed or if it is truncated at any
+/// length.
+fn corrupted_final_tokens(server: &SaslServer, options: &LoginOptions) {
     let mut at = 0;
     let mut length = 1;
     while at < length {
@@ -267,7 +269,8 @@ fn changed_choices(server: &SaslServer, options: &LoginOptions) {
                         assert_eq!((tokens, why.reason), (2, Reason::KrbBadToken), "byte {at}: {why:?}");
                         None
                     }
-                    // How far the rest is rotated is not signed: another number may mean the same.
+                    // Bytes 6 and 7 are the right rotation count (RFC 4121). It is not signed, and a
+                    // different count can be equivalent.
                     SaslStep::Done { .. } if !cut && (6..8).contains(&at) => None,
                     other => panic!("byte {at}: {other:?}"),
                 }
@@ -280,7 +283,7 @@ fn changed_choices(server: &SaslServer, options: &LoginOptions) {
 
 #[test]
 fn keys_that_do_not_fit() {
-    if inside() {
+    if is_child() {
         return wrong_keys();
     }
     let realm = need!("Kerberos keys", Realm::start("ZK.TEST"));
@@ -289,21 +292,22 @@ fn keys_that_do_not_fit() {
     realm.principals(&["zookeeper/type"]).unwrap();
     let cache = realm.kinit_keytab("alice", &clients, &[]).unwrap();
     realm.service_ticket(&cache, "zookeeper/type").unwrap();
-    // Another encryption type alone in the keytab.
+    // `zookeeper/type`: the keytab only has a key of a different encryption type.
     let only = format!("ktadd -k {} -e aes128-cts-hmac-sha1-96:normal zookeeper/type", keytab.display());
     realm.kadmin(&only).unwrap();
-    // The same number, another key: made anew in the KDC.
+    // `zookeeper/wrong`: the principal is recreated, so the KDC has a different key with the same version
+    // number.
     realm.kadmin("delprinc -force zookeeper/wrong").unwrap();
     realm.principals(&["zookeeper/wrong"]).unwrap();
-    // A newer key in the KDC than in the keytab.
+    // `zookeeper/behind`: the KDC has a newer key than the keytab.
     realm.bump_key("zookeeper/behind").unwrap();
-    // An older ticket than the keytab's keys.
+    // `zookeeper/gone`: the ticket was issued for an older key than the keytab has.
     realm.service_ticket(&cache, "zookeeper/gone").unwrap();
     realm.kadmin(&format!("ktremove -k {} zookeeper/gone all", keytab.display())).unwrap();
     realm.bump_key("zookeeper/gone").unwrap();
     realm.export("zookeeper/gone", &keytab).unwrap();
     let replays = realm.path("replays");
-    run(
+    run_child(
         "kerberos::acceptor::keys_that_do_not_fit",
         &realm,
         &[("KEYTAB", &keytab), ("ALICE", &cache), ("REPLAYS", &replays)],
@@ -311,8 +315,8 @@ fn keys_that_do_not_fit() {
 }
 
 fn wrong_keys() {
-    use_tickets(&given("ALICE"));
-    let (server, _) = server(&given("KEYTAB"));
+    use_tickets(&path_from_parent("ALICE"));
+    let (server, _) = server(&path_from_parent("KEYTAB"));
     let step =
         |host: &str| login(&mut server.exchange(), LoginOptions::of(&format!("zookeeper/{host}@ZK.TEST")));
     let wrong =
@@ -320,7 +324,8 @@ fn wrong_keys() {
     refused(step("wrong"), Reason::KrbWrongKey, &wrong);
     refused(step("gone"), Reason::KrbNoKey, &["kvno 1, aes256", "kvno 2 aes256"]);
     refused(step("type"), Reason::KrbNoKey, &["kvno 1, aes256", "kvno 2 aes128"]);
-    // The keytab is behind the KDC: our fault, and it will pass, so the client must not give up.
+    // An outdated keytab is the server's fault and is temporary. The result is not a refusal, so that the
+    // client keeps retrying.
     let SaslStep::ServerError(behind) = step("behind") else {
         panic!("a keytab that is behind is no refusal")
     };
@@ -330,16 +335,17 @@ fn wrong_keys() {
         "{behind:?}"
     );
     logged_in(step("localhost"));
-    our_own_files(step);
+    unusable_server_files(step);
 }
 
-/// Files of ours that are gone or in the way while we run: no client is told that it failed.
-fn our_own_files(step: impl Fn(&str) -> SaslStep) {
+/// Checks that a missing or unusable keytab or replay cache is reported as a server fault, not as a failed
+/// authentication of the client.
+fn unusable_server_files(step: impl Fn(&str) -> SaslStep) {
     let broken = |reason: Reason, words: &str| match step("localhost") {
         SaslStep::ServerError(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
         other => panic!("our own fault, not the client's: {other:?}"),
     };
-    let (keytab, replays) = (given("KEYTAB"), given("REPLAYS"));
+    let (keytab, replays) = (path_from_parent("KEYTAB"), path_from_parent("REPLAYS"));
     let (away, kept) = (keytab.with_extension("away"), replays.with_extension("kept"));
     std::fs::rename(&keytab, &away).unwrap();
     broken(Reason::KrbKeytab, "No such file");
@@ -357,7 +363,7 @@ fn our_own_files(step: impl Fn(&str) -> SaslStep) {
 
 #[test]
 fn tickets_that_have_ended() {
-    if inside() {
+    if is_child() {
         return ended();
     }
     let realm = need!("Kerberos expiry", Realm::start("ZK.TEST"));
@@ -367,7 +373,7 @@ fn tickets_that_have_ended() {
     let keytab = realm.keytab(&[SERVICE]).unwrap();
     let clients = realm.keytab(&["alice"]).unwrap();
     let replays = realm.path("replays");
-    run(
+    run_child(
         "kerberos::acceptor::tickets_that_have_ended",
         &realm,
         &[("KEYTAB", &keytab), ("CLIENTS", &clients), ("REPLAYS", &replays)],
@@ -375,19 +381,20 @@ fn tickets_that_have_ended() {
 }
 
 fn ended() {
-    let (server, _) = server(&given("KEYTAB"));
+    let (server, _) = server(&path_from_parent("KEYTAB"));
     let token = |lifetime: &str| {
         let mut kinit = Command::new("kinit");
-        kinit.args(["-l", lifetime, "-k", "-t"]).arg(given("CLIENTS")).arg("alice");
+        kinit.args(["-l", lifetime, "-k", "-t"]).arg(path_from_parent("CLIENTS")).arg("alice");
         assert!(kinit.status().expect("kinit").success());
         Client::new(LoginOptions::of(SERVICE)).try_first()
     };
     let long = token("5m").expect("a ticket for the service");
-    // On a busy machine a short ticket may end before it is used.
+    // On a busy machine, a short-lived ticket may expire before it is used, so retry.
     let short = (0..20).find_map(|_| token("4s")).expect("a short ticket that was used in time");
-    // Past the ticket's end by more than the clock skew: there is no way around waiting for it.
+    // The ticket must have been expired for longer than the allowed clock skew, which requires a real wait.
     sleep(Duration::from_secs(8));
-    // A clock that is behind looks the same: an authenticator of some time ago.
+    // The other token's authenticator is now eight seconds old, which looks like a client whose clock is
+    // slow.
     let behind = refused(server.exchange().step(Some(&long)), Reason::KrbSkew, &[" s behind this server's"]);
     assert_eq!(behind.who.as_deref(), Some("alice@ZK.TEST"));
     let step = server.exchange().step(Some(&short));
@@ -396,7 +403,7 @@ fn ended() {
 }
 
 #[test]
-fn a_keytab_that_cannot_serve_is_told_at_the_start() {
+fn an_unusable_keytab_is_reported_at_startup() {
     let dir = crate::support::dirs::Dir::new("keytab");
     let open = |keytab: &Path| {
         let gssapi = GssapiConfig {
@@ -404,7 +411,7 @@ fn a_keytab_that_cannot_serve_is_told_at_the_start() {
             principal: "zookeeper/zk1@ZK.TEST".to_owned(),
             replay_cache: Some(dir.path().join("none/replays")),
         };
-        let meters = Arc::new(Seen::default());
+        let meters = Arc::new(RecordedMetrics::default());
         let config = SaslServerConfig { gssapi: Some(gssapi), digest: None, names: names(), meters };
         SaslServer::new(config).err().map(|e| e.to_string()).unwrap_or_default()
     };

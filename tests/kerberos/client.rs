@@ -1,7 +1,8 @@
-//! A client's half of GSSAPI under SASL (RFC 4752), over MIT's library, with every liberty that a client can take.
+//! The client side of SASL GSSAPI (RFC 4752) for tests. It is built on MIT Kerberos and lets a test vary each
+//! choice that the protocol leaves to the client.
 //!
-//! # Invariants
-//! * Tokens go straight into an [`SaslExchange`]; what travelled is kept, so that it can be sent again.
+//! Tokens can be passed directly to an [`SaslExchange`] or sent through a callback. The sent tokens are returned,
+//! so that a test can replay them.
 
 use std::time::Duration;
 
@@ -13,23 +14,23 @@ use oxkeeper::auth::sasl::SaslStep;
 use oxkeeper::kerberos::server::SaslExchange;
 use rustix::time::{ClockId, clock_gettime};
 
-/// What a client wants.
+/// The choices that the client makes during authentication.
 #[derive(Clone, Debug)]
 pub struct LoginOptions {
     /// Service principal, with realm.
     pub service: String,
-    /// Mutual authentication, as C and Python clients ask for and Java clients do not.
+    /// Whether to request mutual authentication. C and Python clients do, and Java clients do not.
     pub mutual: bool,
-    /// Handing over the client's own ticket, as some clients do unasked.
+    /// Whether to delegate the client's credentials to the server, as some clients do by default.
     pub delegate: bool,
-    /// Layer and buffer size of the last token.
+    /// The security layer (one byte) and the maximum buffer size (three bytes) in the final token.
     pub choice: [u8; 4],
     /// Authorization id.
     pub authzid: String,
 }
 
 impl LoginOptions {
-    /// As a Java client does it, without an authorization id.
+    /// Returns the options that a Java client uses, but with an empty authorization id.
     pub fn of(service: &str) -> LoginOptions {
         let (service, authzid) = (service.to_owned(), String::new());
         LoginOptions { service, mutual: false, delegate: false, choice: [1, 0, 0, 0], authzid }
@@ -52,21 +53,21 @@ impl LoginOptions {
     }
 }
 
-/// How a login ended, what the client sent, and how much processor time the server took for its part.
-pub struct Ended {
+/// The server's final step, the tokens that the client sent, and the CPU time that the server used.
+pub struct LoginOutcome {
     pub last: SaslStep,
     pub sent: Vec<Vec<u8>>,
     pub spent: Duration,
 }
 
-/// A client that has its tickets and has sent nothing yet.
+/// A client that has credentials and has not sent anything yet.
 pub struct Client {
     context: ClientCtx,
     options: LoginOptions,
 }
 
 impl Client {
-    /// With the tickets of this process.
+    /// Creates a client that uses the ticket cache of this process.
     pub fn new(options: LoginOptions) -> Client {
         let mechanisms = OidSet::singleton(GSS_MECH_KRB5).expect("a set of mechanisms");
         let tickets =
@@ -79,18 +80,19 @@ impl Client {
         Client { context: ClientCtx::new(Some(tickets), name, flags, Some(GSS_MECH_KRB5)), options }
     }
 
-    /// The first token.
+    /// Returns the first token.
     pub fn first(&mut self) -> Vec<u8> {
         self.try_first().expect("a ticket for the service")
     }
 
-    /// The first token, if the tickets still serve.
+    /// Returns the first token, or `None` if it cannot be created, for example because the tickets have
+    /// expired.
     pub fn try_first(&mut self) -> Option<Vec<u8>> {
         self.context.step(None, None).ok().flatten().map(|token| token.to_vec())
     }
 
-    /// The whole login; `send` sends a token and returns the one that comes back, if the exchange goes on. Returns
-    /// what was sent.
+    /// Runs the complete exchange and returns the tokens that were sent. `send` delivers one token and
+    /// returns the server's next token, or `None` if the exchange has ended.
     pub fn converse(mut self, send: &mut dyn FnMut(&[u8]) -> Option<Vec<u8>>) -> Vec<Vec<u8>> {
         let first = self.first();
         let mut reply = send(&first);
@@ -112,8 +114,8 @@ impl Client {
         sent
     }
 
-    /// The whole login at an exchange in this process.
-    pub fn login(self, exchange: &mut SaslExchange) -> Ended {
+    /// Runs the complete exchange against a server in this process.
+    pub fn login(self, exchange: &mut SaslExchange) -> LoginOutcome {
         let (mut last, mut spent) = (None, Duration::ZERO);
         let sent = self.converse(&mut |token| {
             let begun = cpu();
@@ -125,17 +127,17 @@ impl Client {
             };
             Some(reply.clone())
         });
-        Ended { last: last.expect("an end"), sent, spent }
+        LoginOutcome { last: last.expect("an end"), sent, spent }
     }
 }
 
-/// Processor time of this thread.
+/// Returns the CPU time that this thread has used.
 fn cpu() -> Duration {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec.unsigned_abs().try_into().unwrap_or(0))
 }
 
-/// A login with the tickets of this process.
+/// Authenticates with the ticket cache of this process and returns the server's final step.
 pub fn login(exchange: &mut SaslExchange, options: LoginOptions) -> SaslStep {
     Client::new(options).login(exchange).last
 }

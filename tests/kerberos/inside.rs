@@ -1,10 +1,10 @@
-//! The inner half of a test, in a process of its own.
+//! Re-runs a test in a child process that has the environment of a Kerberos realm.
 //!
-//! libkrb5 is told its krb5.conf and its ticket cache by the environment, which a test among other tests must not
-//! change: a test makes its realm and then runs itself once more, with the realm's environment.
+//! libkrb5 finds its `krb5.conf` and its ticket cache through environment variables. A test must not change
+//! those, because other tests run in the same process. So a test first creates its realm and then runs itself
+//! again as a child process, where it makes the actual checks.
 //!
-//! # Invariants
-//! * The inner half ends within [`LIMIT`], and its failure is the test's, with everything that it printed.
+//! If the child fails or takes longer than [`LIMIT`], the test fails and shows the child's output.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,28 +16,32 @@ use crate::support::process;
 const LIMIT: Duration = Duration::from_secs(240);
 const MARK: &str = "OXKEEPER_INSIDE";
 
-/// Whether this is the inner half.
-pub fn inside() -> bool {
+/// Returns whether this process is the child.
+pub fn is_child() -> bool {
     std::env::var_os(MARK).is_some()
 }
 
-/// Runs `test` (its full name) again inside of `realm`; `given` are further variables, read with [`given`].
-pub fn run(test: &str, realm: &Realm, given: &[(&str, &Path)]) -> String {
+/// Runs `test` (its full name) in a child process with the environment of `realm`, and returns its output.
+/// The paths in `given` are passed as environment variables, which the child reads with [`path_from_parent`].
+pub fn run_child(test: &str, realm: &Realm, given: &[(&str, &Path)]) -> String {
     let mut command = Command::new(std::env::current_exe().expect("the path of this test"));
     command.args([test, "--exact", "--nocapture", "--test-threads=1"]).env(MARK, "1");
     command.envs(realm.env_with(&realm.path("current-cache")));
     command.envs(given.iter().map(|(name, path)| (*name, *path)));
-    let (status, printed) = process::run(command, None, LIMIT).expect("the inner half ends in time");
-    assert!(status.success() && printed.contains("1 passed"), "the inner half of {test}:\n{printed}");
+    let (status, printed) = process::run(command, None, LIMIT).expect("the child process finishes in time");
+    assert!(
+        status.success() && printed.contains("1 passed"),
+        "the child process of {test} failed:\n{printed}"
+    );
     printed
 }
 
-/// A path that the outer half gave.
-pub fn given(name: &str) -> PathBuf {
+/// Returns a path that the parent process passed in the variable `name`.
+pub fn path_from_parent(name: &str) -> PathBuf {
     PathBuf::from(std::env::var_os(name).unwrap_or_else(|| panic!("{name} was not given")))
 }
 
-/// Makes the tickets of `cache` those of this process.
+/// Replaces the ticket cache of this process with a copy of `cache`.
 pub fn use_tickets(cache: &Path) {
     let current = std::env::var("KRB5CCNAME").expect("the realm's environment");
     let current = current.strip_prefix("FILE:").expect("a cache in a file");

@@ -1,7 +1,8 @@
-//! A server whose keytab is a machine account's: many names, one key, several numbers and types of it.
+//! Tests a server that uses the keytab of an Active Directory machine account. Such a keytab has several
+//! principal names that share the same keys, in several versions and encryption types.
 //!
-//! # Invariants
-//! * The ticket's target is the service, whichever name of the account comes first in the keytab.
+//! The server must report its own service principal as the ticket's target, whichever name comes first in the
+//! keytab.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,9 +12,9 @@ use oxkeeper::config::settings::AuthSettings;
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{SaslServer, SaslServerConfig};
 
-use crate::kerberos::acceptor::{Seen, logged_in};
+use crate::kerberos::acceptor::{RecordedMetrics, logged_in};
 use crate::kerberos::client::{LoginOptions, login};
-use crate::kerberos::inside::{given, inside, run, use_tickets};
+use crate::kerberos::inside::{is_child, path_from_parent, run_child, use_tickets};
 use crate::need;
 use crate::support::active_directory::ActiveDirectory;
 
@@ -21,7 +22,7 @@ const SERVICE: &str = "zookeeper/localhost@CORP.TEST";
 
 #[test]
 fn a_service_that_shares_its_key_is_found() {
-    if inside() {
+    if is_child() {
         return logins();
     }
     let directory = need!("a site like Active Directory's", ActiveDirectory::start());
@@ -34,30 +35,30 @@ fn a_service_that_shares_its_key_is_found() {
     let replays = corp.path("replays");
     let given: [(&str, &Path); 4] =
         [("KEYTAB", keytab), ("ALICE", &alice), ("STRANGER", &stranger), ("REPLAYS", &replays)];
-    run("kerberos::machine_account::a_service_that_shares_its_key_is_found", corp, &given);
+    run_child("kerberos::machine_account::a_service_that_shares_its_key_is_found", corp, &given);
 }
 
-/// A server of this principal, with names as they are mapped by default.
-fn server(principal: &str) -> (SaslServer, Arc<Seen>) {
-    let seen = Arc::new(Seen::default());
+/// Creates a SASL server for `principal` with the default name mapping.
+fn server(principal: &str) -> (SaslServer, Arc<RecordedMetrics>) {
+    let seen = Arc::new(RecordedMetrics::default());
     let policy = NamePolicy::new(&AuthSettings::default(), Some("CORP.TEST")).expect("rules");
     let gssapi = GssapiConfig {
-        keytab: given("KEYTAB"),
+        keytab: path_from_parent("KEYTAB"),
         principal: principal.to_owned(),
-        replay_cache: Some(given("REPLAYS")),
+        replay_cache: Some(path_from_parent("REPLAYS")),
     };
     let config = SaslServerConfig {
         gssapi: Some(gssapi),
         digest: None,
         names: Arc::new(move |mechanism, name: &str| policy.id(mechanism, name)),
-        meters: Arc::<Seen>::clone(&seen),
+        meters: Arc::<RecordedMetrics>::clone(&seen),
     };
     (SaslServer::new(config).expect("a good keytab"), seen)
 }
 
 fn logins() {
-    use_tickets(&given("ALICE"));
-    // Java and Active Directory do not tell names apart that differ in case alone.
+    use_tickets(&path_from_parent("ALICE"));
+    // Java and Active Directory compare principal names case-insensitively.
     for principal in [SERVICE, "zookeeper", "ZooKeeper/LOCALHOST@corp.test"] {
         let (server, seen) = server(principal);
         let login = logged_in(login(&mut server.exchange(), LoginOptions::of(SERVICE).mutual()));
@@ -65,9 +66,10 @@ fn logins() {
         assert_eq!(seen.keys.lock().unwrap()[0], (SERVICE.to_owned(), 2, 18));
     }
     let (server, _) = server(SERVICE);
-    // One key, one account: as at Java's server the name on the ticket's envelope decides nothing.
+    // All names of the account share one key. As in ZooKeeper, a ticket for any of them is accepted, because
+    // the unencrypted service name in the ticket is ignored.
     let other = logged_in(login(&mut server.exchange(), LoginOptions::of("host/localhost@CORP.TEST")));
     assert_eq!(other.service.as_deref(), Some(SERVICE));
-    use_tickets(&given("STRANGER"));
+    use_tickets(&path_from_parent("STRANGER"));
     assert_eq!(logged_in(login(&mut server.exchange(), LoginOptions::of(SERVICE))).id, "alice@USERS.TEST");
 }

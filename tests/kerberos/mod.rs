@@ -1,7 +1,7 @@
-//! Kerberos with a real KDC: what the acceptor takes and what it refuses, and why.
+//! Kerberos tests against a real KDC: which authentications the server accepts, which it refuses, and for
+//! what reason.
 //!
-//! # Invariants
-//! * Every test has a realm of its own; none reads the machine's Kerberos configuration.
+//! Every test creates its own realm. No test may read the machine's Kerberos configuration.
 
 mod acceptor;
 pub(crate) mod client;

@@ -1,7 +1,7 @@
-//! Without a KDC, and while keys change: nobody who has a ticket is turned away.
+//! Checks that clients with a valid ticket can authenticate while the KDC is down and while the service key
+//! is rotated.
 //!
-//! # Invariants
-//! * Figures are printed; only outcomes are asserted.
+//! Timings are only printed. The assertions are about outcomes.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -11,18 +11,18 @@ use oxkeeper::auth::sasl::SaslStep;
 
 use crate::kerberos::acceptor::{SERVICE, logged_in, server};
 use crate::kerberos::client::{Client, LoginOptions, login};
-use crate::kerberos::inside::{given, inside, run, use_tickets};
+use crate::kerberos::inside::{is_child, path_from_parent, run_child, use_tickets};
 use crate::need;
 use crate::support::kdc::Realm;
 
-/// Logins with held tickets while there is no KDC.
+/// Number of authentications with cached tickets while the KDC is down.
 const HELD: usize = 1000;
 
 #[test]
 fn a_server_starts_and_serves_without_a_kdc() {
-    if inside() {
-        use_tickets(&given("ALICE"));
-        let (server, seen) = server(&given("KEYTAB"));
+    if is_child() {
+        use_tickets(&path_from_parent("ALICE"));
+        let (server, seen) = server(&path_from_parent("KEYTAB"));
         let mut spent = Duration::ZERO;
         for n in 0..HELD {
             let options = LoginOptions::of(SERVICE);
@@ -44,16 +44,16 @@ fn a_server_starts_and_serves_without_a_kdc() {
     realm.kdc_stop();
     let replays = realm.path("replays");
     let test = "kerberos::outage::a_server_starts_and_serves_without_a_kdc";
-    let printed = run(test, &realm, &[("KEYTAB", &keytab), ("ALICE", &alice), ("REPLAYS", &replays)]);
+    let printed = run_child(test, &realm, &[("KEYTAB", &keytab), ("ALICE", &alice), ("REPLAYS", &replays)]);
     printed.lines().filter(|l| l.contains("KDC down")).for_each(|l| println!("{l}"));
 }
 
-/// Changes of the key while clients log in.
+/// Number of key rotations while clients authenticate.
 const BUMPS: usize = 20;
 
 #[test]
 fn keys_change_under_load() {
-    if inside() {
+    if is_child() {
         return bump_under_load();
     }
     let realm = need!("key changes under load", Realm::start("ZK.TEST"));
@@ -69,13 +69,13 @@ fn keys_change_under_load() {
         ("REPLAYS", &replays),
         ("REALM_DIR", &dir),
     ];
-    let printed = run("kerberos::outage::keys_change_under_load", &realm, &given);
+    let printed = run_child("kerberos::outage::keys_change_under_load", &realm, &given);
     printed.lines().filter(|l| l.contains("key changed")).for_each(|l| println!("{l}"));
 }
 
 fn bump_under_load() {
-    use_tickets(&given("ALICE"));
-    let keytab = given("KEYTAB");
+    use_tickets(&path_from_parent("ALICE"));
+    let keytab = path_from_parent("KEYTAB");
     let (server, seen) = server(&keytab);
     let (over, failed) = (AtomicBool::new(false), AtomicU32::new(0));
     let count = std::thread::scope(|scope| {
@@ -93,7 +93,7 @@ fn bump_under_load() {
         });
         for _ in 0..BUMPS {
             new_key(&keytab);
-            // A client that gets its ticket now comes with the new key.
+            // A ticket that is issued now is encrypted with the new key.
             fresh_ticket();
         }
         over.store(true, Ordering::Relaxed);
@@ -109,7 +109,8 @@ fn bump_under_load() {
     assert!(keys.len() > 1, "old and new keys were in use");
 }
 
-/// Gives the service a new key, in the KDC and then in the keytab, as an administrator does.
+/// Rotates the service key with `ktadd`, as an administrator would. This changes the key in the KDC first and
+/// then adds it to the keytab.
 pub fn new_key(keytab: &Path) {
     let query = format!("ktadd -k {} {SERVICE}", keytab.display());
     let program = ["/usr/sbin/kadmin.local", "/usr/bin/kadmin.local"].map(Path::new);
@@ -121,9 +122,9 @@ pub fn new_key(keytab: &Path) {
     assert!(done.status.success(), "{done:?}");
 }
 
-/// Replaces the tickets of this process by new ones, at once for whoever reads them.
+/// Gets new tickets and atomically replaces the ticket cache of this process with them.
 pub fn fresh_ticket() {
-    let dir = given("REALM_DIR");
+    let dir = path_from_parent("REALM_DIR");
     let new = dir.join("new-cache");
     let cache = format!("FILE:{}", new.display());
     let run = |program: &str, args: &[&str]| {
@@ -131,7 +132,7 @@ pub fn fresh_ticket() {
         let done = done.expect("a Kerberos command");
         assert!(done.status.success(), "{program}: {done:?}");
     };
-    let clients = given("ALICE_KEYTAB").display().to_string();
+    let clients = path_from_parent("ALICE_KEYTAB").display().to_string();
     run("kinit", &["-k", "-t", &clients, "alice"]);
     run("kvno", &[SERVICE]);
     std::fs::rename(&new, dir.join("current-cache")).expect("a cache can be renamed");

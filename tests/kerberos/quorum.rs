@@ -1,11 +1,12 @@
-//! Kerberos between the members of an ensemble: machine accounts, new keys, and a KDC that is down.
+//! Tests Kerberos authentication between the members of an ensemble, with machine accounts, with rotated
+//! keys, and while the KDC is down.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::harness::group::SETTLE;
 use crate::harness::history::now;
-use crate::harness::load::{By, Load, Shape};
+use crate::harness::load::{Load, LoadDriver, LoadSpec};
 use crate::harness::site::available;
 use crate::harness::{Group, Plan, Security};
 use crate::need;
@@ -13,8 +14,8 @@ use crate::support::Kind;
 use crate::support::active_directory::join;
 use crate::support::platform::give_to_server;
 
-/// Waits until a write that was asked from now on is acknowledged.
-fn progress(group: &Group, load: &Load) {
+/// Waits until a write that was issued after this call is acknowledged.
+fn wait_for_progress(group: &Group, load: &Load) {
     let (from, deadline) = (now(), Instant::now() + SETTLE);
     while load.so_far().gap_after(from).is_none() {
         assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
@@ -23,7 +24,7 @@ fn progress(group: &Group, load: &Load) {
 }
 
 #[test]
-fn members_with_machine_accounts_serve_on_when_their_leader_ends() {
+fn members_with_machine_accounts_keep_serving_after_the_leader_is_killed() {
     need!("an ensemble of machine accounts", available());
     let mut group = Group::new(&kerberized()).expect("members");
     let realm = group.site.realm().expect("a realm");
@@ -38,17 +39,17 @@ fn members_with_machine_accounts_serve_on_when_their_leader_ends() {
         group.launch(id).expect("a process");
     }
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-    let shape = Shape { clients: 2, session: Duration::from_secs(60), ..Shape::default() };
-    let load = group.load(By::Rust, &shape).expect("a load");
-    progress(&group, &load);
+    let shape = LoadSpec { clients: 2, session: Duration::from_secs(60), ..LoadSpec::default() };
+    let load = group.load(LoadDriver::Rust, &shape).expect("a load");
+    wait_for_progress(&group, &load);
     let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     group.member(leader).kill();
     let killed = now();
-    progress(&group, &load);
+    wait_for_progress(&group, &load);
     let next = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     assert_ne!(next, leader);
     group.join(leader).unwrap_or_else(|why| panic!("{why}"));
-    progress(&group, &load);
+    wait_for_progress(&group, &load);
     let history = load.stop().unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
     let (faults, _) = group.finish(&history).unwrap_or_else(|why| panic!("{why}"));
     assert!(faults.is_empty(), "{}\n{}", faults.join("\n"), group.logs());
@@ -100,7 +101,7 @@ fn a_member_that_starts_while_the_kdc_is_down_joins_when_it_is_back() {
         assert!(Instant::now() < deadline, "the member does not name the cause:\n{}", group.logs());
         sleep(Duration::from_millis(20));
     }
-    assert!(group.member(follower).runs());
+    assert!(group.member(follower).is_running());
     assert_eq!(group.member(follower).mode(), None);
     group.leader(SETTLE).expect("the other members keep serving");
 

@@ -1,7 +1,7 @@
-//! The realm of the tests themselves: logins by keytab and password, a KDC that goes and comes, keys that change.
+//! Tests the `Realm` helper itself: authentication by keytab and by password, stopping and starting the KDC,
+//! key rotation, and trust between realms.
 //!
-//! # Invariants
-//! * What the helper promises is seen with MIT's own programs, before anything of ours relies on it.
+//! These tests use only MIT's own programs, so a failure here points to the helper and not to Oxkeeper.
 
 use crate::need;
 use crate::support::kdc::{Realm, shift_clock};

@@ -1,4 +1,5 @@
-//! Who acts in the audit log when a server with a keytab starts and stops: its principal, as on Java.
+//! Checks that a server with a keytab records its principal as the user of the start and stop audit records,
+//! as ZooKeeper does.
 
 use crate::login::site::{SERVICE, Site, start};
 use crate::need;
@@ -6,7 +7,7 @@ use crate::support::java;
 use crate::support::server::Kind;
 use std::time::Duration;
 
-/// The users of the records of an operation.
+/// Returns the user of each audit record in `log` that contains `operation`.
 fn users(log: &str, operation: &str) -> Vec<String> {
     let of = |line: &str| {
         let record = line.split_once("user=")?.1;
@@ -17,13 +18,14 @@ fn users(log: &str, operation: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_server_with_a_keytab_starts_and_stops_by_its_principal() {
+fn start_and_stop_are_audited_under_the_servers_principal() {
     need!("audit of a start with a keytab", java::classpath(Kind::Java396));
     let site = need!("audit of a start with a keytab", Site::new("AUDIT.TEST", &[]));
     let principal = format!("{SERVICE}@{}", site.realm.name());
     for kind in [Kind::Java396, Kind::Oxkeeper] {
         let mut server = start(kind, &site.spec().cfg("audit.enable=true"));
-        // Java prepares the record of its end behind that of its start.
+        // ZooKeeper registers the shutdown hook that writes the stop record only after it has logged the
+        // start record.
         server.logged("operation=serverStart");
         std::thread::sleep(Duration::from_millis(200));
         server.stop();

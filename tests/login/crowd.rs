@@ -1,8 +1,7 @@
-//! A crowd from one address: half-open connections and bad logins beside a session that is logged in.
+//! Tests with many idle connections and failed logins from a single address.
 //!
-//! # Invariants
-//! * The session is never closed, and every one of its requests is answered.
-//! * Who proves itself is let in, whatever else came from its address.
+//! Under this load, an authenticated session must stay open and get a reply to every request, and a client
+//! with valid credentials must still be able to log in from the same address.
 
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -18,15 +17,16 @@ use oxkeeper::jute::Reader;
 use oxkeeper::kerberos::digest_md5::{CLIENTS, ClientStep, DigestClient, DigestCredentials, NONCE_BYTES};
 use oxkeeper::proto::OpCode;
 
-/// Connections that never say a word.
+/// The number of connections that are opened and never send anything.
 const HALF_OPEN: usize = 600;
-/// Logins that are refused.
+/// The number of login attempts with a wrong password.
 const BAD: u32 = 1000;
 
-/// Sessions without a login beyond the places there are.
-const STRANGERS: usize = 80;
+/// The number of unauthenticated sessions to request, which is more than the limit of 64 per address.
+const UNAUTHENTICATED: usize = 80;
 
-/// A server whose sessions may or have to log in; users come from its own section, no KDC is needed.
+/// Starts a server on which SASL authentication is optional or `required`. Its DIGEST-MD5 user is defined in
+/// the JAAS `Server` section, so no KDC is needed.
 fn server(dir: &Dir, required: bool) -> Server {
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let jaas = dir.write("jaas.conf", &format!("Server {{ {module} user_bob=\"b0b\"; }};\n"));
@@ -37,7 +37,8 @@ fn server(dir: &Dir, required: bool) -> Server {
     start(Kind::Oxkeeper, &spec)
 }
 
-fn token(client: &mut Wire, token: &[u8]) -> std::io::Result<(i32, Option<Vec<u8>>)> {
+/// Sends a SASL token, and returns the error code and the token of the reply.
+fn exchange_token(client: &mut Wire, token: &[u8]) -> std::io::Result<(i32, Option<Vec<u8>>)> {
     let mut out = Vec::new();
     client.put(&mut out, OpCode::Sasl, |w| w.buffer(Some(token)));
     client.send(&out)?;
@@ -46,7 +47,8 @@ fn token(client: &mut Wire, token: &[u8]) -> std::io::Result<(i32, Option<Vec<u8
     Ok((reply.err, sent))
 }
 
-/// A session of bob's; the code of the answer that ended the exchange.
+/// Opens a session and authenticates as `bob`. Returns the connection and the error code of the last SASL
+/// reply.
 fn log_in(server: &Server, password: &str) -> std::io::Result<(Wire, i32)> {
     let mut wire = Wire::connect(server.port(), 40_000)?;
     let login = DigestCredentials { user: "bob".to_owned(), password: Secret::new(password), names: CLIENTS };
@@ -55,7 +57,7 @@ fn log_in(server: &Server, password: &str) -> std::io::Result<(Wire, i32)> {
     loop {
         match client.step(received.as_deref()) {
             Ok(ClientStep::Send(bytes)) => {
-                let (err, answer) = token(&mut wire, &bytes)?;
+                let (err, answer) = exchange_token(&mut wire, &bytes)?;
                 if err != 0 {
                     return Ok((wire, err));
                 }
@@ -68,7 +70,7 @@ fn log_in(server: &Server, password: &str) -> std::io::Result<(Wire, i32)> {
 }
 
 #[test]
-fn nobody_who_is_logged_in_is_lost_to_a_crowd_of_strangers() {
+fn an_authenticated_session_survives_many_unauthenticated_clients() {
     let dir = Dir::new("login-crowd");
     let server = server(&dir, true);
     let (mut neighbour, err) = log_in(&server, "b0b").expect("a login");
@@ -78,10 +80,11 @@ fn nobody_who_is_logged_in_is_lost_to_a_crowd_of_strangers() {
     let over = AtomicBool::new(false);
     let (refused, closed, answered) = (AtomicU32::new(0), AtomicU32::new(0), AtomicU32::new(0));
     let crowd = || {
-        let _ends = Ends(&over);
+        let _ends = SetOnDrop(&over);
         let half_open: Vec<_> =
             (0..HALF_OPEN).filter_map(|_| TcpStream::connect(("127.0.0.1", server.port())).ok()).collect();
-        // Sessions of refused logins end with them: good logins have places while bad ones come and go.
+        // A failed login closes its session and frees its slot, so valid logins keep succeeding between the
+        // failed ones.
         for n in 0..BAD {
             if n % 100 == 99 {
                 assert_eq!(
@@ -96,8 +99,8 @@ fn nobody_who_is_logged_in_is_lost_to_a_crowd_of_strangers() {
             }
             refused.fetch_add(1, Ordering::Relaxed);
         }
-        assert!(half_open.len() > HALF_OPEN / 2, "the machine gives sockets");
-        let strangers: Vec<_> = (0..STRANGERS).map(|_| Wire::connect(server.port(), 40_000)).collect();
+        assert!(half_open.len() > HALF_OPEN / 2, "too few connections could be opened on this machine");
+        let strangers: Vec<_> = (0..UNAUTHENTICATED).map(|_| Wire::connect(server.port(), 40_000)).collect();
         closed.fetch_add(strangers.iter().filter(|s| s.is_err()).count() as u32, Ordering::Relaxed);
     };
     thread::scope(|scope| {
@@ -113,13 +116,13 @@ fn nobody_who_is_logged_in_is_lost_to_a_crowd_of_strangers() {
         "{HALF_OPEN} half open, {} bad logins, {closed} strangers without a place, {answered} gets answered",
         refused.into_inner()
     );
-    assert!(closed as usize >= STRANGERS - 64, "beyond their places strangers are turned away");
+    assert!(closed as usize >= UNAUTHENTICATED - 64, "unauthenticated sessions over the limit are rejected");
     assert!(answered > 0 && neighbour.get("/kept").expect("an answer").is_some());
     let sessions = server.ask("mntr");
     let ours =
         sessions.lines().find_map(|l| l.strip_prefix("zk_global_sessions")).map(|n| n.trim().to_owned());
     let sessions: f64 = ours.and_then(|n| n.parse().ok()).expect("a number of sessions");
-    assert!(sessions <= 80.0, "a stranger's session is not made beyond its places: {sessions}");
+    assert!(sessions <= 80.0, "no session is created for a client over the limit: {sessions}");
     let log = server.logged("refused: ");
     let lines = log.lines().filter(|line| line.contains("refused: ")).count();
     assert!(lines > 0 && lines < 500, "{lines} lines of refusals");
@@ -133,7 +136,8 @@ fn good_logins_of_a_flooding_address_succeed() {
     let bad = AtomicU32::new(0);
     let flood = || {
         while !over.load(Ordering::Acquire) {
-            // Refused, or turned away while the lane is full.
+            // The login either fails with `AuthFailed`, or its connection is closed because the slow queue is
+            // full.
             if let Ok((_, err)) = log_in(&server, "wrong") {
                 assert_eq!(err, -115);
             }
@@ -141,11 +145,12 @@ fn good_logins_of_a_flooding_address_succeed() {
         }
     };
     thread::scope(|scope| {
-        let _ends = Ends(&over);
+        let _ends = SetOnDrop(&over);
         for _ in 0..4 {
             scope.spawn(flood);
         }
-        // Far beyond what is forgiven: from here on the address is in the slow lane.
+        // This is far more failures than the server tolerates, so all further logins from this address go to
+        // the slow queue.
         while bad.load(Ordering::Relaxed) < 2000 {
             thread::sleep(Duration::from_millis(5));
         }
@@ -157,10 +162,10 @@ fn good_logins_of_a_flooding_address_succeed() {
     });
 }
 
-/// Says that it is over, also when an assertion failed.
-struct Ends<'a>(&'a AtomicBool);
+/// Sets the flag when dropped, so that the other threads also stop if an assertion fails.
+struct SetOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Ends<'_> {
+impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Release);
     }

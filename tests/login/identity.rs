@@ -1,4 +1,5 @@
-//! A Java client with a keytab: who it is on either server, and what ACLs make of it.
+//! Checks that a Java client gets the same SASL identity, and the same ACL decisions, from Oxkeeper and from
+//! ZooKeeper.
 
 use std::time::Duration;
 
@@ -21,18 +22,20 @@ getAcl /none
 quit
 ";
 
-/// Lines of a client's session that depend on neither client nor server.
+/// Runs `SCRIPT` in ZooKeeper's command-line client as the principal `client`, and returns the comparable
+/// lines of its output.
 fn transcript(site: &Site, client: &str, server: &Server) -> Vec<String> {
     let dir = Dir::new("login-identity");
     let script = dir.write("script", SCRIPT);
     let mut command = java::zkcli_plain(Kind::Java396, &server.address()).expect("a client");
     command.env("JAVA_TOOL_OPTIONS", site.java_options(client));
     let (_, output) = process::run(command, Some(&script), Duration::from_secs(60)).expect("it ends");
-    told(&output)
+    result_lines(&output)
 }
 
-/// The lines of a session that depend on neither client nor server.
-fn told(output: &str) -> Vec<String> {
+/// Extracts the results of the commands from the client's output, leaving out log lines that vary between
+/// runs.
+fn result_lines(output: &str) -> Vec<String> {
     let told = |line: &&str| {
         [
             "sasl: ",
@@ -51,17 +54,19 @@ fn told(output: &str) -> Vec<String> {
             || line.contains("InvalidACL")
     };
     let mut lines: Vec<String> = output.lines().map(str::trim_end).filter(told).map(str::to_owned).collect();
-    // Java keeps identities in a set: their order means nothing.
+    // ZooKeeper keeps a connection's identities in a set, so their order is arbitrary.
     let identities = lines.iter().take_while(|line| !line.starts_with("Created")).count();
     lines.get_mut(..identities).unwrap_or_default().sort();
     lines
 }
 
+/// Starts a realm and calls `same_at` with it.
 fn same_on_both(realm: &str, client: &str, adjust: fn(Spec) -> Spec, expected: &str) {
     let site = need!("logins with a keytab", Site::new(realm, &[client]));
     same_at(&site, client, adjust, expected);
 }
 
+/// Asserts that both servers produce the same transcript, and that one of its lines ends with `expected`.
 fn same_at(site: &Site, client: &str, adjust: fn(Spec) -> Spec, expected: &str) {
     let java = start(Kind::Java396, &adjust(site.spec()));
     let control = transcript(site, client, &java);
@@ -78,7 +83,8 @@ fn a_name_keeps_host_and_realm() {
     same_on_both("KEEP.TEST", "hdfs/hadoop.keep", |s| s, "hdfs/hadoop.keep@KEEP.TEST");
 }
 
-/// All names of the server's machine share its keys, and the user is of a realm that the server's trusts.
+/// As in Active Directory, all service names of the server's machine share one set of keys. The user belongs
+/// to a realm that the server's realm trusts.
 #[test]
 fn users_of_another_realm_log_in_to_a_machine_account_under_their_full_names() {
     let site = need!("a site like Active Directory's", Site::active_directory(&["alice"]));
@@ -100,11 +106,12 @@ fn a_rule_maps_the_name_and_a_full_principal_is_super() {
             .flag("-Dzookeeper.superUser=hdfs/h@RULE.TEST")
             .flag("-Dzookeeper.superUser.two=nn/h@RULE.TEST")
     };
-    same_on_both("RULE.TEST", "nn/h", adjust, "'sasl,'"); // a list that nobody but super may see
+    // The script sets an ACL that only the superuser may read.
+    same_on_both("RULE.TEST", "nn/h", adjust, "'sasl,'");
 }
 
-/// Users of the server's section, and a client that is one of them. Java's client and server speak DIGEST-MD5 only
-/// where FIPS mode is switched off.
+/// Runs `SCRIPT` as a DIGEST-MD5 user against both servers, asserts that the results are equal, and returns
+/// them. ZooKeeper's client and server support DIGEST-MD5 only when FIPS mode is off.
 fn as_digest_user(user: &str, password: &str) -> Vec<String> {
     let dir = Dir::new("login-digest");
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
@@ -123,7 +130,7 @@ fn as_digest_user(user: &str, password: &str) -> Vec<String> {
         let mut command = java::zkcli_plain(Kind::Java396, &server.address()).expect("a client");
         command.env("JAVA_TOOL_OPTIONS", format!("{jaas} -Dzookeeper.fips-mode=false"));
         let (_, output) = process::run(command, Some(&script), Duration::from_secs(60)).expect("it ends");
-        told(&output)
+        result_lines(&output)
     });
     let [control, ours] = both;
     assert_eq!(ours, control);

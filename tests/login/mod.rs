@@ -1,8 +1,8 @@
-//! Logins of clients: what is answered, who it is afterwards, and what strangers can do to others.
+//! Tests of client authentication: the server's replies, the identity that a client ends up with, and the
+//! limits that keep unauthenticated clients from affecting others.
 //!
-//! # Invariants
-//! * Where "as Java" is claimed the same case runs against Java 3.9.6 first.
-//! * Every realm is private to its test.
+//! A test that claims compatibility with ZooKeeper first runs the same case against ZooKeeper 3.9.6. Each
+//! test that needs Kerberos starts its own realm.
 
 mod audit;
 mod crowd;

@@ -1,9 +1,9 @@
-//! A site like Active Directory's in front of every client: users of the server's own realm and of one that it trusts.
+//! Logs in with every supported client in a setup that resembles Active Directory, with one user from the
+//! server's realm and one from a trusted realm.
 //!
-//! # Invariants
-//! * Both users are called alice: only the realm tells them apart.
-//! * Each client leaves a znode that belongs to its user alone.
-//! * Tickets are large, as Active Directory makes them for users in many groups.
+//! Both users are called alice, so only the realm distinguishes them. Each client creates a znode that only
+//! its user may access. The tickets are as large as those that Active Directory issues to members of many
+//! groups.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,16 +15,16 @@ use crate::support::active_directory::CANONICAL;
 use crate::support::server::{Kind, Server};
 use crate::support::{cache, java, ox, process, skip};
 
-/// Longest run of a client.
+/// The time limit for one run of a client.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Bytes of authorization data in a ticket: several hundred groups.
-const GROUPS: usize = 40_000;
+/// The size of the authorization data in a ticket, in bytes. It corresponds to several hundred groups.
+const AUTHORIZATION_DATA_BYTES: usize = 40_000;
 
-/// Principal, and who it is in ACLs.
+/// Each user's principal, and the id that it maps to in ACLs.
 const USERS: [(&str, &str); 2] = [("alice@CORP.TEST", "alice"), ("alice@USERS.TEST", "alice@USERS.TEST")];
 
-/// A client's login: what it printed of who it is.
+/// Logs in with one kind of client, and returns the identity that the client printed.
 type Login = fn(&Site, &Server, &User) -> Result<String, String>;
 
 const CLIENTS: [(&str, Login); 6] = [
@@ -36,24 +36,24 @@ const CLIENTS: [(&str, Login); 6] = [
     ("oxkeeper shell", by_shell),
 ];
 
-/// One who logs in.
+/// A user and their Kerberos credential cache.
 struct User {
     principal: &'static str,
     tickets: PathBuf,
-    /// Length of the ticket for the server.
+    /// The size of the user's service ticket, in bytes.
     ticket: usize,
 }
 
-/// The scripts of Java's client and of ours, which have the same commands.
+/// The script for ZooKeeper's command-line client and for `oxkeeper shell`, which accept the same commands.
 const SCRIPT: &str = "whoami\ncreate /NAME x auth::cdrwa\nquit\n";
 
-/// The line of `whoami` that names the login, as the other clients print it.
-fn told(output: &str) -> String {
+/// Converts the output of `whoami` to the format in which the other clients report the result of a login.
+fn login_outcome(output: &str) -> String {
     let id = output.lines().find_map(|line| line.trim().strip_prefix("sasl: "));
     id.map_or_else(|| format!("refused ({output})"), |id| format!("in as {id}"))
 }
 
-/// A znode's name of this client and user.
+/// Writes a copy of `SCRIPT` with a znode name that is unique to this client and user, and returns its path.
 fn script(site: &Site, client: &str, user: &User) -> PathBuf {
     let name = format!("{client}-{}", user.principal);
     let path = site.realm.path(&format!("{name}.script"));
@@ -61,7 +61,8 @@ fn script(site: &Site, client: &str, user: &User) -> PathBuf {
     path
 }
 
-/// Java's clients connect to a short name and ask for a ticket of the canonical one.
+/// Logs in with a Java client, which connects to the short host name and requests a ticket for the canonical
+/// name.
 fn by_java(kind: Kind, site: &Site, server: &Server, user: &User) -> Result<String, String> {
     let write = |name: &str, text: &str| {
         let path = site.realm.path(name);
@@ -81,10 +82,11 @@ fn by_java(kind: Kind, site: &Site, server: &Server, user: &User) -> Result<Stri
     let answers = output.lines().filter_map(|line| line.split_once("#bytes read=")?.1.trim().parse().ok());
     let largest = answers.max().unwrap_or(0);
     assert!(largest >= user.ticket, "Java got a ticket of {largest} bytes: {output}");
-    Ok(told(&output))
+    Ok(login_outcome(&output))
 }
 
-/// A client whose program logs in once (`tests/clients/sasl/login.c` and `rust/login.rs`).
+/// Logs in with a small program that authenticates once (`login.c` or `rust/login.rs` in
+/// `tests/clients/sasl`).
 fn by_program(program: &Path, site: &Site, server: &Server, user: &User) -> Result<String, String> {
     let mut command = Command::new(program);
     command.args([
@@ -119,10 +121,10 @@ fn by_kazoo(site: &Site, server: &Server, user: &User) -> Result<String, String>
 
 fn by_shell(site: &Site, server: &Server, user: &User) -> Result<String, String> {
     let command = shell(site, server, user, &[]);
-    process::run(command, Some(&script(site, "shell", user)), LIMIT).map(|(_, output)| told(&output))
+    process::run(command, Some(&script(site, "shell", user)), LIMIT).map(|(_, output)| login_outcome(&output))
 }
 
-/// Our client with the user's tickets.
+/// Builds an `oxkeeper shell` command that uses the user's credential cache.
 fn shell(site: &Site, server: &Server, user: &User, words: &[&str]) -> Command {
     let address = format!("localhost:{}", server.port());
     let mut command = ox::command(&["shell", "-server", &address, "-waitforconnection"]);
@@ -131,7 +133,7 @@ fn shell(site: &Site, server: &Server, user: &User, words: &[&str]) -> Command {
     command
 }
 
-/// Makes the users' tickets as large as those of users in many groups.
+/// Gives each user a service ticket that is as large as that of a member of many groups.
 fn enlarge(site: &Site, users: &mut [User]) -> Result<(), String> {
     let program = site.realm.path("ticket");
     let mut compiler = Command::new("cc");
@@ -143,17 +145,17 @@ fn enlarge(site: &Site, users: &mut [User]) -> Result<(), String> {
     }
     for user in users {
         let mut command = Command::new(&program);
-        command.args([&format!("{SERVICE}@{}", site.realm.name()), &GROUPS.to_string()]);
+        command.args([&format!("{SERVICE}@{}", site.realm.name()), &AUTHORIZATION_DATA_BYTES.to_string()]);
         command.envs(site.realm.env_with(&user.tickets));
         let (_, output) = process::run(command, None, LIMIT)?;
         user.ticket = output.trim().parse().unwrap_or_else(|_| panic!("{output}"));
         println!("ticket of {}: {} bytes", user.principal, user.ticket);
-        assert!(user.ticket > GROUPS, "the KDC left the data out");
+        assert!(user.ticket > AUTHORIZATION_DATA_BYTES, "the KDC left the data out");
     }
     Ok(())
 }
 
-/// Who may read the znode, of [`USERS`].
+/// Returns the principals of the `users` who may read `znode`.
 fn readers(site: &Site, server: &Server, users: &[User], znode: &str) -> Vec<&'static str> {
     let may = |user: &&User| {
         let (status, output) =
@@ -168,7 +170,8 @@ fn readers(site: &Site, server: &Server, users: &[User], znode: &str) -> Vec<&'s
 fn users_of_both_realms_log_in_with_every_client_and_own_what_they_make() {
     let part = "users of two realms with every client";
     let site = need!(part, Site::active_directory(&["alice"]));
-    // Whoever must log in may send no more than a login takes.
+    // When authentication is required, the server limits how much a client may send before it has logged in.
+    // The large tickets must fit within that limit.
     let spec =
         site.spec().cfg("kerberos.removeRealmFromPrincipal=true").cfg("sessionRequireClientSASLAuth=true");
     let ours = start(Kind::Oxkeeper, &spec);

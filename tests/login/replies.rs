@@ -1,4 +1,4 @@
-//! Failure replies, byte for byte: the same frames to Java and to ours.
+//! Sends the same frames to ZooKeeper and to Oxkeeper, and compares their replies to failed authentication.
 
 use crate::login::site::{PROVIDER, Site, start};
 use crate::need;
@@ -8,9 +8,10 @@ use oxkeeper::jute::Reader;
 use oxkeeper::proto::OpCode;
 use std::io::Read;
 
-/// What came back for a token: code and token of the reply, and whether the connection closed behind it.
+/// The error code and the token of a reply, and whether the server closed the connection afterwards.
 type Answer = (i32, Option<Vec<u8>>, bool);
 
+/// Sends a SASL token on a new session and returns the server's response.
 fn token(server: &Server, token: &[u8]) -> Answer {
     let mut client = Wire::connect(server.port(), 10_000).expect("a session");
     let mut out = Vec::new();
@@ -18,11 +19,12 @@ fn token(server: &Server, token: &[u8]) -> Answer {
     client.send(&out).expect("sent");
     let reply = client.reply().expect("a reply");
     let sent = Reader::new(&reply.body).buffer().expect("a token").map(<[u8]>::to_vec);
-    (reply.err, sent, closes(client))
+    (reply.err, sent, was_closed(client))
 }
 
-/// Is nothing more to come? A ping tells an open connection.
-fn closes(mut client: Wire) -> bool {
+/// Returns whether the server has closed the connection. An open connection would answer the ping that this
+/// sends.
+fn was_closed(mut client: Wire) -> bool {
     let mut out = Vec::new();
     client.put(&mut out, OpCode::Ping, |_| {});
     if client.send(&out).is_err() {
@@ -32,6 +34,7 @@ fn closes(mut client: Wire) -> bool {
     !matches!(client.stream().read(&mut byte), Ok(1))
 }
 
+/// Reads `/` on a new, unauthenticated session. Returns the error code and whether the connection was closed.
 fn get(server: &Server) -> (i32, bool) {
     let mut client = Wire::connect(server.port(), 10_000).expect("a session");
     let mut out = Vec::new();
@@ -41,9 +44,10 @@ fn get(server: &Server) -> (i32, bool) {
     });
     client.send(&out).expect("sent");
     let err = client.reply().expect("a reply").err;
-    (err, closes(client))
+    (err, was_closed(client))
 }
 
+/// Runs `ask` against both servers, asserts that the answers are equal, and returns them.
 fn on_both(spec: &Spec, ask: impl Fn(&Server) -> Vec<Answer>) -> Vec<Answer> {
     let control = ask(&start(Kind::Java396, spec));
     let ours = start(Kind::Oxkeeper, spec);
@@ -69,13 +73,13 @@ fn a_refused_token_is_answered_as_java_does() {
 }
 
 #[test]
-fn without_a_login_a_token_is_answered_by_none() {
+fn a_server_without_a_jaas_login_replies_with_a_null_token() {
     let ask = |server: &Server| vec![token(server, b""), token(server, b"garbage")];
     assert_eq!(on_both(&Spec::new().cfg(PROVIDER), ask), [(0, None, false), (0, None, false)]);
 }
 
 #[test]
-fn another_ensemble_closes_without_a_word() {
+fn a_wrong_ensemble_name_closes_the_connection_without_a_reply() {
     let provider = "authProvider.2=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
     let spec = Spec::new().cfg(provider).flag("-Dzookeeper.ensembleAuthName=one,two");
     let ask = |server: &Server| {
@@ -89,7 +93,7 @@ fn another_ensemble_closes_without_a_word() {
             });
             client.send(&out).expect("sent");
             match client.reply() {
-                Ok(reply) => (reply.err, None, closes(client)),
+                Ok(reply) => (reply.err, None, was_closed(client)),
                 Err(_) => (1, None, true),
             }
         };
@@ -99,7 +103,7 @@ fn another_ensemble_closes_without_a_word() {
 }
 
 #[test]
-fn a_refusal_is_one_line_with_code_cause_and_cure() {
+fn a_failed_login_is_logged_once_with_session_peer_and_reason() {
     let site = need!("the log line of a refusal", Site::new("LINE.TEST", &[]));
     let server = start(Kind::Oxkeeper, &site.spec());
     token(&server, b"garbage");

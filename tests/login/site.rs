@@ -1,4 +1,5 @@
-//! A realm with a server's keytab and a JAAS file, and servers of both kinds that use them.
+//! A test fixture that provides a Kerberos realm, a keytab and a JAAS file, and starts ZooKeeper or Oxkeeper
+//! with them.
 
 use std::path::{Path, PathBuf};
 
@@ -6,25 +7,25 @@ use crate::support::active_directory::ActiveDirectory;
 use crate::support::kdc::Realm;
 use crate::support::server::{Kind, Server, Spec};
 
-/// The server's own principal, without its realm.
+/// The server's principal, without the realm.
 pub const SERVICE: &str = "zookeeper/localhost";
 
-/// Registers the sasl scheme, as Java wants it.
+/// The `zoo.cfg` line that ZooKeeper needs to enable the `sasl` scheme.
 pub const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 
-/// A realm and what its members were given.
+/// A running Kerberos realm, with one keytab for the server and its clients.
 pub struct Site {
     pub realm: Realm,
-    /// Realms that it trusts.
+    /// The trusted realms, which are held here to keep their KDCs running.
     _trusted: Vec<Realm>,
     keytab: PathBuf,
 }
 
 impl Site {
-    /// A realm of this name whose principals are the service and `clients`.
+    /// Starts a realm with the service principal and the principals in `clients`.
     ///
     /// # Errors
-    /// Why this machine cannot have one.
+    /// Returns the reason if a realm cannot be set up on this machine.
     pub fn new(realm: &str, clients: &[&str]) -> Result<Site, String> {
         let realm = Realm::start(realm)?;
         let principals: Vec<&str> = [SERVICE].into_iter().chain(clients.iter().copied()).collect();
@@ -32,10 +33,11 @@ impl Site {
         Ok(Site { realm, _trusted: Vec::new(), keytab })
     }
 
-    /// A site like Active Directory's, with clients of these names in either realm.
+    /// Starts two realms that resemble an Active Directory forest, and creates the principals in `clients` in
+    /// both.
     ///
     /// # Errors
-    /// Why this machine cannot have one.
+    /// Returns the reason if the realms cannot be set up on this machine.
     pub fn active_directory(clients: &[&str]) -> Result<Site, String> {
         let ActiveDirectory { corp, users, keytab } = ActiveDirectory::start()?;
         for realm in [&corp, &users] {
@@ -45,12 +47,13 @@ impl Site {
         Ok(Site { realm: corp, _trusted: vec![users], keytab })
     }
 
-    /// The keys of the server and of all clients.
+    /// Returns the path of the keytab, which has the keys of the server and of all clients.
     pub fn keytab(&self) -> &Path {
         &self.keytab
     }
 
-    /// A JAAS file with the server's section and one for a client, who is of this realm or written with its own.
+    /// Writes a JAAS file with a `Server` and a `Client` section, and returns its path. If `client` has no
+    /// `@REALM` suffix, it belongs to the server's realm.
     pub fn jaas(&self, client: &str) -> PathBuf {
         let section = |name: &str, principal: &str| {
             let (user, realm) = principal.split_once('@').unwrap_or((principal, self.realm.name()));
@@ -66,7 +69,7 @@ impl Site {
         path
     }
 
-    /// What a server of either kind is started with.
+    /// Returns the settings that start either ZooKeeper or Oxkeeper in this realm.
     pub fn spec(&self) -> Spec {
         let jaas = self.jaas(SERVICE);
         let mut spec =
@@ -78,14 +81,15 @@ impl Site {
         spec
     }
 
-    /// System properties of a Java client that logs in as `client`.
+    /// Returns the system properties for a Java client that logs in as `client`.
     pub fn client_flags(&self, client: &str) -> Vec<String> {
         let mut flags = self.realm.java_flags();
         flags.push(format!("-Djava.security.auth.login.config={}", self.jaas(client).display()));
         flags
     }
 
-    /// Environment of a Java client that logs in as `client` to the server's own principal.
+    /// Returns the value of `JAVA_TOOL_OPTIONS` for a Java client that logs in as `client`. It also names the
+    /// server's principal.
     pub fn java_options(&self, client: &str) -> String {
         let mut flags = self.client_flags(client);
         flags.push(format!("-Dzookeeper.server.principal={SERVICE}@{}", self.realm.name()));
@@ -93,7 +97,7 @@ impl Site {
     }
 }
 
-/// Starts a server of `kind`.
+/// Starts a server of the given kind, and panics if that fails.
 pub fn start(kind: Kind, spec: &Spec) -> Server {
     Server::start(kind, spec).unwrap_or_else(|why| panic!("{why}"))
 }

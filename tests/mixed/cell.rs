@@ -1,58 +1,58 @@
-//! What happens in one cell: load, kills of the leader, and the verdict.
+//! Runs one cell of the test matrix: applies load, kills the leader repeatedly, and checks the result.
 //!
-//! # Invariants
-//! * A client may lose its connection, never its session.
+//! Clients may lose their connections during a run, but never their sessions.
 
 use std::time::{Duration, Instant};
 
 use crate::harness::group::SETTLE;
 use crate::harness::history::{History, now};
-use crate::harness::load::{By, Shape};
+use crate::harness::load::{LoadDriver, LoadSpec};
 use crate::harness::{Group, Plan};
 use crate::support::Kind;
 
-/// Writes of each load, one after the other, between two kills.
-const STEPS: usize = 20;
+/// The number of consecutive writes that each load must complete before the leader is killed.
+const WRITES_BEFORE_KILL: usize = 20;
 
-/// What a cell showed.
-pub struct Shown {
-    /// Writes acknowledged.
+/// The results of a cell that passed.
+pub struct CellReport {
+    /// The number of acknowledged writes.
     pub acknowledged: usize,
-    /// Who was killed while it led, in order.
+    /// The kind of each leader that was killed, in order.
     pub killed: Vec<Kind>,
-    /// From each kill to the next acknowledged write, milliseconds.
+    /// The time from each kill to the next acknowledged write, in milliseconds.
     pub gaps: Vec<f64>,
 }
 
-impl std::fmt::Display for Shown {
+impl std::fmt::Display for CellReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (n, killed, gaps) = (self.acknowledged, &self.killed, &self.gaps);
         write!(f, "{n} writes acknowledged, leaders killed: {killed:?}, next write after {gaps:.0?} ms")
     }
 }
 
-/// Runs an ensemble led by `leader` under load, kills its leader `kills` times, and checks everything.
+/// Starts an ensemble whose first leader is of kind `leader`, kills the current leader `kills` times under
+/// load, and verifies the history and the final state.
 ///
 /// # Errors
-/// What did not hold, with the logs of the members.
-pub fn run(plan: &Plan, leader: Kind, kills: usize) -> Result<Shown, String> {
+/// Describes the check that failed, usually with the logs of the members.
+pub fn run(plan: &Plan, leader: Kind, kills: usize) -> Result<CellReport, String> {
     let mut group = Group::start_led_by(plan, leader)?;
-    let shape = Shape::default();
-    let mut loads = vec![group.load(By::Rust, &shape)?];
+    let shape = LoadSpec::default();
+    let mut loads = vec![group.load(LoadDriver::Rust, &shape)?];
     if !plan.security.clients && crate::support::cache::kazoo_python().is_ok() {
-        loads.push(group.load(By::Kazoo, &Shape { clients: 2, ..shape })?);
+        loads.push(group.load(LoadDriver::Kazoo, &LoadSpec { clients: 2, ..shape })?);
     }
     let (mut killed, mut moments) = (Vec::new(), Vec::new());
     for _ in 0..kills {
-        under_way(&mut group, &loads)?;
+        wait_until_steady(&mut group, &loads)?;
         let id = group.leader(SETTLE)?;
         killed.push(group.member(id).kind);
         moments.push(now());
         group.member(id).kill();
         group.leader(SETTLE)?;
-        progress(&loads)?;
+        wait_for_progress(&loads)?;
         group.join(id)?;
-        progress(&loads)?;
+        wait_for_progress(&loads)?;
     }
     let mut history = History::default();
     for load in loads {
@@ -67,18 +67,18 @@ pub fn run(plan: &Plan, leader: Kind, kills: usize) -> Result<Shown, String> {
         return Err(format!("{}\n{}", faults.join("\n"), group.logs()));
     }
     let gaps = moments.iter().filter_map(|at| history.gap_after(*at)).collect();
-    Ok(Shown { acknowledged: history.acknowledged(), killed, gaps })
+    Ok(CellReport { acknowledged: history.acknowledged(), killed, gaps })
 }
 
-/// Waits until all members serve and each load got some writes acknowledged, one after the other: the next kill meets
-/// an ensemble that is complete.
-fn under_way(group: &mut Group, loads: &[crate::harness::load::Load]) -> Result<(), String> {
+/// Waits until all members are serving and each load has completed `WRITES_BEFORE_KILL` writes, so that the
+/// next kill hits a complete ensemble.
+fn wait_until_steady(group: &mut Group, loads: &[crate::harness::load::Load]) -> Result<(), String> {
     group.wait_all()?;
-    (0..STEPS).try_for_each(|_| progress(loads))
+    (0..WRITES_BEFORE_KILL).try_for_each(|_| wait_for_progress(loads))
 }
 
-/// Waits until every load got a write acknowledged that it asked from now on.
-pub fn progress(loads: &[crate::harness::load::Load]) -> Result<(), String> {
+/// Waits until every load has received the acknowledgement of a write that it sent after this call began.
+pub fn wait_for_progress(loads: &[crate::harness::load::Load]) -> Result<(), String> {
     let (from, deadline) = (now(), Instant::now() + SETTLE);
     for load in loads {
         while load.so_far().gap_after(from).is_none() {

@@ -1,21 +1,22 @@
-//! The control, in `make mixed` alone: the same cell with Java's servers alone. It proves the harness: what is asked of
-//! ours holds there.
+//! A control experiment that runs the cells with only ZooKeeper servers. It validates the harness by showing
+//! that ZooKeeper passes the checks that Oxkeeper has to pass. Only `make mixed` runs it.
 
 use crate::harness::{Plan, Security};
 use crate::mixed::cell;
-use crate::mixed::matrix::{kinds, knows};
+use crate::mixed::matrix::{kinds, supports};
 use crate::need;
 use crate::support::{Kind, java};
 
 fn control(kind: Kind, security: Security) {
-    let _turn = crate::mixed::turn();
+    let _turn = crate::mixed::run_exclusively();
     need!(&format!("mixed: control on {kind:?}"), java::classpath(kind));
     let plan = Plan::of(&[kind; 3]).secured(security);
     if security.sasl == crate::harness::Sasl::Kerberos {
         need!("mixed: control with Kerberos", crate::harness::site::available());
     }
-    // Followers of 3.6 to 3.9.1 may hold in memory alone what they were sent when they joined (ZOOKEEPER-4785). Their
-    // files then lack it, one run in many.
+    // In versions 3.6 to 3.9.1, a follower may keep the transactions that it received during synchronization
+    // only in memory (ZOOKEEPER-4785). They are then occasionally missing from its files, so older versions
+    // get several attempts.
     let tries = if kind == Kind::Java396 { 1 } else { 3 };
     for left in (0..tries).rev() {
         match cell::run(&plan, kind, 2) {
@@ -29,15 +30,15 @@ fn control(kind: Kind, security: Security) {
 }
 
 #[test]
-fn every_line_of_java_alone_loses_nothing() {
+fn java_only_ensembles_of_every_version_lose_no_writes() {
     if !crate::mixed::full() {
         return;
     }
-    // As for the cells, a part of the name picks some.
+    // `OXKEEPER_CELL` selects versions by a substring of their name, as it does for cells.
     let part = std::env::var("OXKEEPER_CELL").unwrap_or_default();
     for kind in kinds().into_iter().filter(|kind| format!("{kind:?}").contains(&part)) {
         for security in [Security::PLAIN, Security::DIGEST, Security::KERBEROS, Security::TLS] {
-            if knows(kind, security) {
+            if supports(kind, security) {
                 control(kind, security);
             }
         }

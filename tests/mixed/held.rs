@@ -1,7 +1,7 @@
-//! What clients hold while servers are replaced: ephemeral znodes, watches, locks.
+//! Client state that must survive while servers are replaced: ephemeral znodes, watches and locks.
 //!
-//! # Invariants
-//! * Every ephemeral keeps its owner, every change fires each watch on it once, and a lock has one holder at a time.
+//! The checks verify that every ephemeral keeps its owner, that a change fires each watch exactly once, and
+//! that a lock never has two holders at the same time.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,25 +21,27 @@ const EPHEMERALS: usize = 10;
 const WATCHED: usize = 5;
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A session with ephemerals, one with watches, and one that changes what is watched.
-pub struct Held {
+/// Three sessions: one owns ephemerals, one sets watches, and one modifies the watched znodes.
+pub struct ClientState {
     owner: Blocking,
     watcher: Blocking,
     events: Events,
     changer: Blocking,
-    /// Session that owns the ephemerals.
+    /// The id of the session that owns the ephemerals.
     session: i64,
     changes: u32,
-    /// Children are watched by a persistent watch, which 3.4 and 3.5 do not know; else by one-shot ones.
+    /// Whether the children are watched with a persistent watch. ZooKeeper 3.4 and 3.5 do not support those,
+    /// so one-shot watches are used there.
     persistent: bool,
 }
 
-impl Held {
-    /// Makes everything on these servers; `persistent`: they know persistent watches.
+impl ClientState {
+    /// Opens the sessions, creates the znodes and sets the watches. `persistent` says whether the servers
+    /// support persistent watches.
     ///
     /// # Errors
-    /// A request that was not answered with success.
-    pub fn new(servers: &str, persistent: bool) -> Result<Held, String> {
+    /// Fails if any request fails.
+    pub fn new(servers: &str, persistent: bool) -> Result<ClientState, String> {
         let connect = || {
             let config = ClientConfig::new(servers)?.timeout(Duration::from_secs(30));
             Blocking::connect(config)
@@ -47,12 +49,12 @@ impl Held {
         let (owner, _) = connect().map_err(|e| e.to_string())?;
         let (watcher, events) = connect().map_err(|e| e.to_string())?;
         let (changer, _) = connect().map_err(|e| e.to_string())?;
-        let mut held = Held { owner, watcher, events, changer, session: 0, changes: 0, persistent };
-        held.make().map_err(|e| e.to_string())?;
+        let mut held = ClientState { owner, watcher, events, changer, session: 0, changes: 0, persistent };
+        held.set_up().map_err(|e| e.to_string())?;
         Ok(held)
     }
 
-    fn make(&mut self) -> Result<(), ClientError> {
+    fn set_up(&mut self) -> Result<(), ClientError> {
         let open = [Acl::open()];
         let (owner, changer) = (self.owner.client(), self.changer.client());
         self.owner.wait(async {
@@ -71,7 +73,7 @@ impl Held {
         if self.persistent {
             self.watcher.wait(self.watcher.client().add_watch("/held", AddWatchMode::Persistent))?;
         }
-        let stat = self.again(|held| held.owner.wait(held.owner.client().exists("/held/e0", false)))?;
+        let stat = self.retry(|held| held.owner.wait(held.owner.client().exists("/held/e0", false)))?;
         self.session = stat.map_or(0, |s| s.ephemeral_owner);
         self.arm()
     }
@@ -79,16 +81,16 @@ impl Held {
     /// Sets the one-shot watches.
     fn arm(&self) -> Result<(), ClientError> {
         if !self.persistent {
-            self.again(|held| held.watcher.wait(held.watcher.client().children("/held", true)))?;
+            self.retry(|held| held.watcher.wait(held.watcher.client().children("/held", true)))?;
         }
         (0..WATCHED).try_for_each(|n| {
             let path = format!("/held/w{n}");
-            self.again(|held| held.watcher.wait(held.watcher.client().get(&path, true))).map(drop)
+            self.retry(|held| held.watcher.wait(held.watcher.client().get(&path, true))).map(drop)
         })
     }
 
-    /// Tries until an answer comes: while a server is replaced a connection may be lost.
-    fn again<T>(&self, ask: impl Fn(&Held) -> Result<T, ClientError>) -> Result<T, ClientError> {
+    /// Retries a request after connection errors, which are expected while a server is being replaced.
+    fn retry<T>(&self, ask: impl Fn(&ClientState) -> Result<T, ClientError>) -> Result<T, ClientError> {
         let deadline = Instant::now() + LIMIT;
         loop {
             match ask(self) {
@@ -102,14 +104,15 @@ impl Held {
         }
     }
 
-    /// Shows that everything is still held: every ephemeral of its owner, one event for each watch and change.
+    /// Verifies that every ephemeral still exists with its original owner, and that a change fires each watch
+    /// once.
     ///
     /// # Errors
-    /// What is not.
-    pub fn show(&mut self) -> Result<(), String> {
+    /// Describes the first check that failed.
+    pub fn verify(&mut self) -> Result<(), String> {
         for n in 0..EPHEMERALS {
             let path = format!("/held/e{n}");
-            let stat = self.again(|held| held.changer.wait(held.changer.client().exists(&path, false)));
+            let stat = self.retry(|held| held.changer.wait(held.changer.client().exists(&path, false)));
             match stat.map_err(|e| e.to_string())? {
                 Some(stat) if stat.ephemeral_owner == self.session => {}
                 other => return Err(format!("{path} of session 0x{:x}: {other:?}", self.session)),
@@ -120,14 +123,14 @@ impl Held {
         let value = self.changes.to_string();
         for n in 0..WATCHED {
             let path = format!("/held/w{n}");
-            let set = |held: &Held| {
+            let set = |held: &ClientState| {
                 held.changer.wait(held.changer.client().set(&path, Some(value.as_bytes()), -1)).map(drop)
             };
-            self.again(set).map_err(|e| e.to_string())?;
+            self.retry(set).map_err(|e| e.to_string())?;
         }
-        // The watch of children: one event for a znode that comes.
+        // Create a child to trigger the child watch.
         let path = format!("/held/child-{value}");
-        let made = self.again(|held| {
+        let made = self.retry(|held| {
             let open = [Acl::open()];
             let make = held.changer.client().create(&path, None, &open, CreateMode::Persistent);
             match held.changer.wait(make) {
@@ -136,12 +139,12 @@ impl Held {
             }
         });
         made.map_err(|e| e.to_string())?;
-        self.events_of_a_change()?;
+        self.expect_events()?;
         self.arm().map_err(|e| e.to_string())
     }
 
-    /// Exactly one event for each watch of data, at least one for the children.
-    fn events_of_a_change(&mut self) -> Result<(), String> {
+    /// Waits for exactly one event from each data watch, and at least one from the child watch.
+    fn expect_events(&mut self) -> Result<(), String> {
         let (mut seen, mut children) = (BTreeMap::<String, usize>::new(), 0);
         let deadline = Instant::now() + LIMIT;
         while seen.len() < WATCHED || children == 0 {
@@ -164,17 +167,18 @@ impl Held {
         if twice.is_empty() { Ok(()) } else { Err(format!("a watch fired more than once: {twice:?}")) }
     }
 
-    /// Ends the sessions; the ephemerals must go with their owner.
+    /// Closes the sessions, and verifies that the ephemerals are deleted with their owner's session.
     ///
     /// # Errors
-    /// One that stayed.
+    /// Fails if an ephemeral still exists.
     pub fn end(self) -> Result<(), String> {
-        // A client without a connection cannot end its session, and this one has been idle since the last election.
-        self.again(|held| held.owner.wait(held.owner.client().sync("/held"))).map_err(|e| e.to_string())?;
+        // A disconnected client cannot close its session. The owner has been idle since the last election, so
+        // make sure that it has reconnected.
+        self.retry(|held| held.owner.wait(held.owner.client().sync("/held"))).map_err(|e| e.to_string())?;
         self.owner.close();
         for n in 0..EPHEMERALS {
             let path = format!("/held/e{n}");
-            // Behind everything that was committed before.
+            // Sync first, so that the read reflects everything that has been committed.
             let look = || {
                 self.changer.wait(async {
                     self.changer.client().sync("/held").await?;
@@ -191,25 +195,25 @@ impl Held {
     }
 }
 
-/// Clients of kazoo that contend for one lock.
+/// A process in which several kazoo clients contend for one lock.
 pub struct Locks {
     process: Process,
     file: PathBuf,
 }
 
-/// One who held the lock.
+/// An interval during which one client held the lock.
 #[derive(Deserialize)]
-struct Turn {
+struct LockInterval {
     who: String,
     begin: u64,
     end: u64,
 }
 
 impl Locks {
-    /// Starts them on these servers.
+    /// Starts the clients against `servers`.
     ///
     /// # Errors
-    /// Why this machine has no kazoo.
+    /// Fails if kazoo is not available on this machine.
     pub fn start(servers: &str, dir: &Path) -> Result<Locks, String> {
         let file = dir.join("locks");
         let mut command = Command::new(cache::kazoo_python()?);
@@ -219,10 +223,10 @@ impl Locks {
         Ok(Locks { process, file })
     }
 
-    /// Ends them; how often the lock was held, never by two at once.
+    /// Stops the clients, and returns how many times the lock was acquired.
     ///
     /// # Errors
-    /// Two held it at once, a session was lost, or a client failed.
+    /// Fails if two clients held the lock at the same time, a session was lost, or a client failed.
     pub fn stop(mut self) -> Result<usize, String> {
         std::fs::write(stop_file(&self.file), "").map_err(|e| e.to_string())?;
         match self.process.wait(LIMIT) {
@@ -230,14 +234,14 @@ impl Locks {
             other => return Err(format!("locks: {other:?}\n{}", self.process.log())),
         }
         let text = std::fs::read_to_string(&self.file).map_err(|e| e.to_string())?;
-        let turns: Result<Vec<Turn>, _> = text.lines().map(serde_json::from_str).collect();
+        let turns: Result<Vec<LockInterval>, _> = text.lines().map(serde_json::from_str).collect();
         let mut turns = turns.map_err(|e| format!("{e}:\n{text}"))?;
         turns.sort_by_key(|turn| turn.begin);
         match turns.windows(2).find(|pair| pair[0].end > pair[1].begin) {
             Some([a, b]) => {
                 Err(format!("{} held the lock until {} and {} from {}", a.who, a.end, b.who, b.begin))
             }
-            Some(_) => Err("a pair is two".to_owned()),
+            Some(_) => Err("windows(2) always yields two elements".to_owned()),
             None => Ok(turns.len()),
         }
     }

@@ -1,4 +1,5 @@
-//! A session with many ephemerals expires in several steps under our leader, and Java's followers end with the same tree.
+//! An Oxkeeper leader expires a session with many ephemerals in several steps. This test checks that a
+//! ZooKeeper follower ends up with the same tree.
 
 use std::time::{Duration, Instant};
 
@@ -13,8 +14,8 @@ use crate::need;
 use crate::support::{Kind, fourlw, java};
 
 #[test]
-fn mixed_javas_follower_takes_the_end_of_a_large_session() {
-    let _turn = super::turn();
+fn a_java_follower_applies_the_expiry_of_a_large_session() {
+    let _turn = super::run_exclusively();
     need!("mixed: a large session", java::java(Kind::Java396));
     let plan = Plan::of(&[Kind::Java396, Kind::Oxkeeper, Kind::Oxkeeper]);
     let mut group = Group::start_led_by(&plan, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}"));
@@ -26,15 +27,15 @@ fn mixed_javas_follower_takes_the_end_of_a_large_session() {
             .wait(session.client().create(&format!("/e{n}"), None, &[Acl::open()], CreateMode::Ephemeral))
             .expect("created");
     }
-    let before = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
-    // Its client knows no other server.
+    let before = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
+    // The client knows no other server, so killing this one makes the session expire.
     group.member(2).kill();
     let deadline = Instant::now() + SETTLE;
     while fourlw::value(&group.member(1).ask("mntr").unwrap_or_default(), "zk_global_sessions") != Some("0") {
-        assert!(Instant::now() < deadline, "the session stays:\n{}", group.logs());
+        assert!(Instant::now() < deadline, "the session has not expired:\n{}", group.logs());
         std::thread::sleep(Duration::from_millis(100));
     }
-    assert_eq!(group.wait_level(), Ok(before + 1), "the close is one transaction");
+    assert_eq!(group.wait_in_sync(), Ok(before + 1), "the close is one transaction");
     assert_eq!(
         fourlw::value(&group.member(1).ask("mntr").expect("an answer"), "zk_ephemerals_count"),
         Some("0")

@@ -1,45 +1,48 @@
-//! The cells: which versions, who leads, who observes, what protects.
+//! The test matrix. A cell specifies a ZooKeeper version, the composition of the ensemble, the kind of
+//! leader, and the security between the servers.
 //!
-//! # Invariants
-//! * 3.9.6 in all 18 cells; each older line down to 3.4 plain and secured with the leader on each side.
-//! * A cell that was not run is named, and fails `make mixed`. `OXKEEPER_CELL=TLS` runs the cells with that in their name.
+//! ZooKeeper 3.9.6 is tested in all 18 combinations. Each older release line, down to 3.4, is tested with and
+//! without security, under both kinds of leader.
+//!
+//! A cell that cannot run is reported, and makes `make mixed` fail. `OXKEEPER_CELL` selects cells by a
+//! substring of their name, for example `OXKEEPER_CELL=TLS`.
 
 use crate::harness::{Plan, Sasl, Security};
 use crate::mixed::cell;
 use crate::support::{Kind, java, skip};
 
-/// One ensemble of Java's servers of one version and ours.
+/// An ensemble of Oxkeeper servers and ZooKeeper servers of one version.
 #[derive(Clone, Debug)]
 pub struct Cell {
     java: Kind,
-    made: Made,
+    composition: Composition,
     led_by_us: bool,
     security: Security,
 }
 
-/// Who is a member.
+/// How many servers of each kind the ensemble has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Made {
-    /// One of ours, two of Java's.
+enum Composition {
+    /// One Oxkeeper server and two ZooKeeper servers.
     OneOfUs,
-    /// Two of ours, one of Java's.
+    /// Two Oxkeeper servers and one ZooKeeper server.
     TwoOfUs,
-    /// Three voters of the leader's kind and an observer of the other.
+    /// Three voters of the leader's kind, and one observer of the other kind.
     Observer,
 }
 
-/// Kills of the leader in a cell: with all cells 88.
+/// How often the leader is killed in each cell, which makes 88 kills in the full matrix.
 const KILLS: usize = 2;
-/// How many cells `make test` runs.
+/// The number of cells that `make test` runs.
 pub const FEW: usize = 4;
 
-/// Every line of Java's servers that can be a member.
+/// Returns one version from each ZooKeeper release line that can form an ensemble with Oxkeeper.
 pub fn kinds() -> [Kind; 6] {
     [Kind::Java396, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
 }
 
-/// Can servers of this version protect each other so? 3.4 has no TLS.
-pub fn knows(kind: Kind, security: Security) -> bool {
+/// Returns whether this version supports `security` between servers. ZooKeeper 3.4 has no quorum TLS.
+pub fn supports(kind: Kind, security: Security) -> bool {
     kind != Kind::Java3414 || !security.tls
 }
 
@@ -54,7 +57,7 @@ impl Cell {
             (Sasl::Kerberos, true) => "Kerberos and TLS",
             (Sasl::Kerberos, false) => "Kerberos",
         };
-        format!("{:?}, {:?}, led by {leader}, {security}", self.java, self.made)
+        format!("{:?}, {:?}, led by {leader}, {security}", self.java, self.composition)
     }
 
     fn leader(&self) -> Kind {
@@ -66,22 +69,22 @@ impl Cell {
             true => (Kind::Oxkeeper, self.java),
             false => (self.java, Kind::Oxkeeper),
         };
-        let ours = match self.made {
-            Made::OneOfUs => 1,
-            Made::TwoOfUs => 2,
-            Made::Observer => {
+        let ours = match self.composition {
+            Composition::OneOfUs => 1,
+            Composition::TwoOfUs => 2,
+            Composition::Observer => {
                 let observers = vec![other];
                 return Plan { observers, ..Plan::of(&[leader; 3]).secured(self.security) };
             }
         };
         let leaders = if self.led_by_us { ours } else { 3 - ours };
-        // The leader's kind has the highest numbers: see `Group::start_led_by`.
+        // Servers of the leader's kind get the highest ids, as `Group::start_led_by` expects.
         let voters = [vec![other; 3 - leaders], vec![leader; leaders]].concat();
         Plan::of(&voters).secured(self.security)
     }
 
-    /// What this machine lacks for it.
-    fn lacks(&self) -> Result<(), String> {
+    /// Checks that this machine has the software that the cell needs.
+    fn check_prerequisites(&self) -> Result<(), String> {
         java::classpath(self.java)?;
         if self.security.sasl == Sasl::Kerberos { crate::harness::site::available() } else { Ok(()) }
     }
@@ -89,40 +92,47 @@ impl Cell {
 
 fn cells() -> Vec<Cell> {
     let mut cells = Vec::new();
-    for made in [Made::OneOfUs, Made::TwoOfUs, Made::Observer] {
+    for made in [Composition::OneOfUs, Composition::TwoOfUs, Composition::Observer] {
         for led_by_us in [false, true] {
             for security in [Security::PLAIN, Security::KERBEROS, Security::TLS] {
-                cells.push(Cell { java: Kind::Java396, made, led_by_us, security });
+                cells.push(Cell { java: Kind::Java396, composition: made, led_by_us, security });
             }
         }
     }
     for java in kinds().into_iter().skip(1) {
         for led_by_us in [false, true] {
             if java == Kind::Java3414 {
-                // The furthest from ours: every composition, and the login of the clusters that still run it.
-                for made in [Made::TwoOfUs, Made::Observer] {
-                    cells.push(Cell { java, made, led_by_us, security: Security::PLAIN });
+                // Version 3.4 differs most from Oxkeeper, so it is tested in every composition. It is also
+                // tested with Kerberos, which the clusters that still run it use.
+                for made in [Composition::TwoOfUs, Composition::Observer] {
+                    cells.push(Cell { java, composition: made, led_by_us, security: Security::PLAIN });
                 }
-                cells.push(Cell { java, made: Made::OneOfUs, led_by_us, security: Security::KERBEROS });
+                cells.push(Cell {
+                    java,
+                    composition: Composition::OneOfUs,
+                    led_by_us,
+                    security: Security::KERBEROS,
+                });
             }
             for security in
-                [Security::PLAIN, Security { tls: knows(java, Security::TLS), ..Security::DIGEST }]
+                [Security::PLAIN, Security { tls: supports(java, Security::TLS), ..Security::DIGEST }]
             {
-                cells.push(Cell { java, made: Made::OneOfUs, led_by_us, security });
+                cells.push(Cell { java, composition: Composition::OneOfUs, led_by_us, security });
             }
         }
     }
     cells
 }
 
-/// The cells of `make test`: each composition, each side, each protection, two versions.
+/// Returns the cells that `make test` runs. They cover every composition, both kinds of leader, plaintext,
+/// Kerberos, TLS, and two ZooKeeper versions.
 fn few() -> [Cell; FEW] {
-    let cell = |java, made, led_by_us, security| Cell { java, made, led_by_us, security };
+    let cell = |java, made, led_by_us, security| Cell { java, composition: made, led_by_us, security };
     [
-        cell(Kind::Java396, Made::OneOfUs, false, Security::KERBEROS),
-        cell(Kind::Java396, Made::TwoOfUs, true, Security::TLS),
-        cell(Kind::Java396, Made::Observer, false, Security::PLAIN),
-        cell(Kind::Java386, Made::OneOfUs, true, Security::PLAIN),
+        cell(Kind::Java396, Composition::OneOfUs, false, Security::KERBEROS),
+        cell(Kind::Java396, Composition::TwoOfUs, true, Security::TLS),
+        cell(Kind::Java396, Composition::Observer, false, Security::PLAIN),
+        cell(Kind::Java386, Composition::OneOfUs, true, Security::PLAIN),
     ]
 }
 
@@ -136,8 +146,8 @@ fn there_are_44_cells_and_more_than_60_kills() {
 }
 
 #[test]
-fn java_and_oxkeeper_are_one_ensemble() {
-    let _turn = crate::mixed::turn();
+fn mixed_ensembles_survive_leader_kills() {
+    let _turn = crate::mixed::run_exclusively();
     let mut chosen = if crate::mixed::full() { cells() } else { few().to_vec() };
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {
         chosen.retain(|cell| cell.name().contains(&part));
@@ -145,7 +155,7 @@ fn java_and_oxkeeper_are_one_ensemble() {
     let (mut table, mut failed, mut absent) = (Vec::new(), Vec::new(), Vec::new());
     for cell in &chosen {
         let name = cell.name();
-        if let Err(why) = cell.lacks() {
+        if let Err(why) = cell.check_prerequisites() {
             skip::not_run(&format!("mixed ensemble: {name}"), &why);
             absent.push(name);
             continue;

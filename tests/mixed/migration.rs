@@ -1,22 +1,28 @@
-//! Live migration: a running ensemble of Java's servers is replaced server by server, and rolled back, as
-//! `docs/migration.md` says, with its commands.
+//! Tests a live migration. A running ZooKeeper ensemble is replaced by Oxkeeper one server at a time and then
+//! rolled back, with the commands from `docs/migration.md`.
 //!
-//! # Invariants
-//! * No session ends, no acknowledged write is lost; every ephemeral, watch and lock is accounted for at each step.
+//! No session may expire and no acknowledged write may be lost. Ephemerals and watches are verified after
+//! each step, and the history of a lock at the end.
 
 use std::time::Duration;
 
 use crate::harness::group::SETTLE;
 use crate::harness::history::{History, now};
-use crate::harness::load::{By, Shape};
+use crate::harness::load::{LoadDriver, LoadSpec};
 use crate::harness::{Group, Plan};
-use crate::mixed::held::{Held, Locks};
+use crate::mixed::held::{ClientState, Locks};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Kind, cache, java, ox, process};
 
-/// Replaces each member, followers first, and shows after each that everything holds. `to` is what they become.
-fn replace(group: &mut Group, to: Kind, held: &mut Held, moments: &mut Vec<u64>) -> Result<(), String> {
+/// Replaces each member with a server of kind `to`, followers first, and verifies the clients' state after
+/// each one. The time at which each member is stopped is appended to `moments`.
+fn replace(
+    group: &mut Group,
+    to: Kind,
+    held: &mut ClientState,
+    moments: &mut Vec<u64>,
+) -> Result<(), String> {
     let leader = group.leader(SETTLE)?;
     let order: Vec<u64> = group.ids().into_iter().filter(|id| *id != leader).chain([leader]).collect();
     for id in order {
@@ -27,12 +33,13 @@ fn replace(group: &mut Group, to: Kind, held: &mut Held, moments: &mut Vec<u64>)
         group.member(id).kind = to;
         group.join(id)?;
         check(group, id, "after the start")?;
-        held.show().map_err(|why| format!("server {id} as {to:?}: {why}\n{}", group.logs()))?;
+        held.verify().map_err(|why| format!("server {id} as {to:?}: {why}\n{}", group.logs()))?;
     }
     Ok(())
 }
 
-/// `oxkeeper check zoo.cfg --against <running ensemble>`, as the runbook says: it must fit.
+/// Runs `oxkeeper check zoo.cfg --against <running ensemble>`, as the migration guide prescribes, and expects
+/// it to succeed.
 fn check(group: &mut Group, id: u64, when: &str) -> Result<(), String> {
     let config = group.member(id).config().display().to_string();
     let all = group.addresses().join(",");
@@ -43,7 +50,7 @@ fn check(group: &mut Group, id: u64, when: &str) -> Result<(), String> {
         if status.success() {
             return Ok(());
         }
-        // Followers may still be on their way.
+        // Followers may still be rejoining, so retry until the deadline.
         if std::time::Instant::now() > deadline {
             return Err(format!("server {id}, {when}: {said}"));
         }
@@ -53,15 +60,15 @@ fn check(group: &mut Group, id: u64, when: &str) -> Result<(), String> {
 
 fn migrate(java: Kind) -> Result<String, String> {
     let mut group = Group::start(&Plan::of(&[java; 3]))?;
-    let shape = Shape { session: Duration::from_secs(30), ..Shape::default() };
-    let mut loads = vec![group.load(By::Java, &shape)?, group.load(By::Rust, &shape)?];
+    let shape = LoadSpec { session: Duration::from_secs(30), ..LoadSpec::default() };
+    let mut loads = vec![group.load(LoadDriver::Java, &shape)?, group.load(LoadDriver::Rust, &shape)?];
     let home = Dir::new("migration");
     let mut locks = None;
     if cache::kazoo_python().is_ok() {
-        loads.push(group.load(By::Kazoo, &shape)?);
+        loads.push(group.load(LoadDriver::Kazoo, &shape)?);
         locks = Some(Locks::start(&group.addresses().join(","), home.path())?);
     }
-    let mut held = Held::new(&group.addresses().join(","), java != Kind::Java3414)?;
+    let mut held = ClientState::new(&group.addresses().join(","), java != Kind::Java3414)?;
     let mut moments = Vec::new();
     replace(&mut group, Kind::Oxkeeper, &mut held, &mut moments)?;
     replace(&mut group, java, &mut held, &mut moments)?;
@@ -85,19 +92,19 @@ fn migrate(java: Kind) -> Result<String, String> {
 }
 
 #[test]
-fn a_living_ensemble_is_replaced_server_by_server_and_rolled_back() {
+fn a_running_ensemble_is_replaced_server_by_server_and_rolled_back() {
     migration_from(Kind::Java396);
 }
 
 #[test]
-fn a_living_ensemble_of_3_4_is_replaced_server_by_server_and_rolled_back() {
+fn a_running_3_4_ensemble_is_replaced_server_by_server_and_rolled_back() {
     if crate::mixed::full() {
         migration_from(Kind::Java3414);
     }
 }
 
 fn migration_from(java: Kind) {
-    let _turn = crate::mixed::turn();
+    let _turn = crate::mixed::run_exclusively();
     need!(&format!("mixed: live migration from {java:?}"), java::classpath(java));
     if cache::kazoo_python().is_err() {
         crate::support::skip::not_run("mixed: live migration under kazoo", &cache::why_not("kazoo"));

@@ -1,11 +1,12 @@
-//! Ensembles of Java's servers and ours: every role, every version, with load, kills of the leader, and equal ends.
+//! Tests of ensembles that mix ZooKeeper and Oxkeeper servers, for every role and every supported ZooKeeper
+//! version.
 //!
-//! `make test` runs [`matrix::FEW`] cells and the control on Java's servers alone; `make mixed` (with
-//! `OXKEEPER_MIXED=full`) runs all, names what this machine cannot run, and fails for it.
+//! Each combination is called a *cell*. A cell runs under load while its leader is killed. At the end, all
+//! members must have the same state, with valid digests and every acknowledged write.
 //!
-//! # Invariants
-//! * One ensemble runs at a time.
-//! * Each cell ends with every member holding one state with sound digests, in which every acknowledged write is.
+//! `make test` runs [`matrix::FEW`] cells. `make mixed` sets `OXKEEPER_MIXED=full` and runs all of them, plus
+//! a control with only ZooKeeper servers. It lists the cells that cannot run on this machine, and fails if
+//! there are any.
 
 mod cell;
 mod control;
@@ -21,13 +22,14 @@ mod workload;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Waits for the machine: two ensembles at once would measure each other.
-pub fn turn() -> MutexGuard<'static, ()> {
+/// Takes the lock that lets only one ensemble run at a time. Concurrent ensembles would disturb each other's
+/// timing.
+pub fn run_exclusively() -> MutexGuard<'static, ()> {
     static ONE: Mutex<()> = Mutex::new(());
     ONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether everything runs, or what `make test` has time for.
+/// Returns whether to run the full suite, as opposed to the subset for `make test`.
 pub fn full() -> bool {
     std::env::var("OXKEEPER_MIXED").is_ok_and(|v| v == "full")
 }

@@ -1,22 +1,27 @@
-//! Observers behind followers (`observerMasterPort`): ours behind Java's, Java's behind ours.
+//! Tests observers that connect to a follower (`observerMasterPort`): an Oxkeeper observer with ZooKeeper
+//! followers, and the reverse.
 //!
-//! # Invariants
-//! * An observer is never connected to the leader while a follower serves observers.
-//! * Behind each follower it learns what the leader has committed, not only that the follower is there.
-//! * Writes through an observer, and what it holds at the end, are judged as everybody's.
+//! The tests check that:
+//!
+//! * The observer does not connect to the leader while a follower serves observers.
+//! * After switching to another follower, the observer keeps receiving the leader's commits.
+//! * Writes sent through the observer, and its final state, pass the same checks as those of any other
+//!   member.
+//!
 
 use std::time::{Duration, Instant};
 
 use crate::harness::group::SETTLE;
 use crate::harness::history::History;
-use crate::harness::load::{By, Shape};
+use crate::harness::load::{LoadDriver, LoadSpec};
 use crate::harness::{Group, Plan};
-use crate::mixed::cell::progress;
+use crate::mixed::cell::wait_for_progress;
 use crate::need;
 use crate::support::{Kind, fourlw, java, ports};
 
-/// Whom an observer is connected to, as `mntr` says, once that is one of `wanted`.
-fn master(group: &mut Group, observer: u64, wanted: impl Fn(i64) -> bool) -> Result<i64, String> {
+/// Waits until `mntr` shows that the observer is connected to a server whose id satisfies `wanted`, and
+/// returns that id.
+fn wait_for_master(group: &mut Group, observer: u64, wanted: impl Fn(i64) -> bool) -> Result<i64, String> {
     let deadline = Instant::now() + SETTLE;
     loop {
         let said = group.member(observer).ask("mntr").unwrap_or_default();
@@ -31,8 +36,8 @@ fn master(group: &mut Group, observer: u64, wanted: impl Fn(i64) -> bool) -> Res
     }
 }
 
-/// Waits until an observer has applied what another member has now.
-fn learns(group: &mut Group, observer: u64, from: u64) -> Result<(), String> {
+/// Waits until the observer has applied the zxid that member `from` has now.
+fn wait_until_caught_up(group: &mut Group, observer: u64, from: u64) -> Result<(), String> {
     let applied = |group: &mut Group, id: u64| {
         let said = group.member(id).ask("srvr").unwrap_or_default();
         let hex = fourlw::value(&said, "Zxid").and_then(|zxid| zxid.strip_prefix("0x"));
@@ -55,31 +60,32 @@ fn learns(group: &mut Group, observer: u64, from: u64) -> Result<(), String> {
     }
 }
 
-/// Three voters of one kind, an observer of the other: it loses the follower that serves it, then the leader goes.
-fn story(voters: Kind, observer: Kind) -> Result<String, String> {
+/// Runs three voters and one observer under load. First kills the follower that serves the observer, and then
+/// the leader.
+fn run_scenario(voters: Kind, observer: Kind) -> Result<String, String> {
     let lines = vec![format!("observerMasterPort={}", ports::free())];
     let plan = Plan { observers: vec![observer], own_addresses: true, lines, ..Plan::of(&[voters; 3]) };
     let mut group = Group::start(&plan)?;
     let leader = group.leader(SETTLE)?;
     let follows = |leader: u64, id: i64| (1..=3).contains(&id) && id as u64 != leader;
-    let first = master(&mut group, 4, |id| follows(leader, id))?;
-    // The load's clients begin at different servers: one of them at the observer.
-    let loads = vec![group.load(By::Rust, &Shape { clients: 4, ..Shape::default() })?];
-    progress(&loads)?;
+    let first = wait_for_master(&mut group, 4, |id| follows(leader, id))?;
+    // The clients start at different servers, so with four clients one of them uses the observer.
+    let loads = vec![group.load(LoadDriver::Rust, &LoadSpec { clients: 4, ..LoadSpec::default() })?];
+    wait_for_progress(&loads)?;
     group.member(first as u64).kill();
-    let second = master(&mut group, 4, |id| follows(leader, id) && id != first)?;
-    progress(&loads)?;
-    learns(&mut group, 4, leader)?;
+    let second = wait_for_master(&mut group, 4, |id| follows(leader, id) && id != first)?;
+    wait_for_progress(&loads)?;
+    wait_until_caught_up(&mut group, 4, leader)?;
     group.join(first as u64)?;
-    progress(&loads)?;
+    wait_for_progress(&loads)?;
     group.member(leader).kill();
     let next = group.leader(SETTLE)?;
-    let third = master(&mut group, 4, |id| (1..=3).contains(&id) && id as u64 != leader)?;
-    progress(&loads)?;
-    learns(&mut group, 4, next)?;
+    let third = wait_for_master(&mut group, 4, |id| (1..=3).contains(&id) && id as u64 != leader)?;
+    wait_for_progress(&loads)?;
+    wait_until_caught_up(&mut group, 4, next)?;
     group.join(leader)?;
     group.wait_all()?;
-    progress(&loads)?;
+    wait_for_progress(&loads)?;
     let mut history = History::default();
     for load in loads {
         history.add(load.stop().map_err(|why| format!("{why}\n{}", group.logs()))?);
@@ -97,10 +103,10 @@ fn story(voters: Kind, observer: Kind) -> Result<String, String> {
 
 #[test]
 fn observers_learn_from_followers_of_the_other_kind() {
-    let _turn = crate::mixed::turn();
+    let _turn = crate::mixed::run_exclusively();
     need!("mixed: observers behind followers", java::classpath(Kind::Java396));
     for (voters, observer) in [(Kind::Java396, Kind::Oxkeeper), (Kind::Oxkeeper, Kind::Java396)] {
-        match story(voters, observer) {
+        match run_scenario(voters, observer) {
             Ok(shown) => println!("{voters:?} x 3, {observer:?} observes: {shown}"),
             Err(why) => panic!("{voters:?} x 3, {observer:?} observes: {why}"),
         }
@@ -112,8 +118,8 @@ fn observers_learn_from_followers_of_their_own_kind() {
     if !crate::mixed::full() {
         return;
     }
-    let _turn = crate::mixed::turn();
-    println!("{}", story(Kind::Oxkeeper, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}")));
+    let _turn = crate::mixed::run_exclusively();
+    println!("{}", run_scenario(Kind::Oxkeeper, Kind::Oxkeeper).unwrap_or_else(|why| panic!("{why}")));
     need!("mixed: control of observers behind followers", java::classpath(Kind::Java396));
-    println!("{}", story(Kind::Java396, Kind::Java396).unwrap_or_else(|why| panic!("{why}")));
+    println!("{}", run_scenario(Kind::Java396, Kind::Java396).unwrap_or_else(|why| panic!("{why}")));
 }

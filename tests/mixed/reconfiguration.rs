@@ -1,11 +1,9 @@
-//! Reconfigurations of running ensembles, and what they leave in the configuration files: the same
-//! story told to three Java servers, to three Oxkeepers, and to both in one ensemble.
+//! Compares the configuration files that dynamic reconfiguration leaves behind in ZooKeeper, Oxkeeper and
+//! mixed ensembles.
 //!
-//! The story: three members start without a dynamic file, a fourth joins, a follower leaves.
-//!
-//! # Invariants
-//! * Every member writes the same files, whoever leads: names, contents of dynamic files to the byte (but for
-//!   ports), keys and values of zoo.cfg.
+//! In the scenario, three members start without a dynamic configuration file, a fourth joins, and a follower
+//! leaves. Regardless of which server leads, both implementations must write files with the same names, the
+//! same dynamic configuration byte for byte (apart from ports), and the same keys and values in `zoo.cfg`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,7 +17,7 @@ use crate::support::{Kind, fourlw, java, ox, ports};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Names of files, and what stands in them, by member.
+/// The lines of each configuration file, by member id and file name.
 type Files = BTreeMap<usize, BTreeMap<String, Vec<String>>>;
 
 struct Member {
@@ -92,7 +90,7 @@ impl Ensemble {
         answer.lines().find_map(|line| line.strip_prefix("Mode: ").map(str::to_owned))
     }
 
-    /// The leader, once all of these serve.
+    /// Waits until all members in `ids` are serving, and returns the id of the leader.
     fn leader(&self, ids: &[usize]) -> usize {
         self.wait("an ensemble", || {
             let modes: Vec<_> = ids.iter().map(|&id| self.mode(id)).collect();
@@ -113,7 +111,8 @@ impl Ensemble {
         panic!("no {what} within {LIMIT:?}:\n{}", logs.collect::<Vec<_>>().join("\n----\n"));
     }
 
-    /// Asks member 1 until it agrees: a joiner may not be in step yet.
+    /// Sends a `reconfig` to member 1. Retries until it is committed, because a joining server may not be in
+    /// sync yet.
     fn reconfig(&self, how: [&str; 2]) {
         self.wait("new configuration", || {
             let address = self.address(1);
@@ -123,8 +122,9 @@ impl Ensemble {
         });
     }
 
-    /// Every one of these members names a dynamic file that lists exactly `listed`.
-    fn settled(&self, ids: &[usize], listed: &[usize]) {
+    /// Waits until the `zoo.cfg` of each member in `ids` refers to a dynamic file that lists exactly the
+    /// servers in `listed`.
+    fn wait_for_configuration(&self, ids: &[usize], listed: &[usize]) {
         let listed: BTreeSet<String> = listed.iter().map(|id| format!("server.{id}")).collect();
         let done = |id: &usize| {
             let cfg = fs::read_to_string(self.members[id].dir.join("zoo.cfg")).ok()?;
@@ -137,7 +137,8 @@ impl Ensemble {
         self.wait("written configuration", || ids.iter().all(|id| done(id).is_some()).then_some(()));
     }
 
-    /// Files without what differs between two runs: ports, folders, zxids, order within zoo.cfg.
+    /// Reads all configuration files, and normalizes what varies between runs: ports, directories, zxids, and
+    /// the order of lines in `zoo.cfg`.
     fn files(&self) -> Files {
         let mut versions = BTreeSet::new();
         let names = |member: &Member| -> Vec<String> {
@@ -181,28 +182,29 @@ impl Ensemble {
     }
 }
 
-fn story(kinds: [Kind; 4]) -> Result<Files, String> {
+/// Runs the scenario with servers of the given kinds, and returns their normalized configuration files.
+fn run_scenario(kinds: [Kind; 4]) -> Result<Files, String> {
     let mut ensemble = Ensemble::new(kinds);
     for id in 1..=3 {
         ensemble.start(id)?;
     }
     let leader = ensemble.leader(&[1, 2, 3]);
-    ensemble.settled(&[1, 2, 3], &[1, 2, 3]);
+    ensemble.wait_for_configuration(&[1, 2, 3], &[1, 2, 3]);
     ensemble.start(4)?;
     ensemble.leader(&[1, 2, 3, 4]);
     let port = ensemble.ports[&4];
     let joiner = format!("server.4=127.0.0.1:{}:{};127.0.0.1:{port}", port + 1, port + 2);
     ensemble.reconfig(["-add", &joiner]);
-    ensemble.settled(&[1, 2, 3, 4], &[1, 2, 3, 4]);
-    // Whoever leads stays; which follower leaves is nothing that the files of others tell.
+    ensemble.wait_for_configuration(&[1, 2, 3, 4], &[1, 2, 3, 4]);
+    // Remove a follower, never the leader. Which one that is depends on the election.
     let leaves = if leader == 2 { 3 } else { 2 };
     ensemble.reconfig(["-remove", &leaves.to_string()]);
     let stay: Vec<usize> = (1..=4).filter(|id| *id != leaves).collect();
-    ensemble.settled(&[1, 2, 3, 4], &stay);
+    ensemble.wait_for_configuration(&[1, 2, 3, 4], &stay);
     let mut files = ensemble.files();
     let gone = (format!("QUORUM{leaves}"), format!("server.{leaves}="));
     for lines in files.values_mut().flat_map(|files| files.values_mut()) {
-        // The one that leaves may be another one.
+        // Either server 2 or server 3 leaves, so ignore the lines of both to make runs comparable.
         let others = if leaves == 2 { 3 } else { 2 };
         lines.retain(|line| !line.contains(&gone.0) && !line.contains(&format!("server.{others}=")));
     }
@@ -211,14 +213,14 @@ fn story(kinds: [Kind; 4]) -> Result<Files, String> {
 
 #[test]
 fn java_and_oxkeeper_write_the_same_files() {
-    let _turn = crate::mixed::turn();
+    let _turn = crate::mixed::run_exclusively();
     let (java, ox) = (Kind::Java396, Kind::Oxkeeper);
     need!("reconfiguration beside Java", java::classpath(java));
-    let expected = story([java; 4]).expect("an ensemble");
+    let expected = run_scenario([java; 4]).expect("an ensemble");
     assert!(expected[&4].keys().any(|name| name.contains("dynamic.V")), "{expected:?}");
     let stories = [[ox, ox, java, ox], [ox; 4], [java, java, ox, java]];
     for kinds in stories.into_iter().take(if crate::mixed::full() { 3 } else { 1 }) {
-        let found = story(kinds).expect("an ensemble");
+        let found = run_scenario(kinds).expect("an ensemble");
         assert_eq!(found, expected, "{kinds:?}");
     }
 }

@@ -1,5 +1,6 @@
-//! A Java leader records a wrong digest when a write to `/` and a top-level create are pending together. One multi
-//! with both parts provokes that without a race.
+//! A ZooKeeper leader records a wrong digest when a write to `/` and the creation of a top-level znode are
+//! pending at the same time. This test checks that an Oxkeeper follower tolerates that. It puts both
+//! operations in one multi, so that it does not depend on a race.
 
 use oxkeeper::proto::OpCode;
 
@@ -28,11 +29,11 @@ fn run(leader: Kind) -> Result<(), String> {
     }
     // This session does not reconnect, so it fails if the member resynchronizes.
     session.drain().map_err(|why| format!("{why}\n{}", group.logs()))?;
-    group.wait_level()?;
+    group.wait_in_sync()?;
     assert!(mismatches(&mut group, 2)? > 0, "{leader:?} recorded no wrong digest");
     assert_eq!(mismatches(&mut group, 1)?, 0);
     assert!(group.member(1).log().contains("ignoring a wrong digest"), "{}", group.logs());
-    // This replays the logs of all members, with the wrong digests in them.
+    // `finish` replays the logs of all members, including the wrong digests.
     let (faults, _) = group.finish(&History::default())?;
     assert_eq!(faults, Vec::<String>::new());
     Ok(())
@@ -40,7 +41,7 @@ fn run(leader: Kind) -> Result<(), String> {
 
 #[test]
 fn a_follower_keeps_serving_when_a_java_leader_miscalculates_a_digest() {
-    let _turn = super::turn();
+    let _turn = super::run_exclusively();
     let leaders = if super::full() { &[Kind::Java396, Kind::Java364][..] } else { &[Kind::Java396] };
     for leader in leaders {
         need!("mixed: a wrong digest", java::classpath(*leader));

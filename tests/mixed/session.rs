@@ -1,6 +1,7 @@
-//! A session that pipelines requests and checks the order of their replies.
+//! A minimal client session that pipelines requests and checks the order of the replies.
 //!
-//! The project's client would hide what these tests look for, because it reconnects when a server stops answering.
+//! Oxkeeper's own client is unsuitable here: it reconnects when a server stops answering, which would hide
+//! the failures that these tests look for.
 
 use std::collections::VecDeque;
 use std::io::{self, Read as _, Write as _};
@@ -10,17 +11,17 @@ use std::time::{Duration, Instant};
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, OpCode, ReplyHeader, Request};
 
-/// A member that does not answer for this long hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A member that does not answer within this time is considered hung.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the reply to a request must say.
+/// The expected reply to a request.
 #[derive(Clone, Copy, Debug)]
 pub enum Expect {
-    /// This error code, or 0.
+    /// The given error code, where 0 means success.
     Code(i32),
-    /// The stat of a znode with this data version.
+    /// A stat with the given data version.
     Version(i32),
-    /// Nothing in particular: versions report a failed multi differently.
+    /// Any reply. For example, ZooKeeper versions differ in how they report a failed multi.
     Anything,
 }
 
@@ -49,7 +50,7 @@ impl Session {
         })
     }
 
-    /// Continues the session at another member, and gives up the replies that are pending.
+    /// Resumes the session on another member, and stops waiting for the pending replies.
     pub fn move_to(&mut self, address: &str) -> Result<(), String> {
         let (stream, response) = connect(address, self.id, &self.password, self.last_zxid)?;
         if response.session_id != self.id {
@@ -72,7 +73,7 @@ impl Session {
         self.send_record(op, &record, expect)
     }
 
-    /// As [`Session::send`], for a request that is encoded already.
+    /// Like [`Session::send`], but for a request that is already encoded.
     pub fn send_record(&mut self, op: OpCode, record: &[u8], expect: Expect) -> Result<(), String> {
         self.xid += 1;
         let mut frame = Vec::new();
@@ -106,7 +107,7 @@ impl Session {
             return Err(format!("the zxid went back from {:#x} to {}", self.last_zxid, header.zxid));
         }
         self.last_zxid = self.last_zxid.max(header.zxid.0);
-        // In a stat the version follows two zxids and two times.
+        // In a stat, the version comes after two zxids and two timestamps.
         let version =
             reader.rest().get(32..36).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
         match expect {
@@ -119,7 +120,8 @@ impl Session {
     }
 }
 
-/// Connects, and tries again while the member closes the connection because it has not seen `last_zxid` yet.
+/// Connects to a member. Retries on failure, because a member closes the connection until it has caught up to
+/// `last_zxid`.
 fn connect(
     address: &str,
     id: i64,
@@ -139,13 +141,13 @@ fn connect(
     let attempt = || {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         stream.write_all(&frame)?;
         let response = ConnectResponse::decode(&read_frame(&mut stream)?).map_err(io::Error::other)?;
         Ok::<_, io::Error>((stream, response))
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match attempt() {
             Ok(connected) => return Ok(connected),

@@ -1,7 +1,8 @@
-//! A random workload at a follower and an observer whose leader is the other kind of server.
+//! Runs a random workload against an Oxkeeper follower and observer under a ZooKeeper leader, and the
+//! reverse.
 //!
-//! Each client pipelines requests on a znode of its own and tracks that znode's version, so it knows every reply in
-//! advance. A member that hangs, reorders replies, or skips or repeats a write fails the cell.
+//! Each client pipelines requests on its own znode and tracks that znode's version, so it knows every reply
+//! in advance. The cell fails if a member hangs, reorders replies, or skips or repeats a write.
 
 use oxkeeper::error::Code;
 use oxkeeper::proto::{CreateKind, OpCode, Request, write_multi_end, write_multi_header};
@@ -13,7 +14,7 @@ use crate::harness::{Group, Plan};
 use crate::support::{Kind, java, ports, skip};
 
 const CLIENTS: u64 = 8;
-/// The longest run of requests that a client sends without waiting.
+/// The maximum number of random requests that a client sends before it reads the replies.
 const PIPELINE: u64 = 12;
 
 const FOLLOWER: u64 = 1;
@@ -35,7 +36,7 @@ struct Cell {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Variant {
     Plain,
-    /// Our leader answers a sync without asking a quorum.
+    /// The Oxkeeper leader answers a `sync` without confirming its leadership with a quorum.
     UnconfirmedSync,
     /// The observer is served by a follower of the leader's kind.
     ObserverMaster,
@@ -81,7 +82,8 @@ impl Cell {
     /// Runs the workload, and returns the number of replies that were checked.
     fn run(self, seed: u64, rounds: usize) -> Result<usize, String> {
         let mut group = Group::start_led_by(&self.plan(), self.leader)?;
-        // Most sessions are at the learners under test, and some move to the other members.
+        // Weight the list so that most sessions connect to the learners under test, and only some to the
+        // other members.
         let mut addresses = group.addresses();
         addresses.extend([FOLLOWER, OBSERVER].repeat(3).into_iter().map(|id| group.member(id).address()));
         let addresses = addresses.as_slice();
@@ -100,7 +102,7 @@ impl Cell {
     }
 }
 
-/// SplitMix64.
+/// A SplitMix64 random number generator.
 struct Random(u64);
 
 impl Random {
@@ -124,7 +126,7 @@ struct Client<'a> {
     has_create2: bool,
     /// The client's own znode.
     home: String,
-    /// The version that `home` has after all requests that were sent.
+    /// The version that `home` will have once all requests sent so far have been applied.
     version: i32,
     replies: usize,
 }
@@ -221,7 +223,7 @@ impl<'a> Client<'a> {
         self.session.move_to(self.random.pick(self.addresses))
     }
 
-    /// Closes the session and opens another one, in which an ephemeral of the old one must be gone.
+    /// Creates an ephemeral, closes the session, and checks from a new session that the ephemeral is gone.
     fn replace_session(&mut self) -> Result<(), String> {
         let ephemeral = format!("{}/ephemeral", self.home);
         self.session.send(OpCode::Create, &create(&ephemeral, EPHEMERAL), OK)?;
@@ -231,7 +233,7 @@ impl<'a> Client<'a> {
         self.session.send(OpCode::Exists, &request, Expect::Code(Code::NoNode.number()))
     }
 
-    /// Closes a session with more ephemerals than our leader deletes in one step.
+    /// Closes a session with more ephemerals than an Oxkeeper leader deletes in one step.
     fn replace_large_session(&mut self) -> Result<(), String> {
         let parent = format!("{}/large", self.home);
         let child = format!("{parent}/ephemeral-");
@@ -254,7 +256,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// The record of a create, which is also that of a create2.
+/// Builds a create request. `create` and `create2` use the same record.
 pub fn create(path: &str, flags: i32) -> Request<'_> {
     Request::Create {
         kind: CreateKind::Create,
@@ -283,10 +285,11 @@ pub fn multi(parts: &[(OpCode, Request<'_>)]) -> Vec<u8> {
     record
 }
 
-/// `OXKEEPER_CELL` selects cells by a part of their name, and `OXKEEPER_MIXED_SEED` chooses other requests.
+/// `OXKEEPER_CELL` selects cells by a substring of their name, and `OXKEEPER_MIXED_SEED` sets the seed of the
+/// workload.
 #[test]
 fn learners_of_the_other_kind_answer_a_random_workload_in_order() {
-    let _turn = super::turn();
+    let _turn = super::run_exclusively();
     let seed = std::env::var("OXKEEPER_MIXED_SEED").map_or(0, |seed| seed.parse().expect("a number"));
     let (mut chosen, rounds) = if super::full() { (cells(), 200) } else { (vec![DEFAULT], 60) };
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {

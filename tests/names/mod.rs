@@ -1,10 +1,9 @@
-//! Names and rules against Java: the same names through ZooKeeper 3.9.6's own classes and through ours.
+//! Maps Kerberos principals to ids with `auth_to_local` rules, using both ZooKeeper 3.9.6's classes and
+//! Oxkeeper's, and compares the results.
 //!
-//! # Invariants
-//!
-//! * Where both give an id it is the same text; whoever Java's rules do not map has its full principal, as at Java's
-//!   server, which then keeps the name of the ticket.
-//! * What Java takes and we refuse is named: shapes that are no names, and the id `super`.
+//! If both produce an id, the ids must be equal. A principal that no rule maps keeps its full name, as it
+//! does on a ZooKeeper server. Oxkeeper may reject a name that ZooKeeper accepts only if the principal is
+//! malformed, or if it maps to an empty name or to `super`.
 
 use crate::need;
 use crate::support;
@@ -19,7 +18,7 @@ use support::{Kind, java, process};
 
 const REALM: &str = "EXAMPLE.COM";
 
-/// Rules that both read.
+/// Rules that both implementations accept.
 const RULES: &[&str] = &[
     "DEFAULT",
     "",
@@ -53,7 +52,7 @@ const RULES: &[&str] = &[
     r"RULE:[1:pre$1post$1] DEFAULT",
 ];
 
-/// Rules that neither reads.
+/// Rules that both implementations reject.
 const BAD: &[&str] = &[
     "RULE",
     "default",
@@ -69,7 +68,7 @@ const BAD: &[&str] = &[
     r"RULE:[1:$1](\y)",
 ];
 
-/// What Java's server is asked to map.
+/// The principals to map.
 const NAMES: &[&str] = &[
     "bob@EXAMPLE.COM",
     "alice@EXAMPLE.COM",
@@ -120,7 +119,7 @@ fn cases() -> Vec<Case> {
     cases
 }
 
-/// Java's answers, a line each.
+/// Runs the cases through ZooKeeper's classes, and returns one line of output per case.
 fn java(cases: &[Case]) -> Result<Vec<String>, String> {
     let dir = Dir::new("names");
     let krb5 = dir.path().join("krb5.conf");
@@ -137,7 +136,8 @@ fn java(cases: &[Case]) -> Result<Vec<String>, String> {
     Ok(output.lines().filter(is_answer).map(str::to_owned).collect())
 }
 
-/// Ours, in Java's words; the reason where it is refused.
+/// Maps one case with Oxkeeper. The error is `None` if the rules are invalid, and otherwise the reason why
+/// the principal was rejected.
 fn ours(case: &Case) -> Result<String, Option<Reason>> {
     let realms = ["EXAMPLE.COM", "OTHER.REALM", "example.com", "72C0CF82_CD45"];
     let auth = AuthSettings {
@@ -152,7 +152,7 @@ fn ours(case: &Case) -> Result<String, Option<Reason>> {
 }
 
 #[test]
-fn ids_are_javas_and_nothing_more_is_taken() {
+fn ids_match_javas_and_no_additional_names_are_accepted() {
     let cases = cases();
     assert!(cases.len() >= 200);
     let answers = need!("names against Java", java(&cases));
@@ -179,9 +179,9 @@ fn ids_are_javas_and_nothing_more_is_taken() {
     assert!(same > 200 && stricter > 0);
 }
 
-/// The suffixes of Hadoop and Kafka, which ZooKeeper does not know.
+/// Hadoop and Kafka support the suffixes `/L` and `/U`, but ZooKeeper does not.
 #[test]
-fn letters_behind_a_rule_change_the_case() {
+fn a_rule_suffix_converts_to_lower_or_upper_case() {
     let id = |rules: &str| {
         let auth = AuthSettings { auth_to_local: rules.to_owned(), ..AuthSettings::default() };
         NamePolicy::new(&auth, Some(REALM)).expect("rules").id_of("Bob@EXAMPLE.COM").expect("an id")

@@ -1,13 +1,13 @@
-//! The superuser's session: clears the tree before a script and reads all of it after.
+//! A superuser session that clears the tree before a script runs, and dumps it afterwards.
 
 use super::decode::{self, Mask};
-use super::pilot::LONG;
-use super::wire::{Came, Wire, connect, reply, request};
+use super::pilot::LONG_TIMEOUT;
+use super::wire::{Received, Wire, connect, reply, request};
 
-/// Zookeeper's own znodes, which no script can delete.
-const KEPT: [&str; 4] = ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
+/// ZooKeeper's built-in znodes, which a script cannot delete.
+const BUILT_IN: [&str; 4] = ["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
 
-/// A session with the identity of the superuser.
+/// A session that is authenticated as the superuser.
 pub struct Control {
     wire: Wire,
     xid: i32,
@@ -17,17 +17,17 @@ impl Control {
     /// Opens the session.
     pub fn open(port: u16) -> Result<Control, String> {
         let mut wire = Wire::open(port).map_err(|e| format!("no connection to port {port}: {e}"))?;
-        wire.send(&connect(0, LONG, 0, &[0; 16], Some(false)));
-        let Came::Frame(_) = wire.frame() else { return Err(format!("port {port} gives no session")) };
-        wire.send(&Control::identity());
+        wire.send(&connect(0, LONG_TIMEOUT, 0, &[0; 16], Some(false)));
+        let Received::Frame(_) = wire.frame() else { return Err(format!("port {port} gives no session")) };
+        wire.send(&Control::auth_frame());
         match wire.frame() {
-            Came::Frame(frame) if reply(&frame).is_some_and(|r| r.2 == 0) => Ok(Control { wire, xid: 0 }),
+            Received::Frame(frame) if reply(&frame).is_some_and(|r| r.2 == 0) => Ok(Control { wire, xid: 0 }),
             other => Err(format!("port {port} does not take the superuser: {other:?}")),
         }
     }
 
-    /// The frame that makes a connection the superuser's.
-    pub fn identity() -> Vec<u8> {
+    /// Returns the auth frame that authenticates a connection as the superuser.
+    pub fn auth_frame() -> Vec<u8> {
         let mut auth = 0i32.to_be_bytes().to_vec();
         for part in ["digest", "super:oracle"] {
             put(&mut auth, Some(part.as_bytes()));
@@ -35,13 +35,13 @@ impl Control {
         request(-4, 100, &auth)
     }
 
-    /// Asks one thing: header zxid, error code, record.
+    /// Sends one request, and returns the zxid, the error code and the body of its reply.
     pub fn ask(&mut self, op: i32, record: &[u8]) -> Result<(i64, i32, Vec<u8>), String> {
         self.xid += 1;
         self.wire.send(&request(self.xid, op, record));
         loop {
             match self.wire.frame() {
-                Came::Frame(frame) => match reply(&frame) {
+                Received::Frame(frame) => match reply(&frame) {
                     Some((xid, zxid, err, body)) if xid == self.xid => return Ok((zxid, err, body.to_vec())),
                     _ => {}
                 },
@@ -50,7 +50,7 @@ impl Control {
         }
     }
 
-    /// Last zxid that the server has processed.
+    /// Returns the last zxid that the server has processed.
     pub fn last_zxid(&mut self) -> Result<i64, String> {
         let mut record = Vec::new();
         put(&mut record, Some(b"/"));
@@ -71,7 +71,7 @@ impl Control {
         Ok(names)
     }
 
-    /// Every path, parents before children, in order of their bytes.
+    /// Lists all paths breadth first, with siblings sorted bytewise.
     fn walk(&mut self) -> Result<Vec<Vec<u8>>, String> {
         let mut paths = vec![b"/".to_vec()];
         let mut at = 0;
@@ -87,11 +87,11 @@ impl Control {
         Ok(paths)
     }
 
-    /// Deletes everything and gives ZooKeeper's own znodes their first ACL back. Returns the
-    /// zxid from which the next script counts.
+    /// Deletes all other znodes, and resets the ACLs of the built-in ones. Returns the base zxid for the next
+    /// script.
     pub fn clear(&mut self) -> Result<i64, String> {
         for path in self.walk()?.iter().rev() {
-            if !KEPT.iter().any(|k| k.as_bytes() == path) {
+            if !BUILT_IN.iter().any(|k| k.as_bytes() == path) {
                 let mut record = Vec::new();
                 put(&mut record, Some(path));
                 record.extend_from_slice(&(-1i32).to_be_bytes());
@@ -101,7 +101,7 @@ impl Control {
                 }
             }
         }
-        for path in KEPT {
+        for path in BUILT_IN {
             let perms = if path.ends_with("config") { 1i32 } else { 31 };
             let mut record = Vec::new();
             put(&mut record, Some(path.as_bytes()));
@@ -115,7 +115,7 @@ impl Control {
         self.last_zxid()
     }
 
-    /// The whole tree: every znode's data, stat and ACL, a line each.
+    /// Returns one line for each znode, with its data, stat and ACL.
     pub fn dump(&mut self, mask: &Mask) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
         for path in self.walk()? {
@@ -135,7 +135,7 @@ impl Control {
     }
 }
 
-/// Appends a string or buffer.
+/// Appends a length-prefixed string or buffer. `None` is encoded as null.
 pub fn put(record: &mut Vec<u8>, value: Option<&[u8]>) {
     match value {
         None => record.extend_from_slice(&(-1i32).to_be_bytes()),

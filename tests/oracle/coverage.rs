@@ -1,14 +1,14 @@
-//! Which op codes and error codes a run has reached, and which it cannot.
+//! Tracks which op codes and error codes a run has covered, and lists the error codes that it cannot cover.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Replies counted by op code and error code.
+/// The number of replies for each pair of op code and error code.
 #[derive(Clone, Debug, Default)]
-pub struct Seen(BTreeMap<(i32, i32), usize>);
+pub struct Coverage(BTreeMap<(i32, i32), usize>);
 
-/// Op codes that the reference replies to, and their names. The scripts also send deleteContainer (20), which it
-/// rejects without a reply.
+/// The op codes that the reference replies to, with their names. Scripts also send `deleteContainer` (20),
+/// which the reference rejects without a reply.
 pub const OPS: &[(i32, &str)] = &[
     (0, "notification"),
     (1, "create"),
@@ -44,7 +44,7 @@ pub const OPS: &[(i32, &str)] = &[
     (-1, "error"),
 ];
 
-/// Error codes that a standalone server gives to requests.
+/// The error codes that a standalone server can return.
 pub const CODES: &[(i32, &str)] = &[
     (0, "OK"),
     (-2, "RUNTIMEINCONSISTENCY"),
@@ -65,7 +65,7 @@ pub const CODES: &[(i32, &str)] = &[
     (-125, "QUOTAEXCEEDED"),
 ];
 
-/// Error codes that a script cannot bring a standalone server to, and why.
+/// The error codes that a script cannot obtain from a standalone server, each with the reason.
 pub const OUT_OF_REACH: &[(i32, &str, &str)] = &[
     (-1, "SYSTEMERROR", "never sent on purpose"),
     (-3, "DATAINCONSISTENCY", "never sent by 3.9.6"),
@@ -84,12 +84,13 @@ pub const OUT_OF_REACH: &[(i32, &str, &str)] = &[
     (-127, "THROTTLEDOP", "depends on the time a request waits, not on what it is"),
 ];
 
-impl Seen {
-    /// Counts a reply; the results inside a multi count for their codes.
-    pub fn note(&mut self, op: i32, err: i32, body: &[u8]) {
+impl Coverage {
+    /// Counts a reply. For a multi, also counts the error code of each result.
+    pub fn record(&mut self, op: i32, err: i32, body: &[u8]) {
         *self.0.entry((op, err)).or_default() += 1;
         if op == 14 || op == 22 {
-            // Error results are a header of type -1, not done, followed by the code.
+            // An error result consists of a header with type -1 and `done` set to false, followed by the
+            // error code.
             for part in body.windows(13).filter(|w| w[..5] == [0xff, 0xff, 0xff, 0xff, 0]) {
                 let code = i32::from_be_bytes([part[9], part[10], part[11], part[12]]);
                 if part[5..9] == part[9..13] {
@@ -99,14 +100,14 @@ impl Seen {
         }
     }
 
-    /// Adds what another run has seen.
-    pub fn add(&mut self, other: &Seen) {
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: &Coverage) {
         for (key, n) in &other.0 {
             *self.0.entry(*key).or_default() += n;
         }
     }
 
-    /// Op codes without a reply, and reachable error codes that did not come.
+    /// Returns the op codes and reachable error codes that no reply has covered.
     pub fn missing(&self) -> Vec<String> {
         let ops = OPS.iter().filter(|(op, _)| !self.0.keys().any(|(o, _)| o == op));
         let codes = CODES.iter().filter(|(code, _)| !self.0.keys().any(|(_, c)| c == code));
@@ -115,7 +116,7 @@ impl Seen {
             .collect()
     }
 
-    /// The table: op by code.
+    /// Formats the counts as a table with one row per op code.
     pub fn table(&self) -> String {
         let mut text = String::new();
         for (op, name) in OPS {

@@ -1,26 +1,24 @@
-//! Replies as text in which only what servers may choose is masked.
+//! Renders replies as text, masking only the values that a server is free to choose.
 //!
-//! Written apart from the library's decoders: an error there must not hide itself here.
-//!
-//! # Invariants
-//! * A body that has not exactly the shape of its op is shown as it came, in hexadecimal.
+//! This module deliberately does not use the library's decoders, so that a bug in them cannot hide a
+//! difference. A body that does not have exactly the layout of its op code is shown in hexadecimal.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-/// What a server chose: the zxid at the script's start, and session ids.
+/// The server-specific values that are needed to mask zxids, session ids and timestamps.
 #[derive(Clone, Debug, Default)]
 pub struct Mask {
-    /// Zxid at the script's start.
+    /// The server's last zxid when the script started.
     pub base: i64,
-    /// Session ids and their names in the script.
+    /// Maps each session id to a name that is the same for both servers.
     pub sessions: HashMap<i64, String>,
-    /// Wall clock when the script started, ms.
+    /// The wall-clock time at which the script started, in milliseconds.
     pub started: i64,
 }
 
 impl Mask {
-    /// A zxid relative to the script's start; one from before it is only that.
+    /// Formats a zxid relative to the start of the script. Earlier zxids are all shown as `old`.
     pub fn zxid(&self, zxid: i64) -> String {
         match zxid {
             ..=0 => zxid.to_string(),
@@ -37,7 +35,7 @@ impl Mask {
         }
     }
 
-    /// Times are masked if they lie around the run.
+    /// Masks a timestamp if it is within six hours of the start of the script.
     fn time(&self, time: i64) -> String {
         if time == 0 {
             "0".to_owned()
@@ -49,10 +47,10 @@ impl Mask {
     }
 }
 
-/// Bytes still to be taken apart.
-struct Cut<'a>(&'a [u8]);
+/// A cursor over the bytes that have not been decoded yet.
+struct Cursor<'a>(&'a [u8]);
 
-impl<'a> Cut<'a> {
+impl<'a> Cursor<'a> {
     fn take(&mut self, n: usize) -> Option<&'a [u8]> {
         let (head, tail) = self.0.split_at_checked(n)?;
         self.0 = tail;
@@ -71,7 +69,8 @@ impl<'a> Cut<'a> {
         Some((i64::from(self.int()?) << 32) | i64::from(self.int()? as u32))
     }
 
-    /// A string or buffer: text where it is printable ASCII, else escaped; `-` for null.
+    /// Decodes a string or buffer. Unprintable bytes are escaped, null is shown as `-`, and a long value is
+    /// replaced by its length and checksum.
     fn text(&mut self) -> Option<String> {
         let length = self.int()?;
         if length == -1 {
@@ -84,7 +83,7 @@ impl<'a> Cut<'a> {
         Some(format!("\"{}\"", bytes.escape_ascii()))
     }
 
-    fn list(&mut self, mut item: impl FnMut(&mut Cut<'a>) -> Option<String>) -> Option<Vec<String>> {
+    fn list(&mut self, mut item: impl FnMut(&mut Cursor<'a>) -> Option<String>) -> Option<Vec<String>> {
         let count = self.int()?;
         if count == -1 {
             return Some(vec!["(null)".to_owned()]);
@@ -114,7 +113,8 @@ impl<'a> Cut<'a> {
 
     fn acl(&mut self) -> Option<String> {
         let mut items = self.list(|c| Some(format!("{:#x}:{}:{}", c.int()?, c.text()?, c.text()?)))?;
-        // `auth` stands for all identities of a connection, whose order is the server's.
+        // The `auth` scheme expands to all identities of the connection in an order that the server chooses,
+        // so sort each run of digest entries.
         let kind =
             |item: &String| item.split("digest").next().filter(|k| k.len() < item.len()).map(str::to_owned);
         for run in items.chunk_by_mut(|a, b| kind(a).is_some() && kind(a) == kind(b)) {
@@ -123,9 +123,9 @@ impl<'a> Cut<'a> {
         Some(format!("acl[{}]", items.join(", ")))
     }
 
-    /// Names whose order a server chooses.
+    /// Decodes a list of names and sorts it, because the server chooses their order.
     fn names(&mut self) -> Option<String> {
-        let mut names = self.list(Cut::text)?;
+        let mut names = self.list(Cursor::text)?;
         names.sort();
         Some(format!("[{}]", names.join(", ")))
     }
@@ -153,24 +153,24 @@ impl<'a> Cut<'a> {
     }
 }
 
-/// A checksum of long data.
+/// Computes the FNV-1a hash, which stands in for long data.
 fn sum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// A reply body of `op` as text.
+/// Renders the body of a reply to `op` as text.
 pub fn body(op: i32, bytes: &[u8], mask: &Mask) -> String {
     if bytes.is_empty() {
         return String::new();
     }
-    let mut cut = Cut(bytes);
-    match shaped(op, &mut cut, mask) {
+    let mut cut = Cursor(bytes);
+    match decode_body(op, &mut cut, mask) {
         Some(text) if cut.0.is_empty() => text,
         _ => format!("hex {}", hex(bytes)),
     }
 }
 
-fn shaped(op: i32, cut: &mut Cut<'_>, mask: &Mask) -> Option<String> {
+fn decode_body(op: i32, cut: &mut Cursor<'_>, mask: &Mask) -> Option<String> {
     Some(match op {
         1 | 9 => cut.text()?,
         15 | 19 | 21 => format!("{} {}", cut.text()?, cut.stat(mask)?),
@@ -191,9 +191,9 @@ fn shaped(op: i32, cut: &mut Cut<'_>, mask: &Mask) -> Option<String> {
     })
 }
 
-/// The body of a notification as text.
+/// Renders the body of a watch event as text.
 pub fn event(bytes: &[u8]) -> String {
-    let mut cut = Cut(bytes);
+    let mut cut = Cursor(bytes);
     let parts = (cut.int(), cut.int(), cut.text());
     match parts {
         (Some(kind), Some(state), Some(path)) if cut.0.is_empty() => {
@@ -203,9 +203,9 @@ pub fn event(bytes: &[u8]) -> String {
     }
 }
 
-/// Children of a getChildren reply, as bytes.
+/// Decodes the names in a `getChildren` reply.
 pub fn children(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut cut = Cut(bytes);
+    let mut cut = Cursor(bytes);
     let count = cut.int()?;
     let mut names = Vec::new();
     for _ in 0..count {

@@ -1,27 +1,29 @@
-//! Where Oxkeeper answers otherwise on purpose, each with its reason.
+//! The cases in which Oxkeeper intentionally answers differently from ZooKeeper, each with its reason.
 //!
-//! `security/differences.md` tells operators the same.
+//! `security/differences.md` documents the same cases for operators.
 
 use super::script::{Finale, Frame, Script, Step};
 
 /// An intended difference.
 pub struct Intended {
-    /// Short name.
+    /// A short name for reports.
     pub name: &'static str,
-    /// Why it is so.
+    /// Why Oxkeeper behaves differently.
     pub reason: &'static str,
-    /// May it show anywhere, because nothing that follows depends on it? Else in the finale only.
+    /// Whether the difference may occur at any step, because it does not affect later replies. Otherwise it
+    /// is allowed only in the script's [`Finale`].
     pub anywhere: bool,
-    /// Is a differing pair of lines, about this frame, this difference?
+    /// Returns whether this difference accounts for a pair of differing trace lines about the request
+    /// `frame`.
     pub explains: fn(frame: Option<&Frame>, java: &str, ours: &str) -> bool,
 }
 
-/// All of them.
+/// All intended differences.
 pub const INTENDED: &[Intended] = &[
     Intended {
         name: "error-without-body",
-        reason: "an error reply has no body; the reference sends an empty list behind the error of a multiRead that \
-                 has only writes",
+        reason: "an error reply has no body; the reference sends an empty list after the error code of a \
+             multiRead that contains only writes",
         anywhere: true,
         explains: |frame, java, ours| {
             let bare = java.strip_suffix("multi{-1/1/-1}");
@@ -30,22 +32,21 @@ pub const INTENDED: &[Intended] = &[
     },
     Intended {
         name: "deleteContainer",
-        reason: "the server's own op for expired containers is not for clients: it is answered as an op code that \
-                 does not exist, and the connection is closed",
+        reason: "this op is internal to the server and deletes expired containers: from a client it is \
+             treated as an unknown op code, and the connection is closed",
         anywhere: false,
         explains: |frame, _, _| frame.is_some_and(|f| f.op == 20),
     },
     Intended {
         name: "createSession",
-        reason: "a session is created by the first frame of a connection; the op code inside a session is answered \
-                 as one that does not exist, and the connection is closed",
+        reason: "a session is created by the first frame of a connection; within a session this op code is \
+             treated as unknown, and the connection is closed",
         anywhere: false,
         explains: |frame, _, _| frame.is_some_and(|f| f.op == -10),
     },
     Intended {
         name: "multi-null-acl",
-        reason: "a multi that cannot be decoded has a zxid of its own, whatever is wrong with it, as every \
-                 transaction has",
+        reason: "a multi that cannot be decoded always gets its own zxid, like every other transaction",
         anywhere: false,
         explains: |frame, java, ours| {
             let same = |word: &str| java.contains(word) && ours.contains(word);
@@ -54,7 +55,8 @@ pub const INTENDED: &[Intended] = &[
     },
     Intended {
         name: "null-id",
-        reason: "an ACL entry whose id is null is an invalid ACL; it is not taken for an undecodable request",
+        reason: "an ACL entry with a null id is reported as an invalid ACL, not as a request that cannot be \
+             decoded",
         anywhere: false,
         explains: |frame, java, ours| {
             let told = java.contains(" err=-5 ") && ours.contains(" err=-114 ");
@@ -63,8 +65,8 @@ pub const INTENDED: &[Intended] = &[
     },
     Intended {
         name: "null-path",
-        reason: "a path that is null makes a request undecodable: it is answered as such before anything else, and \
-                 neither a zxid nor a watch comes of it",
+        reason: "a request with a null path is rejected as undecodable before any other check, so it \
+             neither uses a zxid nor sets a watch",
         anywhere: false,
         explains: |frame, _, ours| {
             let null = |f: &Frame| f.text.starts_with("null path") || f.text.starts_with("create1 null");
@@ -73,8 +75,8 @@ pub const INTENDED: &[Intended] = &[
     },
     Intended {
         name: "ttl-without-flag",
-        reason: "a create with a time to live whose flags make no TTL node is refused, with or without a time: it \
-                 could only make something else than it says",
+        reason: "a createTTL whose flags do not specify a TTL node is rejected whatever its TTL, because it \
+             would create a different kind of node than it asks for",
         anywhere: false,
         explains: |frame, java, ours| {
             let told = java.contains(" err=-114 ") && ours.contains(" err=-8 ");
@@ -83,14 +85,14 @@ pub const INTENDED: &[Intended] = &[
     },
     Intended {
         name: "wrong-password",
-        reason: "who wants a session with a wrong password is refused before the connection that holds the session is \
-                 closed: knowing an id is not enough to disturb its owner",
+        reason: "a connect request with a wrong password is rejected without closing the session's current \
+             connection",
         anywhere: false,
         explains: |frame, java, ours| frame.is_none() && java == "S0 closed" && ours.contains("S0 fence "),
     },
 ];
 
-/// The intended difference that explains a pair of lines.
+/// Returns the intended difference that accounts for a pair of differing lines, if there is one.
 pub fn explain(
     script: &Script,
     step: usize,

@@ -1,43 +1,45 @@
-//! Makes scripts from seeds.
+//! Generates scripts from seeds.
 //!
 //! # Invariants
-//! * What servers answer before they look at earlier requests stands alone: auth, sasl, op codes that
-//!   do not exist, impossible frames, and everything where authentication is enforced. Only
-//!   closeSession ends a burst, because it keeps the order.
-//! * Nothing goes out behind a setACL before its answer is in: the reference checks it against the old
-//!   list, Oxkeeper against the new one (row 21 of `security/differences.md`).
+//!
+//! * A request that a server may answer ahead of earlier requests is sent in a burst of its own. This applies
+//!   to `auth`, `sasl`, unknown op codes, frames with an invalid length, and all requests when authentication
+//!   is enforced. Of the requests that end a connection, only `closeSession` may follow others in a burst,
+//!   because it is answered in order.
+//! * No request is pipelined after a `setACL`. The reference would check it against the old ACL, and Oxkeeper
+//!   against the new one (row 21 of `security/differences.md`).
+//!
 
-use super::pilot::LONG;
+use super::pilot::LONG_TIMEOUT;
 use super::record::Record;
 use super::rng::Rng;
 use super::script::{Connect, Finale, Frame, SLOTS, Script, Step};
-use super::values::{self, USERS, World};
+use super::values::{self, TreeModel, USERS};
 
-/// Op code of setACL.
+/// The op code of `setACL`.
 const SET_ACL: i32 = 7;
 
-/// What kind of server the scripts are for.
+/// The server configuration that a script is generated for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Profile {
-    /// TTL nodes on.
+    /// TTL nodes are enabled.
     Full,
-    /// TTL nodes and enforced quotas on, one request at a time: a hard quota counts what is committed,
-    /// so the answer to pipelined writes is a matter of time.
+    /// TTL nodes are enabled and quotas are enforced. Requests are sent one at a time: a hard quota counts
+    /// only committed writes, so the replies to pipelined writes would depend on timing.
     Quota,
-    /// ZooKeeper's defaults, reconfiguration enabled, ACLs not checked.
+    /// ZooKeeper's defaults, except that reconfiguration is enabled and ACLs are not checked.
     Open,
-    /// Nothing without the digest scheme.
+    /// Clients must authenticate with the `digest` scheme.
     Enforced,
 }
 
 impl Profile {
-    /// Every profile.
     pub const ALL: [Profile; 4] = [Profile::Full, Profile::Quota, Profile::Open, Profile::Enforced];
 }
 
-/// Makes a script of about `length` requests.
+/// Generates a script of about `length` requests.
 pub fn script(profile: Profile, seed: u64, length: usize) -> Script {
-    let mut maker = Maker { rng: Rng::new(seed), world: World::default(), xid: 0, profile };
+    let mut maker = Generator { rng: Rng::new(seed), world: TreeModel::default(), xid: 0, profile };
     let mut steps = Vec::new();
     let mut requests = 0;
     for slot in 0..SLOTS {
@@ -54,21 +56,21 @@ pub fn script(profile: Profile, seed: u64, length: usize) -> Script {
     Script { seed, steps, finale }
 }
 
-/// A script in the making.
-pub(super) struct Maker {
+/// The state of the script generator.
+pub(super) struct Generator {
     pub(super) rng: Rng,
-    pub(super) world: World,
+    pub(super) world: TreeModel,
     xid: i32,
     profile: Profile,
 }
 
-impl Maker {
-    /// First connection and identity of a slot.
+impl Generator {
+    /// Appends the steps that open a slot's first connection and, for some slots, authenticate it.
     fn opening(&mut self, slot: usize, steps: &mut Vec<Step>) {
         steps.push(Step::Connect {
             slot,
             how: Connect::New,
-            timeout: LONG,
+            timeout: LONG_TIMEOUT,
             read_only: Some(false),
             seen: None,
         });
@@ -77,12 +79,12 @@ impl Maker {
         }
     }
 
-    /// Are ACLs looked at?
+    /// Returns whether the servers check ACLs in this profile.
     fn checks_acls(&self) -> bool {
         self.profile != Profile::Open
     }
 
-    /// May several requests be under way at once?
+    /// Returns whether several requests may be in flight at once.
     fn pipelines(&self) -> bool {
         matches!(self.profile, Profile::Full | Profile::Open)
     }
@@ -106,16 +108,17 @@ impl Maker {
             }
             71..=90 => {
                 if self.rng.chance(30) {
-                    // What was open at the end of a session is what closing is about.
+                    // Send some requests first, so that the session has ephemerals and watches to clean up
+                    // when it ends.
                     steps.push(self.burst(slot));
                 }
-                self.ending(slot)
+                self.closing_burst(slot)
             }
             _ => self.burst(slot),
         }
     }
 
-    /// A request that servers are meant to answer differently.
+    /// Generates the script's final action, which the two servers are meant to handle differently.
     fn finale(&mut self) -> Finale {
         if self.rng.chance(12) {
             return Finale::WrongPassword;
@@ -174,9 +177,9 @@ impl Maker {
             80..=89 => Connect::Unknown,
             _ => Connect::Garbage(self.garbage()),
         };
-        let timeout = self.rng.weighted(&[(70, LONG), (10, 0), (5, -1), (5, 1), (10, i32::MAX)]);
-        // A session of the shortest time-out would expire at a time of its own.
-        let timeout = if timeout <= 1 && how != Connect::Unknown { LONG } else { timeout };
+        let timeout = self.rng.weighted(&[(70, LONG_TIMEOUT), (10, 0), (5, -1), (5, 1), (10, i32::MAX)]);
+        // A session with the minimum timeout would expire at an unpredictable point in the script.
+        let timeout = if timeout <= 1 && how != Connect::Unknown { LONG_TIMEOUT } else { timeout };
         Step::Connect {
             slot,
             how,
@@ -186,7 +189,7 @@ impl Maker {
         }
     }
 
-    /// Frames that cannot be a connect request.
+    /// Generates bytes that are not a valid connect request.
     fn garbage(&mut self) -> Vec<u8> {
         match self.rng.below(4) {
             0 => vec![0x7f, 0xff, 0xff, 0xff],
@@ -195,14 +198,14 @@ impl Maker {
             _ => {
                 let mut frame = vec![0, 0, 0, 44];
                 frame.extend_from_slice(&[0; 24]);
-                frame.extend_from_slice(&[0x7f, 0, 0, 0]); // a password of 2 GiB
+                frame.extend_from_slice(&[0x7f, 0, 0, 0]); // A password length of almost 2 GiB.
                 frame.extend_from_slice(&[0; 16]);
                 frame
             }
         }
     }
 
-    /// The next xid: mostly one more, sometimes an odd one.
+    /// Returns the next xid, which is usually sequential and occasionally an unusual value.
     pub(super) fn next_xid(&mut self) -> i32 {
         self.xid += 1;
         match self.rng.below(200) {
@@ -240,10 +243,10 @@ impl Maker {
         Step::Burst { slot, frames: vec![frame] }
     }
 
-    /// A burst whose last frame makes the server close the connection.
-    fn ending(&mut self, slot: usize) -> Step {
+    /// Generates a burst whose last frame makes the server close the connection.
+    fn closing_burst(&mut self, slot: usize) -> Step {
         let xid = self.next_xid();
-        // All but closeSession are of [`Frame::ends_connection`].
+        // [`Frame::ends_connection`] must list all of these op codes except `closeSession` (-11).
         let op = self.rng.weighted(&[
             (50, -11),
             (9, 13),
@@ -283,7 +286,7 @@ impl Maker {
         Step::Burst { slot, frames: self.requests(count) }
     }
 
-    /// At most `count` requests that go out together; nothing follows a setACL.
+    /// Generates up to `count` requests to be sent together. If ACLs are checked, a `setACL` ends the burst.
     fn requests(&mut self, count: usize) -> Vec<Frame> {
         let mut frames = Vec::with_capacity(count);
         while frames.len() < count {
@@ -295,7 +298,8 @@ impl Maker {
         frames
     }
 
-    /// What setquota does for `/a` or `/a/b`, and a use of it.
+    /// Generates the requests that `setquota` sends for `/a` or `/a/b`, followed by writes that count against
+    /// the quota.
     fn quota(&mut self, slot: usize) -> Step {
         let (own, of): (&[u8], &[u8]) = match self.rng.below(3) {
             0 => (b"/a/b", b"/zookeeper/quota/a/b"),
@@ -304,7 +308,7 @@ impl Maker {
         let limits = values::limits(&mut self.rng);
         let mut frames = Vec::new();
         let open = || Record::default().int(1).int(31).string(Some(b"world")).string(Some(b"anyone")).int(0);
-        let mut create = |maker: &mut Maker, path: &[u8], data: Option<&[u8]>| {
+        let mut create = |maker: &mut Generator, path: &[u8], data: Option<&[u8]>| {
             let record = Record::default().string(Some(path)).string(data).with(open());
             frames.push(record.frame(maker.next_xid(), 1, "create1"));
         };

@@ -1,16 +1,23 @@
-//! The oracle: the same random requests to Java ZooKeeper 3.9.6 and to Oxkeeper, every byte of every
-//! answer compared.
+//! Differential tests that use ZooKeeper 3.9.6 as an oracle: they send the same random requests to ZooKeeper
+//! (the *reference*) and to Oxkeeper, and compare every byte of every reply.
 //!
-//! A script is made from a seed: several sessions, every op code, ACLs and identities, multis, watches,
-//! sequential, ephemeral, container and TTL znodes, quotas, odd paths, undecodable records, unknown ops,
-//! closing, stealing and expiring sessions. Raw frames go to both servers; replies, their order,
-//! events and their place among the replies, and at the end the whole tree must be equal but for what
-//! `differences.rs` lists. A difference is shrunk to a short script and printed with the command that
-//! replays it.
+//! A script is generated from a seed. It uses several sessions and covers every op code, ACLs and identities,
+//! multis, watches, all kinds of znodes (sequential, ephemeral, container and TTL), quotas, unusual paths,
+//! malformed records and unknown op codes. It also closes sessions, takes them over from other connections,
+//! and lets them expire.
 //!
-//! * `OXKEEPER_ORACLE_REQUESTS`: how many requests (default: bounded; `make oracle`: 100,000)
-//! * `OXKEEPER_ORACLE_SEED`: the first seed
-//! * `OXKEEPER_ORACLE_PROFILE`, `OXKEEPER_ORACLE_KEEP`: replay these atoms of one script
+//! Both servers receive the same raw frames. The replies, the watch events, their relative order, and the
+//! final tree must all be equal, except for the differences listed in `differences.rs`. A script that shows
+//! any other difference is shrunk, and printed with a command that replays it.
+//!
+//! These environment variables control a run:
+//!
+//! * `OXKEEPER_ORACLE_REQUESTS`: the number of requests. The default is small, and `make oracle` uses
+//!   100,000.
+//! * `OXKEEPER_ORACLE_SEED`: the first seed.
+//! * `OXKEEPER_ORACLE_PROFILE` and `OXKEEPER_ORACLE_KEEP`: the profile and the parts of a script to replay
+//!   (see `Script::atoms`).
+//!
 
 use crate::need;
 use crate::support;
@@ -30,7 +37,7 @@ mod shrink;
 mod values;
 mod wire;
 
-use coverage::Seen;
+use coverage::Coverage;
 use make::Profile;
 use rig::{Difference, Rig};
 use script::Script;
@@ -38,27 +45,27 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use support::{Kind, java};
 
-/// Requests of one script.
-const SCRIPT: usize = 250;
-/// Differences after which a run ends.
-const ENOUGH: usize = 3;
+/// The number of requests in one script.
+const REQUESTS_PER_SCRIPT: usize = 250;
+/// The run of a profile stops after this many scripts have shown a difference.
+const MAX_DIFFERENCES: usize = 3;
 
 fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|v| !v.is_empty())
 }
 
-/// What a run found.
+/// The results of a run.
 #[derive(Default)]
 struct Report {
     requests: usize,
     scripts: usize,
-    seen: Seen,
+    coverage: Coverage,
     text: String,
     differences: usize,
     intended: BTreeMap<&'static str, usize>,
 }
 
-/// Runs scripts of a profile until `requests` are made.
+/// Runs scripts for one profile until `requests` requests have been sent, and adds the results to `report`.
 fn compare_profile(
     profile: Profile,
     other: Kind,
@@ -69,10 +76,10 @@ fn compare_profile(
     let first: u64 = setting("OXKEEPER_ORACLE_SEED").and_then(|s| s.parse().ok()).unwrap_or(1);
     let (mut made, mut found) = (0, 0);
     for seed in first.. {
-        if made >= requests || found >= ENOUGH {
+        if made >= requests || found >= MAX_DIFFERENCES {
             break;
         }
-        let script = make::script(profile, seed, SCRIPT.min(requests));
+        let script = make::script(profile, seed, REQUESTS_PER_SCRIPT.min(requests));
         made += script.requests();
         report.scripts += 1;
         let differences = rig.run(&script)?;
@@ -83,15 +90,15 @@ fn compare_profile(
     }
     report.requests += made;
     report.differences += found;
-    report.seen.add(&rig.seen);
+    report.coverage.add(&rig.coverage);
     for (name, n) in &rig.intended {
         *report.intended.entry(name).or_default() += n;
     }
     Ok(())
 }
 
-/// Shrinks a script that shows a difference and says how to see it again. Servers that were brought
-/// apart are replaced.
+/// Shrinks a script that shows a difference, and appends the result and a replay command to `text`. The
+/// servers are restarted whenever their states have diverged.
 fn explain(rig: &mut Rig, profile: Profile, script: &Script, first: &[Difference], text: &mut String) {
     let unintended = |found: &[Difference]| found.iter().find(|d| d.intended.is_none()).cloned();
     if let Some(d) = unintended(first) {
@@ -102,16 +109,16 @@ fn explain(rig: &mut Rig, profile: Profile, script: &Script, first: &[Difference
             script.seed, d.step, d.java, d.ours
         );
     }
-    let _ = rig.rejoin();
+    let _ = rig.restart_if_diverged();
     let (small, atoms) = shrink::shrink(script, |s| {
         let shows = rig.run(s).map_or(true, |found| unintended(&found).is_some());
         if shows {
-            let _ = rig.rejoin();
+            let _ = rig.restart_if_diverged();
         }
         shows
     });
     let again = rig.run(&small).unwrap_or_default();
-    let _ = rig.rejoin();
+    let _ = rig.restart_if_diverged();
     let difference = unintended(&again).or_else(|| unintended(first));
     let keep: Vec<String> = atoms.iter().map(|(s, p)| format!("{s}.{p}")).collect();
     let _ =
@@ -131,12 +138,12 @@ fn explain(rig: &mut Rig, profile: Profile, script: &Script, first: &[Difference
     );
 }
 
-/// Requests of a run: as asked, or few enough for `make test`.
+/// Returns the number of requests from `OXKEEPER_ORACLE_REQUESTS`, or `default` if it is not set.
 fn requests(default: usize) -> usize {
     setting("OXKEEPER_ORACLE_REQUESTS").and_then(|s| s.parse().ok()).unwrap_or(default)
 }
 
-/// All profiles, or the one that is asked for.
+/// Runs all profiles, or only the one named in `OXKEEPER_ORACLE_PROFILE`.
 fn compare_profiles(other: Kind, total: usize) -> Report {
     let mut report = Report::default();
     for (profile, share) in Profile::ALL.into_iter().zip([50, 20, 20, 10]) {
@@ -150,9 +157,10 @@ fn compare_profiles(other: Kind, total: usize) -> Report {
     report
 }
 
+/// Prints the report, and asserts that there were no unintended differences.
 fn conclude(report: &Report) {
     println!("{} requests in {} scripts", report.requests, report.scripts);
-    println!("{}{}", report.text, report.seen.table());
+    println!("{}{}", report.text, report.coverage.table());
     for known in differences::INTENDED {
         let lines = report.intended.get(known.name).copied().unwrap_or(0);
         println!("  intended, {lines} lines: {}: {}", known.name, known.reason);
@@ -160,25 +168,25 @@ fn conclude(report: &Report) {
     assert_eq!(report.differences, 0, "\n{}", report.text);
 }
 
-/// Two servers of the same kind must not differ: what is masked is what servers may choose, and
-/// nothing depends on time or chance.
+/// Validates the oracle itself. Two ZooKeeper servers agree only if every value that a server may choose is
+/// masked, and no script depends on timing or chance.
 #[test]
 fn java_against_java_shows_no_difference() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     conclude(&compare_profiles(Kind::Java396, requests(1000)));
 }
 
-/// Oxkeeper answers as Java ZooKeeper does, but for the intended differences, whatever can be asked.
+/// Oxkeeper answers every kind of request as ZooKeeper does, apart from the intended differences.
 #[test]
 fn oxkeeper_answers_as_java_does() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     let report = compare_profiles(Kind::Oxkeeper, requests(6000));
     conclude(&report);
-    let missing = report.seen.missing();
+    let missing = report.coverage.missing();
     assert!(missing.is_empty(), "not reached: {missing:?}");
 }
 
-/// Each defect that shows in what a server says is found: the oracle can fail.
+/// Shows that the oracle can fail: it must detect each mutant whose effect is visible to clients.
 #[cfg(feature = "mutants")]
 #[test]
 fn every_defect_that_clients_can_see_is_found() {
@@ -206,7 +214,7 @@ fn every_defect_that_clients_can_see_is_found() {
         let mut rig = Rig::with(profile, Kind::Oxkeeper, &spec).expect("both servers live");
         let mut requests = 0;
         let found = (1..=40).find(|seed| {
-            let script = make::script(profile, *seed, SCRIPT);
+            let script = make::script(profile, *seed, REQUESTS_PER_SCRIPT);
             requests += script.requests();
             rig.run(&script).map_or(true, |found| found.iter().any(|d| d.intended.is_none()))
         });
@@ -218,13 +226,14 @@ fn every_defect_that_clients_can_see_is_found() {
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
-/// The server that a replay holds against the reference: Oxkeeper, or another Java with
-/// `OXKEEPER_ORACLE_AGAINST=java`.
+/// Returns the kind of server that a replay compares with the reference. This is Oxkeeper, or a second
+/// ZooKeeper if `OXKEEPER_ORACLE_AGAINST=java`.
 fn under_test() -> Kind {
     if setting("OXKEEPER_ORACLE_AGAINST").as_deref() == Some("java") { Kind::Java396 } else { Kind::Oxkeeper }
 }
 
-/// Replays the atoms of a shrunk script and prints both sides' lines.
+/// Replays the parts of a script that `OXKEEPER_ORACLE_KEEP` lists, and prints the lines on which the servers
+/// differ.
 #[test]
 fn replay() {
     let Some(keep) = setting("OXKEEPER_ORACLE_KEEP") else { return };
@@ -236,7 +245,7 @@ fn replay() {
         .filter_map(|a| a.split_once('.'))
         .filter_map(|(s, p)| Some((s.parse().ok()?, p.parse().ok()?)))
         .collect();
-    let script = make::script(profile, seed, SCRIPT).keep(&atoms);
+    let script = make::script(profile, seed, REQUESTS_PER_SCRIPT).keep(&atoms);
     let mut rig = Rig::start(profile, under_test()).expect("both servers live");
     let found = rig.run(&script).expect("both servers live");
     for (at, step) in script.steps.iter().enumerate() {

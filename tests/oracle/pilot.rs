@@ -1,28 +1,32 @@
-//! Runs a script against one server and writes down everything that the server says.
+//! Runs a script against one server and records everything that the server sends.
 //!
 //! # Invariants
-//! * Only one session acts at a time, and before the next one acts every connection has answered a
-//!   ping: so events fall into the step that caused them, on any server.
+//!
+//! * Only one session acts at a time, and every connection answers a ping before the next step begins. This
+//!   *fence* ensures that on any server, each watch event is recorded in the step that caused it.
+//!
 
 use super::control::Control;
-use super::coverage::Seen;
+use super::coverage::Coverage;
 use super::decode::{self, Mask};
 use super::script::{Connect, Finale, Frame, SLOTS, Script, Step};
-use super::wire::{Came, Wire, connect, reply, request};
+use super::wire::{Received, Wire, connect, reply, request};
 use std::time::{Duration, Instant, SystemTime};
 
 const PING: i32 = -2;
 const CLOSE_SESSION: i32 = -11;
 const CREATE_SESSION: i32 = -10;
-/// Time-out of a session that is to expire soon, ms.
-const MORTAL: i32 = 400;
-/// Time-out of all others: none expires by itself, because its transaction would come at any time.
-pub const LONG: i32 = 600_000;
+/// The timeout of a session that is meant to expire, in milliseconds.
+const SHORT_TIMEOUT: i32 = 400;
+/// The timeout of all other sessions, in milliseconds. They must not expire on their own, because the
+/// resulting transaction would come at an unpredictable point.
+pub const LONG_TIMEOUT: i32 = 600_000;
 
-/// What happened: lines with the step they belong to.
+/// Everything that a server sent during a script, as lines of text.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Trace {
-    /// Step, frame of the step if the line is a reply, line.
+    /// Each entry has the index of the step, the index of the request within the step if the line is a reply,
+    /// and the text.
     pub lines: Vec<(usize, Option<usize>, String)>,
 }
 
@@ -34,27 +38,27 @@ struct Slot {
     timeout: i32,
 }
 
-/// The pilot of one server.
-pub struct Pilot {
+/// Runs scripts against one server.
+pub struct ScriptRunner {
     port: u16,
     control: Control,
     slots: Vec<Slot>,
-    /// Sessions that live, with their passwords.
+    /// The ids and passwords of the sessions that are still open.
     alive: Vec<(i64, Vec<u8>)>,
     mask: Mask,
     named: usize,
     trace: Trace,
     step: usize,
-    /// Was a closeSession of this burst answered?
+    /// Whether a `closeSession` in the current burst has succeeded.
     ended: bool,
-    /// Op codes and error codes that the server's replies had.
-    pub seen: Seen,
+    /// The op codes and error codes of the server's replies.
+    pub coverage: Coverage,
 }
 
-impl Pilot {
-    /// A pilot of the server at `port`.
-    pub fn new(port: u16) -> Result<Pilot, String> {
-        Ok(Pilot {
+impl ScriptRunner {
+    /// Creates a runner for the server on `port`.
+    pub fn new(port: u16) -> Result<ScriptRunner, String> {
+        Ok(ScriptRunner {
             port,
             control: Control::open(port)?,
             slots: Vec::new(),
@@ -64,29 +68,31 @@ impl Pilot {
             trace: Trace::default(),
             step: 0,
             ended: false,
-            seen: Seen::default(),
+            coverage: Coverage::default(),
         })
     }
 
-    /// Clears the tree, runs the script, ends its sessions, reads the tree.
-    pub fn fly(&mut self, script: &Script) -> Result<Trace, String> {
-        self.slots = (0..SLOTS).map(|_| Slot { timeout: LONG, ..Slot::default() }).collect();
+    /// Clears the tree and runs the script. The trace also contains a dump of the tree from before and after
+    /// the script's sessions are closed.
+    pub fn run(&mut self, script: &Script) -> Result<Trace, String> {
+        self.slots = (0..SLOTS).map(|_| Slot { timeout: LONG_TIMEOUT, ..Slot::default() }).collect();
         self.named = 0;
         self.trace = Trace::default();
-        #[allow(clippy::disallowed_methods)] // a test's own clock, only to tell times from numbers
+        // The test needs the real clock only to recognize timestamps in replies.
+        #[allow(clippy::disallowed_methods)]
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         self.mask = Mask { base: self.control.clear()?, started: now.as_millis() as i64, ..Mask::default() };
         for (at, step) in script.steps.iter().enumerate() {
             self.step = at;
-            self.take(step)?;
+            self.run_step(step)?;
         }
         self.step = script.steps.len();
         let before_end = self.control.dump(&self.mask)?;
-        self.note_all(before_end);
+        self.record_all(before_end);
         self.end_sessions()?;
         self.step += 1;
         let after_end = self.control.dump(&self.mask)?;
-        self.note_all(after_end);
+        self.record_all(after_end);
         if let Some(finale) = &script.finale {
             self.step += 1;
             self.finale(finale)?;
@@ -94,49 +100,50 @@ impl Pilot {
         Ok(std::mem::take(&mut self.trace))
     }
 
-    /// What may differ, in a session of its own.
+    /// Runs the script's final action, on which the servers may differ, in a new session.
     fn finale(&mut self, finale: &Finale) -> Result<(), String> {
-        self.connect(0, &Connect::New, LONG, Some(false), 0)?;
+        self.connect(0, &Connect::New, LONG_TIMEOUT, Some(false), 0)?;
         match finale {
             Finale::Request(frame) => self.burst(0, std::slice::from_ref(frame))?,
             Finale::WrongPassword => {
                 self.slots[1].id = self.slots[0].id;
-                self.connect(1, &Connect::WrongPassword, LONG, Some(false), 0)?;
+                self.connect(1, &Connect::WrongPassword, LONG_TIMEOUT, Some(false), 0)?;
                 self.fence(None, false);
             }
         }
         self.end_sessions()
     }
 
-    /// Closes every session that is left, abandoned ones too.
+    /// Closes all remaining sessions, including those that no slot uses any more.
     fn end_sessions(&mut self) -> Result<(), String> {
         self.slots.iter_mut().for_each(|slot| slot.wire = None);
         for (id, password) in std::mem::take(&mut self.alive) {
             let mut wire = Wire::open(self.port).map_err(|e| format!("no connection: {e}"))?;
-            wire.send(&connect(0, LONG, id, &password, Some(false)));
-            let Came::Frame(_) = wire.frame() else { return Err("a session cannot be ended".into()) };
-            // Where authentication is enforced, closing needs it too.
-            wire.send(&Control::identity());
+            wire.send(&connect(0, LONG_TIMEOUT, id, &password, Some(false)));
+            let Received::Frame(_) = wire.frame() else { return Err("a session cannot be ended".into()) };
+            // If authentication is enforced, even `closeSession` requires it.
+            wire.send(&Control::auth_frame());
             wire.frame();
             wire.send(&request(1, CLOSE_SESSION, &[]));
-            while let Came::Frame(_) = wire.frame() {}
+            while let Received::Frame(_) = wire.frame() {}
         }
         Ok(())
     }
 
-    fn note(&mut self, frame: Option<usize>, line: String) {
+    fn record(&mut self, frame: Option<usize>, line: String) {
         self.trace.lines.push((self.step, frame, line));
     }
 
-    fn note_all(&mut self, lines: Vec<String>) {
-        lines.into_iter().for_each(|line| self.note(None, line));
+    fn record_all(&mut self, lines: Vec<String>) {
+        lines.into_iter().for_each(|line| self.record(None, line));
     }
 
-    fn take(&mut self, step: &Step) -> Result<(), String> {
+    fn run_step(&mut self, step: &Step) -> Result<(), String> {
         match step {
             Step::Connect { slot, how, timeout, read_only, seen } => {
                 if *how == Connect::WrongPassword {
-                    // Nobody else may hold the session: what becomes of him is for the finale.
+                    // Drop the session's other connections first. The servers differ in how they treat those,
+                    // which only the finale tests.
                     let id = self.slots[*slot].id;
                     self.slots.iter_mut().filter(|s| s.id == id).for_each(|s| s.wire = None);
                 }
@@ -153,7 +160,7 @@ impl Pilot {
         Ok(())
     }
 
-    /// Opens a connection and says what the server made of it.
+    /// Opens a connection and records the server's response.
     fn connect(
         &mut self,
         slot: usize,
@@ -176,9 +183,9 @@ impl Pilot {
             _ => wire.send(&connect(seen, timeout, id, &password, read_only)),
         }
         match wire.frame() {
-            Came::Frame(frame) => self.connected(slot, wire, &frame, id),
-            Came::Closed => self.note(None, format!("S{slot} connect: closed")),
-            Came::Silence => self.note(None, format!("S{slot} connect: silence")),
+            Received::Frame(frame) => self.connected(slot, wire, &frame, id),
+            Received::Closed => self.record(None, format!("S{slot} connect: closed")),
+            Received::Silence => self.record(None, format!("S{slot} connect: silence")),
         }
         Ok(())
     }
@@ -189,7 +196,7 @@ impl Pilot {
         let (Some(version), Some(timeout), Some(high), Some(low), Some(length)) =
             (int(0), int(4), int(8), int(12), int(16))
         else {
-            return self.note(None, format!("S{slot} connect: a reply of {} bytes", frame.len()));
+            return self.record(None, format!("S{slot} connect: a reply of {} bytes", frame.len()));
         };
         let id = (i64::from(high) << 32) | i64::from(low as u32);
         let password = field(20, 16).unwrap_or_default().to_vec();
@@ -202,7 +209,7 @@ impl Pilot {
         }
         let name = self.mask.sessions.get(&id).cloned().unwrap_or_else(|| "none".into());
         let kept = if asked != 0 && id == asked { " kept" } else { "" };
-        self.note(
+        self.record(
             None,
             format!(
                 "S{slot} connect: version={version} timeout={timeout} {name}{kept} password={length}{} rest={rest:?}",
@@ -211,12 +218,12 @@ impl Pilot {
         );
         let own = &mut self.slots[slot];
         if id == 0 {
-            // Refused; the server closes.
+            // The server refused the session, and should now close the connection.
             let mut wire = wire;
             own.id = 0;
             own.wire = None;
-            if wire.frame() != Came::Closed {
-                self.note(None, format!("S{slot} connect: refused, but not closed"));
+            if wire.frame() != Received::Closed {
+                self.record(None, format!("S{slot} connect: refused, but not closed"));
             }
             return;
         }
@@ -226,14 +233,14 @@ impl Pilot {
         (own.id, own.password, own.timeout, own.wire) = (id, password, timeout, Some(wire));
     }
 
-    /// Sends frames and reads as many replies, then fences.
+    /// Sends the frames, reads one reply for each, and then fences all connections.
     fn burst(&mut self, slot: usize, frames: &[Frame]) -> Result<(), String> {
         if self.slots[slot].wire.is_none() {
             let timeout = self.slots[slot].timeout;
             let how = if self.slots[slot].id == 0 { Connect::New } else { Connect::Renew };
             self.connect(slot, &how, timeout, Some(false), 0)?;
             if self.slots[slot].wire.is_none() && how == Connect::Renew {
-                self.connect(slot, &Connect::New, LONG, Some(false), 0)?;
+                self.connect(slot, &Connect::New, LONG_TIMEOUT, Some(false), 0)?;
             }
         }
         let base = self.mask.base;
@@ -246,52 +253,53 @@ impl Pilot {
         while at < frames.len() {
             let Some(wire) = self.slots[slot].wire.as_mut() else { break };
             match wire.frame() {
-                Came::Frame(frame) => {
+                Received::Frame(frame) => {
                     if let Some(line) = self.reply(slot, &frames[at], &frame) {
-                        self.note(Some(at), line);
+                        self.record(Some(at), line);
                         at += 1;
                     } else {
                         let line = notification(slot, &frame, &self.mask);
-                        if closes { events.push(line) } else { self.note(None, line) }
+                        if closes { events.push(line) } else { self.record(None, line) }
                     }
                 }
-                Came::Closed => self.lost(slot, "closed"),
-                Came::Silence => self.lost(slot, "silent"),
+                Received::Closed => self.lost(slot, "closed"),
+                Received::Silence => self.lost(slot, "silent"),
             }
         }
         events.sort();
-        self.note_all(events);
+        self.record_all(events);
         if std::mem::take(&mut self.ended) {
             let id = std::mem::take(&mut self.slots[slot].id);
             self.alive.retain(|(a, _)| *a != id);
         }
         if frames.last().is_some_and(Frame::ends_connection) {
-            self.await_end(slot);
+            self.wait_for_close(slot);
         }
         self.fence(None, closes);
         Ok(())
     }
 
-    /// Waits until the server has closed a connection: a fence could still slip in before it does.
-    fn await_end(&mut self, slot: usize) {
+    /// Waits until the server has closed a connection. Without this, the fence's ping would race with the
+    /// close.
+    fn wait_for_close(&mut self, slot: usize) {
         while let Some(wire) = self.slots[slot].wire.as_mut() {
             match wire.frame() {
-                Came::Frame(frame) => {
+                Received::Frame(frame) => {
                     let line = notification(slot, &frame, &self.mask);
-                    self.note(None, line);
+                    self.record(None, line);
                 }
-                Came::Closed => self.lost(slot, "closed"),
-                Came::Silence => self.lost(slot, "silent"),
+                Received::Closed => self.lost(slot, "closed"),
+                Received::Silence => self.lost(slot, "silent"),
             }
         }
     }
 
     fn lost(&mut self, slot: usize, how: &str) {
         self.slots[slot].wire = None;
-        self.note(None, format!("S{slot} {how}"));
+        self.record(None, format!("S{slot} {how}"));
     }
 
-    /// The line of a reply; `None` for an event.
+    /// Returns the trace line for a reply, or `None` if the frame is a watch event.
     fn reply(&mut self, slot: usize, asked: &Frame, frame: &[u8]) -> Option<String> {
         let Some((xid, zxid, err, body)) = reply(frame) else {
             return Some(format!("S{slot} < a frame of {} bytes", frame.len()));
@@ -300,17 +308,17 @@ impl Pilot {
             return None;
         }
         if asked.op == CREATE_SESSION && frame.len() > 16 {
-            self.seen.note(asked.op, 0, &[]);
+            self.coverage.record(asked.op, 0, &[]);
             return Some(format!("S{slot} < a connect reply"));
         }
-        self.seen.note(asked.op, err, body);
+        self.coverage.record(asked.op, err, body);
         self.ended |= asked.op == CLOSE_SESSION && err == 0;
         let zxid = self.mask.zxid(zxid);
         let body = decode::body(asked.op, body, &self.mask);
         Some(format!("S{slot} < xid={xid} zxid={zxid} err={err} {body}"))
     }
 
-    /// Waits until every connection has said what it had to say.
+    /// Pings every connection except `but`, and records the events that arrive before the ping's reply.
     fn fence(&mut self, but: Option<usize>, sort: bool) {
         for slot in 0..SLOTS {
             if Some(slot) == but || self.slots[slot].wire.is_none() {
@@ -322,18 +330,18 @@ impl Pilot {
             let mut events = Vec::new();
             while let Some(wire) = self.slots[slot].wire.as_mut() {
                 match wire.frame() {
-                    Came::Frame(frame) => match reply(&frame) {
+                    Received::Frame(frame) => match reply(&frame) {
                         Some((PING, zxid, err, _)) => {
                             events.push(format!("S{slot} fence zxid={} err={err}", self.mask.zxid(zxid)));
                             break;
                         }
                         _ => events.push(notification(slot, &frame, &self.mask)),
                     },
-                    Came::Closed => {
+                    Received::Closed => {
                         self.slots[slot].wire = None;
                         events.push(format!("S{slot} closed"));
                     }
-                    Came::Silence => {
+                    Received::Silence => {
                         self.slots[slot].wire = None;
                         events.push(format!("S{slot} silent"));
                     }
@@ -342,18 +350,18 @@ impl Pilot {
             if sort {
                 events.sort();
             }
-            self.note_all(events);
+            self.record_all(events);
         }
     }
 
-    /// Lets a session die: takes it up with a short time-out, cuts the connection, waits for the
-    /// transaction that closes it.
+    /// Makes a session expire: resumes it with a short timeout, drops the connection, and waits for the
+    /// transaction that closes the session.
     fn expire(&mut self, slot: usize) -> Result<(), String> {
         if self.slots[slot].id == 0 {
             return Ok(());
         }
-        self.connect(slot, &Connect::Renew, MORTAL, Some(false), 0)?;
-        self.slots[slot].timeout = LONG;
+        self.connect(slot, &Connect::Renew, SHORT_TIMEOUT, Some(false), 0)?;
+        self.slots[slot].timeout = LONG_TIMEOUT;
         if self.slots[slot].wire.take().is_none() {
             return Ok(());
         }
@@ -361,10 +369,10 @@ impl Pilot {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.control.last_zxid()? == before {
             if Instant::now() > deadline {
-                self.note(None, format!("S{slot} did not expire"));
+                self.record(None, format!("S{slot} did not expire"));
                 break;
             }
-            // The other sessions live 30 s and are fenced after this step.
+            // The other sessions have long timeouts, so they need no pings until the fence below.
             std::thread::sleep(Duration::from_millis(10));
         }
         let id = std::mem::take(&mut self.slots[slot].id);

@@ -1,9 +1,9 @@
-//! Building blocks of request records, right and wrong ones.
+//! A builder for request records, both valid and malformed.
 
 use super::control::put;
 use super::script::{Frame, Piece};
 
-/// A record being built, with its description.
+/// A request record under construction, with a readable description of its fields.
 #[derive(Clone, Debug, Default)]
 pub struct Record {
     pieces: Vec<Piece>,
@@ -28,47 +28,47 @@ impl Record {
             Some(bytes) if bytes.len() > 60 => format!("<{} bytes>", bytes.len()),
             Some(bytes) => format!("\"{}\"", bytes.escape_ascii()),
         };
-        self.say(&shown)
+        self.describe(&shown)
     }
 
-    /// A 32-bit integer.
+    /// Appends a 32-bit integer.
     pub fn int(mut self, value: i32) -> Record {
         self.bytes().extend_from_slice(&value.to_be_bytes());
-        self.say(&value.to_string())
+        self.describe(&value.to_string())
     }
 
-    /// A 64-bit integer.
+    /// Appends a 64-bit integer.
     pub fn long(mut self, value: i64) -> Record {
         self.bytes().extend_from_slice(&value.to_be_bytes());
-        self.say(&value.to_string())
+        self.describe(&value.to_string())
     }
 
-    /// A zxid relative to the script's start.
+    /// Appends a zxid that is relative to the start of the script.
     pub fn zxid(mut self, relative: i64) -> Record {
         self.pieces.push(Piece::Zxid(relative));
-        self.say(&format!("zxid{relative:+}"))
+        self.describe(&format!("zxid{relative:+}"))
     }
 
-    /// A boolean.
+    /// Appends a boolean as one byte.
     pub fn flag(mut self, value: u8) -> Record {
         self.bytes().push(value);
-        self.say(&value.to_string())
+        self.describe(&value.to_string())
     }
 
-    /// Bytes as they are.
+    /// Appends bytes without a length prefix.
     pub fn raw(mut self, bytes: &[u8]) -> Record {
         self.bytes().extend_from_slice(bytes);
-        self.say(&format!("raw<{}>", bytes.len()))
+        self.describe(&format!("raw<{}>", bytes.len()))
     }
 
-    /// Another record behind this one.
+    /// Appends the fields of another record.
     pub fn with(mut self, other: Record) -> Record {
         self.pieces.extend(other.pieces);
         let text = other.text;
-        self.say(&text)
+        self.describe(&text)
     }
 
-    fn say(mut self, word: &str) -> Record {
+    fn describe(mut self, word: &str) -> Record {
         if !self.text.is_empty() {
             self.text.push(' ');
         }
@@ -76,7 +76,7 @@ impl Record {
         self
     }
 
-    /// The frame of this record.
+    /// Turns the record into a request frame.
     pub fn frame(self, xid: i32, op: i32, name: &str) -> Frame {
         Frame { xid, op, body: self.pieces, length: None, text: format!("{name} {}", self.text) }
     }

@@ -1,15 +1,14 @@
-//! Requests that leave their connection open.
+//! Generates the requests that leave the connection open.
 //!
-//! # Invariants
-//! * Quota znodes get quota texts only, and TTL creates fitting flags: what a server does with others
-//!   is not the subject here.
+//! Quota znodes only receive well-formed quota strings, and a `createTTL` never combines a negative TTL with
+//! non-TTL flags. The servers' handling of other values is outside the scope of these requests.
 
-use super::make::Maker;
+use super::make::Generator;
 use super::record::Record;
 use super::script::{Frame, Piece};
 use super::values;
 
-/// Kinds of requests that leave the connection open.
+/// The kinds of requests that leave the connection open.
 #[derive(Clone, Copy)]
 enum Kind {
     Create,
@@ -35,8 +34,8 @@ enum Kind {
     Broken,
 }
 
-impl Maker {
-    /// Any request.
+impl Generator {
+    /// Generates a request of a random kind.
     pub(super) fn request(&mut self) -> Frame {
         use Kind::*;
         let kind = self.rng.weighted(&[
@@ -78,7 +77,8 @@ impl Maker {
             Kind::Delete if self.rng.chance(50) => self.world.forget(&path),
             _ => {}
         }
-        // A null path is for the finale, but for getEphemerals, whose prefix may be missing.
+        // The servers differ on null paths, so those are sent only in the finale. The exception is
+        // `getEphemerals`, whose prefix is optional.
         let null = matches!(kind, Kind::Ephemerals) && self.rng.chance(10);
         let at = Record::default().string(if null { None } else { Some(&path) });
         let watcher = self.rng.weighted(&[(20, 1), (20, 2), (25, 3), (15, 4), (15, 5), (3, 0), (2, 6)]);
@@ -124,7 +124,8 @@ impl Maker {
         }
     }
 
-    /// A create's op code and record; `part`: of a multi, without the null ACL of the finale.
+    /// Generates the op code and record of a create. `part` is set for an operation inside a multi, which
+    /// must not have a null ACL: only the finale sends that.
     fn create(&mut self, part: bool) -> (i32, Record) {
         let op = self.rng.weighted(&[(50, 1), (25, 15), (10, 19), (15, 21)]);
         let fitting = match op {
@@ -141,7 +142,8 @@ impl Maker {
         record =
             record.with(if self.rng.chance(55) { open } else { values::acl(&mut self.rng, part) }).int(flags);
         if op == 21 && !(5..=6).contains(&flags) {
-            // Without a TTL flag only a negative time passes the reference; that is for the finale.
+            // Without a TTL flag, the reference accepts only a negative TTL. Oxkeeper differs there, so that
+            // case is left to the finale.
             record = record.long(1);
         } else if op == 21 {
             record = record.long(self.rng.weighted(&[
@@ -156,7 +158,7 @@ impl Maker {
         (op, record)
     }
 
-    /// Quota texts go to quota znodes, so that servers are asked what operators ask.
+    /// Generates a `setData`. Quota znodes get a well-formed quota string, as they would from an operator.
     fn set_data(&mut self, path: &[u8], version: i32) -> Record {
         let data = if path.starts_with(b"/zookeeper/quota") {
             Some(values::limits(&mut self.rng))
@@ -210,7 +212,8 @@ impl Maker {
         record = if self.rng.chance(5) { record.long(0) } else { record.zxid(relative) };
         let mut empty = true;
         for _ in 0..if two { 5 } else { 3 } {
-            // A null list is refused; behind others it would be refused half-way.
+            // A null list is rejected. Generate one only before any paths, or the request would be rejected
+            // after some watches have been set.
             let count = if empty && self.rng.chance(3) { -1 } else { self.rng.below(3) as i32 };
             empty &= count <= 0;
             record = record.int(count);
@@ -223,7 +226,7 @@ impl Maker {
         record.frame(-8, op, name)
     }
 
-    /// A request whose record is cut, or has an impossible length.
+    /// Generates a request whose record is truncated, has an invalid length field, or has trailing bytes.
     fn broken(&mut self, xid: i32) -> Frame {
         use Kind::*;
         let kinds = [

@@ -1,19 +1,19 @@
-//! Two servers side by side, and what differs between them.
+//! Runs scripts against two servers side by side and compares their traces.
 
-use super::coverage::Seen;
+use super::coverage::Coverage;
 use super::differences::{Intended, explain};
 use super::make::Profile;
-use super::pilot::{Pilot, Trace};
+use super::pilot::{ScriptRunner, Trace};
 use super::script::Script;
 use super::support::{Kind, Server, Spec};
 use std::collections::BTreeMap;
 
-/// `super:oracle`, as `superDigest` names it.
+/// Returns the value of the `superDigest` setting for the credentials `super:oracle`.
 fn super_digest() -> String {
     super::values::digest("super:oracle")
 }
 
-/// What the servers of a profile are started with.
+/// Returns the server settings for a profile.
 pub fn spec(profile: Profile) -> Spec {
     let spec = Spec::new()
         .cfg("tickTime=200")
@@ -34,55 +34,62 @@ pub fn spec(profile: Profile) -> Spec {
     }
 }
 
-/// A pair of lines that differ.
+/// A pair of trace lines that differ.
 #[derive(Clone, Debug)]
 pub struct Difference {
-    /// Step of the script.
+    /// The index of the step in the script.
     pub step: usize,
-    /// The reference's line, empty if it has none.
+    /// The line from the reference, or an empty string if it has none.
     pub java: String,
-    /// The other's line.
+    /// The line from the server under test.
     pub ours: String,
-    /// The intended difference that explains it.
+    /// The name of the intended difference that accounts for this pair, if any.
     pub intended: Option<&'static str>,
 }
 
-/// Two servers and their pilots.
+/// Two servers, each with its script runner.
 pub struct Rig {
     /// The reference and the server under test.
     pub servers: [Server; 2],
-    pilots: [Pilot; 2],
+    runners: [ScriptRunner; 2],
     profile: Profile,
-    /// Replies of the reference, counted.
-    pub seen: Seen,
-    /// How often each intended difference showed.
+    /// The op codes and error codes of the reference's replies.
+    pub coverage: Coverage,
+    /// How often each intended difference occurred.
     pub intended: BTreeMap<&'static str, usize>,
 }
 
 impl Rig {
-    /// Starts the reference and `other`.
+    /// Starts the reference and a server of kind `other`, both with the settings of the profile.
     pub fn start(profile: Profile, other: Kind) -> Result<Rig, String> {
         Rig::with(profile, other, &spec(profile))
     }
 
-    /// Starts the reference as the profile says and `other` as `spec` says.
+    /// Starts the reference with the settings of the profile, and a server of kind `other` with the settings
+    /// `ours`.
     pub fn with(profile: Profile, other: Kind, ours: &Spec) -> Result<Rig, String> {
         let java = Server::start(Kind::Java396, &spec(profile))?;
         let ours = Server::start(other, ours)?;
-        let pilots = [Pilot::new(java.port())?, Pilot::new(ours.port())?];
-        Ok(Rig { servers: [java, ours], pilots, profile, seen: Seen::default(), intended: BTreeMap::new() })
+        let pilots = [ScriptRunner::new(java.port())?, ScriptRunner::new(ours.port())?];
+        Ok(Rig {
+            servers: [java, ours],
+            runners: pilots,
+            profile,
+            coverage: Coverage::default(),
+            intended: BTreeMap::new(),
+        })
     }
 
-    /// Runs a script on both; whatever differs, explained or not.
+    /// Runs a script on both servers, and returns all differences, including intended ones.
     pub fn run(&mut self, script: &Script) -> Result<Vec<Difference>, String> {
-        let [java, ours] = &mut self.pilots;
+        let [java, ours] = &mut self.runners;
         let (a, b) = std::thread::scope(|scope| {
-            let other = scope.spawn(|| ours.fly(script));
-            let a = java.fly(script);
-            (a, other.join().map_err(|_| "the pilot of the second server panicked".to_owned()))
+            let other = scope.spawn(|| ours.run(script));
+            let a = java.run(script);
+            (a, other.join().map_err(|_| "the script runner of the second server panicked".to_owned()))
         });
         let (a, b) = (a.map_err(|e| format!("reference: {e}"))?, b?.map_err(|e| format!("under test: {e}"))?);
-        self.seen.add(&std::mem::take(&mut self.pilots[0].seen));
+        self.coverage.add(&std::mem::take(&mut self.runners[0].coverage));
         let found = compare(script, &a, &b);
         for name in found.iter().filter_map(|d| d.intended) {
             *self.intended.entry(name).or_default() += 1;
@@ -90,21 +97,21 @@ impl Rig {
         Ok(found)
     }
 
-    /// After a difference: servers whose trees were brought apart by it are replaced by fresh ones,
-    /// so that the next run shows its own differences only.
-    pub fn rejoin(&mut self) -> Result<(), String> {
+    /// Replaces both servers if they still differ on an empty script, so that an earlier difference does not
+    /// show up in the next run.
+    pub fn restart_if_diverged(&mut self) -> Result<(), String> {
         let nothing = Script { seed: 0, steps: Vec::new(), finale: None };
         if self.run(&nothing).is_ok_and(|found| found.is_empty()) {
             return Ok(());
         }
         let fresh = Rig::start(self.profile, self.servers[1].kind())?;
         self.servers = fresh.servers;
-        self.pilots = fresh.pilots;
+        self.runners = fresh.runners;
         Ok(())
     }
 }
 
-/// Lines of both traces step by step.
+/// Compares two traces line by line within each step.
 fn compare(script: &Script, a: &Trace, b: &Trace) -> Vec<Difference> {
     let mut found = Vec::new();
     let last = script.steps.len() + 2;

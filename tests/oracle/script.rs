@@ -1,20 +1,23 @@
-//! Scripts: what is sent, by which session, in which order.
+//! The representation of a script: which session sends which requests, and in what order.
 //!
 //! # Invariants
-//! * A script names nothing that a server chooses: zxids are relative to the script's start, sessions
-//!   are numbered slots. So the same script means the same to two servers.
+//!
+//! * A script contains no value that a server chooses. Zxids are relative to the start of the script, and
+//!   sessions are identified by slot numbers. The same script therefore has the same meaning for both
+//!   servers.
+//!
 
 use std::fmt;
 
-/// Sessions of a script.
+/// The number of session slots in a script.
 pub const SLOTS: usize = 4;
 
 /// A piece of a request body.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Piece {
-    /// As it is.
+    /// Literal bytes.
     Bytes(Vec<u8>),
-    /// A zxid, relative to the script's start.
+    /// A zxid, relative to the start of the script.
     Zxid(i64),
 }
 
@@ -22,24 +25,24 @@ pub enum Piece {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Frame {
     pub xid: i32,
-    /// Op code number, known or not.
+    /// The op code, which need not be a valid one.
     pub op: i32,
-    /// The record.
+    /// The request record.
     pub body: Vec<Piece>,
-    /// A length field other than the true one: the frame's end.
+    /// An invalid value for the length field. If set, only this field is sent.
     pub length: Option<i32>,
-    /// For people.
+    /// A readable description for reports.
     pub text: String,
 }
 
 impl Frame {
-    /// Does a server close the connection behind its answer? Op codes that clients may not send, and
-    /// lengths that no frame has.
+    /// Returns whether a server closes the connection in response to this frame. That is the case for op
+    /// codes that clients may not send, and for invalid lengths.
     pub fn ends_connection(&self) -> bool {
         self.length.is_some() || matches!(self.op, 13 | 0 | -1 | 10 | 23 | 99 | 108 | i32::MAX)
     }
 
-    /// The frame's bytes when the script's zxids start at `base`.
+    /// Encodes the frame, resolving relative zxids against `base`.
     pub fn bytes(&self, base: i64) -> Vec<u8> {
         let mut body = Vec::new();
         body.extend_from_slice(&self.xid.to_be_bytes());
@@ -59,55 +62,44 @@ impl Frame {
     }
 }
 
-/// How a connection begins.
+/// What a new connection sends as its connect request.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Connect {
-    /// With a new session.
+    /// Requests a new session.
     New,
-    /// With the slot's own session, its connection still open or not.
+    /// Resumes the slot's own session, whose previous connection may still be open.
     Renew,
-    /// With the session of another slot.
+    /// Resumes the session of another slot.
     Steal(usize),
-    /// With the slot's session id and a wrong password.
+    /// Sends the slot's session id with a wrong password.
     WrongPassword,
-    /// With a session id that no server ever gave.
+    /// Sends a session id that no server has issued.
     Unknown,
-    /// With bytes that are no connect request.
+    /// Sends bytes that are not a valid connect request.
     Garbage(Vec<u8>),
 }
 
-/// One step.
+/// One step of a script. Each step acts on the session in its `slot`.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Step {
     /// Opens a connection.
     Connect {
-        /// Whose.
         slot: usize,
         how: Connect,
-        /// Time-out to ask for, ms.
+        /// The session timeout to request, in milliseconds.
         timeout: i32,
         /// The read-only byte, if it is sent.
         read_only: Option<bool>,
-        /// Last zxid seen, relative to the script's start; `None` is 0.
+        /// The last zxid that the client claims to have seen, relative to the start of the script. `None`
+        /// sends 0.
         seen: Option<i64>,
     },
-    /// Sends frames in one go and reads all replies.
-    Burst {
-        /// Who.
-        slot: usize,
-        /// What.
-        frames: Vec<Frame>,
-    },
-    /// Cuts the connection; the session lives.
-    Drop {
-        /// Whose.
-        slot: usize,
-    },
-    /// Cuts the connection and waits until the server has expired the session.
-    Expire {
-        /// Whose.
-        slot: usize,
-    },
+    /// Sends several frames at once and reads all replies.
+    Burst { slot: usize, frames: Vec<Frame> },
+    /// Drops the connection but leaves the session open.
+    Drop { slot: usize },
+    /// Drops the connection and waits until the server has expired the session.
+    Expire { slot: usize },
 }
 
 impl fmt::Display for Step {
@@ -130,25 +122,24 @@ impl fmt::Display for Step {
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Script {
-    /// What it was made from.
+    /// The seed from which the script was generated.
     pub seed: u64,
-    /// Steps in order.
     pub steps: Vec<Step>,
-    /// A request that servers are meant to answer differently, sent by a session of its own when
-    /// everything else is compared: what it does to a server is not.
+    /// An action that the servers are meant to handle differently. It runs in a separate session after the
+    /// trees have been dumped, so its effect on the tree is not compared.
     pub finale: Option<Finale>,
 }
 
-/// The end of a script.
+/// The final action of a script, on which the servers may intentionally differ.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Finale {
     Request(Frame),
-    /// A second connection that wants the session with a wrong password.
+    /// A second connection tries to resume the session with a wrong password.
     WrongPassword,
 }
 
 impl Finale {
-    /// The request, if it is one.
+    /// Returns the frame if the action is a request.
     pub fn frame(&self) -> Option<&Frame> {
         match self {
             Finale::Request(frame) => Some(frame),
@@ -158,12 +149,13 @@ impl Finale {
 }
 
 impl Script {
-    /// Requests in it.
+    /// Returns the number of requests. A step other than a burst counts as one.
     pub fn requests(&self) -> usize {
         self.steps.iter().map(|s| if let Step::Burst { frames, .. } = s { frames.len() } else { 1 }).sum()
     }
 
-    /// Its smallest parts: a step, or a frame of a burst.
+    /// Returns the smallest parts that shrinking can remove, as pairs of step index and frame index. An atom
+    /// is one frame of a burst, any other step, or the finale.
     pub fn atoms(&self) -> Vec<(usize, usize)> {
         let mut atoms = Vec::new();
         for (at, step) in self.steps.iter().enumerate() {
@@ -174,7 +166,7 @@ impl Script {
         atoms
     }
 
-    /// The script of only these atoms (sorted).
+    /// Returns a script that contains only the given atoms, which must be sorted.
     pub fn keep(&self, atoms: &[(usize, usize)]) -> Script {
         let mut steps = Vec::new();
         for (at, step) in self.steps.iter().enumerate() {

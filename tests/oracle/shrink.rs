@@ -1,16 +1,17 @@
-//! Makes a script that shows a difference as short as it gets (delta debugging).
+//! Minimizes a script that shows a difference, using delta debugging.
 
 use super::script::Script;
 
-/// Most runs of one shrinking.
-const RUNS: usize = 200;
+/// The maximum number of runs spent on shrinking one script.
+const MAX_RUNS: usize = 200;
 
-/// The shortest script found of whose runs `shows` is still true.
+/// Returns the shortest script found for which `shows` still returns true, and the atoms of the original that
+/// it consists of.
 pub fn shrink(script: &Script, mut shows: impl FnMut(&Script) -> bool) -> (Script, Vec<(usize, usize)>) {
     let mut atoms = script.atoms();
     let mut runs = 0;
     let mut parts = 2;
-    while atoms.len() > 1 && runs < RUNS {
+    while atoms.len() > 1 && runs < MAX_RUNS {
         let size = atoms.len().div_ceil(parts);
         let mut smaller = None;
         for from in (0..atoms.len()).step_by(size.max(1)) {
@@ -25,7 +26,7 @@ pub fn shrink(script: &Script, mut shows: impl FnMut(&Script) -> bool) -> (Scrip
                 smaller = Some(kept);
                 break;
             }
-            if runs >= RUNS {
+            if runs >= MAX_RUNS {
                 break;
             }
         }
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_guilty_requests_are_found_among_many() {
+    fn shrinking_keeps_only_the_two_relevant_requests() {
         let frame = |xid| Frame { xid, op: 1, body: vec![], length: None, text: String::new() };
         let steps =
             (0..40).map(|i| Step::Burst { slot: 0, frames: vec![frame(i * 2), frame(i * 2 + 1)] }).collect();

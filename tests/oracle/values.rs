@@ -1,11 +1,12 @@
-//! Paths, data, ACLs and identities that scripts are made of: a small world, so that requests meet.
+//! Generates the paths, data, ACLs and identities that scripts use. The sets of values are kept small, so
+//! that requests often refer to the same znodes.
 
 use super::record::Record;
 use super::rng::Rng;
 
 const NAMES: &[&str] = &["a", "b", "c", "d"];
 
-/// Paths that no client library would send, and some at the edge.
+/// Invalid paths that no client library would send, and valid paths that are close to being invalid.
 const WEIRD: &[&[u8]] = &[
     b"",
     b"a",
@@ -36,10 +37,10 @@ const WEIRD: &[&[u8]] = &[
     b"/\xef\xbf\xaf",              // U+FFEF
     b"/\xef\xbf\xb0",              // U+FFF0
     b"/\xef\xbf\xbd",              // U+FFFD
-    b"/\xf0\x9f\x98\x80",          // beyond the basic plane
-    b"/\xff\xfe",                  // no UTF-8
-    b"/a/\xc3",                    // cut UTF-8
-    b"/a\xed\xa0\xbd\xed\xb8\x80", // a surrogate pair as Java's clients write it
+    b"/\xf0\x9f\x98\x80",          // Outside the Basic Multilingual Plane
+    b"/\xff\xfe",                  // Invalid UTF-8
+    b"/a/\xc3",                    // Truncated UTF-8
+    b"/a\xed\xa0\xbd\xed\xb8\x80", // A surrogate pair, as Java clients encode it
 ];
 
 const SYSTEM: &[&[u8]] = &[
@@ -53,20 +54,20 @@ const SYSTEM: &[&[u8]] = &[
     b"/zookeeper/a",
 ];
 
-/// What a script remembers while it is made: a guess at what exists.
+/// The generator's estimate of which znodes exist and which are watched at the current point of a script.
 #[derive(Clone, Debug, Default)]
-pub struct World {
-    /// Paths that creates have named and whose parents probably exist.
+pub struct TreeModel {
+    /// Paths that create requests have used and whose parents probably exist.
     made: Vec<Vec<u8>>,
-    /// Paths that were probably watched.
+    /// Paths that probably have a watch.
     watched: Vec<Vec<u8>>,
 }
 
-/// Paths that are remembered at once.
+/// The maximum number of created paths to remember.
 const REMEMBERED: usize = 14;
 
-impl World {
-    /// Some path.
+impl TreeModel {
+    /// Returns a random path, usually one that is likely to exist.
     pub fn path(&self, rng: &mut Rng) -> Vec<u8> {
         match rng.below(100) {
             0..=64 if !self.made.is_empty() => rng.pick(&self.made).clone(),
@@ -80,7 +81,7 @@ impl World {
         }
     }
 
-    /// Some path, probably a watched one.
+    /// Returns a random path, usually one that is likely to have a watch.
     pub fn watched_path(&self, rng: &mut Rng) -> Vec<u8> {
         if !self.watched.is_empty() && rng.chance(70) {
             return rng.pick(&self.watched).clone();
@@ -101,7 +102,7 @@ impl World {
         self.made.retain(|p| p != path);
     }
 
-    /// A path to create, often below one that exists.
+    /// Returns a path for a create request, often a child of an existing znode.
     pub fn new_path(&mut self, rng: &mut Rng) -> Vec<u8> {
         let path = match rng.below(100) {
             0..=49 if !self.made.is_empty() => {
@@ -144,7 +145,7 @@ fn fresh_path(rng: &mut Rng) -> Vec<u8> {
     path
 }
 
-/// Some data: null, empty, short, long.
+/// Returns random znode data, which may be null, empty, short or long.
 pub fn data(rng: &mut Rng) -> Option<Vec<u8>> {
     match rng.below(100) {
         0..=9 => None,
@@ -155,7 +156,7 @@ pub fn data(rng: &mut Rng) -> Option<Vec<u8>> {
     }
 }
 
-/// The text of a quota's limits.
+/// Returns random contents for a quota's `zookeeper_limits` znode.
 pub fn limits(rng: &mut Rng) -> Vec<u8> {
     let mut limit = |scale: usize| if rng.chance(40) { -1 } else { rng.below(scale) as i64 };
     let (count, bytes, hard_bytes, hard_count) = (limit(6), limit(40), limit(60), limit(8));
@@ -167,15 +168,16 @@ pub fn limits(rng: &mut Rng) -> Vec<u8> {
     .into_bytes()
 }
 
-/// A version: mostly any, else one that may be right.
+/// Returns an expected version for a request. It is usually -1 (any version), and otherwise often a small
+/// number that may match.
 pub fn version(rng: &mut Rng) -> i32 {
     rng.weighted(&[(60, -1), (15, 0), (10, 1), (6, 2), (3, 3), (2, 7), (2, -2), (1, i32::MIN), (1, i32::MAX)])
 }
 
-/// Users whose identities scripts add, as `user:password`.
+/// The credentials that scripts authenticate with, as `user:password`.
 pub const USERS: &[&str] = &["u1:p1", "u2:p2", "u3:p:with:colons"];
 
-/// `user:base64(sha1(user:password))` of a user, as ACLs name it.
+/// Converts `user:password` to the id that a digest ACL uses, which is `user:base64(sha1(user:password))`.
 pub fn digest(user: &str) -> String {
     use base64::Engine as _;
     use sha1::Digest as _;
@@ -184,7 +186,7 @@ pub fn digest(user: &str) -> String {
     format!("{name}:{}", base64::engine::general_purpose::STANDARD.encode(hash))
 }
 
-/// Identities that no server takes into an ACL.
+/// Schemes and ids that are expected to be rejected in an ACL.
 const REFUSED: &[(&str, &str)] = &[
     ("world", "everyone"),
     ("nonsense", "x"),
@@ -203,7 +205,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("ensemble", "x"),
 ];
 
-/// An ACL entry: permissions, scheme, id.
+/// Returns a random ACL entry as permissions, scheme and id.
 fn entry(rng: &mut Rng) -> (i32, String, String) {
     let perms = rng.weighted(&[
         (40, 31),
@@ -241,7 +243,7 @@ fn entry(rng: &mut Rng) -> (i32, String, String) {
     (perms, scheme.to_owned(), id)
 }
 
-/// An ACL list; `some`: not null.
+/// Returns a random ACL. If `some` is set, the list is never null.
 pub fn acl(rng: &mut Rng, some: bool) -> Record {
     let none = if some { 0 } else { 3 };
     let count = rng.weighted(&[(none, -1), (3, 0), (70, 1), (16, 2), (8, 3)]);

@@ -1,26 +1,27 @@
-//! One raw connection: frames out, frames in.
+//! A raw TCP connection that sends and receives frames.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long a server may be silent where it owes something.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Longest frame that is read: a reply to a request of `jute.maxbuffer` fits.
-const LONGEST: usize = 64 << 20;
+/// How long to wait for a server before it is considered unresponsive.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The largest frame that is accepted. It is large enough for the reply to a request of `jute.maxbuffer`
+/// bytes.
+const MAX_FRAME: usize = 64 << 20;
 
-/// What came.
+/// The result of waiting for a frame.
 #[derive(Debug, PartialEq)]
-pub enum Came {
-    /// A frame's body.
+pub enum Received {
+    /// The body of a frame.
     Frame(Vec<u8>),
-    /// The end of the connection.
+    /// The connection was closed.
     Closed,
-    /// Nothing, for too long.
+    /// Nothing arrived within the timeout.
     Silence,
 }
 
-/// A connection.
+/// A connection to a server, with a read buffer.
 pub struct Wire {
     stream: TcpStream,
     input: Vec<u8>,
@@ -28,34 +29,34 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Connects to a port of loopback.
+    /// Connects to `port` on the loopback interface.
     pub fn open(port: u16) -> std::io::Result<Wire> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let stream = TcpStream::connect_timeout(&address, PATIENCE)?;
+        let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         Ok(Wire { stream, input: Vec::new(), used: 0 })
     }
 
-    /// Sends bytes; a connection that the server closed meanwhile is noticed by reading.
+    /// Sends bytes. Errors are ignored, because the next read reports a closed connection.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
-    /// The next frame.
-    pub fn frame(&mut self) -> Came {
+    /// Waits for the next frame.
+    pub fn frame(&mut self) -> Received {
         loop {
             let rest = &self.input[self.used..];
             if let Some(head) = rest.first_chunk::<4>() {
                 let length = u32::from_be_bytes(*head) as usize;
-                if length > LONGEST {
-                    return Came::Closed;
+                if length > MAX_FRAME {
+                    return Received::Closed;
                 }
                 if let Some(body) = rest.get(4..4 + length) {
                     let body = body.to_vec();
                     self.used += 4 + length;
-                    return Came::Frame(body);
+                    return Received::Frame(body);
                 }
             }
             if self.used > 0 {
@@ -64,20 +65,20 @@ impl Wire {
             }
             let mut chunk = [0u8; 16 * 1024];
             match self.stream.read(&mut chunk) {
-                Ok(0) => return Came::Closed,
+                Ok(0) => return Received::Closed,
                 Ok(n) => self.input.extend_from_slice(&chunk[..n]),
                 Err(e)
                     if matches!(e.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut) =>
                 {
-                    return Came::Silence;
+                    return Received::Silence;
                 }
-                Err(_) => return Came::Closed,
+                Err(_) => return Received::Closed,
             }
         }
     }
 }
 
-/// A frame of header and record.
+/// Encodes a request frame from its header fields and its record.
 pub fn request(xid: i32, op: i32, record: &[u8]) -> Vec<u8> {
     let mut frame = ((record.len() + 8) as u32).to_be_bytes().to_vec();
     frame.extend_from_slice(&xid.to_be_bytes());
@@ -86,7 +87,7 @@ pub fn request(xid: i32, op: i32, record: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A connect request.
+/// Encodes a connect request.
 pub fn connect(seen: i64, timeout: i32, id: i64, password: &[u8], read_only: Option<bool>) -> Vec<u8> {
     let mut body = vec![0; 4];
     body.extend_from_slice(&seen.to_be_bytes());
@@ -100,7 +101,7 @@ pub fn connect(seen: i64, timeout: i32, id: i64, password: &[u8], read_only: Opt
     frame
 }
 
-/// Header of a reply: xid, zxid, error code; and the record.
+/// Splits a reply into its xid, zxid, error code and record.
 pub fn reply(frame: &[u8]) -> Option<(i32, i64, i32, &[u8])> {
     let (xid, rest) = frame.split_first_chunk::<4>()?;
     let (zxid, rest) = rest.split_first_chunk::<8>()?;

@@ -1,14 +1,14 @@
-//! Tickets over longer times and out of every kind of cache: renewed, and when renewal ends fetched anew by the keytab.
+//! Tests that tickets are renewed, that a keytab is used to log in again once they are no longer renewable,
+//! and that every type of credential cache works.
 //!
-//! # Invariants
-//! * A kind of cache that this machine does not have is "not run".
-//! * Lifetimes are the KDC's: seconds, so that an end is seen.
+//! The KDC limits ticket lifetimes to a few seconds, so that the tests can observe an expiry. A cache type
+//! that this machine does not support is reported as not run.
 
 use std::path::Path;
 use std::time::Duration;
 
 use crate::need;
-use crate::outward::{child, said};
+use crate::outward::{child, line_value};
 use crate::support::kdc::Realm;
 use crate::support::server::{Kind, Server, Spec};
 use crate::support::{dirs::Dir, ox, process, skip};
@@ -16,16 +16,16 @@ use crate::support::{dirs::Dir, ox, process, skip};
 const LIMIT: Duration = Duration::from_secs(150);
 
 #[test]
-fn a_keytab_logs_in_anew_when_renewal_ends() {
+fn a_keytab_is_used_to_log_in_again_when_renewal_ends() {
     let part = "logins by keytab when renewal ends";
     let realm = need!(part, Realm::start("ZK.TEST"));
     let keytab = realm.keytab(&["alice"]).expect("a keytab");
-    // A ticket lives for 10 s and can be renewed until 20 s after its login.
+    // A ticket is valid for 10 s, and can be renewed until 20 s after the initial login.
     realm.kadmin("modprinc -maxlife 10s -maxrenewlife 20s alice").expect("shorter lives");
     let mut command = child::command(&["keytab", &keytab.display().to_string(), "alice@ZK.TEST"]);
     command.envs(realm.env());
     let (_, output) = process::run(command, None, LIMIT).expect("it ends");
-    let outcome = said(&output, "outcome ").unwrap_or(output);
+    let outcome = line_value(&output, "outcome ").unwrap_or(output);
     assert!(outcome.starts_with("in alice@ZK.TEST"), "{outcome}\n{}", realm.kdc_log());
     let log = realm.kdc_log();
     let issued = |what: &str| log.lines().filter(|l| l.contains(what) && l.contains("ISSUE")).count();
@@ -34,7 +34,7 @@ fn a_keytab_logs_in_anew_when_renewal_ends() {
     println!("{outcome}; {} logins and {} renewals at the KDC", issued("AS_REQ"), issued("TGS_REQ"));
 }
 
-/// A server that asks for tickets of `realm`.
+/// Starts a server that requires Kerberos authentication in `realm`.
 fn server(realm: &Realm, home: &Dir) -> Server {
     let keytab = realm.keytab(&["zookeeper/localhost"]).expect("a keytab");
     let module = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true";
@@ -50,8 +50,8 @@ fn server(realm: &Realm, home: &Dir) -> Server {
     Server::start(Kind::Oxkeeper, &spec).expect("the server serves")
 }
 
-/// Whom the shell is with the tickets of a cache.
-fn who(realm: &Realm, server: &Server, cache: &str) -> String {
+/// Runs `whoami` in the shell with the given credential cache, and returns the SASL identity.
+fn whoami(realm: &Realm, server: &Server, cache: &str) -> String {
     let address = format!("localhost:{}", server.port());
     let mut command =
         ox::command(&["shell", "-server", &address, "-waitforconnection", "--ccache", cache, "whoami"]);
@@ -60,13 +60,13 @@ fn who(realm: &Realm, server: &Server, cache: &str) -> String {
     output.lines().find_map(|line| line.strip_prefix("sasl: ")).map_or(output.clone(), str::to_owned)
 }
 
-/// Fills a cache with tickets, as a user would; why this machine cannot.
-fn fill(realm: &Realm, keytab: &Path, cache: &str) -> Result<(), String> {
+/// Runs `kinit` to put a ticket into `cache`. Fails if this machine does not support that type of cache.
+fn kinit(realm: &Realm, keytab: &Path, cache: &str) -> Result<(), String> {
     realm.run("kinit", &["-c", cache, "-k", "-t", &keytab.display().to_string(), "alice"], None).map(drop)
 }
 
 #[test]
-fn tickets_come_out_of_every_kind_of_cache() {
+fn tickets_are_read_from_every_type_of_credential_cache() {
     let realm = need!("kinds of ticket caches", Realm::start("ZK.TEST"));
     let home = Dir::new("caches");
     let server = server(&realm, &home);
@@ -77,17 +77,17 @@ fn tickets_come_out_of_every_kind_of_cache() {
     let must = [format!("FILE:{}", home.path().join("one").display()), format!("DIR:{}", dir.display())];
     let may = [format!("KEYRING:user:oxkeeper-test-{id}"), format!("KCM:oxkeeper-test-{id}")];
     for cache in &must {
-        fill(&realm, &keytab, cache).expect("libkrb5 has it");
-        assert_eq!(who(&realm, &server, cache), "alice@ZK.TEST", "{cache}");
+        kinit(&realm, &keytab, cache).expect("libkrb5 has it");
+        assert_eq!(whoami(&realm, &server, cache), "alice@ZK.TEST", "{cache}");
     }
-    // A member of a collection is named by itself, too.
+    // A single cache within a `DIR` collection can also be named directly.
     let member = format!("DIR::{}", dir.join("tkt").display());
-    assert_eq!(who(&realm, &server, &member), "alice@ZK.TEST", "{member}");
+    assert_eq!(whoami(&realm, &server, &member), "alice@ZK.TEST", "{member}");
     for cache in &may {
         let kind = cache.split(':').next().unwrap_or_default();
-        match fill(&realm, &keytab, cache) {
+        match kinit(&realm, &keytab, cache) {
             Ok(()) => {
-                let came = who(&realm, &server, cache);
+                let came = whoami(&realm, &server, cache);
                 let gone = realm.run("kdestroy", &["-c", cache], None);
                 assert_eq!(came, "alice@ZK.TEST", "{cache}");
                 assert!(gone.is_ok(), "{gone:?}");

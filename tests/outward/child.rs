@@ -1,8 +1,7 @@
-//! Our side of each test, in a process of its own: libkrb5 reads its configuration from the environment, which a
-//! process of many tests must not change.
+//! Runs the Oxkeeper side of each test in a child process. libkrb5 reads its configuration from environment
+//! variables, which a process that runs many tests in parallel must not change.
 //!
-//! # Invariants
-//! * What a child says is on lines of their own: `port`, `outcome`, `ends`.
+//! The child reports to its parent on standard output, with lines that start with `port` or `outcome`.
 
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -25,18 +24,18 @@ use oxkeeper::kerberos::server::{DigestMode, NoKerberosMetrics, SaslServer, Sasl
 use oxkeeper::kerberos::tickets::{TicketSource, Tickets};
 use oxkeeper::kerberos::token;
 
-/// What the child has to do, words between tabs.
+/// The environment variable that holds the child's task, as tab-separated words.
 const TASK: &str = "OXKEEPER_OUTWARD_TASK";
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// This test binary as a child with a task.
+/// Returns a command that runs this test binary as a child with the given task.
 pub fn command(task: &[&str]) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this binary"));
     command.args(["--exact", "outward::child::does_its_task", "--nocapture"]).env(TASK, task.join("\t"));
     command
 }
 
-/// Does what its parent asks; without a parent it shows that an unknown task is none.
+/// The entry point of the child process. It does nothing when it runs as an ordinary test, without a task.
 #[test]
 fn does_its_task() {
     let task = std::env::var(TASK).unwrap_or_default();
@@ -44,9 +43,9 @@ fn does_its_task() {
     let done = match words.as_slice() {
         ["learner", port, service, login @ ..] => learner(port.parse().expect("a port"), service, login),
         ["server", keytab, principal, hosts, users] => server(keytab, principal, hosts, users),
-        ["asks", host] => asks(host),
-        ["tickets", cache] => tickets(cache),
-        ["keytab", keytab, principal] => keytab_for_long(keytab, principal),
+        ["asks", host] => requested_service(host),
+        ["tickets", cache] => wait_for_renewal(cache),
+        ["keytab", keytab, principal] => wait_for_second_login(keytab, principal),
         _ => return assert_eq!(task, "", "an unknown task"),
     };
     println!("\noutcome {}", done.map_or_else(|why| format!("refused {why}"), |name| format!("in {name}")));
@@ -104,8 +103,8 @@ fn server(keytab: &str, principal: &str, hosts: &str, users: &str) -> Result<Str
     }
 }
 
-/// The service that a login at `host` has a ticket for.
-fn asks(host: &str) -> Result<String, String> {
+/// Starts a login to `host`, and returns the service principal that the ticket was issued for.
+fn requested_service(host: &str) -> Result<String, String> {
     let credentials = InitiatorCredentials::TicketCache { name: None, principal: None };
     let service = ServiceRule::default();
     let outward = InitiatorConfig { credentials, service, names: CLIENTS, mutual: true, fips: None };
@@ -119,15 +118,16 @@ fn asks(host: &str) -> Result<String, String> {
     }
 }
 
-/// Watches a short ticket being renewed; its first and its second end.
-fn tickets(cache: &str) -> Result<String, String> {
+/// Waits until a short-lived ticket has been renewed. Returns the principal, the number of seconds that the
+/// renewal added, and the name of the cache that holds the new ticket.
+fn wait_for_renewal(cache: &str) -> Result<String, String> {
     let tickets = Tickets::new(TicketSource::Cache { name: Some(cache.to_owned()), principal: None });
     let first = tickets.ready().map_err(|r| r.detail)?;
     let deadline = Instant::now() + 2 * LIMIT;
     loop {
         let now = tickets.ready().map_err(|r| r.detail)?;
         if now.ends > first.ends {
-            // The renewed one serves as the first did, from memory.
+            // Report the cache, so that the parent can check that the renewed ticket is kept in memory.
             let own = now.cache().unwrap_or_default().to_owned();
             return Ok(format!("{} {} {own}", now.principal, now.ends - first.ends));
         }
@@ -138,13 +138,13 @@ fn tickets(cache: &str) -> Result<String, String> {
     }
 }
 
-/// Watches a keytab's tickets until they live longer than a renewal of the first can; there is a live one at every
-/// look.
-fn keytab_for_long(keytab: &str, principal: &str) -> Result<String, String> {
+/// Polls the tickets from a keytab until one expires later than any renewal of the first could, which proves
+/// a second login. Every poll must return a valid ticket.
+fn wait_for_second_login(keytab: &str, principal: &str) -> Result<String, String> {
     let source = TicketSource::Keytab { path: keytab.into(), principal: principal.to_owned() };
     let tickets = Tickets::new(source);
     let first = tickets.ready().map_err(|r| r.detail)?;
-    // Renewals of a login end 20 s behind it, which is 10 s behind the end of its first ticket.
+    // Renewal ends 20 s after the login, which is 10 s after the first ticket expires.
     let beyond = first.ends + 10 + 2;
     let mut seen = vec![first.ends];
     let deadline = Instant::now() + 6 * LIMIT;

@@ -1,15 +1,16 @@
-//! Logins outward at a site like Active Directory's: servers with machine accounts, and services of another realm.
+//! Tests outbound authentication in a setup that resembles Active Directory, where servers use machine
+//! accounts and a service may be in another realm.
 
 use std::fs;
 
 use crate::need;
-use crate::outward::{LIMIT, child, meet, process, said};
+use crate::outward::{LIMIT, child, line_value, process, run_handshake};
 use crate::support::active_directory::ActiveDirectory;
 
 const MEMBER: &str = "zkquorum/localhost@CORP.TEST";
 
 #[test]
-fn servers_log_in_to_each_other_with_keys_that_names_share() {
+fn servers_authenticate_to_each_other_with_machine_account_keys() {
     let directory = need!("a site like Active Directory's", ActiveDirectory::start());
     let (corp, keytab) = (&directory.corp, directory.keytab.display().to_string());
     let ours = |task: &[&str]| {
@@ -17,10 +18,10 @@ fn servers_log_in_to_each_other_with_keys_that_names_share() {
         command.envs(corp.env());
         command
     };
-    // The JAAS file may spell the name otherwise than the keytab.
+    // The JAAS file may spell the principal in a different case than the keytab does.
     for spelling in [MEMBER, "zkquorum/LocalHost@CORP.TEST"] {
         let server = ours(&["server", &keytab, MEMBER, "localhost", "user_learner=\"pw\""]);
-        let met = meet(&corp.path(""), server, |port| {
+        let met = run_handshake(&corp.path(""), server, |port| {
             ours(&["learner", port, "zkquorum/_HOST", "keytab", &keytab, spelling])
         });
         assert_eq!(met.0, format!("in {MEMBER}"), "{spelling}: {met:?}");
@@ -28,7 +29,7 @@ fn servers_log_in_to_each_other_with_keys_that_names_share() {
 }
 
 #[test]
-fn a_service_is_asked_for_in_the_realm_of_its_host() {
+fn a_service_ticket_is_requested_in_the_realm_of_its_host() {
     let directory = need!("a site like Active Directory's", ActiveDirectory::start());
     let users = &directory.users;
     let keytab = users.keytab(&["alice"]).expect("a keytab");
@@ -43,7 +44,7 @@ fn a_service_is_asked_for_in_the_realm_of_its_host() {
         let mut command = child::command(&["asks", host]);
         command.envs(users.env_with(&cache)).env("KRB5_CONFIG", users.path("mapped.conf"));
         let (_, output) = process::run(command, None, LIMIT).expect("it ends");
-        said(&output, "outcome ").unwrap_or(output)
+        line_value(&output, "outcome ").unwrap_or(output)
     };
     for conf in [&mapped, &fallback] {
         for host in ["localhost", "LocalHost"] {

@@ -1,5 +1,5 @@
-//! Logins outward against a real KDC and Java's own classes: servers that log in to each other, tickets that are
-//! renewed.
+//! Tests of outbound authentication, in which Oxkeeper is the initiator: authentication between servers, and
+//! ticket renewal. They use a real KDC and ZooKeeper's own classes.
 
 use crate::need;
 use crate::support;
@@ -21,7 +21,8 @@ use support::{Kind, java, process};
 const LIMIT: Duration = Duration::from_secs(60);
 const OWN: &str = "zkquorum/localhost@ZK.TEST";
 
-/// A realm of servers and of others, Java's helper, and its sections.
+/// A Kerberos realm with server and non-server principals, the compiled Java helper `QuorumLogin`, and its
+/// JAAS file.
 struct Ensemble {
     realm: Realm,
     keytab: PathBuf,
@@ -29,7 +30,8 @@ struct Ensemble {
     classpath: String,
 }
 
-/// Who logs in: the section of Java's learner, the words of ours, and whether a server lets it in.
+/// One set of learner credentials: the JAAS section for a ZooKeeper learner, the equivalent arguments for an
+/// Oxkeeper learner, and whether a server should accept them.
 struct Case {
     section: &'static str,
     login: Vec<String>,
@@ -99,7 +101,7 @@ impl Ensemble {
     }
 
     fn java(&self, args: &[&str]) -> Command {
-        let mut command = java::java(Kind::Java396).expect("it was there a moment ago");
+        let mut command = java::java(Kind::Java396).expect("Java was found when the ensemble was created");
         command.args(self.realm.java_flags());
         command.args(["-Doxkeeper.log=OFF", "-Dzookeeper.fips-mode=false", "-cp", &self.classpath]);
         command.arg(format!(
@@ -116,18 +118,19 @@ impl Ensemble {
         command
     }
 
-    fn meet(&self, server: Command, learner: impl FnOnce(&str) -> Command) -> (String, String) {
-        meet(self.home.path(), server, learner)
+    fn run_handshake(&self, server: Command, learner: impl FnOnce(&str) -> Command) -> (String, String) {
+        run_handshake(self.home.path(), server, learner)
     }
 }
 
-/// Runs a server and a learner against each other; the outcome of each.
-fn meet(home: &Path, server: Command, learner: impl FnOnce(&str) -> Command) -> (String, String) {
+/// Runs the authentication handshake between a server process and a learner process, and returns the outcome
+/// that each one printed.
+fn run_handshake(home: &Path, server: Command, learner: impl FnOnce(&str) -> Command) -> (String, String) {
     let log = tempfile::NamedTempFile::new_in(home).expect("a file");
     let mut server = Process::start(server, log.path()).expect("a server");
     let deadline = Instant::now() + LIMIT;
     let port = loop {
-        if let Some(port) = said(&server.log(), "port ") {
+        if let Some(port) = line_value(&server.log(), "port ") {
             break port;
         }
         assert!(Instant::now() < deadline && server.ended().is_none(), "no port:\n{}", server.log());
@@ -135,15 +138,17 @@ fn meet(home: &Path, server: Command, learner: impl FnOnce(&str) -> Command) -> 
     };
     let (_, learnt) = process::run(learner(&port), None, LIMIT).expect("the learner ends");
     assert!(server.wait(LIMIT).is_some(), "the server does not end:\n{}", server.log());
-    let outcome = |log: &str| said(log, "outcome ").unwrap_or_else(|| panic!("no outcome:\n{log}"));
+    let outcome = |log: &str| line_value(log, "outcome ").unwrap_or_else(|| panic!("no outcome:\n{log}"));
     (outcome(&server.log()), outcome(&learnt))
 }
 
-fn said(log: &str, what: &str) -> Option<String> {
+/// Returns the rest of the first line in `log` that starts with `what`.
+fn line_value(log: &str, what: &str) -> Option<String> {
     log.lines().find_map(|line| line.strip_prefix(what)).map(str::to_owned)
 }
 
-/// Java's learner at our server, our learner at Java's server, each also at its own kind as a control.
+/// Tests a ZooKeeper learner with an Oxkeeper server and the reverse, as well as each implementation with
+/// itself. The ZooKeeper pair is the control.
 #[test]
 fn servers_log_in_to_each_other_as_javas_do() {
     let ensemble = need!("logins between servers", Ensemble::new());
@@ -158,11 +163,11 @@ fn servers_log_in_to_each_other_as_javas_do() {
             task.extend(case.login.iter().map(String::as_str));
             ensemble.ours(&task)
         };
-        let control = ensemble.meet(java_server(), java_learner);
+        let control = ensemble.run_handshake(java_server(), java_learner);
         for (pair, met) in [
-            ("Java's learner, our server", ensemble.meet(our_server(), java_learner)),
-            ("our learner, Java's server", ensemble.meet(java_server(), our_learner)),
-            ("our learner, our server", ensemble.meet(our_server(), our_learner)),
+            ("Java's learner, our server", ensemble.run_handshake(our_server(), java_learner)),
+            ("our learner, Java's server", ensemble.run_handshake(java_server(), our_learner)),
+            ("our learner, our server", ensemble.run_handshake(our_server(), our_learner)),
         ] {
             println!("{:<10} {pair:<28} server: {:.60}  learner: {:.60}", case.section, met.0, met.1);
             for (who, outcome, java) in [("server", &met.0, &control.0), ("learner", &met.1, &control.1)] {
@@ -176,9 +181,10 @@ fn servers_log_in_to_each_other_as_javas_do() {
             }
         }
     }
-    // A host of the ensemble is not enough: another service of it is no server.
-    let (met, _) =
-        ensemble.meet(our_server(), |port| ensemble.java(&["learner", "Http", "zkquorum/_HOST", port]));
+    // Running on a host of the ensemble is not enough: the principal of another service on that host must be
+    // refused.
+    let (met, _) = ensemble
+        .run_handshake(our_server(), |port| ensemble.java(&["learner", "Http", "zkquorum/_HOST", port]));
     assert!(met.starts_with("refused AUTH_REFUSED"), "{met}");
 }
 
@@ -191,7 +197,7 @@ fn a_ticket_is_renewed_in_memory_before_it_ends() {
     let mut command = child::command(&["tickets", &format!("FILE:{}", cache.display())]);
     command.envs(realm.env());
     let (_, output) = process::run(command, None, LIMIT).expect("it ends");
-    let outcome = said(&output, "outcome ").unwrap_or(output);
+    let outcome = line_value(&output, "outcome ").unwrap_or(output);
     assert!(outcome.starts_with("in alice@ZK.TEST ") && outcome.contains("MEMORY:"), "{outcome}");
-    assert_eq!(std::fs::read(&cache).expect("the cache"), before, "the cache of others was written");
+    assert_eq!(std::fs::read(&cache).expect("the cache"), before, "the user's credential cache was modified");
 }

@@ -1,4 +1,4 @@
-//! What the packages are made of: lists of files, configuration files, man pages, completions, scripts.
+//! Tests of the package contents: file lists, configuration files, man pages, shell completions and scripts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::pki::has;
+use crate::harness::pki::require_tool;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{ox, process};
@@ -18,8 +18,8 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Files of a source with one `*` at most.
-fn matches(source: &str) -> Vec<PathBuf> {
+/// Returns the files in the repository that match `source`, whose file name may contain one `*`.
+fn glob(source: &str) -> Vec<PathBuf> {
     let path = root().join(source);
     let (folder, name) =
         (path.parent().expect("a folder"), path.file_name().expect("a name").to_string_lossy());
@@ -34,7 +34,8 @@ fn matches(source: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The files of one kind of package with their permissions, from placeholders for the generated ones.
+/// Returns the paths and permissions of the files in one package format. Empty placeholders stand in for
+/// generated files.
 fn layout(format: &str) -> BTreeMap<String, u32> {
     let home = Dir::new("layout");
     let generated = "oxkeeper sbom.cdx.json THIRD-PARTY.txt.gz manual/packages.md man/oxkeeper.1.gz \
@@ -96,14 +97,14 @@ fn every_link_of_the_installed_manual_leads_to_an_installed_file() {
     stage.arg(manual.path());
     let (status, said) = process::run(stage, None, LIMIT).expect("an end");
     assert!(status.success(), "{said}");
-    // Both packages put the pictures there.
+    // Both the deb and the rpm package install the images in this directory.
     std::os::unix::fs::symlink(root().join("docs/images"), manual.path().join("images")).expect("a link");
     let files = fs::read_dir(manual.path()).expect("a directory").map(|file| file.expect("a file").path());
     let mut links = 0;
     for page in files.filter(|file| file.extension().is_some_and(|kind| kind == "md")) {
         let text = fs::read_to_string(&page).expect("a page");
         let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
-        // Neither addresses on the web nor the patterns of auth_to_local rules are files.
+        // Skip URLs, and the patterns of `auth_to_local` rules, which only look like links.
         for target in targets.filter(|target| !target.is_empty() && !target.contains([':', '*'])) {
             assert!(manual.path().join(target).is_file(), "{}: {target}", page.display());
             links += 1;
@@ -129,7 +130,7 @@ fn every_command_has_a_man_page_and_is_completed() {
         assert!(page.contains(".SH NAME") && page.contains(".SH SYNOPSIS"), "{page}");
     }
     let written = fs::read_dir(home.path()).expect("a directory").count();
-    assert_eq!(written, commands.len() + 1, "nothing that is hidden has a page");
+    assert_eq!(written, commands.len() + 1, "hidden commands have no man page");
     for (shell, file) in [("bash", "oxkeeper.bash"), ("zsh", "_oxkeeper"), ("fish", "oxkeeper.fish")] {
         let (status, said) = generate(&["completions", shell, into]);
         assert!(status.success(), "{said}");
@@ -138,7 +139,7 @@ fn every_command_has_a_man_page_and_is_completed() {
     }
     let (status, said) = generate(&["man", "/nowhere"]);
     assert_eq!((status.code(), said.contains("name a directory that is there")), (Some(1), true), "{said}");
-    need!("man pages are read by man", has("man"));
+    need!("man pages are read by man", require_tool("man"));
     for command in ["serve", "check", "status"] {
         let mut man = Command::new("man");
         man.args(["--warnings", "-l"]).arg(home.path().join(format!("oxkeeper-{command}.1")));
@@ -150,9 +151,9 @@ fn every_command_has_a_man_page_and_is_completed() {
 }
 
 #[test]
-fn scripts_of_the_packages_are_scripts() {
+fn packaging_scripts_have_valid_syntax() {
     for folder in ["packaging/deb", "packaging/rpm", "packaging/wrappers"] {
-        for file in matches(&format!("{folder}/*")) {
+        for file in glob(&format!("{folder}/*")) {
             let name = file.display().to_string();
             if ["changelog", "control", "copyright", "lintian-overrides", ".spec"]
                 .iter()
@@ -170,11 +171,11 @@ fn scripts_of_the_packages_are_scripts() {
 }
 
 #[test]
-fn every_profile_starts_a_server_on_paper() {
+fn every_sample_configuration_passes_check() {
     let home = Dir::new("profiles");
-    for file in matches("conf/zoo.cfg.*").iter().chain(&matches("packaging/etc/zoo.cfg")) {
+    for file in glob("conf/zoo.cfg.*").iter().chain(&glob("packaging/etc/zoo.cfg")) {
         let text = fs::read_to_string(file).expect("a profile");
-        // Where an installation would have them: beside each other.
+        // Point the configuration at the JAAS files in the repository instead of the installed ones.
         let jaas = root().join("conf").display().to_string();
         let text = text.replace("/etc/zookeeper/conf", "/etc/oxkeeper").replace(
             "java.security.auth.login.config=/etc/oxkeeper",
@@ -184,8 +185,8 @@ fn every_profile_starts_a_server_on_paper() {
         let copy = copy.to_str().expect("a path");
         fs::set_permissions(copy, fs::Permissions::from_mode(0o600)).expect("private");
         let (status, said) = process::run(ox::command(&["check", copy]), None, LIMIT).expect("an end");
-        // The sample of an ensemble lacks its myid, others the keys and keytabs of an installation; nothing else may
-        // be wrong.
+        // The ensemble sample has no `myid`, and other samples refer to keys and keytabs that exist only in a
+        // real installation. Apart from remarks about file permissions, no other problem is allowed.
         let wrong: Vec<&str> = said
             .lines()
             .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))

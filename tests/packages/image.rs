@@ -1,5 +1,5 @@
-//! The container image: built for the binary of the tests, unpacked as a runtime does, and run without root on a
-//! read-only root file system by bubblewrap.
+//! Tests the container image. The image is built from the test binary, unpacked as a container runtime would
+//! unpack it, and run with bubblewrap as a non-root user on a read-only root file system.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::need;
-use crate::packages::sandbox::end;
+use crate::packages::sandbox::terminate;
 use crate::support::dirs::Dir;
 use crate::support::process::{self, Process};
 use crate::support::{fourlw, ox, ports};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
-fn done(command: Command) -> Result<String, String> {
+/// Runs a command and returns its output. A non-zero exit status is an error.
+fn run_checked(command: Command) -> Result<String, String> {
     let name = command.get_program().to_string_lossy().into_owned();
     match process::run(command, None, LIMIT)? {
         (status, said) if status.success() => Ok(said),
@@ -25,7 +26,7 @@ fn done(command: Command) -> Result<String, String> {
     }
 }
 
-/// An unpacked image, and the volumes of a container.
+/// An unpacked image, together with the directories that serve as its volumes.
 struct Image {
     home: Dir,
     entrypoint: Vec<String>,
@@ -37,17 +38,17 @@ impl Image {
         let (binary, layout) = (home.path().join("oxkeeper"), home.path().join("layout"));
         let mut strip = Command::new("strip");
         strip.arg("-o").arg(&binary).arg(ox::binary());
-        done(strip)?;
+        run_checked(strip)?;
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/image.sh");
         let mut build = Command::new(script);
         build.arg(&binary).arg(&layout);
-        println!("{}", done(build).expect("the image is built"));
+        println!("{}", run_checked(build).expect("the image is built"));
         let mut image = Image { home, entrypoint: Vec::new() };
         image.unpack(&layout);
         image.run(&[], &[], &["--version"]).map(|_| image)
     }
 
-    /// Follows the layout from its index to its layers, as a runtime does.
+    /// Follows the OCI layout from the index to the layers and extracts them, as a container runtime does.
     fn unpack(&mut self, layout: &Path) {
         let read = |path: PathBuf| -> Value {
             serde_json::from_slice(&fs::read(&path).expect("a blob")).expect("JSON")
@@ -77,7 +78,7 @@ impl Image {
         for layer in layers {
             let mut tar = Command::new("tar");
             tar.arg("-C").arg(&root).args(["--numeric-owner", "-xzvvf"]).arg(blob(layer));
-            listing.push_str(&done(tar).expect("unpacked"));
+            listing.push_str(&run_checked(tar).expect("unpacked"));
         }
         // The last layer that lists a directory decides its owner, which a new named volume inherits.
         for (directory, expected) in [
@@ -92,7 +93,7 @@ impl Image {
         }
     }
 
-    /// The entrypoint with its words, or a program of the image with its own, in a container.
+    /// Builds a command that runs `words` in a container with the given volumes and environment variables.
     fn command(&self, volumes: &[(&str, &str)], variables: &[(&str, &str)], words: &[&str]) -> Command {
         let mut command = Command::new("bwrap");
         command.args(["--unshare-user", "--unshare-pid", "--unshare-ipc", "--uid", "1000", "--gid", "1000"]);
@@ -117,10 +118,10 @@ impl Image {
         variables: &[(&str, &str)],
         words: &[&str],
     ) -> Result<String, String> {
-        done(self.command(volumes, variables, &[&["/usr/bin/oxkeeper"], words].concat()))
+        run_checked(self.command(volumes, variables, &[&["/usr/bin/oxkeeper"], words].concat()))
     }
 
-    /// A container that serves, until told to end.
+    /// Starts a container through the image's entrypoint, and waits until it serves on `port`.
     fn serve(
         &self,
         name: &str,
@@ -144,7 +145,7 @@ impl Image {
     fn shell(&self, port: u16, words: &[&str]) -> String {
         let server = format!("127.0.0.1:{port}");
         let script = ["/usr/bin/zkCli.sh", "-server", &server];
-        done(self.command(&[], &[], &[&script, words].concat())).expect("an answer")
+        run_checked(self.command(&[], &[], &[&script, words].concat())).expect("an answer")
     }
 }
 
@@ -156,7 +157,7 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
     let servers = format!("server.1=127.0.0.1:{block}:{};127.0.0.1:{port}", block + 1);
     let variables = [("ZOO_SERVERS", servers.as_str()), ("ZOO_ADMINSERVER_ENABLED", "false")];
 
-    // A second container has the first one's data, and a configuration of its own.
+    // The second container reuses the first one's data volumes with a new configuration volume.
     for (conf, said) in [("conf-1", "Created /kept"), ("conf-2", "Node already exists: /kept")] {
         let volumes = [(conf, "/conf"), ("data", "/data"), ("datalog", "/datalog")];
         let mut server = image.serve(conf, port, &volumes, &variables, &["zkServer.sh", "start-foreground"]);
@@ -170,11 +171,11 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
             &variables,
             &[&image.entrypoint[0], "container", "zkServer.sh", "status"],
         );
-        assert!(done(status).expect("serving").contains("Mode: standalone"));
-        assert_eq!(end(&mut server), Some(0), "{}", server.log());
+        assert!(run_checked(status).expect("serving").contains("Mode: standalone"));
+        assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
     }
 
-    // Bitnami's volume, with the data that the other image's container has left.
+    // Move the data that the previous containers wrote into a volume with the layout of Bitnami's image.
     let volumes = image.home.path().join("volumes");
     fs::create_dir_all(volumes.join("bitnami")).expect("made");
     fs::rename(volumes.join("data"), volumes.join("bitnami/data")).expect("moved");
@@ -184,9 +185,10 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
     let variables = [&variables[..], &[("ZOO_DATA_LOG_DIR", "/datalog")]].concat();
     let mut server = image.serve("bitnami", port, &given, &variables, &[]);
     assert!(image.shell(port, &["get", "/kept"]).contains("data"));
-    assert_eq!(end(&mut server), Some(0), "{}", server.log());
+    assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
 
-    // A new named volume starts as a copy of the image's /bitnami. The quotes are those of a Compose file.
+    // A new named volume starts as a copy of the image's `/bitnami`. The values below keep their quotes, as
+    // they can when they come from a Compose file.
     fs::create_dir_all(volumes.join("new/zookeeper")).expect("made");
     let given = [("conf-4", "/conf"), ("new", "/bitnami"), ("data-4", "/data"), ("datalog-4", "/datalog")];
     let variables = [
@@ -204,9 +206,11 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
         [&["/opt/bitnami/scripts/zookeeper/run.sh"][..], &["zkServer.sh", "start-foreground", "zoo.cfg"]]
     {
         let mut server = image.serve("new", port, &given, &variables, command);
-        assert!(done(image.command(&given, &variables, &whoami)).expect("an answer").contains("sasl: bob"));
-        assert!(done(image.command(&[], &[], &whoami)).is_err(), "JVMFLAGS requires authentication");
-        assert_eq!(end(&mut server), Some(0), "{}", server.log());
+        assert!(
+            run_checked(image.command(&given, &variables, &whoami)).expect("an answer").contains("sasl: bob")
+        );
+        assert!(run_checked(image.command(&[], &[], &whoami)).is_err(), "JVMFLAGS requires authentication");
+        assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
         assert!(!server.log().contains("hunter2") && !server.log().contains("no effect"), "{}", server.log());
     }
     assert!(volumes.join("new/zookeeper/data/version-2").is_dir());

@@ -1,4 +1,4 @@
-//! Every way in which a log level reaches the server.
+//! Tests every way of setting the server's log level.
 
 use std::fs;
 use std::process::Command;
@@ -35,7 +35,7 @@ const SOURCES: [Source; 7] = [
     Source::Wrapper,
 ];
 
-/// The output of a server whose configuration has one warning and one error.
+/// Starts a server whose configuration has one warning and one error, and returns its output.
 fn refused_start(source: Source, level: &str) -> String {
     let home = Dir::new("levels");
     let data = home.path().join("data");

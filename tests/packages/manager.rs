@@ -1,4 +1,5 @@
-//! What the server tells systemd, and what SIGHUP does, with this test in systemd's place.
+//! Tests the server's notifications to systemd and its handling of SIGHUP. The test plays the role of
+//! systemd.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -11,7 +12,7 @@ use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Server, Spec};
 use crate::support::{fourlw, ox, ports};
 
-/// What may take no longer on a busy machine.
+/// A timeout that is long enough for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// systemd's end of the notification socket.
@@ -29,7 +30,8 @@ impl Manager {
         Manager { socket, path, _dir: dir }
     }
 
-    /// A server of this manager, with a watchdog of so many seconds.
+    /// Returns the settings for a server that notifies this manager, with a watchdog timeout of `watchdog`
+    /// seconds.
     fn spec(&self, watchdog: u64) -> Spec {
         let mut spec = Spec::new();
         spec.env.push(("NOTIFY_SOCKET".to_owned(), self.path.display().to_string()));
@@ -37,7 +39,7 @@ impl Manager {
         spec
     }
 
-    /// The next message within a time.
+    /// Returns the next message, or `None` if none arrives within `limit`.
     fn next(&self, limit: Duration) -> Option<String> {
         self.socket.set_read_timeout(Some(limit.max(Duration::from_millis(1)))).expect("set");
         let mut bytes = [0; 4096];
@@ -45,7 +47,7 @@ impl Manager {
         Some(String::from_utf8_lossy(&bytes[..n]).into_owned())
     }
 
-    /// Waits for a message with this line; what came before it.
+    /// Waits for a message that contains `line`, and returns all messages up to and including that one.
     fn until(&self, line: &str) -> Vec<String> {
         let deadline = Instant::now() + LIMIT;
         let mut before = Vec::new();
@@ -67,16 +69,16 @@ fn status(messages: &[String]) -> &str {
 }
 
 #[test]
-fn readiness_signs_of_life_and_the_end_are_told() {
+fn readiness_watchdog_pings_and_shutdown_are_reported_to_systemd() {
     let manager = Manager::new();
     let mut server = Server::launch(Kind::Oxkeeper, &manager.spec(3)).expect("a server");
     let ready = manager.until("READY=1");
-    assert!(fourlw::serves(server.port()), "whoever is told may connect");
+    assert!(fourlw::serves(server.port()), "the server accepts connections once it reports readiness");
     assert!(status(&ready).starts_with("standalone; zxid 0x0, 0 connections"), "{ready:?}");
     for _ in 0..3 {
         manager.until("WATCHDOG=1");
     }
-    // A process that stands still gives no sign, and one that goes on does again.
+    // A stopped process sends no watchdog pings, and sends them again once it is resumed.
     server.pause();
     while manager.next(Duration::from_millis(200)).is_some() {}
     assert_eq!(manager.next(Duration::from_secs(3)), None, "nobody but the core feeds the watchdog");
@@ -89,7 +91,7 @@ fn readiness_signs_of_life_and_the_end_are_told() {
 }
 
 #[test]
-fn a_member_is_ready_with_the_quorum_if_that_is_asked() {
+fn a_member_can_delay_readiness_until_it_has_a_quorum() {
     let (quorum, election) = (ports::free(), ports::free());
     let (quorum2, election2) = (ports::free(), ports::free());
     let (quorum3, election3) = (ports::free(), ports::free());
@@ -106,7 +108,7 @@ fn a_member_is_ready_with_the_quorum_if_that_is_asked() {
         Server::launch(Kind::Oxkeeper, &spec).expect("a member")
     };
     let first = start(0, "quorum");
-    // It lives, and is not ready: the other two are away.
+    // The member is alive but not ready, because the other two members are down.
     let mut before = managers[0].until("WATCHDOG=1");
     before.extend(managers[0].until("WATCHDOG=1"));
     assert!(!before.iter().any(|message| message.contains("READY=1")), "{before:?}");
@@ -121,7 +123,7 @@ fn a_member_is_ready_with_the_quorum_if_that_is_asked() {
 }
 
 #[test]
-fn a_reload_takes_over_what_can_change_and_names_the_rest() {
+fn a_reload_applies_reloadable_settings_and_logs_the_others() {
     let manager = Manager::new();
     let dir = Dir::new("reload");
     let logging = dir.write("logging", "level=warn\n");
@@ -147,7 +149,7 @@ fn a_reload_takes_over_what_can_change_and_names_the_rest() {
     assert!(server.ask("conf").contains("maxClientCnxns=7"), "{}", server.ask("conf"));
     server.logged("in force now: 4lw.commands.whitelist, maxClientCnxns");
     server.logged("at the next start only: tickTime");
-    // What cannot be used changes nothing, and the server serves on.
+    // Invalid files change nothing, and the server keeps serving.
     fs::write(&config, "clientPort=nonsense\n").expect("written");
     fs::write(&logging, "levels=info\n").expect("written");
     server.process().signal(Signal::HUP);

@@ -1,11 +1,11 @@
-//! What an installation consists of: wrappers, units, packages, and how the server and systemd speak to each other.
+//! Tests of what an installation contains: the wrapper scripts, the systemd units, the package contents, and
+//! the server's interaction with systemd.
 //!
-//! The packages themselves are installed by `tests/packages/roots.sh` (`make package-test`), which takes a release
-//! build; these tests take the binary of the tests.
+//! These tests use the test build of the binary. The real packages need a release build, and are installed
+//! and tested by `tests/packages/roots.sh` (`make package-test`).
 //!
-//! # Invariants
-//!
-//! * Where something is said to be as ZooKeeper's, ZooKeeper's own script or class says it first.
+//! A test that claims compatibility with ZooKeeper gets its expected result from ZooKeeper's own script or
+//! class.
 
 mod files;
 mod image;

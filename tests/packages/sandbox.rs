@@ -1,9 +1,9 @@
-//! The server in its sandbox: the unit's filter, no capability, a file system that is read-only but for three directories.
+//! Runs the server in the sandbox that its systemd unit defines: a system call filter, no capabilities, and a
+//! file system that is read-only except for three directories.
 //!
-//! systemd does not run where tests run, so bubblewrap builds the sandbox; the filter is the unit's ([`super::seccomp`]).
-//!
-//! # Invariants
-//! * The sandbox is shown to be closed before the server is started in it.
+//! systemd is not running in the test environment, so bubblewrap builds the sandbox, with a filter that
+//! [`super::seccomp`] generates from the unit. Each test verifies that the restrictions are in effect before
+//! it starts the server.
 
 use std::fs;
 use std::os::fd::AsRawFd as _;
@@ -24,7 +24,7 @@ use crate::support::{fourlw, ox, ports};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A sandbox with what is needed in it.
+/// A bubblewrap sandbox, with its directories and its seccomp filter.
 struct Sandbox {
     dir: Dir,
     filter: fs::File,
@@ -48,14 +48,15 @@ impl Sandbox {
         }
     }
 
-    /// `program` in the sandbox.
+    /// Builds a command that runs `program` in the sandbox.
     fn command(&self, program: &str, args: &[&str]) -> Result<Command, String> {
-        // bwrap reads the program from the start of the file.
+        // bwrap reads the BPF program from the current file offset, so rewind the file.
         let filter = self.filter.try_clone().map_err(|e| e.to_string())?;
         rustix::fs::seek(&filter, rustix::fs::SeekFrom::Start(0)).map_err(|e| e.to_string())?;
         fcntl_setfd(&filter, FdFlags::empty()).map_err(|e| e.to_string())?;
         let number = filter.as_raw_fd().to_string();
-        std::mem::forget(filter); // the child's, until this test's process ends
+        // The child inherits this descriptor, so leave it open until the test process exits.
+        std::mem::forget(filter);
         let mut command = Command::new("bwrap");
         command.args([
             "--unshare-user",
@@ -87,19 +88,20 @@ impl Sandbox {
         self.dir.path().join(name)
     }
 
-    /// What a program in the sandbox says, and whether it succeeded.
-    fn ask(&self, program: &str, args: &[&str]) -> (bool, String) {
+    /// Runs a program in the sandbox, and returns whether it succeeded and its output.
+    fn run(&self, program: &str, args: &[&str]) -> (bool, String) {
         let command = self.command(program, args).expect("a command");
         let (status, said) = process::run(command, None, LIMIT).expect("an end");
         (status.success(), said)
     }
 }
 
-/// What the sandbox must refuse, each with something like it that works.
-fn is_closed(sandbox: &Sandbox) {
+/// Asserts that the sandbox refuses the operations that the unit forbids. A permitted write serves as the
+/// control.
+fn assert_restricted(sandbox: &Sandbox) {
     let inside = sandbox.path("state").join("x").display().to_string();
     let outside = sandbox.path("etc").join("x").display().to_string();
-    assert!(sandbox.ask("touch", &[&inside]).0, "the state directory can be written");
+    assert!(sandbox.run("touch", &[&inside]).0, "the state directory can be written");
     for (program, args) in [
         ("touch", vec![outside.as_str()]),
         ("touch", vec!["/usr/x"]),
@@ -108,23 +110,24 @@ fn is_closed(sandbox: &Sandbox) {
         ("mount", vec!["-t", "tmpfs", "none", "/mnt"]),
         ("nice", vec!["-n", "-5", "true"]),
     ] {
-        let (done, said) = sandbox.ask(program, &args);
-        // nice goes on where it may not: it says so.
+        let (done, said) = sandbox.run(program, &args);
+        // `nice` still runs the command if it may not raise the priority, and only prints a warning.
         assert!(!done || said.contains("cannot set niceness"), "{program} {args:?} worked: {said}");
     }
-    let (_, status) = sandbox.ask("cat", &["/proc/self/status"]);
+    let (_, status) = sandbox.run("cat", &["/proc/self/status"]);
     let of = |key: &str| status.lines().find_map(|l| l.strip_prefix(key)).map(str::trim).unwrap_or_default();
     assert_eq!((of("NoNewPrivs:"), of("Seccomp:")), ("1", "2"), "{status}");
     for set in ["CapEff:", "CapPrm:", "CapBnd:", "CapAmb:", "CapInh:"] {
         assert_eq!(of(set).trim_matches('0'), "", "{set} {status}");
     }
     let python = "import mmap; mmap.mmap(-1, 4096, prot=mmap.PROT_READ|mmap.PROT_WRITE|mmap.PROT_EXEC)";
-    assert!(!sandbox.ask("python3", &["-c", python]).0, "memory is never writable and executable");
+    assert!(!sandbox.run("python3", &["-c", python]).0, "memory is never writable and executable");
     let python = "import socket; socket.socket(socket.AF_NETLINK, socket.SOCK_RAW)";
-    assert!(!sandbox.ask("python3", &["-c", python]).0, "no other address family");
+    assert!(!sandbox.run("python3", &["-c", python]).0, "no other address family");
 }
 
-/// zoo.cfg, keytab, JAAS file and JKS stores where the unit's server would have them.
+/// Writes `zoo.cfg`, a keytab, a JAAS file and JKS stores to the sandbox's read-only configuration directory.
+/// Returns the path of `zoo.cfg`.
 fn configuration(sandbox: &Sandbox, realm: &Realm, pki: &Pki, plain: u16, secure: u16) -> PathBuf {
     let etc = sandbox.path("etc");
     let keytab = realm.keytab(&["zookeeper/localhost", "alice"]).expect("a keytab");
@@ -160,7 +163,7 @@ fn configuration(sandbox: &Sandbox, realm: &Realm, pki: &Pki, plain: u16, secure
     path
 }
 
-/// Runs the shell outside of the sandbox as alice.
+/// Runs `oxkeeper shell` outside the sandbox as the user alice.
 fn shell(sandbox: &Sandbox, realm: &Realm, port: u16, line: &[&str]) -> (bool, String) {
     let jaas = format!("-Djava.security.auth.login.config={}", sandbox.path("etc/jaas.conf").display());
     let krb5 = format!("-Djava.security.krb5.conf={}", realm.krb5_conf().display());
@@ -171,7 +174,7 @@ fn shell(sandbox: &Sandbox, realm: &Realm, port: u16, line: &[&str]) -> (bool, S
     (status.success(), said)
 }
 
-fn wait(port: u16, server: &mut Process) {
+fn wait_until_serving(port: u16, server: &mut Process) {
     let deadline = Instant::now() + LIMIT;
     while !fourlw::serves(port) {
         assert!(
@@ -185,17 +188,17 @@ fn wait(port: u16, server: &mut Process) {
 
 #[test]
 fn the_server_does_all_its_work_in_the_sandbox_of_the_unit() {
-    does_all_its_work("oxkeeper.service");
+    exercise_server_in_sandbox("oxkeeper.service");
 }
 
 #[test]
 fn the_server_does_all_its_work_with_the_filter_for_old_systemd() {
-    does_all_its_work("old-systemd.conf");
+    exercise_server_in_sandbox("old-systemd.conf");
 }
 
-fn does_all_its_work(unit: &str) {
+fn exercise_server_in_sandbox(unit: &str) {
     let sandbox = need!("the unit's sandbox", Sandbox::new(unit));
-    is_closed(&sandbox);
+    assert_restricted(&sandbox);
     let realm = need!("Kerberos in the sandbox", Realm::start("SANDBOX.TEST"));
     let pki = Pki::new();
     need!("JKS in the sandbox", pki.key_stores("server").and_then(|()| pki.trust_stores()));
@@ -207,7 +210,7 @@ fn does_all_its_work(unit: &str) {
         let mut command = sandbox.command(binary, &args).expect("a command");
         command.envs(realm.env());
         let mut server = Process::start(command, &sandbox.path("log")).expect("started");
-        wait(plain, &mut server);
+        wait_until_serving(plain, &mut server);
         let path = format!("/round{round}");
         let (done, said) =
             shell(&sandbox, &realm, plain, &["create", &path, "x", "sasl:alice@SANDBOX.TEST:cdrwa"]);
@@ -218,7 +221,7 @@ fn does_all_its_work(unit: &str) {
         handshake.args(["s_client", "-brief", "-connect", &format!("127.0.0.1:{secure}")]);
         let (_, said) = process::run(handshake, None, LIMIT).expect("an end");
         assert!(said.contains("CONNECTION ESTABLISHED"), "TLS by JKS: {said}");
-        // bwrap is the parent: the signals are for the server itself.
+        // The process that was started is bwrap. The signal must go to the server, which is its descendant.
         let child = child_of(server.pid());
         signal(child, Signal::HUP);
         let deadline = Instant::now() + LIMIT;
@@ -226,7 +229,7 @@ fn does_all_its_work(unit: &str) {
             assert!(Instant::now() < deadline, "{}", server.log());
             sleep(Duration::from_millis(20));
         }
-        assert_eq!(end(&mut server), Some(0), "{}", server.log());
+        assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
         for refused in ["Operation not permitted", "EPERM", "Read-only file system", "os error 1)"] {
             assert!(
                 !server.log().contains(refused),
@@ -238,13 +241,13 @@ fn does_all_its_work(unit: &str) {
     assert!(fs::metadata(sandbox.path("logs/audit.log")).is_ok_and(|meta| meta.len() > 0));
 }
 
-/// Tells the server behind bwrap to end; its exit code.
-pub(super) fn end(server: &mut Process) -> Option<i32> {
+/// Sends SIGTERM to the server that runs under bwrap, and returns its exit code.
+pub(super) fn terminate(server: &mut Process) -> Option<i32> {
     signal(child_of(server.pid()), Signal::TERM);
     server.wait(LIMIT).and_then(|status| status.code())
 }
 
-/// The server behind bwrap: the last of its descendants.
+/// Returns the pid of the server that runs under bwrap, which is bwrap's deepest descendant.
 fn child_of(pid: u32) -> u32 {
     let children =
         |pid: u32| fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();

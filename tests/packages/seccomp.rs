@@ -1,10 +1,9 @@
-//! The system-call filter of the unit as a program for the kernel, where systemd itself cannot be asked to install it.
+//! Compiles the unit's system call filter into a BPF program for `bwrap --seccomp`, because systemd is not
+//! available to install it during tests.
 //!
-//! Built from the unit's own lines and systemd's own lists (`systemd-analyze syscall-filter`), in the form that
-//! `bwrap --seccomp` takes.
-//!
-//! # Invariants
-//! * What the unit does not allow fails with the unit's error number; another architecture's calls end the process.
+//! The program is built from the directives in the unit and from systemd's own lists of system calls
+//! (`systemd-analyze syscall-filter`). A call that the unit does not allow fails with the unit's error
+//! number, and a call for another architecture kills the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +14,7 @@ use crate::support::process;
 
 /// `AUDIT_ARCH_X86_64`.
 const X86_64: u32 = 0xC000_003E;
-/// Numbers of the x32 calls begin here.
+/// The first system call number of the x32 ABI.
 const X32: u32 = 0x4000_0000;
 const ALLOW: u32 = 0x7FFF_0000;
 const KILL: u32 = 0x8000_0000;
@@ -24,21 +23,21 @@ const EPERM: u32 = 1;
 const ENOSYS: u32 = 38;
 const EAFNOSUPPORT: u32 = 97;
 
-/// Classic BPF: load a word, compare, mask, return.
+/// The classic BPF opcodes that the filter uses start here.
 const LOAD: u16 = 0x20;
 const EQUAL: u16 = 0x15;
 const AT_LEAST: u16 = 0x35;
 const AND: u16 = 0x54;
 const RETURN: u16 = 0x06;
 
-/// Namespaces in the flags of clone, unshare and setns.
+/// The `CLONE_NEW*` flags, which `clone` and `unshare` use to create namespaces.
 const NAMESPACES: u32 = 0x7E02_0080;
 const WRITE_AND_EXECUTE: u32 = 6;
 const EXECUTE: u32 = 4;
 const SHM_EXECUTE: u32 = 0o100_000;
 const SET_ID: u32 = 0o6000;
 
-/// Numbers of the system calls, from the kernel's header.
+/// Reads the system call numbers from the kernel's header file.
 fn numbers() -> Result<BTreeMap<String, u32>, String> {
     let path = "/usr/include/x86_64-linux-gnu/asm/unistd_64.h";
     let path = if fs::metadata(path).is_ok() { path } else { "/usr/include/asm/unistd_64.h" };
@@ -50,7 +49,7 @@ fn numbers() -> Result<BTreeMap<String, u32>, String> {
     Ok(text.lines().filter_map(define).collect())
 }
 
-/// The calls of a group, with those of the groups in it.
+/// Adds the system calls of a systemd group, including its nested groups, to `into`.
 fn group(name: &str, into: &mut BTreeSet<String>) -> Result<(), String> {
     let mut command = Command::new("systemd-analyze");
     command.args(["syscall-filter", "--no-pager", name]);
@@ -68,13 +67,13 @@ fn group(name: &str, into: &mut BTreeSet<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// The values of the `SystemCallFilter=` lines of a file in `systemd/`.
+/// Returns the values of the `SystemCallFilter=` lines of a file in `systemd/`.
 pub fn lines_of(file: &str) -> Vec<String> {
     let text = fs::read_to_string(format!("{}/systemd/{file}", env!("CARGO_MANIFEST_DIR"))).expect(file);
     text.lines().filter_map(|line| line.strip_prefix("SystemCallFilter=")).map(str::to_owned).collect()
 }
 
-/// The system calls that these `SystemCallFilter=` lines allow.
+/// Returns the system calls that these `SystemCallFilter=` lines allow.
 pub fn allowed(lines: &[String]) -> Result<BTreeSet<String>, String> {
     let mut calls = BTreeSet::new();
     for line in lines {
@@ -97,43 +96,45 @@ pub fn allowed(lines: &[String]) -> Result<BTreeSet<String>, String> {
     Ok(calls)
 }
 
-/// A program under way.
+/// A BPF program under construction.
 #[derive(Default)]
 struct Program(Vec<u8>);
 
 impl Program {
-    fn step(&mut self, code: u16, yes: u8, no: u8, value: u32) {
+    fn emit(&mut self, code: u16, yes: u8, no: u8, value: u32) {
         self.0.extend(code.to_le_bytes());
         self.0.extend([yes, no]);
         self.0.extend(value.to_le_bytes());
     }
 
-    /// Loads the low word of an argument.
-    fn argument(&mut self, number: u32) {
-        self.step(LOAD, 0, 0, 16 + 8 * number);
+    /// Loads the low 32 bits of the system call argument with index `number`.
+    fn load_argument(&mut self, number: u32) {
+        self.emit(LOAD, 0, 0, 16 + 8 * number);
     }
 
-    fn number(&mut self) {
-        self.step(LOAD, 0, 0, 0);
+    fn load_call_number(&mut self) {
+        self.emit(LOAD, 0, 0, 0);
     }
 
-    /// `call` fails when all bits of `mask` that are `bits` are set in an argument (any of them, if `bits` is 0).
+    /// Makes `call` fail with `EPERM` if the given argument, masked with `mask`, equals `bits`. If `bits` is
+    /// 0, the call instead fails when any bit of `mask` is set.
     fn refuse(&mut self, call: u32, argument: u32, mask: u32, bits: u32) {
-        self.step(EQUAL, 0, 5, call);
-        self.argument(argument);
-        self.step(AND, 0, 0, mask);
+        self.emit(EQUAL, 0, 5, call);
+        self.load_argument(argument);
+        self.emit(AND, 0, 0, mask);
         let (yes, no) = if bits == 0 { (1, 0) } else { (0, 1) };
-        self.step(EQUAL, yes, no, bits);
-        self.step(RETURN, 0, 0, ERROR | EPERM);
-        self.number();
+        self.emit(EQUAL, yes, no, bits);
+        self.emit(RETURN, 0, 0, ERROR | EPERM);
+        self.load_call_number();
     }
 }
 
-/// The filter of these `SystemCallFilter=` lines with what `MemoryDenyWriteExecute=`, `RestrictNamespaces=`,
-/// `RestrictAddressFamilies=`, `RestrictSUIDSGID=` and `LockPersonality=` add.
+/// Builds the filter for these `SystemCallFilter=` lines, including the restrictions that
+/// `MemoryDenyWriteExecute=`, `RestrictNamespaces=`, `RestrictAddressFamilies=`, `RestrictSUIDSGID=` and
+/// `LockPersonality=` add.
 ///
 /// # Errors
-/// What of systemd or of the kernel's headers this machine lacks.
+/// Fails if this machine is not x86-64, or lacks `systemd-analyze` or the kernel headers.
 pub fn filter(lines: &[String]) -> Result<Vec<u8>, String> {
     if !cfg!(target_arch = "x86_64") {
         return Err("the filter is written for x86-64".to_owned());
@@ -141,20 +142,20 @@ pub fn filter(lines: &[String]) -> Result<Vec<u8>, String> {
     let numbers = numbers()?;
     let call = |name: &str| numbers.get(name).copied().ok_or_else(|| format!("no number of {name}"));
     let mut program = Program::default();
-    program.step(LOAD, 0, 0, 4);
-    program.step(EQUAL, 1, 0, X86_64);
-    program.step(RETURN, 0, 0, KILL);
-    program.number();
-    program.step(AT_LEAST, 0, 1, X32);
-    program.step(RETURN, 0, 0, KILL);
-    // Families: AF_UNIX, AF_INET, AF_INET6.
-    program.step(EQUAL, 0, 6, call("socket")?);
-    program.argument(0);
-    program.step(EQUAL, 3, 0, 1);
-    program.step(EQUAL, 2, 0, 2);
-    program.step(EQUAL, 1, 0, 10);
-    program.step(RETURN, 0, 0, ERROR | EAFNOSUPPORT);
-    program.number();
+    program.emit(LOAD, 0, 0, 4);
+    program.emit(EQUAL, 1, 0, X86_64);
+    program.emit(RETURN, 0, 0, KILL);
+    program.load_call_number();
+    program.emit(AT_LEAST, 0, 1, X32);
+    program.emit(RETURN, 0, 0, KILL);
+    // Allow only the address families `AF_UNIX`, `AF_INET` and `AF_INET6`.
+    program.emit(EQUAL, 0, 6, call("socket")?);
+    program.load_argument(0);
+    program.emit(EQUAL, 3, 0, 1);
+    program.emit(EQUAL, 2, 0, 2);
+    program.emit(EQUAL, 1, 0, 10);
+    program.emit(RETURN, 0, 0, ERROR | EAFNOSUPPORT);
+    program.load_call_number();
     program.refuse(call("mmap")?, 2, WRITE_AND_EXECUTE, WRITE_AND_EXECUTE);
     program.refuse(call("mprotect")?, 2, EXECUTE, EXECUTE);
     program.refuse(call("pkey_mprotect")?, 2, EXECUTE, EXECUTE);
@@ -165,14 +166,14 @@ pub fn filter(lines: &[String]) -> Result<Vec<u8>, String> {
         program.refuse(call(name)?, mode, SET_ID, 0);
     }
     for (name, error) in [("clone3", ENOSYS), ("setns", EPERM), ("personality", EPERM)] {
-        program.step(EQUAL, 0, 1, call(name)?);
-        program.step(RETURN, 0, 0, ERROR | error);
+        program.emit(EQUAL, 0, 1, call(name)?);
+        program.emit(RETURN, 0, 0, ERROR | error);
     }
-    // Calls that this kernel's header does not know cannot be made by their name either.
+    // Skip the system calls that have no number in this machine's kernel header.
     for number in allowed(lines)?.iter().filter_map(|name| numbers.get(name)) {
-        program.step(EQUAL, 0, 1, *number);
-        program.step(RETURN, 0, 0, ALLOW);
+        program.emit(EQUAL, 0, 1, *number);
+        program.emit(RETURN, 0, 0, ALLOW);
     }
-    program.step(RETURN, 0, 0, ERROR | EPERM);
+    program.emit(RETURN, 0, 0, ERROR | EPERM);
     Ok(program.0)
 }

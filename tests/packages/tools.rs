@@ -1,4 +1,5 @@
-//! The other wrappers beside ZooKeeper's own classes: clean-up, toolkits, initialisation, shell.
+//! Compares the wrapper scripts other than `zkServer.sh` with ZooKeeper's tools: cleanup, the snapshot and
+//! transaction log toolkits, initialization and the shell.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,10 +11,12 @@ use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Spec};
 use crate::support::{java, ox};
 
-/// Exit code and both outputs.
-type Told = (Option<i32>, String, String);
+/// The exit code, standard output and standard error of a command.
+type Captured = (Option<i32>, String, String);
 
-fn told(mut command: Command, hide: &[(&str, &str)]) -> Told {
+/// Runs a command and captures its result. Each pair in `hide` is a string to replace in the output, and its
+/// placeholder.
+fn capture(mut command: Command, hide: &[(&str, &str)]) -> Captured {
     let done = command.output().expect("it runs");
     let text = |bytes: &[u8]| {
         let text = String::from_utf8_lossy(bytes).into_owned();
@@ -29,7 +32,7 @@ fn wrapper(name: &str, conf: &Path, args: &[&str]) -> Command {
     command
 }
 
-fn class(name: &str, args: &[&str]) -> Result<Command, String> {
+fn java_tool(name: &str, args: &[&str]) -> Result<Command, String> {
     let java = java::java(Kind::Java396)?;
     let mut command = Command::new("timeout");
     command.args(["60", "java"]).args(java.get_args()).args([
@@ -41,8 +44,8 @@ fn class(name: &str, args: &[&str]) -> Result<Command, String> {
     Ok(command)
 }
 
-/// A file that ZooKeeper 3.9.5 wrote, copied to where a test may write beside it.
-fn javas(dir: &Dir, name: &str) -> PathBuf {
+/// Copies a file that ZooKeeper 3.9.5 wrote into `dir`, where tools may write their output next to it.
+fn copy_java_file(dir: &Dir, name: &str) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk/java-3.9.5").join(name);
     let path = dir.path().join(name);
     fs::copy(source, &path).expect("a copy");
@@ -68,10 +71,10 @@ fn arguments_are_refused_as_by_zookeepers_classes() {
         ("zkSnapShotToolkit.sh", formatter, vec![here], vec![here]),
         ("zkTxnLogToolkit.sh", toolkit, vec!["-d", &missing], vec!["-d", &missing]),
     ] {
-        let javas = need!("arguments of ZooKeeper's tools", class(class_name, &javas_args));
-        let expected = told(javas, &[]);
+        let javas = need!("arguments of ZooKeeper's tools", java_tool(class_name, &javas_args));
+        let expected = capture(javas, &[]);
         assert_ne!(expected.0, Some(0), "the control is a refusal: {expected:?}");
-        assert_eq!(told(wrapper(script, &conf, &args), &[]), expected, "{script} {args:?}");
+        assert_eq!(capture(wrapper(script, &conf, &args), &[]), expected, "{script} {args:?}");
     }
 }
 
@@ -81,21 +84,21 @@ fn a_broken_log_is_repaired_and_chopped_as_by_the_toolkit() {
     let mut results = Vec::new();
     for kind in [Kind::Java396, Kind::Oxkeeper] {
         let home = Dir::new("toolkit");
-        let log = javas(&home, "log.1");
+        let log = copy_java_file(&home, "log.1");
         let here = home.path().to_str().expect("a path");
         let path = log.to_str().expect("a path");
         let run = |args: &[&str]| match kind {
-            Kind::Java396 => class(toolkit, args).map(|command| told(command, &[(here, "HOME")])),
-            _ => Ok(told(wrapper("zkTxnLogToolkit.sh", home.path(), args), &[(here, "HOME")])),
+            Kind::Java396 => java_tool(toolkit, args).map(|command| capture(command, &[(here, "HOME")])),
+            _ => Ok(capture(wrapper("zkTxnLogToolkit.sh", home.path(), args), &[(here, "HOME")])),
         };
         let chopped = need!("ZooKeeper's TxnLogToolkit", run(&["-c", "-z", "0x3", path]));
         let mut bytes = fs::read(&log).expect("a log");
-        bytes[20] ^= 1; // the checksum of the first record
+        bytes[20] ^= 1; // Corrupt the checksum of the first record.
         fs::write(&log, &bytes).expect("written");
         let repaired = run(&["-r", "-y", path]).expect("as before");
         let files = ["log.1.chopped3", "log.1.fixed"].map(|name| {
             let made = fs::read(home.path().join(name)).expect(name);
-            // Java fills its copy up with zeros.
+            // ZooKeeper pads its output file with zeros.
             let used = made.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
             made[..used].to_vec()
         });
@@ -108,7 +111,8 @@ fn a_broken_log_is_repaired_and_chopped_as_by_the_toolkit() {
     assert_eq!(ours.2, javas.2, "files");
 }
 
-/// Lines without the dates, whose spaces are those of Java's locale data, and without blank ones.
+/// Returns the non-empty lines without their dates, because the spacing in a date depends on Java's locale
+/// data.
 fn lines(text: &str) -> Vec<String> {
     let at_session = |line: &str| match (line.strip_prefix("CRC FIXED - "), line.find(" session ")) {
         (Some(_), Some(at)) => format!("CRC FIXED -{}", &line[at..]),
@@ -118,13 +122,13 @@ fn lines(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_snapshot_has_the_same_sizes_in_ncdus_form() {
+fn the_json_dump_of_a_snapshot_has_the_same_sizes_as_javas() {
     let home = Dir::new("formatter");
-    let snapshot = javas(&home, "snapshot.1b");
+    let snapshot = copy_java_file(&home, "snapshot.1b");
     let path = snapshot.to_str().expect("a path");
-    let javas = class("org.apache.zookeeper.server.SnapshotFormatter", &["-json", path]);
-    let (_, expected, _) = told(need!("ZooKeeper's SnapshotFormatter", javas), &[]);
-    let (code, ours, err) = told(wrapper("zkSnapShotToolkit.sh", home.path(), &["-json", path]), &[]);
+    let javas = java_tool("org.apache.zookeeper.server.SnapshotFormatter", &["-json", path]);
+    let (_, expected, _) = capture(need!("ZooKeeper's SnapshotFormatter", javas), &[]);
+    let (code, ours, err) = capture(wrapper("zkSnapShotToolkit.sh", home.path(), &["-json", path]), &[]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
     let sizes = |text: &str| {
         let list: serde_json::Value = serde_json::from_str(text).expect("JSON");
@@ -137,7 +141,8 @@ fn a_snapshot_has_the_same_sizes_in_ncdus_form() {
     assert_eq!(sizes(&ours), sizes(&expected));
 }
 
-/// Names with sizes, whatever their order, which is that of a hash table on Java.
+/// Collects the name and size of every node. The caller sorts them, because ZooKeeper lists them in hash
+/// table order.
 fn collect(value: &serde_json::Value, found: &mut Vec<(String, u64)>) {
     match value {
         serde_json::Value::Array(parts) => parts.iter().for_each(|part| collect(part, found)),
@@ -152,7 +157,7 @@ fn directories_are_prepared_as_by_the_script() {
     home.write("conf/zoo.cfg", &format!("dataDir={here}/data\ndataLogDir={here}/log\n"));
     let conf = home.path().join("conf");
     let run = |args: &[&str]| {
-        let (code, out, err) = told(wrapper("zkServer-initialize.sh", &conf, args), &[(here, "HOME")]);
+        let (code, out, err) = capture(wrapper("zkServer-initialize.sh", &conf, args), &[(here, "HOME")]);
         assert_eq!(err, "");
         (code, out)
     };
@@ -172,10 +177,10 @@ fn directories_are_prepared_as_by_the_script() {
 }
 
 #[test]
-fn the_shell_answers_by_its_old_name() {
+fn zkcli_sh_runs_the_shell() {
     let server = ox::start(&Spec::new()).expect("a server");
     let conf = server.home().to_path_buf();
-    let (code, out, _) = told(wrapper("zkCli.sh", &conf, &["-server", &server.address(), "ls", "/"]), &[]);
+    let (code, out, _) = capture(wrapper("zkCli.sh", &conf, &["-server", &server.address(), "ls", "/"]), &[]);
     assert_eq!(code, Some(0));
     assert!(out.lines().any(|line| line == "[zookeeper]"), "{out}");
 }

@@ -1,4 +1,5 @@
-//! The units: what each version of systemd makes of them, and the score of their sandbox.
+//! Tests the systemd units: their compatibility with each supported systemd version, and the exposure score
+//! of their sandbox.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +16,7 @@ const OLDEST: u32 = 219;
 /// The oldest systemd that needs no drop-in (EL8).
 const WITHOUT_DROP_IN: u32 = 239;
 
-/// Directives and the version of systemd that brought them (its NEWS).
+/// Each directive with the systemd version that introduced it, according to systemd's NEWS file.
 const DIRECTIVES: &[(&str, u32)] = &[
     ("After", 1),
     ("AmbientCapabilities", 229),
@@ -80,9 +81,9 @@ const DIRECTIVES: &[(&str, u32)] = &[
     ("WatchdogSec", 179),
 ];
 
-/// Newer ones: an older systemd logs that it does not know them and starts the unit without. None of them does more
-/// than to narrow the sandbox.
-const LATER: &[(&str, u32)] = &[
+/// Directives that are newer than `WITHOUT_DROP_IN`. An older systemd logs a warning and starts the unit
+/// without them, which is harmless because they only tighten the sandbox.
+const NEWER_DIRECTIVES: &[(&str, u32)] = &[
     ("PrivateIPC", 248),
     ("ProcSubset", 247),
     ("ProtectClock", 245),
@@ -96,7 +97,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("systemd")
 }
 
-/// Directives of a file with their values, in order.
+/// Returns the directives of a unit file with their values, in order.
 fn directives(name: &str) -> Vec<(String, String)> {
     let text = fs::read_to_string(root().join(name)).expect(name);
     let lines = text.lines().filter(|line| !line.starts_with(['#', '[']) && !line.trim().is_empty());
@@ -106,19 +107,22 @@ fn directives(name: &str) -> Vec<(String, String)> {
 #[test]
 fn the_manual_names_every_directive_that_systemd_239_ignores() {
     let old: BTreeMap<_, _> = DIRECTIVES.iter().copied().collect();
-    let later: BTreeMap<_, _> = LATER.iter().copied().collect();
+    let later: BTreeMap<_, _> = NEWER_DIRECTIVES.iter().copied().collect();
     assert!(old.values().all(|since| *since <= WITHOUT_DROP_IN));
     assert!(later.values().all(|since| *since > WITHOUT_DROP_IN));
     let told = fs::read_to_string(root().join("../docs/packages.md")).expect("docs/packages.md");
-    for (directive, since) in LATER {
+    for (directive, since) in NEWER_DIRECTIVES {
         let named = [format!("`{directive}` ({since})"), format!("`{directive}` (from {since} on)")];
-        assert!(named.iter().any(|named| told.contains(named)), "{directive} is not told");
+        assert!(
+            named.iter().any(|named| told.contains(named)),
+            "{directive} is not mentioned in docs/packages.md"
+        );
     }
     for file in ["oxkeeper.service", "oxkeeper@.service", "ip-allow.conf", "zookeeper.conf", "mrs.conf"] {
         for (directive, value) in directives(file) {
             let known = old.contains_key(directive.as_str()) || later.contains_key(directive.as_str());
             assert!(known, "{file}: {directive} has no version in the list of this test");
-            // Values that 239 does not know would be dropped with the whole line.
+            // If a line names a group that systemd 239 does not know, the whole line is ignored.
             let groups =
                 value.split_whitespace().filter_map(|word| word.trim_start_matches('~').strip_prefix('@'));
             for group in groups {
@@ -149,7 +153,7 @@ fn old_systemd_allows_no_system_call_that_a_new_one_refuses() {
 }
 
 #[test]
-fn the_template_is_the_unit_with_a_name() {
+fn the_template_unit_differs_only_in_the_instance_name() {
     let unit = directives("oxkeeper.service");
     let template: Vec<_> = directives("oxkeeper@.service")
         .into_iter()
@@ -159,13 +163,14 @@ fn the_template_is_the_unit_with_a_name() {
 }
 
 #[test]
-fn the_unit_says_what_the_server_does() {
+fn the_unit_matches_the_servers_timeouts_and_directories() {
     let unit: BTreeMap<_, _> = directives("oxkeeper.service").into_iter().collect();
     assert_eq!(unit["Type"], "notify");
     assert!(unit["ExecReload"].contains("kill -HUP $MAINPID"));
     assert!(!unit.contains_key("PrivateUsers"), "it fails where user.max_user_namespaces is 0");
     let seconds = |key: &str| unit[key].parse::<u64>().expect(key);
-    // The core wakes once a second even when there is nothing to do; two signs of life may be lost.
+    // The core loop wakes up once a second even when it is idle. The timeout must tolerate two lost watchdog
+    // pings.
     assert!(seconds("WatchdogSec") >= 6);
     let longest_stop_ms = oxkeeper::limits::DRAIN_MAX_MS + oxkeeper::limits::SHUTDOWN_DEADLINE_MS;
     assert!(seconds("TimeoutStopSec") * 1000 > longest_stop_ms);
@@ -180,14 +185,15 @@ fn the_unit_says_what_the_server_does() {
 }
 
 #[test]
-fn other_accounts_may_read_what_their_commands_name() {
+fn drop_ins_for_other_accounts_can_read_their_configuration() {
     for file in ["zookeeper.conf", "mrs.conf"] {
         let unit: BTreeMap<_, _> = directives(file).into_iter().collect();
         assert!(!unit["ExecStart"].contains("/etc/oxkeeper/") || unit["SupplementaryGroups"] == "oxkeeper");
     }
 }
 
-/// A root with the unit and, if it is named, a drop-in; what `systemd-analyze security` says of its exposure.
+/// Runs `systemd-analyze security` on the unit and an optional drop-in. Returns whether the exposure is
+/// within `threshold`, and the line that reports it.
 fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), String> {
     let home = Dir::new("units");
     for name in ["oxkeeper.service", "oxkeeper@.service"] {
@@ -207,7 +213,7 @@ fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), St
 }
 
 #[test]
-fn the_sandbox_is_as_small_as_is_said() {
+fn the_exposure_score_is_within_the_documented_limits() {
     let (small, said) = need!("systemd-analyze security", exposure(None, "13"));
     eprintln!("{said}");
     assert!(small, "{said}");
@@ -216,7 +222,7 @@ fn the_sandbox_is_as_small_as_is_said() {
         eprintln!("with {drop_in}: {said}");
         assert!(smaller, "{said}");
     }
-    // The control: the threshold is one.
+    // As a control, a threshold that is too low must fail.
     let (too_small, said) = exposure(None, "5").expect("as before");
     assert!(!too_small, "{said}");
 }

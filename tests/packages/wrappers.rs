@@ -1,7 +1,7 @@
-//! `zkServer.sh` beside ZooKeeper's own, word for word.
+//! Tests Oxkeeper's `zkServer.sh`, and compares its output word for word with that of ZooKeeper's script.
 //!
-//! Debian's script is that of ZooKeeper's releases but for a few lines about Cygwin and AIX; it drives a Java
-//! ZooKeeper 3.9.6 here.
+//! The reference is Debian's copy of the script, which differs from upstream only in a few lines for Cygwin
+//! and AIX. Here it starts ZooKeeper 3.9.6.
 
 use std::fs;
 use std::net::TcpListener;
@@ -16,19 +16,19 @@ use crate::support::dirs::{Dir, copy_into};
 use crate::support::server::Kind;
 use crate::support::{fourlw, java, ox, ports, process};
 
-/// Java's script, whose text is ZooKeeper's.
-const JAVAS: &str = "/usr/share/zookeeper/bin/zkServer.sh";
-/// A script may take so long, seconds.
+/// The path of ZooKeeper's script, as installed by Debian.
+const REFERENCE_SCRIPT: &str = "/usr/share/zookeeper/bin/zkServer.sh";
+/// The time limit for one run of a script, in seconds.
 const LIMIT: &str = "60";
 
-/// An installation: scripts, configuration, data, logs.
-struct Home {
+/// A temporary installation with its own scripts, configuration, data and logs.
+struct Installation {
     dir: Dir,
     kind: Kind,
     port: u16,
 }
 
-/// What a script printed and ended with, without what differs from run to run.
+/// The exit code and output of a script, with the values that vary between runs replaced by placeholders.
 #[derive(Debug, PartialEq, Eq)]
 struct Transcript {
     code: Option<i32>,
@@ -40,11 +40,11 @@ pub(crate) fn wrappers() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/wrappers")
 }
 
-impl Home {
-    fn new(kind: Kind) -> Result<Home, String> {
+impl Installation {
+    fn new(kind: Kind) -> Result<Installation, String> {
         let dir = Dir::new("wrappers");
         let port = ports::free();
-        let home = Home { dir, kind, port };
+        let home = Installation { dir, kind, port };
         let data = home.dir.path().join("data");
         let zoo = format!(
             "tickTime=2000\n  dataDir = {}  \nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
@@ -53,10 +53,11 @@ impl Home {
         );
         home.dir.write("conf/zoo.cfg", &zoo);
         if kind == Kind::Java396 {
-            let script = fs::read_to_string(JAVAS).map_err(|e| format!("{JAVAS}: {e}"))?;
+            let script =
+                fs::read_to_string(REFERENCE_SCRIPT).map_err(|e| format!("{REFERENCE_SCRIPT}: {e}"))?;
             let path = home.dir.write("bin/zkServer.sh", &script);
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("executable");
-            // What zkEnv.sh of a release sets, with the jars of the cache.
+            // Set the same variables as a release's `zkEnv.sh`, but with the jars from the test cache.
             let environment = format!(
                 "if [ $# -gt 1 ] && [ \"--config\" = \"$1\" ]; then shift; ZOOCFGDIR=$1; shift; fi\n\
                  ZOOCFG=\"$ZOOCFGDIR/zoo.cfg\"\nJAVA=java\nCLASSPATH='{}'\nSERVER_JVMFLAGS='-Xmx128m -XX:TieredStopAtLevel=1'\n",
@@ -83,12 +84,12 @@ impl Home {
             command.env_remove(name);
         }
         let done = command.envs(env.iter().copied()).output().expect("the script runs");
-        let text = |bytes: &[u8]| self.same(&String::from_utf8_lossy(bytes));
+        let text = |bytes: &[u8]| self.normalize(&String::from_utf8_lossy(bytes));
         Transcript { code: done.status.code(), out: text(&done.stdout), err: text(&done.stderr) }
     }
 
-    /// Without paths, ports and process ids.
-    fn same(&self, text: &str) -> String {
+    /// Replaces paths, ports and process ids with placeholders.
+    fn normalize(&self, text: &str) -> String {
         let script = self.script().display().to_string();
         let home = self.dir.path().display().to_string();
         let text = text.replace(&script, "SCRIPT").replace(&home, "HOME");
@@ -103,14 +104,15 @@ impl Home {
         fs::read_to_string(self.dir.path().join("data/zookeeper_server.pid")).ok()?.trim().parse().ok()
     }
 
-    /// Ambari looks for these two words in the command line of a process.
+    /// Asserts that the command line of the process ends with ZooKeeper's main class and the path of
+    /// `zoo.cfg`. Ambari looks for these two arguments.
     fn assert_listed_as_zookeeper(&self, pid: u32) {
         let words = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("a process");
         let expected = "\0org.apache.zookeeper.server.quorum.QuorumPeerMain\0HOME/conf/zoo.cfg\0";
-        assert!(self.same(&words).ends_with(expected), "{words:?}");
+        assert!(self.normalize(&words).ends_with(expected), "{words:?}");
     }
 
-    /// The text of all files in a directory of logs.
+    /// Returns the concatenated contents of all files in a log directory.
     fn logs(&self, directory: &str) -> String {
         let files = fs::read_dir(self.dir.path().join(directory)).expect("logs").flatten();
         files.map(|file| fs::read_to_string(file.path()).expect("text")).collect()
@@ -123,17 +125,19 @@ impl Home {
         symlink(ox::binary(), bin.join("oxkeeper")).expect("linked");
     }
 
-    /// Runs a script below the installation without any of ZooKeeper's variables; returns both outputs.
+    /// Runs a script of this installation without any of ZooKeeper's environment variables, and returns its
+    /// standard output and standard error.
     fn run_without_variables(&self, script: &str, args: &[&str]) -> String {
         let mut command = Command::new("bash");
         command.arg(self.dir.path().join(script)).args(args);
         command.env_clear().env("PATH", "/usr/bin:/bin").current_dir("/");
         let (_, output) = process::run(command, None, Duration::from_secs(60)).expect("the script ends");
-        self.same(&output)
+        self.normalize(&output)
     }
 
-    /// Waits until it serves, or does not any more.
-    fn wait(&self, serves: bool) {
+    /// Waits until the server is serving or, if `serves` is false, until it has stopped and released its
+    /// port.
+    fn wait_for_serving_state(&self, serves: bool) {
         let deadline = Instant::now() + Duration::from_secs(60);
         while fourlw::serves(self.port) != serves {
             assert!(Instant::now() < deadline, "{:?} serves: {}", self.kind, !serves);
@@ -145,8 +149,9 @@ impl Home {
         }
     }
 
-    /// A life by the script, from the first question to the end.
-    fn life(&self) -> Vec<(&'static str, Transcript)> {
+    /// Takes a server through its whole life cycle with `zkServer.sh`, and returns the transcript of each
+    /// step.
+    fn run_life_cycle(&self) -> Vec<(&'static str, Transcript)> {
         let mut told = Vec::new();
         let mut run = |what: &'static str, args: &[&str], env: &[(&str, &str)]| {
             told.push((what, self.run(args, env)));
@@ -157,20 +162,20 @@ impl Home {
         run("stop of nothing", &["stop"], &[]);
         run("status of nothing", &["status"], &[]);
         run("start", &["start"], &[]);
-        self.wait(true);
+        self.wait_for_serving_state(true);
         run("start of what runs", &["start"], &[]);
         run("status", &["status"], &[]);
         run("status without JMX", &["status"], &[("JMXDISABLE", "true")]);
         run("restart", &["restart"], &[]);
-        self.wait(true);
+        self.wait_for_serving_state(true);
         run("stop", &["stop"], &[]);
-        self.wait(false);
+        self.wait_for_serving_state(false);
         run("status after the end", &["status"], &[]);
         told
     }
 }
 
-impl Drop for Home {
+impl Drop for Installation {
     fn drop(&mut self) {
         if self.pid().is_some() {
             self.run(&["stop"], &[]);
@@ -179,19 +184,19 @@ impl Drop for Home {
 }
 
 #[test]
-fn a_life_by_zk_server_sh_is_told_as_zookeepers_script_tells_it() {
-    let javas = need!("transcripts of zkServer.sh", Home::new(Kind::Java396));
-    let expected = javas.life();
+fn zk_server_sh_prints_the_same_as_zookeepers_script() {
+    let javas = need!("transcripts of zkServer.sh", Installation::new(Kind::Java396));
+    let expected = javas.run_life_cycle();
     let said = |what: &str| &expected.iter().find(|(name, _)| *name == what).expect("a step").1;
-    // The control: what is compared is what scripts scrape.
+    // As a control, check that the reference transcripts contain the lines that other scripts parse.
     assert_eq!(said("start").out, "Starting zookeeper ... STARTED\n");
     assert_eq!(said("start of what runs").out, "Starting zookeeper ... already running as process PID.\n");
     assert!(said("status").out.ends_with("Mode: standalone\n"), "{:?}", said("status"));
     assert_eq!(said("status of nothing").code, Some(1));
     drop(javas);
-    let ours = Home::new(Kind::Oxkeeper).expect("an installation");
-    for ((what, expected), (_, got)) in expected.iter().zip(ours.life()) {
-        // The reason that Oxkeeper adds to a status that failed is a line of its own.
+    let ours = Installation::new(Kind::Oxkeeper).expect("an installation");
+    for ((what, expected), (_, got)) in expected.iter().zip(ours.run_life_cycle()) {
+        // When `status` fails, Oxkeeper prints the reason on an additional line. Ignore that line.
         let got = match got.code {
             Some(1) if what.starts_with("status") => {
                 let kept = got.err.lines().filter(|line| expected.err.contains(line));
@@ -204,8 +209,8 @@ fn a_life_by_zk_server_sh_is_told_as_zookeepers_script_tells_it() {
 }
 
 #[test]
-fn what_cannot_start_is_said_at_once() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+fn a_failed_start_is_reported_immediately() {
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     home.dir.write("conf/zoo.cfg", &format!("dataDir={}/data\nclientPort=x\n", home.dir.path().display()));
     let begun = Instant::now();
     let told = home.run(&["start"], &[]);
@@ -219,18 +224,18 @@ fn what_cannot_start_is_said_at_once() {
 
 #[test]
 fn each_server_is_stopped_by_its_own_configuration_however_the_key_is_written() {
-    let homes =
-        [Home::new(Kind::Oxkeeper), Home::new(Kind::Oxkeeper)].map(|home| home.expect("an installation"));
+    let homes = [Installation::new(Kind::Oxkeeper), Installation::new(Kind::Oxkeeper)]
+        .map(|home| home.expect("an installation"));
     for (home, key) in homes.iter().zip(["dataDir ", "data\\\n  Dir:"]) {
         let zoo = fs::read_to_string(home.dir.path().join("conf/zoo.cfg")).expect("a file");
         home.dir.write("conf/zoo.cfg", &zoo.replace("  dataDir = ", key));
         assert_eq!(home.run(&["start"], &[]).out, "Starting zookeeper ... STARTED\n");
-        home.wait(true);
+        home.wait_for_serving_state(true);
     }
     assert_eq!(homes[1].run(&["stop"], &[]).out, "Stopping zookeeper ... STOPPED\n");
-    homes[1].wait(false);
-    assert!(fourlw::serves(homes[0].port), "the other one goes on");
-    let nameless = Home::new(Kind::Oxkeeper).expect("an installation");
+    homes[1].wait_for_serving_state(false);
+    assert!(fourlw::serves(homes[0].port), "the other server keeps running");
+    let nameless = Installation::new(Kind::Oxkeeper).expect("an installation");
     nameless.dir.write("conf/zoo.cfg", "clientPort=2181\n");
     for action in ["start", "stop"] {
         let told = nameless.run(&[action], &[]);
@@ -242,7 +247,7 @@ fn each_server_is_stopped_by_its_own_configuration_however_the_key_is_written() 
 
 #[test]
 fn the_printed_command_starts_the_server_and_config_names_a_directory() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     home.dir.write("conf/logging", "level=debug\n");
     fs::create_dir_all(home.dir.path().join("logs")).expect("a directory");
     let conf = home.dir.path().join("conf").display().to_string();
@@ -254,11 +259,11 @@ fn the_printed_command_starts_the_server_and_config_names_a_directory() {
     let mut command = Command::new("bash");
     command.arg("-c").arg(format!("exec {line}"));
     let mut server = process::Process::start(command, &home.dir.path().join("sh")).expect("the command runs");
-    home.wait(true);
+    home.wait_for_serving_state(true);
     server.stop();
     let log = home.logs("logs");
     assert!(log.contains("serving") && log.contains("DEBUG"), "level of conf/logging: {log}");
-    // Another file of the directory, or anywhere.
+    // The configuration file can also be given as a name in that directory, or as an absolute path.
     let named = home.run(&["print-cmd", "other.cfg"], &[]);
     assert!(named.out.contains("HOME/conf/other.cfg"), "{}", named.out);
     let absolute = home.run(&["print-cmd", "/etc/other.cfg"], &[]);
@@ -268,14 +273,14 @@ fn the_printed_command_starts_the_server_and_config_names_a_directory() {
 }
 
 #[test]
-fn a_server_in_the_foreground_is_the_script_itself() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+fn start_foreground_replaces_the_script_with_the_server() {
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     let mut command = Command::new("bash");
     command.arg(home.script()).arg("start-foreground");
     command.env("ZOOCFGDIR", home.dir.path().join("conf")).env("OXKEEPER", ox::binary());
     let log = home.dir.path().join("log");
     let mut server = process::Process::start(command, &log).expect("started");
-    home.wait(true);
+    home.wait_for_serving_state(true);
     let comm = fs::read_to_string(format!("/proc/{}/comm", server.pid())).expect("a process");
     assert_eq!(comm.trim(), "oxkeeper");
     home.assert_listed_as_zookeeper(server.pid());
@@ -284,7 +289,7 @@ fn a_server_in_the_foreground_is_the_script_itself() {
 
 #[test]
 fn the_tarball_uses_its_own_binary_configuration_and_logs() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     home.unpack_tarball();
     let link = home.dir.path().join("else where/bin/zkServer.sh");
     fs::create_dir_all(link.parent().expect("a directory")).expect("created");
@@ -292,7 +297,7 @@ fn the_tarball_uses_its_own_binary_configuration_and_logs() {
 
     let output = home.run_without_variables("else where/bin/zkServer.sh", &["start"]);
     assert!(output.ends_with("HOME/conf/zoo.cfg\nStarting zookeeper ... STARTED\n"), "{output}");
-    home.wait(true);
+    home.wait_for_serving_state(true);
     home.assert_listed_as_zookeeper(home.pid().expect("a pid file"));
     let server = format!("127.0.0.1:{}", home.port);
     assert!(
@@ -301,7 +306,8 @@ fn the_tarball_uses_its_own_binary_configuration_and_logs() {
     assert!(home.run_without_variables("bin/zkServer.sh", &["stop"]).ends_with("STOPPED\n"));
     assert!(home.logs("logs").contains("serving"));
 
-    // A link in ZooKeeper's own bin directory, as under Ambari, refers to the configuration beside that directory.
+    // If the script is a symlink in ZooKeeper's own `bin` directory, as under Ambari, it uses the `conf`
+    // directory next to that `bin`.
     home.dir.write("else where/conf/zoo.cfg", "");
     let output = home.run_without_variables("else where/bin/zkServer.sh", &["print-cmd"]);
     assert!(
@@ -312,7 +318,7 @@ fn the_tarball_uses_its_own_binary_configuration_and_logs() {
 
 #[test]
 fn debians_environment_file_supplies_flags_log_directory_and_level() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     let environment = format!(
         "ZOOCFGDIR=/etc/zookeeper/conf\nZOOCFG=/etc/zookeeper/conf/zoo.cfg\nZOO_LOG_DIR={}/debian-logs\n\
          ZOO_LOG4J_PROP=DEBUG,ROLLINGFILE\nJAVA_OPTS=\"-Dzookeeper.4lw.commands.whitelist=ruok -javaagent:/a.jar\"\n",
@@ -321,7 +327,7 @@ fn debians_environment_file_supplies_flags_log_directory_and_level() {
     home.dir.write("conf/environment", &environment);
     let started = home.run(&["start"], &[("ZOO_LOG_DIR", "")]);
     assert!(started.err.ends_with("Using config: HOME/conf/zoo.cfg\n"), "{started:?}");
-    home.wait(true);
+    home.wait_for_serving_state(true);
     home.run(&["stop"], &[]);
     let log = home.logs("debian-logs");
     assert!(log.contains("DEBUG") && log.contains("-javaagent:/a.jar is ignored"), "{log}");
@@ -332,7 +338,7 @@ fn debians_environment_file_supplies_flags_log_directory_and_level() {
         assert_eq!(home.run(&["print-cmd"], &[("ZOO_LOG_DIR", "")]), expected, "{line_end:?}");
     }
 
-    // Python's virtual environments often have this name.
+    // `environment` may also be a directory, because Python virtual environments often have that name.
     fs::remove_file(home.dir.path().join("conf/environment")).expect("removed");
     fs::create_dir(home.dir.path().join("conf/environment")).expect("created");
     assert_eq!(home.run(&["start"], &[]).code, Some(0));
@@ -340,7 +346,7 @@ fn debians_environment_file_supplies_flags_log_directory_and_level() {
 
 #[test]
 fn a_log_directory_that_cannot_be_written_is_named() {
-    let home = Home::new(Kind::Oxkeeper).expect("an installation");
+    let home = Installation::new(Kind::Oxkeeper).expect("an installation");
     home.dir.write("logs", "");
     let refused = home.run(&["start"], &[]);
     assert_eq!((refused.code, refused.out.as_str()), (Some(1), "Starting zookeeper ... FAILED TO START\n"));

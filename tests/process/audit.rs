@@ -1,8 +1,7 @@
-//! The audit log of a running server.
+//! Tests the audit log of a running server.
 //!
-//! # Invariants
-//!
-//! * "As ZooKeeper" is compared with a Java server that ran the same script.
+//! Compatibility with ZooKeeper is checked by running the same script against a ZooKeeper server and
+//! comparing the records.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,8 +16,8 @@ use crate::support::{java, ox, process};
 use crate::wire::Wire;
 use crate::{need, support};
 
-/// What ZooKeeper records.
-const JAVAS: [&str; 9] = [
+/// The operations that ZooKeeper audits.
+const JAVA_OPERATIONS: [&str; 9] = [
     "create",
     "delete",
     "setData",
@@ -34,8 +33,8 @@ fn audited() -> Spec {
     Spec::new().cfg("audit.enable=true").flag("-Dzookeeper.extendedTypesEnabled=true")
 }
 
-/// Records of a log whose lines have `mark` in front of them; session ids replaced by their
-/// order of appearance, and only what ZooKeeper records.
+/// Extracts the audit records, which follow `mark`, from a server's log. Keeps only the operations that
+/// ZooKeeper audits, and replaces session ids with their order of appearance.
 fn records(log: &str, mark: &str) -> Vec<String> {
     let mut sessions: Vec<String> = Vec::new();
     let mut out = Vec::new();
@@ -57,7 +56,7 @@ fn records(log: &str, mark: &str) -> Vec<String> {
             })
             .collect();
         let operation = fields.iter().find_map(|f| f.strip_prefix("operation=")).unwrap_or_default();
-        if JAVAS.contains(&operation) {
+        if JAVA_OPERATIONS.contains(&operation) {
             out.push(fields.join("\t"));
         }
     }
@@ -71,18 +70,19 @@ fn script(server: &mut Server, mark: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_zookeeper_records_is_recorded_as_zookeeper_does_it() {
+fn audit_records_match_zookeepers() {
     let java_spec = audited().flag("-Dzookeeper.audit.enable=true");
     let mut java = need!("audit records of Java", java::start(&java_spec));
     let javas = script(&mut java, " Slf4jAuditLogger - ");
     let mut ours = ox::start(&audited()).expect("a server");
     let ours = script(&mut ours, " audit: ");
     assert!(javas.len() > 30, "Java wrote {} records:\n{}", javas.len(), java.log());
-    // The hash of a digest entry is not written here; no entry of this script has one.
+    // Unlike ZooKeeper, Oxkeeper masks the hash in a digest ACL entry. That does not affect this comparison,
+    // because no record of the script contains one.
     assert_eq!(ours, javas);
 }
 
-fn in_file(name: &str) -> (support::dirs::Dir, PathBuf) {
+fn temp_audit_file(name: &str) -> (support::dirs::Dir, PathBuf) {
     let home = support::dirs::Dir::new(name);
     let path = home.path().join("audit.log");
     (home, path)
@@ -95,12 +95,12 @@ fn with_file(path: &Path, layout: &str) -> Spec {
 #[test]
 fn files_hold_every_record_in_every_layout_and_verify() {
     for layout in ["java", "mrs", "json"] {
-        let (home, path) = in_file("audit");
+        let (home, path) = temp_audit_file("audit");
         let mut server = ox::start(&with_file(&path, layout)).expect("a server");
         audit_script::run(server.port());
         server.stop();
         let text = std::fs::read_to_string(&path).expect("a file");
-        // Two logins of sessions, one of bob, two ends, two ephemerals, one denied delete and set.
+        // The script opens and closes two sessions, and authenticates once as bob.
         for (what, times) in [("sessionOpen", 2), ("authenticate", 1), ("sessionClose", 2), ("serverStop", 1)]
         {
             assert_eq!(text.matches(what).count(), times, "{layout}: {what}\n{text}");
@@ -113,15 +113,15 @@ fn files_hold_every_record_in_every_layout_and_verify() {
     }
 }
 
-/// The objects of a JSON audit log.
+/// Parses the records of an audit log in the JSON layout.
 fn objects(path: &Path) -> Vec<serde_json::Value> {
     let text = std::fs::read_to_string(path).expect("a file");
     text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect()
 }
 
 #[test]
-fn json_tells_lists_before_and_after_denials_and_reads() {
-    let (_home, path) = in_file("audit-json");
+fn json_records_show_old_and_new_acls_and_denied_reads() {
+    let (_home, path) = temp_audit_file("audit-json");
     let mut server = ox::start(&with_file(&path, "json")).expect("a server");
     let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
     login(&mut wire, "bob:secret");
@@ -162,14 +162,14 @@ fn json_tells_lists_before_and_after_denials_and_reads() {
     );
 }
 
-fn verify_whole(path: &Path) {
+fn assert_chain_intact(path: &Path) {
     let report = verify(&[path.to_owned()]).expect("read");
     assert_eq!(report.findings, []);
 }
 
 #[test]
 fn no_reply_leaves_before_its_record_and_none_while_the_file_cannot_be_written() {
-    let (home, _) = in_file("audit-required");
+    let (home, _) = temp_audit_file("audit-required");
     let folder = home.path().join("records");
     std::fs::create_dir(&folder).expect("made");
     let path = folder.join("audit.log");
@@ -182,10 +182,10 @@ fn no_reply_leaves_before_its_record_and_none_while_the_file_cannot_be_written()
         let text = std::fs::read_to_string(&path).expect("a file");
         assert!(text.contains(&format!("\"znode\":\"{name}\"")), "the reply was there before the record");
     }
-    // Denials and failures wait for their records as well.
+    // The replies to denied and failed requests also wait for their records.
     expect(&mut wire, OpCode::Delete, &delete("/none"), Code::NoNode);
     assert!(std::fs::read_to_string(&path).expect("a file").contains("\"znode\":\"/none\""));
-    // The next rotation finds no directory.
+    // Move the directory away, so that the next rotation fails.
     let away = home.path().join("away");
     std::fs::rename(&folder, &away).expect("renamed");
     let long = format!("/{}", "x".repeat(200_000));
@@ -206,7 +206,7 @@ fn no_reply_leaves_before_its_record_and_none_while_the_file_cannot_be_written()
     };
     expect(&mut again, OpCode::Create, &plain("/again", 0), Code::Ok);
     server.stop();
-    verify_whole(&folder);
+    assert_chain_intact(&folder);
 }
 
 #[test]
@@ -219,8 +219,8 @@ fn an_audit_file_that_cannot_be_opened_refuses_the_start() {
 }
 
 #[test]
-fn the_chain_goes_on_over_kill_9_and_restart() {
-    let (home, path) = in_file("audit-kill");
+fn the_hash_chain_continues_across_kill_9_and_restart() {
+    let (home, path) = temp_audit_file("audit-kill");
     let data = home.path().join("data");
     let spec = with_file(&path, "java").data_dir(&data);
     for round in 0..4 {
@@ -231,7 +231,7 @@ fn the_chain_goes_on_over_kill_9_and_restart() {
         }
         server.kill();
     }
-    verify_whole(&path);
+    assert_chain_intact(&path);
     let starts = std::fs::read_to_string(&path).expect("a file").matches("serverStart").count();
     assert_eq!(starts, 4);
 }

@@ -1,4 +1,5 @@
-//! Every write that takes effect has an audit record, and one client cannot remove the records of another.
+//! Checks that every write that takes effect has an audit record, and that one client cannot push another
+//! client's records out of the audit files.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -23,16 +24,18 @@ use crate::wire::{Wire, create_record};
 
 const SEQUENTIAL: i32 = 2;
 
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+/// Polls until `holds` returns true, and panics after `SETTLE`.
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + SETTLE;
     while !holds() {
-        assert!(Instant::now() < deadline, "it did not happen: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// A server that requires its audit log, which is in `folder` and rotates after 1 MiB.
-pub fn required(folder: &Path, layout: &str) -> Spec {
+/// Returns the settings for a server with `audit.required=true`, whose audit log is in `folder` and rotates
+/// at 1 MiB.
+pub fn required_audit_spec(folder: &Path, layout: &str) -> Spec {
     std::fs::create_dir_all(folder).expect("a directory");
     Spec::new()
         .cfg("audit.enable=true")
@@ -48,7 +51,7 @@ fn audit_files(folder: &Path) -> Vec<PathBuf> {
     all.filter(|path| is_audit_file(&path.file_name().expect("a name").to_string_lossy())).collect()
 }
 
-/// The JSON records in all audit files of a directory. A line that a kill has cut is left out.
+/// Parses the JSON records in all audit files of a directory. A line that was truncated by a kill is skipped.
 pub fn records(folder: &Path) -> Vec<Value> {
     let mut all = Vec::new();
     for file in audit_files(folder) {
@@ -128,11 +131,12 @@ fn write_as(
     Ok(())
 }
 
-/// Kills the leader while six clients of the Oxkeeper members write below `parent`, and starts it again.
+/// Kills the leader while six clients of the Oxkeeper members create znodes under `parent`, and then restarts
+/// it.
 fn kill_leader_under_load(group: &mut Group, parent: &str) {
     let leader = group.leader(SETTLE).expect("a leader");
     let leader_port = group.member(leader).port();
-    until("the parent exists", || {
+    wait_until("the parent exists", || {
         let created = Wire::connect(leader_port, 10_000).and_then(|mut wire| wire.create(parent, b"", 0));
         created.is_ok_and(|code| code == 0 || code == Code::NodeExists.number())
     });
@@ -157,7 +161,8 @@ fn kill_leader_under_load(group: &mut Group, parent: &str) {
     group.wait_all().expect("all serve");
 }
 
-/// The users that records name for each path: those of results, and those of requests.
+/// Maps each path to the users in its audit records. The first map covers successful `create` records, and
+/// the second covers `writeRequest` records.
 fn users_by_path(records: &[Value]) -> [HashMap<&str, HashSet<&str>>; 2] {
     let mut results: HashMap<_, HashSet<_>> = HashMap::new();
     let mut requests = results.clone();
@@ -228,7 +233,7 @@ fn a_member_records_the_writes_whose_result_it_never_learns() {
     let mut group = audited_ensemble(Kind::Oxkeeper, false).expect("an ensemble");
     let leader = group.leader(SETTLE).expect("a leader");
     let follower = group.follower().expect("a follower");
-    // With the third member the follower would elect a new leader, and submit the write again.
+    // Kill the third member. Otherwise the follower would elect a new leader with it and resubmit the write.
     let third = group.ids().into_iter().find(|id| ![leader, follower].contains(id)).expect("three members");
     group.member(third).kill();
     let mut wire = Wire::connect(group.member(follower).port(), 60_000).expect("a session");
@@ -236,7 +241,7 @@ fn a_member_records_the_writes_whose_result_it_never_learns() {
     expect(&mut wire, OpCode::Create, &plain("/answered", 0), Code::Ok);
     group.member(leader).signal(Signal::STOP);
     let status = format!("/proc/{}/stat", group.member(leader).pid().expect("it runs"));
-    until("the leader stands still", || {
+    wait_until("the leader is stopped", || {
         std::fs::read_to_string(&status).is_ok_and(|text| text.contains(") T "))
     });
     assert!(wire.create("/unanswered", b"", 0).is_err());
@@ -249,11 +254,12 @@ fn a_member_records_the_writes_whose_result_it_never_learns() {
     assert_eq!(unconfirmed, [["127.0.0.1,bob", "create", "/unanswered"].map(Value::from)]);
     assert!(
         !all.iter().any(|record| record["operation"] == "writeRequest"),
-        "only audit.required asks for them"
+        "writeRequest records are written only with audit.required"
     );
 }
 
-/// Moves the audit directory away and creates znodes until the rotation fails. Returns where the directory is.
+/// Moves the audit directory away and creates znodes until a rotation fails. Returns the directory's new
+/// path.
 pub fn break_audit_log(folder: &Path, port: u16) -> PathBuf {
     let mut wire = Wire::connect(port, 60_000).expect("a session");
     let away = folder.with_extension("away");
@@ -268,7 +274,7 @@ pub fn break_audit_log(folder: &Path, port: u16) -> PathBuf {
 fn a_write_that_cannot_be_recorded_does_not_take_effect() {
     let home = Dir::new("audit-ahead");
     let folder = home.path().join("audit");
-    let spec = required(&folder, "json").data_dir(&home.path().join("data"));
+    let spec = required_audit_spec(&folder, "json").data_dir(&home.path().join("data"));
     let mut server = ox::start(&spec).expect("a server");
     let away = break_audit_log(&folder, server.port());
     server.kill();
@@ -295,7 +301,7 @@ fn session_with_evidence(port: u16) -> Wire {
 fn the_records_of_one_request_are_bounded() {
     let home = Dir::new("audit-bounded");
     let folder = home.path().join("audit");
-    let server = ox::start(&required(&folder, "json")).expect("a server");
+    let server = ox::start(&required_audit_spec(&folder, "json")).expect("a server");
     session_with_evidence(server.port());
     let mut wire = Wire::connect(server.port(), 60_000).expect("a session");
     login(&mut wire, &format!("{}:password", "u".repeat(60_000)));
@@ -317,7 +323,8 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
     for layout in ["java", "mrs", "json"] {
         let home = Dir::new("audit-flood");
         let folder = home.path().join("audit");
-        let server = ox::start(&required(&folder, layout).cfg("audit.file.maxCount=2")).expect("a server");
+        let server =
+            ox::start(&required_audit_spec(&folder, layout).cfg("audit.file.maxCount=2")).expect("a server");
         session_with_evidence(server.port());
         let mut wire = Wire::connect(server.port(), 60_000).expect("a session");
         login(&mut wire, "flood:password");

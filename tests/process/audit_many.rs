@@ -1,7 +1,7 @@
-//! Thousands of scripted operations: each recorded exactly once with its result, over many
-//! files, and every changed byte is found.
+//! Runs thousands of pseudo-random operations and checks that each is recorded exactly once with its result,
+//! across many rotated files. It then checks that verification detects a change to any byte.
 //!
-//! `OXKEEPER_AUDIT_OPERATIONS` sets how many; the default is what `make test` runs.
+//! `OXKEEPER_AUDIT_OPERATIONS` sets the number of operations. The default is 10,000.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,20 +17,20 @@ use crate::support::ox;
 use crate::support::server::Spec;
 use crate::wire::Wire;
 
-/// Session, operation, znode (empty without), result.
+/// The session, operation, znode (empty if there is none) and result of an audit record.
 type Record = (String, String, String, String);
 
-/// The same numbers in every run.
-struct Dice(u64);
+/// A deterministic random number generator, so that every run is the same.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn next(&mut self, below: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % below
     }
 }
 
-/// What was done, and what has to be recorded of it.
+/// A client session, together with the audit records that are expected for the operations so far.
 struct Script {
     wire: Wire,
     expected: Vec<Record>,
@@ -44,7 +44,7 @@ impl Script {
         self.expected.push((session, operation.to_owned(), znode.to_owned(), result.to_owned()));
     }
 
-    /// One request that becomes one record.
+    /// Sends a request that produces exactly one record.
     fn one(&mut self, op: OpCode, request: &Request<'_>, operation: &str, znode: &str) {
         let code = self.wire.request(op, request).expect("a reply").err;
         self.expect(operation, znode, code == 0);
@@ -75,7 +75,7 @@ impl Script {
         self.done += 1;
     }
 
-    fn step(&mut self, dice: &mut Dice, n: usize) {
+    fn step(&mut self, dice: &mut Rng, n: usize) {
         let some = format!("/t/{}", dice.next(n.max(1)));
         let new = format!("/t/{n}");
         match dice.next(12) {
@@ -96,7 +96,7 @@ impl Script {
         }
     }
 
-    /// Another session takes over: its login, and the end of the one before.
+    /// Closes the current session, and continues with a new one that authenticates as another user.
     fn renew(self, port: u16, n: usize) -> Script {
         let Script { wire, mut expected, done } = self;
         let session = format!("0x{:x}", wire.session);
@@ -117,7 +117,7 @@ impl Script {
     }
 }
 
-/// A login with a scheme that is not offered is refused, and its connection ends.
+/// Authenticates with an unsupported scheme, which the server refuses before it closes the connection.
 fn refused_login(port: u16, expected: &mut Vec<Record>) {
     let mut wire = Wire::connect(port, 60_000).expect("a session");
     let session = format!("0x{:x}", wire.session);
@@ -127,7 +127,7 @@ fn refused_login(port: u16, expected: &mut Vec<Record>) {
     expected.push((session, "authenticate".to_owned(), String::new(), "failure".to_owned()));
 }
 
-/// Records of all files, oldest first, without the audit log's own and the server's.
+/// Returns the records of all files, oldest first, except those that the server writes on its own behalf.
 fn recorded(folder: &Path) -> Vec<Record> {
     let mut all: BTreeMap<u64, Record> = BTreeMap::new();
     for path in files(folder) {
@@ -136,7 +136,7 @@ fn recorded(folder: &Path) -> Vec<Record> {
             let text = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
             let number = text("chain").split(':').next().and_then(|n| n.parse().ok()).expect("a number");
             let record = (text("session"), text("operation"), text("znode"), text("result"));
-            // Ephemerals go with their session by the server's own hand: how many is compared, not when.
+            // The server deletes ephemerals itself when their session ends, so those records are skipped too.
             let own =
                 ["auditFile", "serverStart", "serverStop", "ephemeralZNodeDeletionOnSessionCloseOrExpire"];
             if !own.contains(&record.1.as_str()) {
@@ -173,7 +173,7 @@ fn every_operation_is_recorded_once_and_every_changed_byte_is_found() {
     let closed = vec![Acl { perms: perms::READ, id: Id::new("ip", "10.255.255.255") }];
     script.one(OpCode::Create, &plain("/t", 0), "create", "/t");
     script.one(OpCode::Create, &create(CreateKind::Create, "/closed", 0, closed), "create", "/closed");
-    let (mut dice, wanted) = (Dice(9), operations());
+    let (mut dice, wanted) = (Rng(9), operations());
     let mut n = 0;
     while script.done < wanted {
         script.step(&mut dice, n);
@@ -199,11 +199,12 @@ fn every_operation_is_recorded_once_and_every_changed_byte_is_found() {
     let whole = verify(std::slice::from_ref(&folder)).expect("read");
     assert_eq!(whole.findings, []);
     eprintln!("{done} operations, {} records in {} files", whole.records, whole.files);
-    flips(&folder, &mut dice);
+    check_corruption_is_detected(&folder, &mut dice);
 }
 
-/// Changes a byte at a time, each in another place, and puts it back.
-fn flips(folder: &Path, dice: &mut Dice) {
+/// Corrupts one random byte at a time, checks that verification reports the right file, and restores the
+/// byte.
+fn check_corruption_is_detected(folder: &Path, dice: &mut Rng) {
     let files = files(folder);
     for _ in 0..40 {
         let file = &files[dice.next(files.len())];

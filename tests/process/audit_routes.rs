@@ -1,7 +1,9 @@
-//! Every route that changes state, with the right that it needs and the audit record that it leaves.
+//! Lists every *route* by which the server's state can be changed, with the authorization that it needs and
+//! the audit record that it produces, and tests both.
 //!
-//! A new operation, admin command, console action, four-letter word, rescue request or signal fails
-//! [`every_route_is_in_a_table`], or does not compile, until it is in [`CHANGING`] or in the list of read-only routes.
+//! A new operation, admin command, console action, four-letter word, rescue request or signal must be added
+//! to [`CHANGING`] or to the list of read-only routes. Until then, [`every_route_is_in_a_table`] fails or
+//! does not compile.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
@@ -21,7 +23,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::admin::http::{request, start};
-use crate::audit_complete::{break_audit_log, records, required, until};
+use crate::audit_complete::{break_audit_log, records, required_audit_spec, wait_until};
 use crate::audit_script::{create, delete, expect, login, plain, set};
 use crate::support::dirs::Dir;
 use crate::support::{Kind, Server, skip};
@@ -40,14 +42,15 @@ enum Route {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Needs {
-    /// This permission in the ACL of the znode, or of its parent.
+    /// The given permission in the ACL of the znode or of its parent.
     Permission(i32),
-    /// Only a connection: a client acts on its own session.
+    /// No authorization, because the client acts on its own session.
     Nothing,
     Role(AdminRole),
     /// An entry in `4lw.commands.whitelist`.
     Whitelist,
-    /// The operating system decides: root for the socket, also the server's account for signals.
+    /// The operating system controls access. The rescue socket needs root, and signals need root or the
+    /// server's account.
     LocalAccount,
 }
 
@@ -94,7 +97,7 @@ const CHANGING: &[(Route, Needs, Record)] = &[
     (Sigterm, LocalAccount, ("serverStop", "")),
 ];
 
-/// Routes that change nothing but a connection's own watches, or that no client can use.
+/// Returns the routes that change nothing except a connection's own watches, or that clients cannot use.
 fn read_only() -> Vec<Route> {
     let operations = {
         use OpCode::*;
@@ -132,7 +135,7 @@ fn read_only() -> Vec<Route> {
 
 #[test]
 fn every_route_is_in_a_table() {
-    // These two types have no list of their variants. A new variant stops these matches from compiling.
+    // These two enums have no `ALL` list. The exhaustive matches stop compiling when a variant is added.
     let console = [END_A_SESSION, HAND_OVER].map(|action| match action {
         Action::EndSession(_) | Action::Transfer(_) => Console(action),
     });
@@ -163,7 +166,7 @@ fn digest(user: &str) -> String {
     generate_digest(DigestAlgorithm::Sha1, &format!("{user}:password"))
 }
 
-/// A standalone server on which every route is open. Each admin role has a user of the same name.
+/// A standalone server with every route enabled. Each admin role is granted to a user of the same name.
 struct Site {
     server: Server,
     admin_port: u16,
@@ -177,7 +180,7 @@ impl Site {
         let home = Dir::new("routes");
         let folder = home.path().join("audit");
         let socket = home.path().join("rescue.sock");
-        let mut spec = required(&folder, "json")
+        let mut spec = required_audit_spec(&folder, "json")
             .flag("-Dzookeeper.extendedTypesEnabled=true")
             .cfg(&format!("4lw.commands.whitelist={whitelist}"))
             .cfg(&format!("rescue.socket={}", socket.display()))
@@ -196,7 +199,8 @@ impl Site {
         wire
     }
 
-    /// Uses an administrative route as `user`; `session` is its target, if it needs one. Returns the answer.
+    /// Invokes an administrative route as `user`, and returns the response. `session` is the target for
+    /// routes that act on a session.
     fn administer(&mut self, route: Route, user: &str, session: i64) -> String {
         let authorization = format!("digest {user}:password");
         let http = |method, target: &str, body: &str| {
@@ -244,7 +248,7 @@ impl Site {
         answer
     }
 
-    /// The outcomes of the records of one kind, each with its user.
+    /// Returns `<outcome> by <user>` for each audit record of the given kind.
     fn outcomes(&self, (operation, name): Record) -> Vec<String> {
         let is_named =
             |record: &Value| name.is_empty() || record["command"] == name || record["step"] == name;
@@ -286,16 +290,17 @@ fn administration_needs_its_role_and_is_recorded_before_and_after() {
             user = role.name();
         } else if needs == Whitelist {
             without_words.administer(route, "", session);
-            until("the refusal is recorded", || without_words.outcomes(record) == ["denied by -"]);
+            wait_until("the refusal is recorded", || without_words.outcomes(record) == ["denied by -"]);
         }
         let before = site.outcomes(record).len();
         let target = site.session("target");
         let answer = site.administer(route, user, target.session);
         if route == Sighup {
-            until("the reload is recorded", || site.outcomes(record).len() == 2);
+            wait_until("the reload is recorded", || site.outcomes(record).len() == 2);
         }
         let outcomes = site.outcomes(record).split_off(before);
-        // A standalone server has nobody to hand over to, and the body of the restore is not a snapshot.
+        // These routes are expected to fail: a standalone server cannot transfer leadership or be promoted,
+        // and the body of the restore request is not a snapshot.
         let fails = matches!(
             route,
             Console(Action::Transfer(_))
@@ -341,7 +346,7 @@ fn no_administration_happens_while_it_cannot_be_recorded() {
     );
 }
 
-/// A write of this kind that needs a permission on `znode`, which has a child `old`.
+/// Sends a write of type `op` that needs a permission on `znode`. The znode must have a child named `old`.
 fn write(wire: &mut Wire, op: OpCode, znode: &str) {
     let new = format!("{znode}/new");
     let old = format!("{znode}/old");
@@ -390,7 +395,7 @@ fn a_write_needs_its_permission_and_is_recorded_before_and_after() {
             let found: Vec<_> =
                 new.iter().map(|r| ["user", "operation", "result"].map(|key| r[key].clone())).collect();
             let (operation, result) = match (op, user) {
-                // A standalone server cannot be reconfigured by anybody.
+                // A standalone server rejects `reconfig` regardless of permissions.
                 (OpCode::Reconfig, _) => (operation, "failure"),
                 (OpCode::Multi, "without") => ("multiOperation", "failure"),
                 (_, "without") => (operation, "failure"),
@@ -411,7 +416,7 @@ fn sessions_and_authentication_are_recorded() {
         "jaas.conf",
         "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob=\"password\"; };",
     );
-    let spec = required(&folder, "json")
+    let spec = required_audit_spec(&folder, "json")
         .cfg("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider")
         .flag(&format!("-Djava.security.auth.login.config={}", jaas.display()));
     let server = crate::support::ox::start(&spec).expect("a server");
@@ -432,6 +437,6 @@ fn sessions_and_authentication_are_recorded() {
             _ => unreachable!("{op:?} needs a permission"),
         }
         let is_expected = |record: &Value| record["operation"] == operation && record["session"] == *session;
-        until(&format!("{op:?} is recorded"), || records(&folder).iter().any(is_expected));
+        wait_until(&format!("{op:?} is recorded"), || records(&folder).iter().any(is_expected));
     }
 }

@@ -1,4 +1,5 @@
-//! Requests whose audit records are compared: one of everything, done and refused.
+//! The requests whose audit records the tests compare. The script covers each kind of write, both succeeding
+//! and failing.
 
 use oxkeeper::error::Code;
 use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
@@ -10,22 +11,22 @@ pub fn create<'a>(kind: CreateKind, path: &'a str, flags: i32, acl: Vec<Acl>) ->
     Request::Create { kind, path: path.into(), data: Some(b"data"), acl, flags }
 }
 
-/// A plain create, open to all.
+/// Builds a `create` request with the open ACL.
 pub fn plain(path: &str, flags: i32) -> Request<'_> {
     create(CreateKind::Create, path, flags, vec![Acl::open()])
 }
 
-/// A delete of any version.
+/// Builds a `delete` request that matches any version.
 pub fn delete(path: &str) -> Request<'_> {
     Request::Delete { path: path.into(), version: -1 }
 }
 
-/// A setData.
+/// Builds a `setData` request.
 pub fn set(path: &str, version: i32) -> Request<'_> {
     Request::SetData { path: path.into(), data: Some(b"other"), version }
 }
 
-/// Asks and expects a code.
+/// Sends a request and asserts that the reply has the given code.
 pub fn expect(wire: &mut Wire, op: OpCode, request: &Request<'_>, code: Code) {
     let reply = wire.request(op, request).expect("a reply");
     assert_eq!(reply.err, code.number(), "{op:?} {request:?}");
@@ -35,13 +36,13 @@ fn part(op: OpCode, request: Request<'_>) -> MultiOp<'_> {
     MultiOp { op, request }
 }
 
-/// addauth with the digest scheme.
+/// Authenticates with the `digest` scheme, as `addauth` does.
 pub fn login(wire: &mut Wire, proof: &str) {
     let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(proof.as_bytes())) };
     expect(wire, OpCode::Auth, &auth, Code::Ok);
 }
 
-/// The script: two sessions, the second with an identity. Ends both.
+/// Runs the script in two sessions, of which the second is authenticated, and closes both.
 pub fn run(port: u16) {
     let mut one = Wire::connect(port, 30_000).expect("a session");
     writes(&mut one);

@@ -1,10 +1,10 @@
-//! Secrets stay secret: a unique text for each, every flow driven at trace level, every output
-//! searched.
+//! Checks that secrets never appear in the server's output.
 //!
-//! # Invariants
+//! Each secret is set to a unique string, called a canary. The tests exercise the server at trace level, and
+//! search all output for each canary as plain text, as base64, in hexadecimal, and in Rust's debug format for
+//! bytes.
 //!
-//! * A text is searched for as it is, as base64, in hexadecimal, and as Rust prints bytes.
-//! * The control plants one text where it is shown, and must find it in every output that shows it.
+//! As a control, one test puts a canary where it is meant to be shown, and checks that the search finds it.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -27,8 +27,8 @@ use crate::support::process::{Process, run};
 use crate::support::{fourlw, ox, ports};
 use crate::wire::Wire;
 
-/// Places that a secret stands in; each gets a text of its own.
-const PLACES: [&str; 16] = [
+/// The places where a secret can be configured or sent. Each gets its own canary.
+const SECRET_LOCATIONS: [&str; 16] = [
     "superDigest",
     "superDigest password",
     "JAAS password of bob",
@@ -47,16 +47,18 @@ const PLACES: [&str; 16] = [
     "addauth payload",
 ];
 
-/// The hash in the ACL of a znode: data of the tree, which `dump` of root's own files shows.
+/// The digest hash in a znode's ACL. It is part of the tree, so `oxkeeper dump` may show it when it reads the
+/// data files.
 const HASH: &str = "hash of the addauth payload";
 
-/// One text a place, of letters and digits that nothing else has.
+/// The canary for each location, which is a string that occurs nowhere else.
 struct Canaries(BTreeMap<&'static str, String>);
 
 impl Canaries {
     fn new() -> Canaries {
         let text = |i: usize| format!("cAnary{:02}x{:08x}", i, 0x9e37_79b9_u32.wrapping_mul(i as u32 + 1));
-        let mut all: BTreeMap<_, _> = PLACES.iter().enumerate().map(|(i, p)| (*p, text(i))).collect();
+        let mut all: BTreeMap<_, _> =
+            SECRET_LOCATIONS.iter().enumerate().map(|(i, p)| (*p, text(i))).collect();
         let proof = format!("super:{}", all["superDigest password"]);
         all.insert("superDigest", generate_digest(DigestAlgorithm::Sha1, &proof));
         let bob = format!("bob:{}", all["addauth payload"]);
@@ -68,11 +70,11 @@ impl Canaries {
         &self.0[place]
     }
 
-    /// Which places' texts stand in an output, and how they are written.
+    /// Returns the location and the encoding of each canary that appears in `output`.
     fn found(&self, output: &[u8]) -> Vec<String> {
         let mut found = Vec::new();
         for (place, text) in &self.0 {
-            // The part behind the colon is the secret of a digest.
+            // In a digest id, only the part after the colon is secret.
             let text = text.rsplit(':').next().unwrap_or(text);
             let hex: String = text.bytes().map(|b| format!("{b:02x}")).collect();
             let bytes = format!("{:?}", text.as_bytes());
@@ -92,23 +94,23 @@ impl Canaries {
     }
 }
 
-/// A server with every secret in its configuration, and what it has put out.
-struct Scene {
+/// A server that is configured with all the canaries, and the output collected from it so far.
+struct Fixture {
     home: Dir,
     port: u16,
     process: Process,
     outputs: BTreeMap<String, Vec<u8>>,
 }
 
-impl Scene {
-    fn start(canaries: &Canaries, layout: &str) -> Scene {
+impl Fixture {
+    fn start(canaries: &Canaries, layout: &str) -> Fixture {
         let home = Dir::new("canary");
         let port = ports::free();
         write_configuration(&home, canaries, layout, port);
         let mut command = serve(&home, canaries);
         command.arg("--log-level=trace").arg(home.path().join("zoo.cfg"));
         let process = Process::start(command, &home.path().join("log")).expect("started");
-        let mut scene = Scene { home, port, process, outputs: BTreeMap::new() };
+        let mut scene = Fixture { home, port, process, outputs: BTreeMap::new() };
         let deadline = Instant::now() + Duration::from_secs(60);
         while !fourlw::serves(port) {
             assert!(scene.process.ended().is_none() && Instant::now() < deadline, "{}", scene.process.log());
@@ -121,7 +123,7 @@ impl Scene {
         self.outputs.insert(name.into(), output.into());
     }
 
-    fn words(&mut self) {
+    fn run_four_letter_words(&mut self) {
         for word in [
             "conf", "cons", "crst", "dirs", "dump", "envi", "hash", "isro", "mntr", "ruok", "srst", "srvr",
             "stat", "wchc", "wchp", "wchs", "gtmk", "stmk", "lead",
@@ -131,7 +133,7 @@ impl Scene {
         }
     }
 
-    /// Output of a command of ours about this server's files.
+    /// Runs an `oxkeeper` subcommand and saves its output.
     fn tool(&mut self, canaries: &Canaries, args: &[&str]) {
         let mut command = ox::command(args);
         command.env("SERVER_JVMFLAGS", flags(canaries));
@@ -155,8 +157,8 @@ impl Scene {
         }
     }
 
-    /// Ends the server and takes what it left behind.
-    fn end(&mut self) {
+    /// Stops the server and saves its log and audit files.
+    fn stop(&mut self) {
         self.process.stop();
         let log = self.process.log();
         self.keep("log", log);
@@ -234,7 +236,7 @@ fn auth<'a>(scheme: &'a str, proof: &'a str) -> Request<'a> {
     Request::Auth { scheme: scheme.into(), auth: Some(AuthSecret(proof.as_bytes())) }
 }
 
-/// Logins of every kind, good and bad, with secrets in them.
+/// Makes successful and failing authentication attempts of every kind, with canaries as credentials.
 fn logins(port: u16, canaries: &Canaries) {
     let payload = canaries.of("addauth payload");
     let mut wire = Wire::connect(port, 30_000).expect("a session");
@@ -256,7 +258,7 @@ fn logins(port: u16, canaries: &Canaries) {
     );
     for scheme in ["nonsense", "sasl", "x509", "ensemble", payload] {
         let mut wire = Wire::connect(port, 30_000).expect("a session");
-        // What a peer calls a scheme is its name and no secret: only the proof is one.
+        // The scheme name is not secret and may be logged, so the canary is sent only as the credential.
         let scheme = if scheme == payload { "digest:" } else { scheme };
         let _refused = wire.request(OpCode::Auth, &auth(scheme, payload));
     }
@@ -264,7 +266,7 @@ fn logins(port: u16, canaries: &Canaries) {
     garbage(port, payload);
 }
 
-/// DIGEST-MD5 with a wrong response, and tokens that are none.
+/// Sends an invalid DIGEST-MD5 response and malformed SASL tokens.
 fn sasl(port: u16, canaries: &Canaries) {
     let password = canaries.of("JAAS password of bob");
     for token in [password.to_owned(), format!("username=\"bob\",response={password}"), String::new()] {
@@ -275,7 +277,7 @@ fn sasl(port: u16, canaries: &Canaries) {
     }
 }
 
-/// Broken frames around a secret.
+/// Sends malformed frames that contain a secret.
 fn garbage(port: u16, payload: &str) {
     for front in [&b"\0\0\0\x40"[..], b"\0\0\0\x08", b"", b"\xff\xff\xff\xff", b"conf"] {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connected");
@@ -288,7 +290,7 @@ fn garbage(port: u16, payload: &str) {
     wire.put(&mut frame, OpCode::Auth, |w| {
         w.i32(0);
         w.string(Some("digest"));
-        w.i32(1_000_000); // longer than what follows
+        w.i32(1_000_000); // A length that exceeds the rest of the frame.
     });
     frame.extend_from_slice(payload.as_bytes());
     let _ = wire.send(&frame);
@@ -299,10 +301,10 @@ fn garbage(port: u16, payload: &str) {
 fn no_secret_is_in_any_output() {
     let canaries = Canaries::new();
     for layout in ["java", "mrs", "json"] {
-        let mut scene = Scene::start(&canaries, layout);
+        let mut scene = Fixture::start(&canaries, layout);
         logins(scene.port, &canaries);
-        scene.words();
-        scene.end();
+        scene.run_four_letter_words();
+        scene.stop();
         scene.tools(&canaries);
         let log = String::from_utf8_lossy(&scene.outputs["log"]).into_owned();
         for driven in ["DIGEST_", "AUTH_SCHEME", "AUTH_REFUSED", "DEBUG"] {
@@ -314,7 +316,7 @@ fn no_secret_is_in_any_output() {
 }
 
 #[test]
-fn starts_that_are_refused_tell_no_secret() {
+fn failed_starts_reveal_no_secret() {
     let canaries = Canaries::new();
     let faults = [
         ("secureClientPort=1\nssl.keyStore.location=/dev/null\n", "a key store that is none"),
@@ -338,24 +340,25 @@ fn starts_that_are_refused_tell_no_secret() {
 }
 
 #[test]
-fn a_planted_text_is_found() {
+fn the_search_finds_a_planted_canary() {
     let canaries = Canaries::new();
     for layout in ["java", "mrs", "json"] {
-        let mut scene = Scene::start(&canaries, layout);
+        let mut scene = Fixture::start(&canaries, layout);
         let mut wire = Wire::connect(scene.port, 30_000).expect("a session");
-        // Names of znodes are shown: a secret in one is in the audit log, and in the words on watches.
+        // Znode names are not secret, so a canary in a name appears in the audit log and in the four-letter
+        // words that list watches.
         let path = format!("/{}", canaries.of("addauth payload"));
         expect(&mut wire, OpCode::Create, &plain(&path, 0), Code::Ok);
         let watch = Request::GetData { path: path.as_str().into(), watch: true };
         expect(&mut wire, OpCode::GetData, &watch, Code::Ok);
-        scene.words();
-        scene.end();
+        scene.run_four_letter_words();
+        scene.stop();
         let found = scene.findings(&canaries);
         for output in ["audit.log: addauth payload as it is", "word wchc: addauth payload as it is"] {
             assert!(found.iter().any(|f| f == output), "{layout}: {output} is not in {found:?}");
         }
     }
-    // The other forms.
+    // The search must also find the other encodings.
     let secret = canaries.of("unknown key");
     for form in [STANDARD.encode(secret), format!("{:?}", secret.as_bytes()), secret.to_uppercase()] {
         assert_eq!(canaries.found(form.as_bytes()).len(), 1, "{form}");

@@ -1,4 +1,4 @@
-//! Clients that do not behave: each harms its own connection only.
+//! Tests with misbehaving clients, each of which must affect only its own connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -20,22 +20,22 @@ fn raw(server: &Server) -> TcpStream {
     stream
 }
 
-/// What arrives until the end; a reset is an end too.
-fn rest(mut stream: TcpStream) -> Vec<u8> {
+/// Reads until the connection is closed or reset, and returns the bytes received.
+fn read_until_closed(mut stream: TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
     let _ = stream.read_to_end(&mut all);
     all
 }
 
 #[test]
-fn garbage_costs_its_connection_and_one_line_with_the_peer() {
+fn garbage_closes_its_connection_and_logs_the_peer_once() {
     let mut server = start(&Spec::new());
     let mut neighbour = Wire::connect(server.port(), 10_000).expect("a session");
     for garbage in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[0, 0, 0, 9, 1, 2, 3, 4, 5, 6, 7, 8, 9]] {
         let mut stream = raw(&server);
         let from = stream.local_addr().expect("an address").to_string();
         stream.write_all(garbage).expect("written");
-        assert_eq!(rest(stream), b"");
+        assert_eq!(read_until_closed(stream), b"");
         server.logged(&from);
         std::thread::sleep(Duration::from_millis(50));
         assert_eq!(server.log().matches(&from).count(), 1, "{}", server.log());
@@ -76,15 +76,15 @@ fn connections_beyond_the_limit_of_an_address_are_reset() {
 fn a_connection_without_a_session_is_closed_after_its_time() {
     let server = start(&Spec::new().flag("-Dzookeeper.nio.sessionlessCnxnTimeout=300"));
     let begun = Instant::now();
-    assert_eq!(rest(raw(&server)), b"");
+    assert_eq!(read_until_closed(raw(&server)), b"");
     assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
     let mut half = raw(&server);
     half.write_all(&[0, 0]).expect("written");
-    assert_eq!(rest(half), b"");
+    assert_eq!(read_until_closed(half), b"");
 }
 
 #[test]
-fn a_client_that_does_not_read_is_held_and_its_neighbour_is_not() {
+fn a_client_that_does_not_read_is_throttled_without_affecting_others() {
     let server = start(&Spec::new());
     let mut client = Wire::connect(server.port(), 30_000).expect("a session");
     let data = vec![9; 100_000];

@@ -1,10 +1,9 @@
-//! kill -9 under load, again and again on one directory: no acknowledged write is lost.
+//! Repeatedly kills a server with `kill -9` under load and restarts it on the same directory, to check that
+//! no acknowledged write is lost.
 //!
-//! # Invariants
-//!
-//! * A writer's requests are answered in order: what was acknowledged is a count.
-//! * After a restart there is at least what was acknowledged, at most what was sent, and
-//!   without a gap; and what a restart has shown once never changes again.
+//! A writer's requests are answered in order, so a count is enough to describe which were acknowledged. After
+//! a restart, the tree must contain a gap-free prefix of each writer's writes that includes all acknowledged
+//! ones. Whatever is visible after one restart must be unchanged after later restarts.
 
 use std::io;
 use std::thread::JoinHandle;
@@ -21,13 +20,14 @@ const ROUNDS: usize = 50;
 const WRITERS: usize = 3;
 const DEPTH: usize = 24;
 
-/// What one writer sent and what was acknowledged.
+/// How many writes one writer sent, and how many of them were acknowledged.
 struct Written {
     sent: usize,
     acknowledged: usize,
 }
 
-/// Creates `/r<round>/<writer>-<n>` and counts `/w<writer>` up to n, until the server is gone.
+/// Creates `/r<round>/<writer>-<n>` and updates the counter in `/w<writer>` for each `n`, until the server is
+/// killed.
 fn write(port: u16, round: usize, writer: usize) -> Written {
     let mut done = Written { sent: 0, acknowledged: 0 };
     let _gone = load(port, round, writer, &mut done);
@@ -58,7 +58,8 @@ fn load(port: u16, round: usize, writer: usize, done: &mut Written) -> io::Resul
     }
 }
 
-/// Names below `/r<round>` as a restarted server shows them, checked against what was written.
+/// Checks the children of `/r<round>` on a restarted server against what the writers sent, and returns their
+/// number.
 fn check(wire: &mut Wire, round: usize, written: &[Written]) -> usize {
     let names = wire.children(&format!("/r{round}")).expect("children");
     for (writer, w) in written.iter().enumerate() {
@@ -92,7 +93,7 @@ fn check(wire: &mut Wire, round: usize, written: &[Written]) -> usize {
 #[test]
 fn no_acknowledged_write_is_lost_by_kill_9() {
     let home = Dir::new("crash");
-    // small segments and snapshots: kills fall into rolls and snapshots too
+    // Use small log files and frequent snapshots, so that some kills happen during a log roll or a snapshot.
     let spec = Spec::new().data_dir(home.path()).cfg("snapCount=1500").cfg("preAllocSize=512");
     let mut server = ox::start(&spec).expect("a server");
     let mut wire = Wire::connect(server.port(), 20_000).expect("a session");
@@ -106,7 +107,7 @@ fn no_acknowledged_write_is_lost_by_kill_9() {
         let port = server.port();
         let writers: Vec<JoinHandle<Written>> =
             (0..WRITERS).map(|writer| std::thread::spawn(move || write(port, round, writer))).collect();
-        // from the middle of the first sync to several snapshots later
+        // Vary the time of the kill, from during the first sync to several snapshots later.
         std::thread::sleep(Duration::from_millis(20 + (round as u64 * 37) % 330));
         server.kill();
         let written: Vec<Written> = writers.into_iter().map(|w| w.join().expect("a writer")).collect();

@@ -1,7 +1,7 @@
-//! Limits of clients and paths at a running server.
+//! Tests the per-client and per-path limits (`limit.*`) on a running server.
 //!
-//! # Invariants
-//! * Times are only ever bounds that a limit gives: nothing here is a measurement.
+//! These tests do not measure performance. They assert only the time bounds that follow from a configured
+//! limit.
 
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::wire::{Wire, set_record};
 const EPHEMERAL: i32 = 1;
 const BATCH: &str = "batch:a secret";
 
-/// `who` of the client that is limited.
+/// Returns the `limit.<name>.who` value that matches the limited client.
 fn batch() -> String {
     format!("digest:{}", generate_digest(DigestAlgorithm::Sha1, BATCH))
 }
@@ -35,8 +35,8 @@ fn log_in(server: &Server) -> Wire {
     wire
 }
 
-/// Puts so many sets of `/n` together.
-fn sets(wire: &mut Wire, count: usize) -> Vec<u8> {
+/// Encodes `count` `setData` requests for `/n`.
+fn encode_sets(wire: &mut Wire, count: usize) -> Vec<u8> {
     let mut out = Vec::new();
     for _ in 0..count {
         wire.put(&mut out, OpCode::SetData, |w| {
@@ -48,7 +48,8 @@ fn sets(wire: &mut Wire, count: usize) -> Vec<u8> {
     out
 }
 
-/// The codes of the next `count` replies other than ping replies. They must arrive in order.
+/// Returns the error codes of the next `count` replies, skipping ping replies, and asserts that they arrive
+/// in order.
 fn codes(wire: &mut Wire, count: usize) -> Vec<i32> {
     let replies = std::iter::repeat_with(|| wire.reply().unwrap());
     let replies: Vec<_> = replies.filter(|reply| reply.xid >= 0).take(count).collect();
@@ -56,7 +57,8 @@ fn codes(wire: &mut Wire, count: usize) -> Vec<i32> {
     replies.iter().map(|reply| reply.err).collect()
 }
 
-/// A server on which the `batch` user may write so often per second, with `/n` and an unlimited client.
+/// Starts a server that limits the `batch` user to `writes` writes per second, and creates `/n`. Also returns
+/// a client that has no limit.
 fn with_write_limit(writes: u32, more: &[&str]) -> (Server, Wire) {
     let mut lines = vec![format!("limit.batch.who={}", batch()), format!("limit.batch.writes={writes}")];
     lines.extend(more.iter().map(|line| (*line).to_owned()));
@@ -78,11 +80,11 @@ fn wait_until_deleted(wire: &mut Wire, path: &str) {
 fn a_client_over_its_rate_is_slowed_down_without_errors_and_no_other_client_is() {
     let (server, mut other) = with_write_limit(20, &[]);
     let mut batch = log_in(&server);
-    let mut out = sets(&mut batch, 70);
+    let mut out = encode_sets(&mut batch, 70);
     batch.put(&mut out, OpCode::Ping, |_| {});
     let begun = Instant::now();
     batch.send(&out).unwrap();
-    let out = sets(&mut other, 2000);
+    let out = encode_sets(&mut other, 2000);
     other.send(&out).unwrap();
     assert_eq!(codes(&mut other, 2000), [0; 2000]);
     let replies: Vec<_> = (0..71).map(|_| batch.reply().unwrap()).collect();
@@ -97,7 +99,7 @@ fn a_client_over_its_rate_is_slowed_down_without_errors_and_no_other_client_is()
 fn closing_a_session_completes_its_queued_requests() {
     let (server, _other) = with_write_limit(20, &[]);
     let mut batch = log_in(&server);
-    let mut out = sets(&mut batch, 50);
+    let mut out = encode_sets(&mut batch, 50);
     batch.put(&mut out, OpCode::CloseSession, |_| {});
     batch.send(&out).unwrap();
     assert_eq!(codes(&mut batch, 51), [0; 51]);
@@ -108,7 +110,7 @@ fn a_queued_close_takes_effect_when_the_client_disconnects() {
     let (server, mut other) = with_write_limit(1, &["minSessionTimeout=600000", "maxSessionTimeout=600000"]);
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
-    let mut out = sets(&mut batch, 1000);
+    let mut out = encode_sets(&mut batch, 1000);
     batch.put(&mut out, OpCode::CloseSession, |_| {});
     batch.send(&out).unwrap();
     batch.stream().shutdown(Shutdown::Write).unwrap();
@@ -119,11 +121,11 @@ fn a_queued_close_takes_effect_when_the_client_disconnects() {
 fn a_long_queue_does_not_block_other_connections_under_the_same_limit() {
     let (server, _other) = with_write_limit(20, &[]);
     let mut flood = log_in(&server);
-    let out = sets(&mut flood, 20_000);
+    let out = encode_sets(&mut flood, 20_000);
     flood.send(&out).unwrap();
     server.logged("limit.batch: requests have to wait");
     let mut modest = log_in(&server);
-    let out = sets(&mut modest, 5);
+    let out = encode_sets(&mut modest, 5);
     modest.send(&out).unwrap();
     assert_eq!(codes(&mut modest, 5), [0; 5]);
 }
@@ -133,7 +135,7 @@ fn a_long_queue_does_not_preserve_the_session_of_a_silent_client() {
     let (server, mut other) = with_write_limit(20, &["tickTime=200", "maxSessionTimeout=2000"]);
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/lock", b"", EPHEMERAL).unwrap(), 0);
-    let out = sets(&mut batch, 20_000);
+    let out = encode_sets(&mut batch, 20_000);
     batch.send(&out).unwrap();
     wait_until_deleted(&mut other, "/lock");
 }
@@ -142,7 +144,7 @@ fn a_long_queue_does_not_preserve_the_session_of_a_silent_client() {
 fn a_queued_addauth_is_answered_after_the_writes_before_it() {
     let (server, _other) = with_write_limit(5, &[]);
     let mut batch = log_in(&server);
-    let mut out = sets(&mut batch, 12);
+    let mut out = encode_sets(&mut batch, 12);
     batch.put(&mut out, OpCode::Auth, |w| {
         w.i32(0);
         w.string(Some("digest"));
@@ -162,7 +164,8 @@ fn a_full_queue_stops_reading_and_the_server_answers_pings_in_advance() {
     batch.stream().set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let accepted = (0..2000).take_while(|_| batch.send(&frame).is_ok()).count();
     assert!(accepted < 1000, "the server buffered {accepted} requests of 100 kB");
-    // The server sends at most eight of them per session timeout, so twelve outlast the timeout.
+    // The server sends at most eight ping replies per session timeout, so receiving twelve takes longer than
+    // the timeout.
     let replies = std::iter::repeat_with(|| batch.reply().unwrap());
     replies.inspect(|reply| assert_eq!(reply.err, 0)).filter(|reply| reply.xid < 0).nth(11);
     assert!(Wire::connect(server.port(), 3000).unwrap().get("/lock").unwrap().is_some());
@@ -213,12 +216,12 @@ fn connections_watches_and_znodes_are_limited() {
 }
 
 #[test]
-fn a_reload_changes_limits_and_ends_nothing() {
+fn a_reload_changes_limits_without_closing_connections() {
     let who = format!("limit.batch.who={}", batch());
     let mut server = start(&[who, "limit.batch.writes=1".to_owned()]);
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
-    let out = sets(&mut batch, 500);
+    let out = encode_sets(&mut batch, 500);
     batch.send(&out).unwrap();
     let config = std::fs::read_to_string(server.config()).unwrap();
     let more = config.replace("limit.batch.writes=1", "limit.batch.writes=100000");
@@ -236,7 +239,7 @@ fn the_limit_of_a_path_spares_the_super_user() {
     let (mut root, mut other) = (log_in(&server), Wire::connect(server.port(), 10_000).unwrap());
     assert_eq!(root.create("/n", b"", 0).unwrap(), 0);
     for wire in [&mut other, &mut root] {
-        let out = sets(wire, 500);
+        let out = encode_sets(wire, 500);
         wire.send(&out).unwrap();
     }
     assert_eq!(codes(&mut root, 500), [0; 500]);
@@ -249,7 +252,7 @@ fn a_connection_that_goes_over_its_limit_again_and_again_loses_no_answer() {
     let mut batch = log_in(&server);
     assert_eq!(batch.create("/n", b"", 0).unwrap(), 0);
     for count in std::iter::once(300).chain([20, 1].repeat(10)) {
-        let out = sets(&mut batch, count);
+        let out = encode_sets(&mut batch, count);
         batch.send(&out).unwrap();
         let replies: Vec<_> = (0..count).map(|_| batch.reply().unwrap()).collect();
         assert!(replies.iter().all(|reply| reply.err == 0) && replies.is_sorted_by_key(|reply| reply.xid));
@@ -289,8 +292,9 @@ fn watches_are_limited_however_they_are_encoded_or_pipelined() {
     let recursive = (OpCode::AddWatch, &[0, 0, 0, 1][..]);
     for (op, ending) in endings.chain([recursive]) {
         let mut wire = Wire::connect(server.port(), 30_000).unwrap();
-        // The reads wait for this write, so none has set its watch when the last one arrives.
-        let mut out = sets(&mut wire, 1);
+        // The reads queue up after this write, so none of them has set its watch yet when the last one
+        // arrives.
+        let mut out = encode_sets(&mut wire, 1);
         for path in &paths {
             put(&mut wire, &mut out, op, &Request::GetAcl { path: path.into() }, ending);
         }
@@ -304,7 +308,7 @@ fn watches_are_limited_however_they_are_encoded_or_pipelined() {
 fn pipelined_reads_that_repeat_a_watch_are_not_refused() {
     let (_server, mut wire) = with_five_watches();
     assert_eq!(wire.create("/n", b"", 0).unwrap(), 0);
-    let mut out = sets(&mut wire, 1);
+    let mut out = encode_sets(&mut wire, 1);
     for _ in 0..30 {
         put(&mut wire, &mut out, OpCode::GetData, &Request::GetData { path: "/n".into(), watch: true }, &[]);
     }

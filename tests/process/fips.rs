@@ -1,5 +1,8 @@
-//! The FIPS build, started: it says what it refuses, refuses DIGEST-MD5 and what is not certified of TLS, and serves the
-//! rest. `make fips` builds it with the feature `fips` and runs this; in any other build it is "not run".
+//! Tests a running FIPS build. It must log its restrictions at startup, refuse DIGEST-MD5 and TLS algorithms
+//! that are not approved, and accept the approved ones.
+//!
+//! `make fips` builds with the `fips` feature and runs this test. In any other build the test is reported as
+//! not run.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +15,7 @@ use crate::wire::Wire;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::OpCode;
 
-/// A certificate and its key in one file, by openssl.
+/// Generates a self-signed certificate with `openssl`, and writes it to one PEM file together with its key.
 fn store(home: &Dir) -> Result<PathBuf, String> {
     let (key, certificate) = (home.path().join("key.pem"), home.path().join("cert.pem"));
     let mut command = std::process::Command::new("openssl");
@@ -27,7 +30,7 @@ fn store(home: &Dir) -> Result<PathBuf, String> {
     Ok(home.write("store.pem", &(read(key)? + &read(certificate)?)))
 }
 
-/// Does openssl's client come to terms with these options?
+/// Returns whether `openssl s_client` completes a TLS handshake with these options.
 fn handshake(port: u16, options: &[&str]) -> bool {
     let mut command = std::process::Command::new("openssl");
     command.args(["s_client", "-connect", &format!("127.0.0.1:{port}"), "-brief"]).args(options);
@@ -35,7 +38,7 @@ fn handshake(port: u16, options: &[&str]) -> bool {
     output.contains("CONNECTION ESTABLISHED")
 }
 
-/// The first token of DIGEST-MD5 and what came of it: the error, and a challenge if there is one.
+/// Starts a DIGEST-MD5 exchange, and returns the reply's error code and its challenge, if any.
 fn digest(port: u16) -> std::io::Result<(i32, Option<Vec<u8>>)> {
     let mut wire = Wire::connect(port, 30_000)?;
     let mut out = Vec::new();
@@ -46,7 +49,7 @@ fn digest(port: u16) -> std::io::Result<(i32, Option<Vec<u8>>)> {
 }
 
 #[test]
-fn a_started_fips_build_says_and_does_what_it_refuses() {
+fn a_fips_build_logs_and_enforces_its_restrictions() {
     let part = "a started FIPS build";
     if !cfg!(feature = "fips") {
         return skip::not_run(part, "this is no FIPS build: make fips makes one and runs this test");

@@ -1,4 +1,4 @@
-//! Starts, refusals and ends.
+//! Tests how the server starts, refuses to start, and shuts down.
 
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,7 +16,7 @@ fn start(spec: &Spec) -> Server {
     ox::start(spec).expect("a server that serves")
 }
 
-/// Runs `serve` with this zoo.cfg to its end: exit code and log.
+/// Runs `oxkeeper serve` with this `zoo.cfg` until it exits, and returns its exit code and log.
 fn refused(config: &str) -> (Option<i32>, String) {
     let home = Dir::new("refused");
     let path = home.write("zoo.cfg", config);
@@ -32,7 +32,7 @@ fn zoo_cfg(dir: &Path, lines: &str) -> String {
 }
 
 #[test]
-fn both_signals_end_a_server_with_zero_and_keep_what_was_written() {
+fn sigterm_and_sigint_exit_with_status_0_and_keep_the_data() {
     let home = Dir::new("data");
     for (round, signal) in [Signal::TERM, Signal::INT].into_iter().enumerate() {
         let mut server = start(&Spec::new().data_dir(home.path()));
@@ -49,7 +49,7 @@ fn both_signals_end_a_server_with_zero_and_keep_what_was_written() {
 }
 
 #[test]
-fn words_answer_while_the_server_serves() {
+fn a_running_server_answers_four_letter_words() {
     let server = start(&Spec::new());
     assert_eq!(server.ask("ruok"), "imok");
     assert_eq!(fourlw::value(&server.ask("srvr"), "Mode"), Some("standalone"));
@@ -62,7 +62,7 @@ fn words_answer_while_the_server_serves() {
 }
 
 #[test]
-fn a_port_in_use_is_one_sentence_and_nothing_is_touched() {
+fn a_port_in_use_is_reported_before_any_data_is_created() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port();
     let home = Dir::new("data");
@@ -75,7 +75,7 @@ fn a_port_in_use_is_one_sentence_and_nothing_is_touched() {
 }
 
 #[test]
-fn configurations_that_cannot_be_served_end_with_two() {
+fn an_invalid_configuration_exits_with_status_2() {
     let home = Dir::new("data");
     std::fs::write(home.path().join("myid"), "1\n").expect("written");
     for (lines, word) in
@@ -91,7 +91,7 @@ fn configurations_that_cannot_be_served_end_with_two() {
 }
 
 #[test]
-fn data_directories_that_cannot_be_used_end_with_three() {
+fn an_unusable_data_directory_exits_with_status_3() {
     let home = Dir::new("data");
     let (code, log) = refused(&zoo_cfg(&home.path().join("missing"), "datadir.autocreate=false\n"));
     assert_eq!(code, Some(3), "{log}");
@@ -169,7 +169,8 @@ fn the_log_goes_to_a_rolling_file_on_request_and_as_json() {
 fn one_signal_during_the_start_is_enough() {
     let server = Server::launch(Kind::Oxkeeper, &Spec::new());
     let mut server = server.expect("launched");
-    std::thread::sleep(Duration::from_millis(15)); // somewhere in its start, or before its handlers stand
+    // The signal arrives during startup, possibly before the signal handlers are installed.
+    std::thread::sleep(Duration::from_millis(15));
     server.process().signal(Signal::TERM);
     let status = server.process().wait(Duration::from_secs(10)).expect("ended");
     let by_signal = std::os::unix::process::ExitStatusExt::signal(&status);

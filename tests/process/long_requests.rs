@@ -1,4 +1,4 @@
-//! Requests that take the core several steps, over a real connection.
+//! Sends requests that the core loop processes in several steps over a real connection.
 
 use oxkeeper::jute::Reader;
 use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
@@ -10,7 +10,7 @@ use crate::support::server::Spec;
 use crate::wire::Wire;
 
 #[test]
-fn a_connection_goes_on_behind_long_reads_whose_answers_are_short_or_long() {
+fn pipelined_long_reads_are_all_answered_whatever_their_reply_size() {
     let server = ox::start(&Spec::new()).expect("a server that serves");
     let mut client = Wire::connect(server.port(), 30_000).expect("a session");
     let count = 2 * READS_PER_PART * PARTS_AT_ONCE;
@@ -54,7 +54,8 @@ fn a_client_that_pipelines_long_reads_gets_them_as_fast_as_it_reads() {
         });
     }
     client.send(&out).expect("sent");
-    // Time enough to make all answers, if the server did not wait.
+    // This is long enough for the server to produce all replies if it did not wait for the client to read
+    // them.
     std::thread::sleep(std::time::Duration::from_secs(1));
     for _ in 0..reads {
         let reply = client.reply().expect("a reply");

@@ -1,9 +1,7 @@
-//! The binary as a process: start, refusal, signals, kill -9, unfriendly clients, three of it as an ensemble; its admin
-//! server, its shell and its packages.
+//! Tests that run the Oxkeeper binary as a separate process. They cover startup and its failures, signals,
+//! `kill -9`, misbehaving clients, ensembles, the admin server, the shell and the packages.
 //!
-//! # Invariants
-//!
-//! * Every server listens on loopback, on a free port, in a directory of its own.
+//! Every server listens on a free loopback port and has its own directory, so the tests can run in parallel.
 
 #[path = "../admin/mod.rs"]
 mod admin;

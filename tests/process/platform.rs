@@ -1,10 +1,11 @@
-//! The server on its users' machines: without privileges, and on an old kernel.
+//! Tests the server under production conditions: without privileges, and on an old kernel.
 
 use std::fs;
 
 use crate::support::{Spec, fourlw, ox};
 
-/// Guards the other tests: they find faults of this kind only as long as their servers are started like this one.
+/// Checks the test harness itself. Other tests can detect a dependency on privileges or on a new kernel only
+/// if their servers are started with these restrictions.
 #[test]
 fn a_server_under_test_has_no_privileges_and_an_old_kernel() {
     let mut server = ox::start(&Spec::new()).expect("a server");
@@ -15,9 +16,9 @@ fn a_server_under_test_has_no_privileges_and_an_old_kernel() {
     assert!(!cfg!(target_arch = "x86_64") || field("Seccomp") == "2", "{status}");
 }
 
-/// A server is not dumpable, so it may not open most of /proc/self unless it runs as root.
+/// The server process is not dumpable, so it cannot open most of `/proc/self` unless it runs as root.
 #[test]
-fn the_figures_of_the_process_are_known_without_privileges() {
+fn process_metrics_are_available_without_privileges() {
     let server = ox::start(&Spec::new()).expect("a server");
     let (mntr, envi) = (server.ask("mntr"), server.ask("envi"));
     for (text, name) in [(&mntr, "zk_open_file_descriptor_count\t"), (&envi, "os.memory.max=")] {

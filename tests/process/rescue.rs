@@ -1,4 +1,5 @@
-//! The rescue socket: root gives a session super rights for some minutes.
+//! Tests the rescue socket, through which root grants a session superuser rights for a limited number of
+//! minutes.
 
 use std::io::Write as _;
 use std::os::unix::net::UnixStream;
@@ -15,7 +16,7 @@ use crate::support::server::{Server, Spec};
 use crate::support::{fourlw, ox, platform, process, skip};
 use crate::wire::Wire;
 
-/// Exit code and output of `oxkeeper rescue`, as another user if one is given.
+/// Runs `oxkeeper rescue`, as the user `uid` if one is given, and returns its exit code and output.
 fn rescue(socket: &Path, session: i64, minutes: &str, uid: Option<u32>) -> (Option<i32>, String) {
     let session = format!("0x{session:x}");
     let mut command = ox::command(&["rescue", "--session", &session, "--minutes", minutes, "--socket"]);
@@ -34,7 +35,7 @@ fn rescued(server: &Server) -> Option<u64> {
 #[test]
 fn root_gives_a_session_super_rights_for_a_time() {
     if !rustix::process::getuid().is_root() {
-        return skip::not_run("rescue socket", "it hears root alone, and this test is not run by root");
+        return skip::not_run("rescue socket", "only root may use it, and this test is not running as root");
     }
     let home = crate::support::dirs::Dir::new("rescue");
     let (socket, audit) = (home.path().join("rescue.sock"), home.path().join("audit.log"));
@@ -54,7 +55,7 @@ fn root_gives_a_session_super_rights_for_a_time() {
     assert_eq!(rescue(&socket, 77, "5", None).0, Some(1), "there is no such session");
     assert_eq!(rescue(&socket, other.session, "0", None).0, Some(1), "no time at all");
     assert_eq!(rescue(&socket, other.session, "61", None).0, Some(1), "too long");
-    // The request is complete only when its caller has gone, because it has no line end.
+    // This request has no line ending, so the server sees its end only after the caller has disconnected.
     let abandoned = format!("super {:#x} 5", other.session);
     UnixStream::connect(&socket).and_then(|mut caller| caller.write_all(abandoned.as_bytes())).expect("sent");
     server.logged("a request was dropped");

@@ -1,4 +1,4 @@
-//! A client that does no more than it is told: blocking, pipelined, without reconnects.
+//! A minimal blocking client for tests. It can pipeline requests, and never pings or reconnects on its own.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -16,7 +16,7 @@ pub struct Wire {
     pub password: [u8; 16],
 }
 
-/// A reply: its header's code and what follows it.
+/// A reply: the xid and error code from its header, and the bytes after the header.
 pub struct Reply {
     pub xid: i32,
     pub err: i32,
@@ -24,12 +24,12 @@ pub struct Reply {
 }
 
 impl Wire {
-    /// A new session of `timeout_ms`.
+    /// Opens a new session with a timeout of `timeout_ms`.
     pub fn connect(port: u16, timeout_ms: i32) -> io::Result<Wire> {
         Wire::resume(port, timeout_ms, 0, [0; 16])
     }
 
-    /// Takes a session over; `session` 0 makes a new one.
+    /// Resumes a session on a new connection. If `session` is 0, opens a new session.
     pub fn resume(port: u16, timeout_ms: i32, session: i64, password: [u8; 16]) -> io::Result<Wire> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
@@ -53,7 +53,7 @@ impl Wire {
         Ok(wire)
     }
 
-    /// The socket, for what no proper client does.
+    /// Returns the socket, for tests that need to act like a misbehaving client.
     pub fn stream(&mut self) -> &mut TcpStream {
         &mut self.stream
     }
@@ -66,7 +66,7 @@ impl Wire {
         Ok(body)
     }
 
-    /// Appends a request to `out`; its xid.
+    /// Appends a request to `out`, and returns its xid.
     pub fn put(
         &mut self,
         out: &mut Vec<u8>,
@@ -83,12 +83,12 @@ impl Wire {
         self.xid
     }
 
-    /// Sends what was put together.
+    /// Sends bytes, usually requests that were encoded with `put`.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)
     }
 
-    /// The next reply.
+    /// Reads the next reply.
     pub fn reply(&mut self) -> io::Result<Reply> {
         let frame = self.frame()?;
         let mut r = Reader::new(&frame);
@@ -119,12 +119,13 @@ impl Wire {
         self.reply()
     }
 
-    /// create, persistent and open to all; the error code.
+    /// Creates a znode with the open ACL, and returns the error code.
     pub fn create(&mut self, path: &str, data: &[u8], flags: i32) -> io::Result<i32> {
         Ok(self.ask(OpCode::Create, |w| create_record(w, path, data, flags))?.err)
     }
 
-    /// getData; `None` when there is no such znode.
+    /// Returns the data of a znode, or `None` if the request fails, for example because the znode does not
+    /// exist.
     pub fn get(&mut self, path: &str) -> io::Result<Option<Vec<u8>>> {
         let reply = self.ask(OpCode::GetData, |w| {
             w.string(Some(path));
@@ -134,7 +135,7 @@ impl Wire {
         Ok(data.filter(|_| reply.err == 0))
     }
 
-    /// getChildren, sorted; empty when there is no such znode.
+    /// Returns the sorted children of a znode, or an empty list if it does not exist.
     pub fn children(&mut self, path: &str) -> io::Result<Vec<String>> {
         let reply = self.ask(OpCode::GetChildren, |w| {
             w.string(Some(path));
@@ -147,7 +148,7 @@ impl Wire {
         Ok(names)
     }
 
-    /// closeSession, and the end of the connection behind its reply.
+    /// Closes the session, and checks that the server closes the connection directly after the reply.
     pub fn close(mut self) -> io::Result<()> {
         self.ask(OpCode::CloseSession, |_| {})?;
         let mut rest = Vec::new();
@@ -157,7 +158,7 @@ impl Wire {
     }
 }
 
-/// The record of a create, open to all.
+/// Writes the record of a `create` request with the open ACL.
 pub fn create_record(w: &mut Writer<'_, Vec<u8>>, path: &str, data: &[u8], flags: i32) {
     let acl = Acl::open();
     w.string(Some(path));
@@ -169,7 +170,7 @@ pub fn create_record(w: &mut Writer<'_, Vec<u8>>, path: &str, data: &[u8], flags
     w.i32(flags);
 }
 
-/// The record of a setData with any version.
+/// Writes the record of a `setData` request that matches any version.
 pub fn set_record(w: &mut Writer<'_, Vec<u8>>, path: &str, data: &[u8]) {
     w.string(Some(path));
     w.buffer(Some(data));

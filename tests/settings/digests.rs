@@ -1,4 +1,4 @@
-//! `DigestAuthenticationProvider.digestAlg` compared with the installed JDK.
+//! Compares the algorithms of `DigestAuthenticationProvider.digestAlg` with those of the installed JDK.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,9 +1,8 @@
-//! Values of zoo.cfg against Java: the same lines through ZooKeeper 3.9.6's own classes and through the loader.
+//! Compares how zoo.cfg values are interpreted by ZooKeeper 3.9.6's own classes and by Oxkeeper's loader.
 //!
-//! # Invariants
-//!
-//! * What ZooKeeper starts from, Oxkeeper starts from with the same value, but for the lines of
-//!   `tests/data/config-differences.txt`, each with its reason. A line that no case needs is an error.
+//! Whenever ZooKeeper accepts a setting, Oxkeeper must accept it and use the same value. The exceptions are
+//! listed in `tests/data/config-differences.txt`, each with its reason. An exception that no test case needs
+//! is an error.
 
 use crate::{need, support};
 
@@ -20,7 +19,7 @@ use oxkeeper::config::{LoadRequest, Severity, load};
 use support::dirs::Dir;
 use support::{Kind as Peer, java, process};
 
-/// What people write, right or wrong.
+/// Values that people write in zoo.cfg, both valid and invalid.
 const VALUES: [&str; 22] = [
     "yes",
     "no",
@@ -46,15 +45,16 @@ const VALUES: [&str; 22] = [
     "5000 # often enough",
 ];
 
-/// What is known to differ, and why: `key<TAB>values<TAB>what Oxkeeper uses<TAB>reason`. Values stand between commas;
-/// a star is any.
+/// The known differences. Each line has the form `key<TAB>values<TAB>what Oxkeeper uses<TAB>reason`. Values
+/// are separated by commas, and `*` matches any value.
 const DIFFERENCES: &str = include_str!("../data/config-differences.txt");
 
-/// Limits that are off at 0 and below: ZooKeeper keeps the number.
-const OFF: [&str; 5] =
+/// Limits that are disabled by any value of 0 or less. ZooKeeper keeps the number as written, so such values
+/// are normalized to 0 for the comparison.
+const DISABLED_AT_ZERO: [&str; 5] =
     ["largeRequestThreshold", "maxCnxns", "observerMasterPort", "snapSizeLimitInKb", "txnLogSizeLimitInKb"];
 
-/// One zoo.cfg and nothing else.
+/// A file system that contains only one zoo.cfg.
 struct OneFile(String);
 
 impl ConfigFileReader for OneFile {
@@ -68,7 +68,8 @@ struct Case {
     value: &'static str,
 }
 
-/// Every key with a value that can be wrong, with every value; hosts with those that are no names.
+/// Combines each key whose value can be invalid with each of [`VALUES`]. Keys that take a host get only the
+/// values that are not host names.
 fn cases() -> Vec<Case> {
     let is_checked = |key: &Key| {
         matches!(
@@ -92,8 +93,8 @@ fn cases() -> Vec<Case> {
         .collect()
 }
 
-/// Java's answers, one a case.
-fn javas(cases: &[Case]) -> Result<Vec<String>, String> {
+/// Runs the cases through ZooKeeper's classes and returns one result per case.
+fn java_results(cases: &[Case]) -> Result<Vec<String>, String> {
     let dir = Dir::new("settings");
     let lines: String = cases.iter().map(|case| format!("{}\t{}\n", case.key.name, case.value)).collect();
     let input = dir.path().join("cases");
@@ -106,8 +107,9 @@ fn javas(cases: &[Case]) -> Result<Vec<String>, String> {
     Ok(output.lines().filter_map(|line| line.strip_prefix("answer\t")).map(str::to_owned).collect())
 }
 
-/// What the loader makes of it: the value that is used, or "refused"; and how many warnings name the key.
-fn ours(case: &Case) -> (String, usize) {
+/// Runs a case through Oxkeeper's loader. Returns the effective value, or "refused", and the number of
+/// warnings about the key.
+fn oxkeeper_result(case: &Case) -> (String, usize) {
     let text = format!("dataDir=/d\nclientPort=2181\n{}={}\n", case.key.name, case.value);
     let loaded = load(&LoadRequest::file(PathBuf::from("/c/zoo.cfg")), &OneFile(text));
     let named =
@@ -122,8 +124,8 @@ fn ours(case: &Case) -> (String, usize) {
     (line.used.clone().unwrap_or_else(|| line.value.clone()), named(Severity::Warning))
 }
 
-/// One spelling of what both sides spell in their own ways.
-fn plain(key: &Key, value: &str) -> String {
+/// Normalizes a value that the two implementations spell differently.
+fn normalize(key: &Key, value: &str) -> String {
     let value = value.to_lowercase();
     let value = match value.as_str() {
         "yes" | "jettyadminserver" => "true",
@@ -131,13 +133,14 @@ fn plain(key: &Key, value: &str) -> String {
         other => other,
     };
     match value.parse::<f64>() {
-        Ok(number) if number <= 0.0 && OFF.contains(&key.name) => "0".to_owned(),
+        Ok(number) if number <= 0.0 && DISABLED_AT_ZERO.contains(&key.name) => "0".to_owned(),
         Ok(number) => number.to_string(),
         Err(_) => value.to_owned(),
     }
 }
 
-/// Key and value, and what is used for them here; values that describe a file, or the others.
+/// Maps the key and value of each known difference to the value that Oxkeeper uses. If `files` is true,
+/// returns the entries whose value describes a file in parentheses. Otherwise returns the remaining entries.
 fn differences(files: bool) -> BTreeMap<(&'static str, &'static str), &'static str> {
     let mut known = BTreeMap::new();
     for line in DIFFERENCES.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
@@ -153,16 +156,17 @@ fn differences(files: bool) -> BTreeMap<(&'static str, &'static str), &'static s
 #[test]
 fn every_value_is_used_as_zookeeper_uses_it() {
     let cases = cases();
-    let answers = need!("values of zoo.cfg against Java", javas(&cases));
+    let answers = need!("values of zoo.cfg against Java", java_results(&cases));
     assert_eq!(answers.len(), cases.len());
     let known = differences(false);
     let (mut needed, mut wrong, mut unread) = (BTreeSet::new(), Vec::new(), BTreeSet::new());
     let (mut same, mut compared) = (0, 0);
     for (case, java) in cases.iter().zip(&answers) {
         let name = case.key.name;
-        let (used, warnings) = ours(case);
+        let (used, warnings) = oxkeeper_result(case);
         if java == "unread" {
-            // Nothing of it can be compared, so nothing of it may stop a start.
+            // There is no value to compare. Only check that a key without meaning in Oxkeeper does not
+            // prevent startup.
             unread.insert(name);
             let counts = matches!(case.key.status, KeySupport::NoMeaning(_));
             if counts && used == "refused" {
@@ -171,10 +175,10 @@ fn every_value_is_used_as_zookeeper_uses_it() {
             continue;
         }
         compared += 1;
-        if plain(case.key, java) == plain(case.key, &used) {
+        if normalize(case.key, java) == normalize(case.key, &used) {
             same += 1;
             let is_number = case.value.starts_with('0');
-            let replaced = plain(case.key, &used) != plain(case.key, case.value.trim());
+            let replaced = normalize(case.key, &used) != normalize(case.key, case.value.trim());
             if replaced && !is_number && used != "refused" && warnings != 1 {
                 wrong.push(format!("{name}\t{}\t{used}\t{warnings} warnings", case.value));
             }

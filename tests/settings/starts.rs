@@ -1,9 +1,8 @@
-//! What `oxkeeper check` says of a configuration, against what happens when a server is started from the same files:
-//! ours, and ZooKeeper 3.9.6.
+//! Compares the result of `oxkeeper check` with what happens when Oxkeeper and ZooKeeper 3.9.6 are started
+//! from the same files.
 //!
-//! # Invariants
-//! * `check` ends with 0 exactly if the server serves.
-//! * What ZooKeeper starts from, Oxkeeper starts from, but for the lines of `tests/data/config-differences.txt`.
+//! `check` must exit with status 0 if and only if Oxkeeper starts serving. Oxkeeper must start from every
+//! configuration that ZooKeeper starts from, except those listed in `tests/data/config-differences.txt`.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -23,36 +22,38 @@ use crate::support::dirs::Dir;
 use crate::support::process::Process;
 use crate::support::{Kind, fourlw, java, ox, ports, process, skip};
 
-/// Longest run of a command, and longest start.
+/// Timeout for running a command and for starting a server.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Servers that start side by side.
-const SIDE_BY_SIDE: usize = 3;
+/// The number of servers that are started concurrently.
+const CONCURRENT_STARTS: usize = 3;
 
-/// Lines that every zoo.cfg has unless the case says otherwise.
+/// Lines that every zoo.cfg contains unless the case sets the same key.
 const BASE: [&str; 4] =
     ["dataDir=HOME/data", "clientPort=PORT", "clientPortAddress=127.0.0.1", "admin.enableServer=false"];
 
-/// What a case needs beside its zoo.cfg.
-enum Beside {
+/// What a case needs in addition to its zoo.cfg.
+enum Fixture {
     Nothing,
-    /// A file of this name.
+    /// A file with this name and content.
     File(&'static str, &'static [u8]),
-    /// `java.env` with this property, and a JAAS file.
+    /// A JAAS file with these user options, and a `java.env` that points to it.
     Jaas(&'static str),
     /// No data directory.
     NoData,
-    /// `key.pem` with an RSA key of so many bits that ends in so many days.
+    /// A `key.pem` with an RSA key of the given number of bits, whose certificate expires in the given number
+    /// of days.
     Key(u32, i64),
-    /// Another program on a port: 0 is the client's, then as [`PORTS`].
-    Taken(u16),
+    /// Another program listening on one of the ports. The value is an index into [`PORTS`], so 0 is the
+    /// client port.
+    PortInUse(u16),
 }
-use Beside::{File, Jaas, Key, NoData, Nothing, Taken};
+use Fixture::{File, Jaas, Key, NoData, Nothing, PortInUse};
 
-/// Names of a case's ports, which follow each other.
+/// The placeholders for a case's ports, which are consecutive.
 const PORTS: [&str; 3] = ["PORT", "QUORUM", "ELECTION"];
 
 const ONE: &str = "server.1=127.0.0.1:QUORUM:ELECTION";
-/// A member without others.
+/// The configuration of an ensemble with a single member.
 const MEMBER: &str = "standaloneEnabled=false\ninitLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:QUORUM:ELECTION";
 const ADMIN: &str = "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\nadmin.serverPort=QUORUM";
 const METRICS: &str = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\
@@ -64,8 +65,8 @@ const TLS: &str = "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxn
                    ssl.trustStore.location=HOME/key.pem";
 const SASL: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 
-/// Lines of zoo.cfg as people write them.
-const CASES: &[(&str, Beside)] = &[
+/// The test cases: zoo.cfg lines as people write them, each with its fixture.
+const CASES: &[(&str, Fixture)] = &[
     ("skipACL=true", Nothing),
     ("skipACL=false", Nothing),
     ("skipACL=yes", Nothing),
@@ -98,11 +99,11 @@ const CASES: &[(&str, Beside)] = &[
     ("dynamicConfigFile=HOME/zoo.cfg.dynamic", File("zoo.cfg.dynamic", b"")),
     ("dynamicConfigFile=HOME/zoo.cfg.dynamic", Nothing),
     (MEMBER, File("data/myid", b"1\n")),
-    ("", Taken(0)),
+    ("", PortInUse(0)),
     (ADMIN, Nothing),
-    (ADMIN, Taken(1)),
+    (ADMIN, PortInUse(1)),
     (METRICS, Nothing),
-    (METRICS, Taken(1)),
+    (METRICS, PortInUse(1)),
     ("", File("data/version-2/log.1", LOG)),
     ("snapshot.trust.empty=true", File("data/version-2/log.1", LOG)),
     ("dataLogDir=HOME/logs", File("data/version-2/log.1", LOG)),
@@ -115,8 +116,8 @@ const CASES: &[(&str, Beside)] = &[
     (SASL, Jaas("user_bob=")),
 ];
 
-/// Files of one case, for one server.
-struct Prepared {
+/// The files of one case, prepared for one server.
+struct PreparedCase {
     home: Dir,
     port: u16,
     /// System properties that `java.env` sets.
@@ -124,7 +125,7 @@ struct Prepared {
     _taken: Option<TcpListener>,
 }
 
-fn prepare((lines, beside): &(&str, Beside)) -> Prepared {
+fn prepare((lines, beside): &(&str, Fixture)) -> PreparedCase {
     let (home, first) = (Dir::new("starts"), ports::block(3));
     let key = |line: &str| line.split(['=', ' ']).next().map(str::to_owned);
     let is_set = |base: &&&str| lines.lines().all(|line| key(line) != key(base));
@@ -137,7 +138,7 @@ fn prepare((lines, beside): &(&str, Beside)) -> Prepared {
     if !matches!(beside, NoData) {
         std::fs::create_dir_all(home.path().join("data")).expect("a directory");
     }
-    let mut prepared = Prepared { home, port: first, properties: String::new(), _taken: None };
+    let mut prepared = PreparedCase { home, port: first, properties: String::new(), _taken: None };
     match beside {
         Nothing | NoData => {}
         File(name, content) => {
@@ -153,8 +154,8 @@ fn prepare((lines, beside): &(&str, Beside)) -> Prepared {
                 .home
                 .write("java.env", &format!("export SERVER_JVMFLAGS=\"-D{}\"\n", prepared.properties));
         }
-        Key(bits, days) => drop(prepared.home.write("key.pem", &own_key(*bits, *days))),
-        Taken(port) => {
+        Key(bits, days) => drop(prepared.home.write("key.pem", &self_signed_pem(*bits, *days))),
+        PortInUse(port) => {
             prepared.home.write("data/myid", "1\n");
             prepared._taken = TcpListener::bind((Ipv4Addr::LOCALHOST, first + port)).ok();
         }
@@ -162,8 +163,8 @@ fn prepare((lines, beside): &(&str, Beside)) -> Prepared {
     prepared
 }
 
-/// An own key with its certificate, as openssl makes them.
-fn own_key(bits: u32, days: i64) -> String {
+/// Returns a self-signed certificate and its private key in PEM format, as openssl would create them.
+fn self_signed_pem(bits: u32, days: i64) -> String {
     let key = PKey::from_rsa(Rsa::generate(bits).expect("a key")).expect("a key");
     let mut name = X509NameBuilder::new().expect("a name");
     name.append_entry_by_text("CN", "localhost").expect("a name");
@@ -185,15 +186,15 @@ fn own_key(bits: u32, days: i64) -> String {
     String::from_utf8(pem).expect("text")
 }
 
-/// What `check` said and how it ended; whether the server served, and its log.
-struct Seen {
-    checked: Option<i32>,
-    said: String,
+/// The exit status and output of `check`, whether the server started serving, and the server's log.
+struct StartOutcome {
+    check_status: Option<i32>,
+    check_output: String,
     serves: bool,
     log: String,
 }
 
-fn ours(case: &(&str, Beside)) -> Seen {
+fn check_and_start(case: &(&str, Fixture)) -> StartOutcome {
     let prepared = prepare(case);
     let home = prepared.home.path();
     let command = |name: &str| {
@@ -205,23 +206,24 @@ fn ours(case: &(&str, Beside)) -> Seen {
     let (status, said) = process::run(command("check"), None, LIMIT).expect("check ends");
     let mut server = Process::start(command("serve"), &home.join("log")).expect("a process");
     let deadline = Instant::now() + LIMIT;
-    // Whoever has the port is asked as well, and is no server.
+    // Do not probe the client port if the test itself occupies it, because that listener never answers.
     let serves = loop {
         if server.ended().is_some() {
             break false;
         }
-        if !matches!(case.1, Taken(0)) && fourlw::serves(prepared.port) {
+        if !matches!(case.1, PortInUse(0)) && fourlw::serves(prepared.port) {
             break true;
         }
         assert!(Instant::now() < deadline, "it neither serves nor ends:\n{}", server.log());
         sleep(Duration::from_millis(20));
     };
-    Seen { checked: status.code(), said, serves, log: server.log() }
+    StartOutcome { check_status: status.code(), check_output: said, serves, log: server.log() }
 }
 
-/// Whether ZooKeeper served, case by case; by two processes, which take most of the time.
-fn javas() -> Result<Vec<String>, String> {
-    let all: Vec<Prepared> = CASES.iter().map(prepare).collect();
+/// Returns for each case whether ZooKeeper started serving. This takes most of the test's time, so the cases
+/// are split between two JVMs.
+fn java_outcomes() -> Result<Vec<String>, String> {
+    let all: Vec<PreparedCase> = CASES.iter().map(prepare).collect();
     let (first, second) = all.split_at(all.len() / 2);
     scope(|scope| {
         let other = scope.spawn(|| started_by_java(second));
@@ -231,8 +233,8 @@ fn javas() -> Result<Vec<String>, String> {
     })
 }
 
-fn started_by_java(cases: &[Prepared]) -> Result<Vec<String>, String> {
-    let line = |case: &Prepared| {
+fn started_by_java(cases: &[PreparedCase]) -> Result<Vec<String>, String> {
+    let line = |case: &PreparedCase| {
         let zoo_cfg = case.home.path().join("zoo.cfg");
         format!("{}\t{}\t{}\n", zoo_cfg.display(), case.port, case.properties)
     };
@@ -246,36 +248,37 @@ fn started_by_java(cases: &[Prepared]) -> Result<Vec<String>, String> {
     Ok(output.lines().filter_map(|line| line.strip_prefix("answer\t")).map(str::to_owned).collect())
 }
 
-/// All cases, a few at a time.
-fn all_of_ours() -> Vec<Seen> {
+/// Runs all cases against Oxkeeper, a few at a time.
+fn oxkeeper_outcomes() -> Vec<StartOutcome> {
     let next = AtomicUsize::new(0);
     let work = || {
         let take = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|n| *n < CASES.len());
-        std::iter::from_fn(take).map(|n| (n, ours(&CASES[n]))).collect::<Vec<_>>()
+        std::iter::from_fn(take).map(|n| (n, check_and_start(&CASES[n]))).collect::<Vec<_>>()
     };
     let mut seen: Vec<_> = scope(|scope| {
-        let threads: Vec<_> = (0..SIDE_BY_SIDE).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..CONCURRENT_STARTS).map(|_| scope.spawn(work)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("a thread")).collect()
     });
     seen.sort_by_key(|(n, _)| *n);
     seen.into_iter().map(|(_, seen)| seen).collect()
 }
 
-fn described((lines, beside): &(&str, Beside)) -> String {
+fn describe((lines, beside): &(&str, Fixture)) -> String {
     let beside = match beside {
         Nothing => String::new(),
         File(name, content) => format!("{name}: {:?}", String::from_utf8_lossy(content)),
         Jaas(users) => format!("JAAS: {users}"),
         NoData => "no data directory".to_owned(),
         Key(bits, days) => format!("RSA key of {bits} bits, ends in {days} days"),
-        Taken(port) => format!("another program on {}", PORTS[usize::from(*port)]),
+        PortInUse(port) => format!("another program on {}", PORTS[usize::from(*port)]),
     };
     let last = lines.lines().last().unwrap_or_default();
     format!("{last:?} {beside}")
 }
 
-/// The line of `config-differences.txt` that a case that ZooKeeper alone starts from would need.
-fn difference((lines, beside): &(&'static str, Beside)) -> (&'static str, &'static str) {
+/// Returns the entry that `config-differences.txt` must have if ZooKeeper starts from this case and Oxkeeper
+/// does not.
+fn difference((lines, beside): &(&'static str, Fixture)) -> (&'static str, &'static str) {
     match beside {
         File(_, b"") => ("dynamicConfigFile", "(an empty file)"),
         Key(..2048, _) => ("ssl.keyStore.location", "(an RSA key below 2048 bits)"),
@@ -284,18 +287,19 @@ fn difference((lines, beside): &(&'static str, Beside)) -> (&'static str, &'stat
 }
 
 #[test]
-fn check_ends_with_zero_exactly_if_the_server_starts_and_it_starts_where_zookeeper_does() {
+fn check_predicts_startup_and_the_server_starts_whenever_zookeeper_does() {
     let begun = Instant::now();
-    let seen = all_of_ours();
+    let seen = oxkeeper_outcomes();
     let took = begun.elapsed();
-    let java =
-        javas().inspect_err(|why| skip::not_run("the same starts of ZooKeeper", why)).unwrap_or_default();
+    let java = java_outcomes()
+        .inspect_err(|why| skip::not_run("the same starts of ZooKeeper", why))
+        .unwrap_or_default();
     let (mut wrong, mut needed) = (Vec::new(), BTreeSet::new());
     for (n, (case, seen)) in CASES.iter().zip(&seen).enumerate() {
-        let (name, java) = (described(case), java.get(n).map_or("not run", String::as_str));
-        println!("{name:<90} check {:?}, serves: {}, ZooKeeper: {java}", seen.checked, seen.serves);
-        if (seen.checked == Some(0)) != seen.serves {
-            wrong.push(format!("{name}: check {:?}\n{}\n{}", seen.checked, seen.said, seen.log));
+        let (name, java) = (describe(case), java.get(n).map_or("not run", String::as_str));
+        println!("{name:<90} check {:?}, serves: {}, ZooKeeper: {java}", seen.check_status, seen.serves);
+        if (seen.check_status == Some(0)) != seen.serves {
+            wrong.push(format!("{name}: check {:?}\n{}\n{}", seen.check_status, seen.check_output, seen.log));
         }
         if java == "up" && !seen.serves {
             needed.insert(difference(case));

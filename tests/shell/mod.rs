@@ -1,7 +1,7 @@
-//! `oxkeeper shell` and `oxkeeper status` beside zkCli.sh and zkServer.sh's own words.
+//! Compares `oxkeeper shell` with zkCli.sh, and `oxkeeper status` with the output of zkServer.sh.
 //!
-//! The same scripts go to Java's shell and to ours, each against a fresh Java ZooKeeper:
-//! whatever differs is our shell's fault.
+//! Both shells run the same scripts, each against a fresh Java ZooKeeper server, so any difference is caused
+//! by Oxkeeper's shell.
 
 use crate::{need, support};
 
@@ -15,15 +15,18 @@ use support::{Kind, Server, Spec, dirs::Dir, java, ox};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// What a run left: exit code, standard output, standard error.
-struct Ran {
+/// The exit code, standard output and standard error of a finished command.
+struct CommandOutput {
     code: Option<i32>,
     out: String,
     err: String,
 }
 
-/// Hands a script to a shell. Both shells connect and log in on another thread, so what the next command prints depends
-/// on who is faster. A line `@AWAIT@ n text` holds the rest back until the output has that text n times.
+/// Writes a script to a shell's standard input.
+///
+/// Both shells connect and authenticate on a background thread, so the output of the next command depends on
+/// timing. To avoid that race, a line `@AWAIT@ n text` delays the rest of the script until `text` has
+/// appeared `n` times in the output.
 fn feed(mut stdin: ChildStdin, script: &str, output: &Path, deadline: Instant) {
     for line in script.lines() {
         if let Some((times, text)) = line.strip_prefix("@AWAIT@ ").and_then(|rest| rest.split_once(' ')) {
@@ -39,7 +42,7 @@ fn feed(mut stdin: ChildStdin, script: &str, output: &Path, deadline: Instant) {
     }
 }
 
-fn run(mut command: Command, script: &str) -> Ran {
+fn run(mut command: Command, script: &str) -> CommandOutput {
     let dir = Dir::new("shell");
     let file = |name: &str| File::create(dir.path().join(name)).expect("a file");
     command.stdin(Stdio::piped()).stdout(file("out")).stderr(file("err")).env("HOME", dir.path());
@@ -58,12 +61,12 @@ fn run(mut command: Command, script: &str) -> Ran {
         sleep(Duration::from_millis(20));
     };
     let read = |name: &str| fs::read_to_string(dir.path().join(name)).expect("text");
-    Ran { code, out: read("out"), err: read("err") }
+    CommandOutput { code, out: read("out"), err: read("err") }
 }
 
-/// A transcript without what may differ: dates, session ids, build names and Java's own
-/// chatter. Prompts are counted and events listed apart, because both shells print events from
-/// another thread.
+/// A transcript without the parts that may legitimately differ: dates, session ids, build names and Java's
+/// own diagnostics. Prompts are only counted and events are listed separately, because both shells print
+/// events from another thread.
 #[derive(Default, PartialEq, Debug)]
 struct Transcript {
     lines: Vec<String>,
@@ -92,7 +95,7 @@ fn masked(text: &str) -> Transcript {
     t
 }
 
-fn same(what: &str, java: &str, ours: &str) {
+fn assert_same_transcript(what: &str, java: &str, ours: &str) {
     let (java, ours) = (masked(java), masked(ours));
     for (at, (j, o)) in java.lines.iter().zip(&ours.lines).enumerate() {
         assert_eq!(j, o, "{what}, line {at}");
@@ -112,27 +115,30 @@ fn zkcli(address: &str, args: &[&str]) -> Command {
     command
 }
 
-fn fresh() -> Server {
+fn start_java_server() -> Server {
     let spec = Spec::new().flag("-Dzookeeper.extendedTypesEnabled=true");
     java::start(&spec).expect("the server comes up")
 }
 
 #[test]
-fn scripts_of_every_command_leave_the_transcript_of_zkcli() {
+fn scripts_of_every_command_produce_the_same_transcript_as_zkcli() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
     for name in ["tour.txt", "corners.txt"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/shell").join(name);
         let script = fs::read_to_string(path).expect("a script");
-        // Java prints an event from another thread, at times into the middle of an answer.
+        // Try up to three times, because zkCli prints events from another thread, sometimes in the middle of
+        // a reply.
         let mut tries = 0..3;
-        while tries.next().is_some_and(|t| !transcripts(name, &script, t == 2)) {}
+        while tries.next().is_some_and(|t| !transcripts_match(name, &script, t == 2)) {}
     }
 }
 
-/// Both transcripts of one script: are they equal? The last try says where they are not.
-fn transcripts(name: &str, script: &str, last: bool) -> bool {
+/// Runs a script in both shells and returns whether the transcripts are equal. On the `last` attempt a
+/// difference fails the test and is shown.
+fn transcripts_match(name: &str, script: &str, last: bool) -> bool {
     let mut ran = Vec::new();
-    // One server after the other on one port: addresses are part of the transcript.
+    // Run the two servers one after the other on the same port, because the address is part of the
+    // transcript.
     let port = support::ports::free();
     for make in [zkcli, shell] {
         let spec = Spec::new().flag("-Dzookeeper.extendedTypesEnabled=true").port(port);
@@ -147,16 +153,16 @@ fn transcripts(name: &str, script: &str, last: bool) -> bool {
         && masked(&java.err) == masked(&ours.err);
     if last {
         assert_eq!(java.code, ours.code, "{name}");
-        same(&format!("{name}, output"), &java.out, &ours.out);
-        same(&format!("{name}, errors"), &java.err, &ours.err);
+        assert_same_transcript(&format!("{name}, output"), &java.out, &ours.out);
+        assert_same_transcript(&format!("{name}, errors"), &java.err, &ours.err);
     }
     equal
 }
 
 #[test]
-fn one_shot_commands_print_and_end_as_zkcli_does() {
+fn one_shot_commands_print_and_exit_as_zkcli_does() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
-    let server = fresh();
+    let server = start_java_server();
     let address = server.address();
     let gone = format!("127.0.0.1:{}", support::ports::free());
     for (at, args) in [
@@ -170,20 +176,20 @@ fn one_shot_commands_print_and_end_as_zkcli_does() {
     ] {
         let (java, ours) = (run(zkcli(at, args), ""), run(shell(at, args), ""));
         assert_eq!(java.code, ours.code, "{args:?}");
-        // A command that needs no server may end before the connection stands.
+        // A command that does not need the server may finish before the connection is established.
         let without_events = |text: &str| {
             let kept = text.lines().filter(|l| !l.starts_with("WATCHER") && !l.starts_with("WatchedEvent"));
             kept.collect::<Vec<_>>().join("\n")
         };
-        same(&format!("{args:?}"), &without_events(&java.out), &without_events(&ours.out));
+        assert_same_transcript(&format!("{args:?}"), &without_events(&java.out), &without_events(&ours.out));
         let mut errors = ours.err.clone();
         if *at == gone {
-            // What Java leaves to its log.
+            // Oxkeeper's shell also prints the cause, which zkCli only writes to its log.
             let why = format!("{gone}: Connection refused");
             assert!(errors.lines().last().is_some_and(|line| line.starts_with(&why)), "{errors}");
             errors.truncate(errors.rfind(&why).unwrap_or(errors.len()));
         }
-        same(&format!("{args:?}"), &java.err, &errors);
+        assert_same_transcript(&format!("{args:?}"), &java.err, &errors);
     }
     let json = run(shell(&address, &["--json", "ls", "/"]), "");
     assert_eq!(json.out, "{\"children\":[\"zookeeper\"]}\n");
@@ -193,9 +199,9 @@ fn one_shot_commands_print_and_end_as_zkcli_does() {
 }
 
 #[test]
-fn status_tells_the_mode_or_that_nothing_runs() {
+fn status_reports_the_mode_or_that_no_server_is_running() {
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
-    let mut server = fresh();
+    let mut server = start_java_server();
     let config = server.config().to_str().expect("a plain path").to_owned();
     let status = || {
         let mut command = ox::command(&["status", &config]);

@@ -1,171 +1,183 @@
-//! What an omniscient observer knows of every member: what it was seen to write and to promise.
+//! The simulator's own record of each member: what it has logged, what is durable, and which role it has.
+//!
+//! The world updates these records as the run proceeds, and the checkers read them.
 //!
 //! # Invariants
 //!
-//! * Only what crossed the face of a member or of its disk is written down here: nothing is
-//!   asked of the member itself.
+//! * The records are built only from the inputs and outputs of members and their disks, and from the injected
+//!   faults. They never depend on a member's internal state.
 
 use crate::heap::Time;
 use crate::history::{self, Log};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::config::quorum::{Ensemble, MemberKind as Part};
 use oxkeeper::types::ServerId;
 use oxkeeper::types::ServerRole;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One member.
+/// What the simulator knows about one member.
 #[derive(Clone, Debug)]
-pub struct Page {
-    /// Everything that was handed to its log and not cut again, from the first transaction on.
+pub struct MemberRecord {
+    /// Every transaction that the member has appended to its log and not truncated since, starting with the
+    /// first transaction of the history.
     pub log: Log,
-    /// What the log was before a cut or an installation that is not reported done.
-    pub before: Option<Log>,
-    /// The last zxid that its disk reported durable.
+    /// The log as it was before a truncation or snapshot installation that is still in progress. A crash
+    /// during that operation may leave either version on disk.
+    pub previous_log: Option<Log>,
+    /// The last zxid that the member's disk reported as durable.
     pub durable: i64,
-    /// Durable `acceptedEpoch`.
+    /// The durable `acceptedEpoch`.
     pub accepted: u32,
-    /// Durable `currentEpoch`.
+    /// The durable `currentEpoch`.
     pub current: u32,
-    /// The epoch of the last LEADERINFO that reached it in this life.
-    pub promised: u32,
+    /// The epoch of the last LEADERINFO that the member has received since its process started.
+    pub offered_epoch: u32,
     pub role: ServerRole,
-    /// Epoch of the role.
+    /// The epoch in which the member holds `role`.
     pub epoch: u32,
-    /// Whom it follows.
-    pub leader: Option<Who>,
-    /// Does it serve clients?
+    /// The leader that the member reported with its last change of role.
+    pub leader: Option<MemberIndex>,
+    /// Whether the member serves clients as a leader, follower or observer.
     pub serving: bool,
-    /// Does its process run?
+    /// Whether the member's process is running.
     pub up: bool,
-    /// Up to here its tree was compared with the history.
+    /// The zxid up to which the member's tree has been compared with the history.
     pub delivered: i64,
-    /// When its disk failed for good in this life.
-    pub failed: Option<Time>,
-    /// Was it told so?
-    pub knows: bool,
-    /// Was its disk emptied, or is it damaged beyond use, and has it learned nothing since?
+    /// The time at which the disk failed permanently. This is reset when the process restarts.
+    pub disk_failed_at: Option<Time>,
+    /// Whether the disk failure has been reported to the member.
+    pub knows_disk_failed: bool,
+    /// Whether the member has lost all its data, because its disk was emptied or was too damaged to use. This
+    /// is cleared once the member has synchronized with a leader.
     pub wiped: bool,
-    /// Was its disk emptied, and has it learned nothing since?
+    /// Like `wiped`, but set only if the disk was emptied.
     pub emptied: bool,
-    /// An emptied disk looks like that of a new server: nobody tells it that it is none.
-    pub as_new: bool,
-    /// A majority of the disks was emptied together with this one, so it has to vote for the copy that is left.
+    /// Whether the member starts on its emptied disk like a new server. If false, it starts with database
+    /// autocreation turned off, so it knows that it has lost data.
+    pub starts_as_new: bool,
+    /// Whether this disk was emptied together with a majority of the disks. The member then has to vote for
+    /// the one that still has the data.
     pub in_empty_majority: bool,
-    /// Did a bit of its files flip, and is the disk still that one?
+    /// Whether a fault has damaged files on the member's current disk.
     pub damaged: bool,
-    /// It found that its log may have lost something, then.
-    pub doubtful: Option<Time>,
-    /// Where its disk's history ended before the last group commit.
-    pub group: i64,
-    /// Does it serve reads where nobody leads?
-    pub reads: bool,
-    /// Its site was lost and replaced: it must not serve an epoch below this one.
-    pub least_epoch: u32,
+    /// The time at which recovery found that transactions may be missing from the end of the log.
+    pub doubtful_since: Option<Time>,
+    /// The value of `durable` before the most recent group commit.
+    pub durable_before_last_group: i64,
+    /// Whether the member has no leader and serves clients in read-only mode.
+    pub serves_read_only: bool,
+    /// The lowest epoch that the member may serve. This is raised when its site is lost and the other site is
+    /// promoted.
+    pub min_epoch: u32,
 }
 
-impl Page {
-    fn new() -> Page {
-        Page {
+impl MemberRecord {
+    fn new() -> MemberRecord {
+        MemberRecord {
             log: Log::new(),
-            before: None,
+            previous_log: None,
             durable: 0,
             accepted: 0,
             current: 0,
-            promised: 0,
+            offered_epoch: 0,
             role: ServerRole::Looking,
             epoch: 0,
             leader: None,
             serving: false,
             up: false,
             delivered: 0,
-            failed: None,
-            knows: false,
+            disk_failed_at: None,
+            knows_disk_failed: false,
             wiped: false,
             emptied: false,
-            as_new: false,
+            starts_as_new: false,
             in_empty_majority: false,
             damaged: false,
-            doubtful: None,
-            group: 0,
-            reads: false,
-            least_epoch: 0,
+            doubtful_since: None,
+            durable_before_last_group: 0,
+            serves_read_only: false,
+            min_epoch: 0,
         }
     }
 
-    /// Everything that was on its disk is lost.
-    pub fn forget(&mut self) {
+    /// Records that the member has lost everything that was on its disk.
+    pub fn record_data_loss(&mut self) {
         self.log.clear();
-        (self.before, self.durable, self.delivered) = (None, 0, 0);
+        (self.previous_log, self.durable, self.delivered) = (None, 0, 0);
         (self.accepted, self.current, self.wiped, self.damaged) = (0, 0, true, false);
     }
 
-    /// Does its disk hold the history up to this entry, for all that is known?
+    /// Returns whether the member's log is known to be durable up to `zxid`, and to have the hash `chain` at
+    /// that point.
     pub fn holds(&self, zxid: i64, chain: u64) -> bool {
         self.durable >= zxid && history::entry(&self.log, zxid).is_some_and(|e| e.chain == chain)
     }
 }
 
-/// All members, and what is known of epochs.
-pub struct Book {
-    /// By number.
-    pub pages: Vec<Page>,
-    /// Who established an epoch, with the last zxid and the chain of its initial history.
-    pub leaders: BTreeMap<u32, Who>,
-    /// Initial history of an epoch's leader: last zxid and chain.
-    pub initial: BTreeMap<u32, (i64, u64)>,
-    /// Configurations that may be in force: the last committed one, and one that is proposed.
+/// The records of all members, and what is known about epochs and configurations.
+pub struct Bookkeeping {
+    /// One record per member, indexed by [`MemberIndex`].
+    pub members: Vec<MemberRecord>,
+    /// The member that established each epoch as its leader.
+    pub leaders: BTreeMap<u32, MemberIndex>,
+    /// For each epoch, the last zxid and the chain hash of the history that its leader started with.
+    pub initial_histories: BTreeMap<u32, (i64, u64)>,
+    /// The configurations that may be in effect: the initial one, and every one that a member has reported
+    /// since, whether proposed or committed.
     pub ensembles: Vec<Ensemble>,
-    /// The counter that no transaction has.
+    /// The exclusive upper bound of the zxid counter within an epoch.
     pub epoch_end: u32,
 }
 
-impl Book {
-    /// Members that never ran.
-    pub fn new(members: usize, ensemble: Ensemble, epoch_end: u32) -> Book {
-        Book {
-            pages: (0..members).map(|_| Page::new()).collect(),
+impl Bookkeeping {
+    /// Creates the records for members that have not started yet.
+    pub fn new(members: usize, ensemble: Ensemble, epoch_end: u32) -> Bookkeeping {
+        Bookkeeping {
+            members: (0..members).map(|_| MemberRecord::new()).collect(),
             leaders: BTreeMap::new(),
-            initial: BTreeMap::new(),
+            initial_histories: BTreeMap::new(),
             ensembles: vec![ensemble],
             epoch_end,
         }
     }
 
-    /// Do these members make a majority of any configuration that may be in force?
-    pub fn is_quorum(&self, who: &BTreeSet<Who>) -> bool {
+    /// Returns whether the members in `who` are a majority of the voters of any configuration that may be in
+    /// effect.
+    pub fn is_quorum(&self, who: &BTreeSet<MemberIndex>) -> bool {
         self.ensembles.iter().any(|e| {
             let votes = voters(e);
             votes.intersection(who).count() * 2 > votes.len()
         })
     }
 
-    /// Members whose disks hold the history up to this entry.
-    pub fn holders(&self, zxid: i64, chain: u64) -> BTreeSet<Who> {
-        (0..self.pages.len()).filter(|w| self.pages[*w].holds(zxid, chain)).collect()
+    /// Returns the members on which the history is durable up to the entry with this zxid and chain hash.
+    pub fn holders(&self, zxid: i64, chain: u64) -> BTreeSet<MemberIndex> {
+        (0..self.members.len()).filter(|w| self.members[*w].holds(zxid, chain)).collect()
     }
 
-    /// Who leads and serves now, by the greatest epoch.
-    pub fn leader(&self) -> Option<Who> {
-        let leads = |w: &Who| {
-            let p = &self.pages[*w];
+    /// Returns the leader that is currently serving. If there are several, returns the one with the highest
+    /// epoch.
+    pub fn leader(&self) -> Option<MemberIndex> {
+        let leads = |w: &MemberIndex| {
+            let p = &self.members[*w];
             p.up && p.serving && p.role == ServerRole::Leader
         };
-        (0..self.pages.len()).filter(leads).max_by_key(|w| self.pages[*w].epoch)
+        (0..self.members.len()).filter(leads).max_by_key(|w| self.members[*w].epoch)
     }
 }
 
-/// The voters of a configuration.
-pub fn voters(e: &Ensemble) -> BTreeSet<Who> {
+/// Returns the voting members of a configuration.
+pub fn voters(e: &Ensemble) -> BTreeSet<MemberIndex> {
     let votes = e.members.iter().filter(|(_, m)| m.role == Part::Participant);
-    votes.map(|(id, _)| *id as Who - 1).collect()
+    votes.map(|(id, _)| *id as MemberIndex - 1).collect()
 }
 
-/// The server id of a member.
-pub fn id(who: Who) -> ServerId {
+/// Converts a member index to a server id.
+pub fn id(who: MemberIndex) -> ServerId {
     ServerId(who as i64 + 1)
 }
 
-/// The member of a server id.
-pub fn who(id: ServerId) -> Who {
-    (id.0 - 1) as Who
+/// Converts a server id to a member index.
+pub fn who(id: ServerId) -> MemberIndex {
+    (id.0 - 1) as MemberIndex
 }

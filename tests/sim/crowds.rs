@@ -1,57 +1,63 @@
-//! Worlds in which clients hold or ask for more than one step may do.
+//! Scenarios in which clients cause more work than a member may do in one step.
+//!
+//! Each function here adjusts a plan. The extra clients are implemented in `world/crowd.rs` and
+//! `world/load.rs`.
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND};
 use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
 use crate::runs::run;
 
-/// A crowd of sessions ends together, and nothing else goes wrong.
+/// 700 sessions expire at the same time. There are no faults.
 pub fn crowds(plan: &mut Plan) {
-    (plan.shape.crowd, plan.shape.reconfigures, plan.shape.left, plan.shape.epoch_end) =
+    (plan.shape.crowd, plan.shape.reconfigures, plan.shape.zxids_left, plan.shape.epoch_end) =
         (700, false, None, None);
     (plan.faults, plan.length) = (Some(Vec::new()), 40 * SECOND);
 }
 
-/// One session of a crowd has many ephemerals.
+/// One session owns more ephemerals than a single step may delete.
 pub fn large_session(plan: &mut Plan) {
     crowds(plan);
     (plan.shape.crowd, plan.shape.large_session) = (2, true);
 }
 
-/// One transaction has 150,000 notifications.
+/// One transaction triggers 150,000 watch notifications.
 pub fn fan_out(plan: &mut Plan) {
     crowds(plan);
     (plan.shape.crowd, plan.shape.fan_out) = (300, true);
 }
 
-/// One multi makes 10,000 ephemerals.
+/// One multi creates 10,000 ephemerals.
 pub fn long_multi(plan: &mut Plan) {
     crowds(plan);
     (plan.shape.crowd, plan.shape.long_multi) = (2, true);
 }
 
-/// A follower's client fills every table, and that member misses the end of the long log afterwards.
+/// A client of a follower creates thousands of children, containers, ACLs and watches. A member then crashes
+/// and misses the end of the log, so the leader has to find that member's position in a long log.
 pub fn large_tables(plan: &mut Plan) {
     crowds(plan);
     let shape = &mut plan.shape;
     (shape.voters, shape.observers, shape.crowd, shape.large_tables) = (3, 0, 1, true);
-    (shape.window, shape.snap_count, shape.local, shape.read_only) = (5, 100_000, false, false);
-    let what = What::Crash { who: 0, op: None };
+    (shape.window, shape.snap_count, shape.local_sessions, shape.read_only) = (5, 100_000, false, false);
+    let what = FaultKind::Crash { who: 0, op: None };
     plan.faults = Some(vec![Fault { at: 26 * SECOND, lasts: 3 * SECOND, what }]);
 }
 
-/// The leader dies while that client has its watches.
+/// Like `large_tables`, but the leader crashes while the client's watches are still set.
 pub fn large_tables_and_a_lost_leader(plan: &mut Plan) {
     large_tables(plan);
-    plan.faults = Some(vec![Fault { at: 21_900 * MS, lasts: 3 * SECOND, what: What::CrashLeader }]);
+    plan.faults = Some(vec![Fault { at: 21_900 * MS, lasts: 3 * SECOND, what: FaultKind::CrashLeader }]);
 }
 
-/// Three voters without faults, and clients with long requests. Each part of a multi is a step that takes time.
+/// Sets up three voters, no faults, and extra clients that send long requests. Each part of a multi is a
+/// separate step that takes virtual time.
 fn with_load(plan: &mut Plan, load: Load) {
     crowds(plan);
     let shape = &mut plan.shape;
-    (shape.voters, shape.observers, shape.crowd, shape.local, shape.read_only) = (3, 0, 0, false, false);
+    (shape.voters, shape.observers, shape.crowd, shape.local_sessions, shape.read_only) =
+        (3, 0, 0, false, false);
     (shape.load, shape.small_steps) = (Some(load), true);
 }
 
@@ -72,11 +78,12 @@ pub fn sequence_overflow(plan: &mut Plan) {
     with_load(plan, Load::SequenceOverflow);
 }
 
-/// The seed decides at which step of the close the leader dies.
+/// The leader crashes while a large session is being closed. The seed determines the step at which it
+/// crashes.
 fn large_close_and_a_lost_leader(plan: &mut Plan) {
     large_close(plan);
     let at = 22 * SECOND + plan.seed * 25 * MS;
-    plan.faults = Some(vec![Fault { at, lasts: 3 * SECOND, what: What::CrashLeader }]);
+    plan.faults = Some(vec![Fault { at, lasts: 3 * SECOND, what: FaultKind::CrashLeader }]);
 }
 
 fn summary_of(seed: u64, shape: fn(&mut Plan)) -> Summary {
@@ -94,7 +101,7 @@ fn a_crowd_of_sessions_ends_without_an_election() {
     }
 }
 
-/// In even seeds its client closes it, in odd ones it expires.
+/// With an even seed the client closes the session. With an odd seed the session expires.
 #[test]
 fn a_session_with_many_ephemerals_ends_in_bounded_steps() {
     for seed in 0..2 {
@@ -121,7 +128,7 @@ fn a_long_multi_is_admitted_and_applied_in_bounded_steps() {
 }
 
 #[test]
-fn large_tables_are_gone_through_in_bounded_steps() {
+fn large_tables_are_processed_in_bounded_steps() {
     assert_eq!(summary_of(0, large_tables).leaders, 1);
     assert_eq!(summary_of(0, large_tables_and_a_lost_leader).leaders, 2);
 }

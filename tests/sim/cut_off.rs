@@ -1,14 +1,15 @@
-//! Runs in which members are cut off while their clients can still reach them.
+//! Scenarios in which members are cut off from the ensemble while their clients can still reach them.
 //!
-//! No client may trust a session that has expired (I16), and no read after a sync may be stale (I12).
+//! No client may still trust a session that has expired (I16), and a read that follows a sync must not return
+//! stale data (I12).
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use crate::plan::Plan;
 
-/// Three voters and their clients, on a fast network with fast disks.
+/// Sets up three voters and the given number of observers, with a fast network and fast disks.
 fn small(plan: &mut Plan, observers: usize) {
     scripted(plan, Vec::new());
     let shape = &mut plan.shape;
@@ -16,43 +17,46 @@ fn small(plan: &mut Plan, observers: usize) {
     shape.observers = observers;
     shape.dials = false;
     shape.silent_address = None;
-    shape.way = shape.way.min(MS);
-    shape.sync = shape.sync.min(2 * MS);
+    shape.network_delay = shape.network_delay.min(MS);
+    shape.sync_time = shape.sync_time.min(2 * MS);
     shape.epoch_end = None;
     shape.read_only = false;
-    shape.linear = true;
-    plan.writes = 100;
+    shape.linearizable_sync = true;
+    plan.min_writes = 100;
 }
 
-/// Drops everything that `who` sends and, unless `one_way`, everything that is sent to it.
-fn isolate(plan: &Plan, who: Who, one_way: bool, at: Time, lasts: Time) -> Fault {
+/// Returns a fault that blocks all traffic from `who` to the other members. Unless `one_way` is set, it also
+/// blocks the traffic to `who`.
+fn isolate(plan: &Plan, who: MemberIndex, one_way: bool, at: Time, lasts: Time) -> Fault {
     let others = (0..plan.shape.members()).filter(|other| *other != who);
     let mut directions: Vec<_> = others.clone().map(|other| (who, other)).collect();
     if !one_way {
         directions.extend(others.map(|other| (other, who)));
     }
-    Fault { at, lasts, what: What::Cut { directions, port: None } }
+    Fault { at, lasts, what: FaultKind::Cut { directions, port: None } }
 }
 
-/// The clients create ephemerals and watches. Then all but one only ping, while these groups of members are cut off in turn.
-fn idle_clients(plan: &mut Plan, groups: &[&[Who]]) {
+/// The clients first create ephemerals and watches. After that, all clients but one only send pings, while
+/// each of the `groups` of members is cut off in turn.
+fn idle_clients(plan: &mut Plan, groups: &[&[MemberIndex]]) {
     plan.shape.clients = 16;
-    plan.shape.think = 150 * MS;
+    plan.shape.think_time = 150 * MS;
     plan.shape.mix.watches = 50;
     plan.shape.mix.registers = 2;
     plan.shape.idle_from = Some(10 * SECOND);
     let mut faults = Vec::new();
     for (group, turn) in groups.iter().zip(0..) {
         let at = (14 + 12 * turn) * SECOND + (plan.seed + turn) * 370 * MS % SECOND;
-        // The previous turn has driven the clients away from its members.
-        faults.push(Fault { at: at - 2500 * MS, lasts: 0, what: What::Disconnect });
+        // The previous turn made the clients leave the members that were cut off. Disconnecting all clients
+        // spreads them over the ensemble again.
+        faults.push(Fault { at: at - 2500 * MS, lasts: 0, what: FaultKind::Disconnect });
         faults.extend(group.iter().map(|who| isolate(plan, *who, plan.seed % 4 >= 2, at, 8 * SECOND)));
     }
     plan.faults = Some(faults);
     plan.length = (12 + 12 * groups.len() as Time) * SECOND;
 }
 
-/// Each voter is cut off once, the leader among them.
+/// Each voter, including the leader, is cut off once.
 pub fn cut_off_voters(plan: &mut Plan) {
     small(plan, 0);
     idle_clients(plan, &[&[0], &[1], &[2]]);
@@ -64,26 +68,29 @@ pub fn cut_off_with_longer_timeouts(plan: &mut Plan) {
     plan.shape.timeouts_grow = true;
 }
 
-/// Only observers are cut off. In four seeds of five they learn from followers, so the leader does not see it happen.
+/// Only observers are cut off. In four out of five seeds they are connected to followers, so the leader
+/// cannot detect this directly.
 pub fn cut_off_observers(plan: &mut Plan) {
     small(plan, 2);
     plan.shape.relays = plan.seed % 5 != 4;
     idle_clients(plan, &[&[3, 4], &[3, 4], &[3, 4]]);
 }
 
-/// The others notice at once that a member is gone, and replace it if it leads. It keeps serving its busy clients.
+/// Each member in turn is cut off, and its connections are reset so that the others notice at once. If it was
+/// the leader, they elect a new one while it continues to serve its busy clients.
 pub fn deposed_leader(plan: &mut Plan) {
     small(plan, 0);
     plan.shape.clients = 6;
-    plan.shape.think = 30 * MS;
-    // A write that cannot commit would keep the syncs after it from being answered, even by a faulty leader.
+    plan.shape.think_time = 30 * MS;
+    // Only one client writes, and it avoids the isolated member. A write that cannot commit would block the
+    // syncs queued after it, which would hide a faulty leader that answers them.
     plan.shape.single_writer = true;
-    plan.writes = 20;
+    plan.min_writes = 20;
     let mut faults = Vec::new();
     for turn in 0..3 {
         let who = 2 - turn as usize;
         let at = (4 + 6 * turn) * SECOND + (plan.seed + 1) * 130 * MS % SECOND;
-        faults.push(Fault { at, lasts: 0, what: What::Reset { who } });
+        faults.push(Fault { at, lasts: 0, what: FaultKind::Reset { who } });
         faults.push(isolate(plan, who, false, at, 3 * SECOND));
     }
     plan.faults = Some(faults);

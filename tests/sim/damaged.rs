@@ -1,8 +1,8 @@
-//! Damage under a running member: what its disk answers about a log that has lost a record.
+//! Tests how the disk worker of a running member handles a log with a damaged record in the middle.
 //!
-//! # Invariants
-//!
-//! * Nothing is cut, and nobody is told to cut, what a damaged record hides.
+//! The records after the damaged one cannot be read, but they still exist. The worker must not treat the
+//! damage as the end of the log. It must neither truncate its own log there, nor give the leader an answer
+//! that would make a learner truncate its log.
 
 use crate::heap::MS;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use oxkeeper::types::{LinkId, Zxid};
 use oxkeeper::zab::Proposal;
 use std::path::Path;
 
-/// Zxids of a log in two segments.
+/// The number of transactions in the test log.
 const LAST: u32 = 40;
 
 fn z(counter: u32) -> Zxid {
@@ -31,7 +31,7 @@ fn entry(counter: u32) -> DiskOp {
     DiskOp::Append(Proposal { zxid, bytes })
 }
 
-/// A worker whose first segment has a flipped bit in the record of zxid 10.
+/// Returns a worker whose log has a flipped bit in the tenth record.
 fn worker() -> MemberWorker<MemDisk> {
     let (disk, dirs) = (MemDisk::new(), Dirs::new(Path::new("/data"), Path::new("/data")));
     let settings = Settings::default();
@@ -47,6 +47,8 @@ fn worker() -> MemberWorker<MemDisk> {
     let done = worker.handle(&mut (1..=LAST).map(entry).collect());
     assert!(matches!(done.last(), Some(DiskDone::Logged { durable: Some(d), .. }) if *d.get() == z(LAST)));
     let log = dirs.log().join("log.100000001");
+    // All records have the same size. They follow a 16-byte file header, and the rest of the file is
+    // preallocated with zeros.
     let each = (disk.state().read(&log).expect("a segment").iter().rposition(|b| *b != 0).expect("records")
         + 1
         - 16)
@@ -55,14 +57,15 @@ fn worker() -> MemberWorker<MemDisk> {
     worker
 }
 
-/// Does the disk refuse to cut behind a record that damage hides?
-fn refuses_to_cut() -> bool {
+/// Returns whether the worker refuses to truncate the log to a zxid that comes after the damaged record.
+fn refuses_to_truncate() -> bool {
     let done = worker().handle(&mut vec![DiskOp::Truncate(z(30))]);
     matches!(done.last(), Some(DiskDone::Failed(why)) if why.contains("checksum"))
 }
 
-/// Does it say nothing about a place that damage hides? Before the damage it still tells.
-fn tells_nothing() -> bool {
+/// Returns whether a search for a zxid has no result if it would have to read the damaged record, while a
+/// search for an earlier zxid still succeeds.
+fn search_stops_at_damage() -> bool {
     let ask = |counter| {
         let op = DiskOp::Find { link: LinkId(2), zxid: z(counter) };
         match worker().handle(&mut vec![op]).pop() {
@@ -74,13 +77,13 @@ fn tells_nothing() -> bool {
 }
 
 #[test]
-fn nothing_is_cut_that_damage_hides() {
-    assert!(refuses_to_cut());
+fn a_log_is_not_truncated_at_a_damaged_record() {
+    assert!(refuses_to_truncate());
 }
 
 #[test]
-fn no_learner_is_told_to_cut_what_damage_hides() {
-    assert!(tells_nothing());
+fn a_damaged_leader_log_does_not_make_a_learner_truncate() {
+    assert!(search_stops_at_damage());
 }
 
 #[cfg(feature = "mutants")]
@@ -88,9 +91,9 @@ fn no_learner_is_told_to_cut_what_damage_hides() {
 fn every_mutant_of_a_damaged_log_is_noticed() {
     use oxkeeper::types::mutant;
     mutant::here(Some("cut-at-damage"));
-    let cut = refuses_to_cut();
+    let cut = refuses_to_truncate();
     mutant::here(Some("neighbours-behind-damage"));
-    let told = tells_nothing();
+    let told = search_stops_at_damage();
     mutant::here(None);
     assert!(!cut && !told, "cut-at-damage {cut}, neighbours-behind-damage {told}");
 }

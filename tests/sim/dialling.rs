@@ -1,66 +1,70 @@
-//! Runs that depend on how members dial each other: the redial back-off, a silent address, a wrong leader.
+//! Scenarios that depend on how members connect to each other: the redial back-off, an address that never
+//! answers, and a member that dials the wrong leader.
 //!
-//! # Invariants
-//!
-//! * All checkers are on, and in the end every member serves the same history.
+//! All checkers are enabled, and every member must serve the same history at the end of a run.
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND};
 use crate::last_copy::{run_each, scripted};
 use crate::plan::Plan;
 
-/// Three voters on a fast network with fast disks, so that a delay of a second can only come from dialling.
+/// Sets up three voters with a fast network and fast disks, so that only dialling can explain a delay of a
+/// second.
 fn fast(plan: &mut Plan, faults: Vec<Fault>) {
     scripted(plan, faults);
     plan.shape.voters = 3;
-    plan.shape.way = plan.shape.way.min(MS);
-    plan.shape.sync = plan.shape.sync.min(2 * MS);
+    plan.shape.network_delay = plan.shape.network_delay.min(MS);
+    plan.shape.sync_time = plan.shape.sync_time.min(2 * MS);
     plan.shape.epoch_end = None;
     plan.length = 15 * SECOND;
-    plan.writes = 100;
+    plan.min_writes = 100;
 }
 
-/// Two disks are replaced, and the member with the data is started first. When the empty members start, it is pausing
-/// between two dials or, if their machines were off, waiting to retransmit a SYN.
+/// Two disks are replaced, and the member that still has the data starts first. When the two empty members
+/// start, it is in its redial back-off or, if their machines were powered off, waiting to retransmit a SYN.
 fn last_copy_sleeps(plan: &mut Plan) {
     let head_start = (1700 + plan.seed % 8 * 400) * MS;
-    let what = What::LastCopyStartsFirst { power: plan.seed % 2 == 1 };
+    let what = FaultKind::LastCopyStartsFirst { power: plan.seed % 2 == 1 };
     fast(plan, vec![Fault { at: 6 * SECOND, lasts: head_start, what }]);
 }
 
-/// The same, but empty members do not wait for silent voters. Only a prompt call-back then saves the data.
+/// Like `last_copy_sleeps`, but the empty members do not wait for unresponsive voters. The data survives only
+/// if the member that has it connects back as soon as they contact it.
 pub fn last_copy_sleeps_unawaited(plan: &mut Plan) {
     last_copy_sleeps(plan);
     plan.shape.guards_data = false;
 }
 
-/// Every member has a second address that never answers, and leaders crash.
+/// Every member has a second address that never answers, and the leader crashes three times.
 pub fn silent_address(plan: &mut Plan) {
-    let crash = |at| Fault { at: at * SECOND, lasts: 2 * SECOND, what: What::CrashLeader };
+    let crash = |at| Fault { at: at * SECOND, lasts: 2 * SECOND, what: FaultKind::CrashLeader };
     fast(plan, vec![crash(4), crash(9), crash(14)]);
     plan.length = 20 * SECOND;
     plan.shape.silent_address = Some(plan.seed as usize % 2);
     plan.longest_outage = Some(3 * SECOND);
 }
 
-/// The same addresses, and the first leader opens its port late, so that the working address refuses at first.
+/// Like `silent_address`, but the first leader opens its quorum port late, so its working address refuses
+/// connections at first.
 pub fn silent_address_and_late_leader(plan: &mut Plan) {
     silent_address(plan);
     plan.shape.guards_data = false;
-    // Members 1 and 2 agree, and wait 200 ms for a better vote of member 3. Member 2 stands still during that wait.
+    // Members 1 and 2 agree on a leader, and then wait 200 ms for a better vote from member 3. Member 2 is
+    // paused during that wait.
     plan.starts = vec![0, 0, 1200 * MS];
-    let unheard = What::Cut { directions: vec![(2, 0), (2, 1)], port: None };
+    let unheard = FaultKind::Cut { directions: vec![(2, 0), (2, 1)], port: None };
     plan.faults = Some(vec![
         Fault { at: 0, lasts: SECOND, what: unheard },
-        Fault { at: 190 * MS, lasts: 500 * MS, what: What::Pause { who: 1 } },
+        Fault { at: 190 * MS, lasts: 500 * MS, what: FaultKind::Pause { who: 1 } },
     ]);
 }
 
-/// Member 1 elects member 2. While its vote is on the way, member 3 starts and wins member 2 over.
+/// Member 1 elects member 2. While member 1's vote is still in transit, member 3 starts and member 2 switches
+/// its vote to member 3. Member 1 therefore dials a member that will not become the leader.
 pub fn wrong_leader(plan: &mut Plan) {
-    let slow = What::Slow { from: 0, to: 1, extra: 200 * MS };
+    let slow = FaultKind::Slow { from: 0, to: 1, extra: 200 * MS };
     fast(plan, vec![Fault { at: 0, lasts: 2 * SECOND, what: slow }]);
-    // Without the wait for silent voters, two new members are a quorum at once.
+    // If empty members do not wait for unresponsive voters, the first two members form a quorum immediately.
     plan.shape.guards_data = false;
     plan.starts = vec![100 * MS, 0, (300 + plan.seed % 10 * 50) * MS];
     plan.longest_outage = Some(3 * SECOND);

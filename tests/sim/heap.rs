@@ -1,14 +1,16 @@
-//! The one queue of things to come: virtual time moves from one of them to the next.
+//! The queue of scheduled events, which also keeps the virtual clock. Time jumps from one event to the next.
 //!
 //! # Invariants
 //!
-//! * Events leave in the order of their times; events of one time in the order in which they came.
-//! * Time never goes back: what is asked for in the past happens now.
+//! * Events are returned in order of time. Events with the same time are returned in the order in which they
+//!   were scheduled.
+//! * Time never goes backwards. An event that is scheduled for a time in the past happens at the current
+//!   time.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// Nanoseconds of virtual time since the beginning of the world.
+/// Virtual time, in nanoseconds since the start of the run.
 pub type Time = u64;
 
 /// One millisecond of virtual time.
@@ -17,60 +19,61 @@ pub const MS: Time = 1_000_000;
 /// One second of virtual time.
 pub const SECOND: Time = 1000 * MS;
 
-struct Slot<E> {
+struct Scheduled<E> {
     at: Time,
     number: u64,
     event: E,
 }
 
-impl<E> PartialEq for Slot<E> {
+impl<E> PartialEq for Scheduled<E> {
     fn eq(&self, other: &Self) -> bool {
         (self.at, self.number) == (other.at, other.number)
     }
 }
-impl<E> Eq for Slot<E> {}
-impl<E> PartialOrd for Slot<E> {
+impl<E> Eq for Scheduled<E> {}
+impl<E> PartialOrd for Scheduled<E> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
-impl<E> Ord for Slot<E> {
+impl<E> Ord for Scheduled<E> {
     fn cmp(&self, other: &Self) -> Ordering {
-        // The standard heap gives the greatest first.
+        // `BinaryHeap` is a max-heap, so the comparison is reversed to put the earliest event first.
         (other.at, other.number).cmp(&(self.at, self.number))
     }
 }
 
-/// Events to come.
-pub struct Heap<E> {
-    slots: BinaryHeap<Slot<E>>,
+/// The events that have not happened yet, ordered by time.
+pub struct EventQueue<E> {
+    slots: BinaryHeap<Scheduled<E>>,
     now: Time,
     next: u64,
 }
 
-impl<E> Heap<E> {
-    /// Nothing to come, at time 0.
-    pub fn new() -> Heap<E> {
-        Heap { slots: BinaryHeap::new(), now: 0, next: 0 }
+impl<E> EventQueue<E> {
+    /// Creates an empty queue with the clock at 0.
+    pub fn new() -> EventQueue<E> {
+        EventQueue { slots: BinaryHeap::new(), now: 0, next: 0 }
     }
 
-    /// Virtual time.
+    /// Returns the current virtual time.
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// Asks for an event at a time.
+    /// Schedules `event` for the time `at`.
     pub fn at(&mut self, at: Time, event: E) {
         self.next += 1;
-        self.slots.push(Slot { at: at.max(self.now), number: self.next, event });
+        self.slots.push(Scheduled { at: at.max(self.now), number: self.next, event });
     }
 
-    /// Asks for an event after a while.
+    /// Schedules `event` to happen after a delay of `wait`.
     pub fn after(&mut self, wait: Time, event: E) {
         self.at(self.now + wait, event);
     }
 
-    /// The next event up to `until`, with time moved to it; at the end of them time is `until`.
+    /// Removes the next event and advances the clock to its time. If no event is due by `until`, advances the
+    /// clock to `until` and returns `None`.
     pub fn next(&mut self, until: Time) -> Option<E> {
         match self.slots.peek() {
             Some(slot) if slot.at <= until => {
@@ -87,8 +90,8 @@ impl<E> Heap<E> {
 }
 
 #[test]
-fn events_leave_in_the_order_of_time_then_of_asking() {
-    let mut heap = Heap::new();
+fn events_are_ordered_by_time_then_by_insertion() {
+    let mut heap = EventQueue::new();
     heap.at(5, "c");
     heap.at(1, "a");
     heap.at(5, "d");

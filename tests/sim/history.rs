@@ -1,9 +1,13 @@
-//! What was delivered, by anybody: the one history, and the state after each step of it.
+//! The reference history that the checkers compare all members with.
+//!
+//! A transaction is *delivered* when a member that serves clients has applied it to its tree. The history
+//! lists all delivered transactions in order, and records the expected state after each of them.
 //!
 //! # Invariants
 //!
-//! * It only grows, at its end.
-//! * The reference is built from the very bytes that members logged, one by one, from nothing.
+//! * A `History` is append-only.
+//! * The reference tree starts empty, and is built by applying the exact bytes that the members logged, one
+//!   transaction at a time.
 
 use bytes::Bytes;
 use oxkeeper::tree::{Changes, Tree, TreeConfig};
@@ -12,46 +16,46 @@ use oxkeeper::types::{Stat, Zxid};
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A transaction as it stands in logs.
+/// A transaction in its logged form.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Its place.
     pub zxid: i64,
-    /// Header, body, digest.
+    /// The encoded header, body and digest.
     pub bytes: Bytes,
-    /// Hash over this one and all before it: equal chains, equal histories.
+    /// A hash of this entry and all entries before it. Two logs that have the same hash at some entry are
+    /// identical up to that entry.
     pub chain: u64,
 }
 
-/// A log in memory, from the first transaction on.
+/// An in-memory log that starts with the first transaction of the history.
 pub type Log = Vec<Entry>;
 
-/// Appends to a log.
+/// Appends a transaction to `log` and computes its chain hash.
 pub fn push(log: &mut Log, zxid: i64, bytes: Bytes) {
     let mut hash = DefaultHasher::new();
     (log.last().map_or(0, |e| e.chain), zxid, &bytes).hash(&mut hash);
     log.push(Entry { zxid, bytes, chain: hash.finish() });
 }
 
-/// Position behind the last entry that is not above `zxid`.
-pub fn upto(log: &Log, zxid: i64) -> usize {
+/// Returns the number of entries whose zxid is at most `zxid`.
+pub fn count_up_to(log: &Log, zxid: i64) -> usize {
     if log.last().is_some_and(|e| e.zxid <= zxid) {
         return log.len();
     }
     log.partition_point(|e| e.zxid <= zxid)
 }
 
-/// The entry of a zxid.
+/// Returns the entry with exactly this zxid.
 pub fn entry(log: &Log, zxid: i64) -> Option<&Entry> {
-    log.get(upto(log, zxid).checked_sub(1)?).filter(|e| e.zxid == zxid)
+    log.get(count_up_to(log, zxid).checked_sub(1)?).filter(|e| e.zxid == zxid)
 }
 
-/// Zxid of the last entry, 0 for an empty log.
+/// Returns the zxid of the last entry, or 0 if the log is empty.
 pub fn last(log: &Log) -> i64 {
     log.last().map_or(0, |e| e.zxid)
 }
 
-/// What watchers of a node are told of a transaction.
+/// Bit flags for the watch events that a transaction triggers on a znode.
 pub mod told {
     pub const CREATED: u8 = 1;
     pub const DELETED: u8 = 2;
@@ -59,138 +63,147 @@ pub mod told {
     pub const CHILDREN: u8 = 8;
 }
 
-/// A node after a transaction that concerned it.
+/// The state of a znode after a transaction that affected it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeState {
     pub data: Option<Bytes>,
     pub stat: Stat,
-    /// Names of children, ascending.
+    /// The names of the children, sorted.
     pub children: Vec<String>,
 }
 
-/// One step in the life of a path.
+/// The effect of one transaction on one path.
 #[derive(Clone, Debug)]
-pub struct Version {
-    /// After this transaction.
+pub struct PathVersion {
+    /// The zxid of the transaction.
     pub zxid: i64,
-    /// What the node is then, if it is there.
+    /// The znode after the transaction, or `None` if it does not exist.
     pub state: Option<NodeState>,
-    /// What its watchers were told ([`told`]).
-    pub told: u8,
+    /// The watch events that the transaction triggers on this path, as flags from [`told`].
+    pub events: u8,
 }
 
-/// What is known of a delivered transaction.
-pub struct Delivered {
-    /// Decoded.
+/// A delivered transaction, with facts about the reference tree after it.
+pub struct DeliveredTxn {
+    /// The decoded transaction.
     pub record: Record,
-    /// The reference's digest behind it.
+    /// The digest of the reference tree after this transaction.
     pub digest: i64,
-    /// Do the twins of the multis exist together?
-    pub twins: bool,
+    /// Whether `/left` and `/right` either both exist or are both missing. Clients create and delete them
+    /// only together in a multi, so `false` means that a multi was applied partially.
+    pub twins_consistent: bool,
 }
 
-/// The one history.
+/// All delivered transactions, and the state that results from them.
 pub struct History {
-    /// The transactions.
+    /// The transactions in their logged form.
     pub log: Log,
-    /// What is known of each, by position.
-    pub known: Vec<Delivered>,
-    /// The reference behind the last of them.
+    /// The decoded transactions, in the same order as `log`.
+    pub txns: Vec<DeliveredTxn>,
+    /// The reference tree after the last transaction.
     pub tree: Tree,
-    /// Its sessions and time-outs.
+    /// The open sessions and their timeouts.
     pub sessions: HashMap<i64, i32>,
-    /// Sessions that were closed.
+    /// The closed sessions, each with the zxid of the transaction that closed it.
     pub closed: HashMap<i64, i64>,
-    /// Whether a promotion has cut off the end of an earlier history.
-    pub was_cut: bool,
-    paths: HashMap<String, Vec<Version>>,
+    /// Whether the promotion of a site has discarded the end of an earlier history.
+    pub was_truncated: bool,
+    paths: HashMap<String, Vec<PathVersion>>,
 }
 
 impl History {
-    /// Nothing yet.
+    /// Creates an empty history.
     pub fn new(config: TreeConfig) -> History {
         History {
             log: Log::new(),
-            known: Vec::new(),
+            txns: Vec::new(),
             tree: Tree::new(config),
             sessions: HashMap::new(),
             closed: HashMap::new(),
-            was_cut: false,
+            was_truncated: false,
             paths: HashMap::new(),
         }
     }
 
-    /// Zxid of the last delivered transaction.
+    /// Returns the zxid of the last delivered transaction.
     pub fn last(&self) -> i64 {
         last(&self.log)
     }
 
-    /// Did the ensemble ever know this session?
-    pub fn opened(&self, session: i64) -> bool {
+    /// Returns whether the history has ever created or closed this session. This is false for a local session
+    /// that was never upgraded.
+    pub fn knows_session(&self, session: i64) -> bool {
         self.sessions.contains_key(&session) || self.closed.contains_key(&session)
     }
 
-    /// The next transaction was delivered.
+    /// Appends the next delivered transaction and applies it to the reference tree.
     pub fn deliver(&mut self, next: &Entry) -> Result<(), String> {
-        let record =
-            txn::decode(&next.bytes).map_err(|e| format!("I6: an entry that is no transaction: {e}"))?;
-        let touched = touched(&record.txn, record.header.client_id, &self.tree);
+        let record = txn::decode(&next.bytes)
+            .map_err(|e| format!("I6: a log entry cannot be decoded as a transaction: {e}"))?;
+        // This must come first, because the ephemerals of a closing session are looked up in the old tree.
+        let touched = affected_paths(&record.txn, record.header.client_id, &self.tree);
         apply(&mut self.tree, &mut self.sessions, &record);
         if matches!(record.txn, Txn::CloseSession { .. }) {
             self.closed.entry(record.header.client_id).or_insert(next.zxid);
         }
         for (path, told) in touched {
             let list = self.paths.entry(path.clone()).or_default();
+            // A multi can affect the same path several times. Its events are merged into one version.
             match list.last_mut().filter(|v| v.zxid == next.zxid) {
-                Some(same) => same.told |= told,
-                None => list.push(Version { zxid: next.zxid, state: state(&self.tree, &path), told }),
+                Some(same) => same.events |= told,
+                None => {
+                    list.push(PathVersion { zxid: next.zxid, state: state(&self.tree, &path), events: told })
+                }
             }
         }
         self.log.push(next.clone());
         let twins = self.tree.find("/left").is_some() == self.tree.find("/right").is_some();
-        self.known.push(Delivered { record, digest: self.tree.digest(), twins });
+        self.txns.push(DeliveredTxn { record, digest: self.tree.digest(), twins_consistent: twins });
         Ok(())
     }
 
-    /// What is known of a transaction.
-    pub fn at(&self, zxid: i64) -> Option<&Delivered> {
-        let place = upto(&self.log, zxid).checked_sub(1)?;
-        (self.log[place].zxid == zxid).then(|| &self.known[place])
+    /// Returns the delivered transaction with this zxid.
+    pub fn at(&self, zxid: i64) -> Option<&DeliveredTxn> {
+        let place = count_up_to(&self.log, zxid).checked_sub(1)?;
+        (self.log[place].zxid == zxid).then(|| &self.txns[place])
     }
 
-    /// Whether a client saw `zxid` in a part of the history that a promotion gave up.
-    pub fn has_given_up(&self, zxid: i64) -> bool {
-        self.was_cut && self.at(zxid).is_none()
+    /// Returns whether `zxid`, which a client has seen, was discarded by the promotion of a site.
+    pub fn was_discarded(&self, zxid: i64) -> bool {
+        self.was_truncated && self.at(zxid).is_none()
     }
 
-    /// The digest that a tree after `zxid` must have; `None` before the first transaction.
+    /// Returns the digest that a tree must have after `zxid`, or `None` if `zxid` precedes the first
+    /// transaction.
     pub fn digest_at(&self, zxid: i64) -> Option<i64> {
-        upto(&self.log, zxid).checked_sub(1).map(|place| self.known[place].digest)
+        count_up_to(&self.log, zxid).checked_sub(1).map(|place| self.txns[place].digest)
     }
 
-    /// The node of a path after `zxid`; the outer `None`: no transaction concerned it before.
+    /// Returns the state of `path` after `zxid`. The result is `None` if no transaction up to `zxid` has
+    /// affected the path, and `Some(None)` if the znode has been deleted.
     pub fn node_at(&self, path: &str, zxid: i64) -> Option<Option<&NodeState>> {
         let list = self.paths.get(path)?;
         let place = list.partition_point(|v| v.zxid <= zxid).checked_sub(1)?;
         Some(list[place].state.as_ref())
     }
 
-    /// The first transaction behind `after` of which watchers of a path are told one of `kinds`.
-    pub fn next_told(&self, path: &str, after: i64, kinds: u8) -> Option<i64> {
+    /// Returns the zxid of the first transaction later than `after` that triggers one of the events in
+    /// `kinds` on `path`.
+    pub fn next_event(&self, path: &str, after: i64, kinds: u8) -> Option<i64> {
         let list = self.paths.get(path)?;
         let from = list.partition_point(|v| v.zxid <= after);
-        list[from..].iter().find(|v| v.told & kinds != 0).map(|v| v.zxid)
+        list[from..].iter().find(|v| v.events & kinds != 0).map(|v| v.zxid)
     }
 
-    /// Is something of these kinds told of a path at exactly this transaction?
-    pub fn told_at(&self, path: &str, zxid: i64) -> u8 {
+    /// Returns the flags of the watch events that the transaction `zxid` triggers on `path`.
+    pub fn events_at(&self, path: &str, zxid: i64) -> u8 {
         let Some(list) = self.paths.get(path) else { return 0 };
         let place = list.partition_point(|v| v.zxid < zxid);
-        list.get(place).filter(|v| v.zxid == zxid).map_or(0, |v| v.told)
+        list.get(place).filter(|v| v.zxid == zxid).map_or(0, |v| v.events)
     }
 }
 
-/// A node as it stands in a tree.
+/// Returns the current state of `path` in `tree`.
 pub fn state(tree: &Tree, path: &str) -> Option<NodeState> {
     tree.get(path).map(|node| {
         let mut children: Vec<String> = node.children().map(str::to_owned).collect();
@@ -199,11 +212,11 @@ pub fn state(tree: &Tree, path: &str) -> Option<NodeState> {
     })
 }
 
-/// The state that a log makes, from nothing.
+/// Applies `log` to an empty tree, and returns the resulting tree and sessions.
 pub fn replay(log: &[Entry], config: TreeConfig) -> (Tree, HashMap<i64, i32>) {
     let (mut tree, mut sessions) = (Tree::new(config), HashMap::new());
     for e in log {
-        let record = txn::decode(&e.bytes).expect("I6: what is logged can be decoded");
+        let record = txn::decode(&e.bytes).expect("I6: every logged transaction can be decoded");
         apply(&mut tree, &mut sessions, &record);
     }
     (tree, sessions)
@@ -222,8 +235,9 @@ fn apply(tree: &mut Tree, sessions: &mut HashMap<i64, i32>, record: &Record) {
     tree.apply(&record.header, &record.txn, &mut Changes::default());
 }
 
-/// Paths that a transaction concerns, and what watchers of each are told.
-fn touched(txn: &Txn, session: i64, before: &Tree) -> Vec<(String, u8)> {
+/// Returns the paths that a transaction affects, each with the watch events that it triggers there. `before`
+/// is the tree before the transaction.
+fn affected_paths(txn: &Txn, session: i64, before: &Tree) -> Vec<(String, u8)> {
     let mut out = Vec::new();
     match txn {
         Txn::Create(c) | Txn::CreateTtl(c, _) | Txn::CreateContainer(c) => {
@@ -244,7 +258,7 @@ fn touched(txn: &Txn, session: i64, before: &Tree) -> Vec<(String, u8)> {
             }
         }
         Txn::Multi(parts) if !parts.iter().any(|p| matches!(p.txn, Txn::Error { .. })) => {
-            out.extend(parts.iter().flat_map(|p| touched(&p.txn, session, before)));
+            out.extend(parts.iter().flat_map(|p| affected_paths(&p.txn, session, before)));
         }
         _ => {}
     }
@@ -258,7 +272,8 @@ fn parent(path: &str) -> String {
     }
 }
 
-/// All znodes and sessions but the configuration's node, as text: equal texts, equal states.
+/// Renders all sessions, and all znodes except the configuration znode, as text. Two states are equal if
+/// their dumps are equal.
 pub fn dump(tree: &Tree, sessions: &HashMap<i64, i32>) -> String {
     let mut open = vec!["/".to_owned()];
     let mut lines = Vec::new();
@@ -278,7 +293,7 @@ pub fn dump(tree: &Tree, sessions: &HashMap<i64, i32>) -> String {
     lines.concat()
 }
 
-/// A zxid as people read it.
+/// Wraps a raw zxid so that it is printed in the usual format.
 pub fn z(zxid: i64) -> Zxid {
     Zxid(zxid)
 }

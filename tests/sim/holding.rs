@@ -1,23 +1,26 @@
-//! Runs in which members keep their clients connected through a change of leader.
+//! Scenarios in which members keep their clients connected during a change of leader.
 //!
-//! # Invariants
+//! All checkers are enabled. The most relevant ones are:
 //!
-//! * All checkers are on. I11 finds a write that is applied twice, out of order or after its client has moved, I12 a
-//!   reply that belongs to no committed transaction, and I13 an event that is missed or should not have been sent.
+//! * I11, which detects a write that is applied twice, out of order, or after its client has moved to another
+//!   member.
+//! * I12, which detects a reply that does not correspond to a committed transaction.
+//! * I13, which detects a watch event that is missing or should not have been sent.
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
 use crate::plan::{Disruption, Plan};
 
-/// Clients that always have several requests in flight, on a network and disks that allow a quick election.
+/// Sets up clients that always have several requests in flight. The network and the disks are fast enough for
+/// a quick election.
 fn busy(plan: &mut Plan, faults: Vec<Fault>) {
     scripted(plan, faults);
     let shape = &mut plan.shape;
-    shape.way = MS;
-    shape.sync = 2 * MS;
-    shape.depth = 6;
-    shape.think = 12 * MS;
+    shape.network_delay = MS;
+    shape.sync_time = 2 * MS;
+    shape.pipeline_depth = 6;
+    shape.think_time = 12 * MS;
     shape.window = 5000;
     shape.read_only = false;
     shape.silent_address = None;
@@ -25,26 +28,27 @@ fn busy(plan: &mut Plan, faults: Vec<Fault>) {
     plan.length = 11 * SECOND;
 }
 
-fn at_ms(at: Time, lasts: Time, what: What) -> Fault {
+fn at_ms(at: Time, lasts: Time, what: FaultKind) -> Fault {
     Fault { at: at * MS, lasts: lasts * MS, what }
 }
 
-/// Leaders crash, hand over and use up their counters. No member that keeps running may close a connection.
+/// The leader changes because of crashes, a leadership transfer and exhausted zxid counters. A member that
+/// keeps running must not close any client connection.
 pub fn changes_of_leader(plan: &mut Plan) {
     let faults = vec![
-        at_ms(3000, 1000, What::CrashLeader),
-        at_ms(6000, 0, What::Transfer { to: None }),
-        at_ms(8000, 1000, What::CrashLeader),
+        at_ms(3000, 1000, FaultKind::CrashLeader),
+        at_ms(6000, 0, FaultKind::Transfer { to: None }),
+        at_ms(8000, 1000, FaultKind::CrashLeader),
     ];
     busy(plan, faults);
     plan.shape.epoch_end = Some(500);
-    // The upgrade of a local session is not submitted again.
-    plan.shape.local = false;
-    plan.clients_notice = Disruption::Nothing;
+    // Local sessions are turned off because a member does not resubmit a session upgrade after an election.
+    plan.shape.local_sessions = false;
+    plan.allowed_disruption = Disruption::Nothing;
 }
 
-/// Each member in turn is cut off with a follower, and then loses its connections. If it leads, the two have logged
-/// transactions that the other three lack.
+/// Each of five members in turn is cut off together with one other member, and then all connections are
+/// reset. If the pair includes the leader, it has logged transactions that the other three members lack.
 pub fn minority_with_longer_log(plan: &mut Plan) {
     let mut faults = Vec::new();
     for who in 0..5 {
@@ -53,30 +57,31 @@ pub fn minority_with_longer_log(plan: &mut Plan) {
         let majority = (0..5).filter(|other| !minority.contains(other));
         let directions =
             majority.flat_map(|far| minority.map(|near| [(near, far), (far, near)])).flatten().collect();
-        faults.push(at_ms(at, 450, What::Cut { directions, port: None }));
-        faults.extend((0..5).map(|member| at_ms(at + 100, 0, What::Reset { who: member })));
+        faults.push(at_ms(at, 450, FaultKind::Cut { directions, port: None }));
+        faults.extend((0..5).map(|member| at_ms(at + 100, 0, FaultKind::Reset { who: member })));
     }
     busy(plan, faults);
     plan.shape.voters = 5;
-    plan.clients_notice = Disruption::Disconnects;
+    plan.allowed_disruption = Disruption::Disconnects;
 }
 
-/// The leader keeps forwarded requests waiting, for a transfer to a slow follower that then fails. Meanwhile the other
-/// follower loses its connection to the leader and returns.
+/// The leader queues forwarded requests during a transfer to a slow follower, and the transfer then fails. In
+/// the meantime the other follower loses its connection and rejoins the same leader.
 pub fn followers_rejoin(plan: &mut Plan) {
     let mut faults = Vec::new();
     for slow in 0..3 {
         let at = 1500 + 1500 * slow as Time;
-        faults.push(at_ms(at, 500, What::Stall { who: slow, extra: 500 * MS }));
-        faults.push(at_ms(at + 50, 0, What::Transfer { to: Some(slow) }));
-        faults.push(at_ms(at + 100, 0, What::Reset { who: 1 - slow.min(1) }));
-        faults.push(at_ms(at + 400, 0, What::Reset { who: slow }));
+        faults.push(at_ms(at, 500, FaultKind::Stall { who: slow, extra: 500 * MS }));
+        faults.push(at_ms(at + 50, 0, FaultKind::Transfer { to: Some(slow) }));
+        faults.push(at_ms(at + 100, 0, FaultKind::Reset { who: 1 - slow.min(1) }));
+        faults.push(at_ms(at + 400, 0, FaultKind::Reset { who: slow }));
     }
     busy(plan, faults);
     plan.shape.voters = 3;
 }
 
-/// Clients leave a member that is cut off and still has their writes. Then the leader changes, and the member returns.
+/// Clients leave a member that is cut off and still holds their pending writes. The leader then changes, and
+/// the member rejoins.
 pub fn clients_move_before_an_election(plan: &mut Plan) {
     let mut faults = Vec::new();
     for round in 0..6 {
@@ -84,15 +89,15 @@ pub fn clients_move_before_an_election(plan: &mut Plan) {
         let who = round % 3;
         let others = (0..3).filter(|other| *other != who);
         let directions = others.flat_map(|other| [(who, other), (other, who)]).collect();
-        faults.push(at_ms(at, 450, What::Cut { directions, port: None }));
-        faults.push(at_ms(at + 50, 0, What::Disconnect));
-        faults.push(at_ms(at + 300, 0, What::Transfer { to: None }));
-        faults.push(at_ms(at + 400, 0, What::Reset { who }));
+        faults.push(at_ms(at, 450, FaultKind::Cut { directions, port: None }));
+        faults.push(at_ms(at + 50, 0, FaultKind::Disconnect));
+        faults.push(at_ms(at + 300, 0, FaultKind::Transfer { to: None }));
+        faults.push(at_ms(at + 400, 0, FaultKind::Reset { who }));
     }
     busy(plan, faults);
     plan.shape.voters = 3;
     plan.shape.clients = 8;
-    plan.shape.think = 30 * MS;
+    plan.shape.think_time = 30 * MS;
     plan.shape.small_steps = false;
 }
 

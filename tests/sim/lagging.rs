@@ -1,14 +1,15 @@
-//! Learners that join while others write: what they lack comes from the log, piece by piece.
+//! Tests learners that join while clients keep writing, so that the leader has to send the missing
+//! transactions from its log in several rounds.
 //!
-//! # Invariants
-//!
-//! * A learner is sent everything once and in order, wherever it comes from, and follows in the end.
+//! A learner must receive every transaction exactly once and in order, whether it comes from the log or from
+//! memory, and must eventually catch up.
 
 use crate::plan::Plan;
 use crate::runs::{report, run};
 use oxkeeper::zab::leader::LagLimits;
 
-/// Hardly anything may wait in memory, and a stretch of the log follows the other as long as anybody writes.
+/// The leader may queue almost nothing in memory for a learner. It therefore keeps sending ranges of the log
+/// until no new write has arrived during a round.
 #[test]
 fn learners_catch_up_from_the_log() {
     for seed in 0..20 {

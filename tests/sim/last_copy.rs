@@ -1,22 +1,25 @@
-//! Runs in which few copies of the data exist: growth from one member, and the loss of disks.
+//! Scenarios in which only a few members have the data: a standalone server that grows into an ensemble, and
+//! the loss of disks.
 //!
-//! # Invariants
+//! All checkers are enabled, and every member must serve the same history at the end of a run. The exception
+//! is [`abandoned_last_copy`], which ends with two histories.
 //!
-//! * All checkers are on, and in the end every member serves the same history. [`abandoned_last_copy`] is the exception.
+//! This module also provides [`scripted`] and [`run_each`], which the other scripted scenarios use.
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND};
-use crate::outcome::number;
+use crate::outcome::env_number;
 use crate::plan::Plan;
 use crate::runs::{report, run};
 
-/// Three or five voters with separate log directories and real dials, and only these faults.
+/// Sets up three or five voters with separate log directories and production dialling. `faults` replaces the
+/// random fault schedule.
 pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     let shape = &mut plan.shape;
     shape.voters = shape.voters.min(5);
     shape.observers = 0;
     shape.reconfigures = false;
-    shape.left = None;
+    shape.zxids_left = None;
     shape.crowd = 0;
     shape.separate_log_dir = true;
     shape.guards_data = true;
@@ -25,24 +28,26 @@ pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
     plan.faults = Some(faults);
 }
 
-/// A standalone server is grown. One new member starts late, and the old server is away for longer than it waits.
+/// A standalone server grows into an ensemble of three. Messages from one of the new members are blocked for
+/// the first three seconds. The original server crashes during that time and, in some seeds, stays down for
+/// longer than the empty members wait for it.
 pub fn growth(plan: &mut Plan) {
     let late = 1 + plan.seed as usize % 2;
     let faults = vec![
         Fault {
             at: 0,
             lasts: 3 * SECOND,
-            what: What::Cut { directions: vec![(late, 0), (late, 3 - late)], port: None },
+            what: FaultKind::Cut { directions: vec![(late, 0), (late, 3 - late)], port: None },
         },
         Fault {
             at: 2500 * MS,
             lasts: (1 + (plan.seed + 19) % 20) * SECOND,
-            what: What::Crash { who: 0, op: None },
+            what: FaultKind::Crash { who: 0, op: None },
         },
         Fault {
             at: 25 * SECOND,
             lasts: 2 * SECOND,
-            what: What::Crash { who: late, op: Some(1 + plan.seed % 12) },
+            what: FaultKind::Crash { who: late, op: Some(1 + plan.seed % 12) },
         },
     ];
     scripted(plan, faults);
@@ -50,43 +55,47 @@ pub fn growth(plan: &mut Plan) {
     plan.shape.grows = true;
 }
 
-/// Every disk but one is emptied. The member with the data is heard some seconds after the others have met.
+/// All disks but one are emptied. The empty members can reach each other for several seconds before they hear
+/// from the member that has the data.
 pub fn emptied_majority(plan: &mut Plan) {
     let unheard = (3 + plan.seed % 5) * SECOND;
-    scripted(plan, vec![Fault { at: 15 * SECOND, lasts: unheard, what: What::WipeMajority }]);
+    scripted(plan, vec![Fault { at: 15 * SECOND, lasts: unheard, what: FaultKind::WipeMajority }]);
 }
 
-/// Every disk but one is emptied, and the member with the data starts only after the others have founded a new ensemble.
+/// All disks but one are emptied, and the member that has the data starts only after the others have formed a
+/// new ensemble.
 pub fn abandoned_last_copy(plan: &mut Plan) {
     let delay = (12 + plan.seed % 4) * SECOND;
-    scripted(plan, vec![Fault { at: 8 * SECOND, lasts: delay, what: What::LastCopyStartsLate }]);
+    scripted(plan, vec![Fault { at: 8 * SECOND, lasts: delay, what: FaultKind::LastCopyStartsLate }]);
     plan.shape.epoch_end = None;
 }
 
-/// One member lags, another loses its log disk, and the remaining one is the last to come back.
+/// One member is down and falls behind. A second member then loses its log disk, and the third, which has the
+/// only complete log, crashes and is the last to restart.
 pub fn lost_log_disk(plan: &mut Plan) {
     let [lags, loses, complete] = [0, 1, 2].map(|n| (plan.seed as usize + n) % 3);
     let faults = vec![
-        Fault { at: 8 * SECOND, lasts: 13 * SECOND, what: What::Crash { who: lags, op: None } },
-        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: What::Crash { who: complete, op: None } },
-        Fault { at: 20 * SECOND, lasts: SECOND, what: What::LoseLogDisk { who: loses } },
+        Fault { at: 8 * SECOND, lasts: 13 * SECOND, what: FaultKind::Crash { who: lags, op: None } },
+        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: FaultKind::Crash { who: complete, op: None } },
+        Fault { at: 20 * SECOND, lasts: SECOND, what: FaultKind::LoseLogDisk { who: loses } },
     ];
     scripted(plan, faults);
     plan.shape.voters = 3;
 }
 
-/// A record goes bad in a log that has been written steadily and was never idle.
+/// An old record is corrupted in a log that has been written continuously, without an idle period.
 pub fn old_damage(plan: &mut Plan) {
     let who = plan.seed as usize % 3;
-    scripted(plan, vec![Fault { at: 15 * SECOND, lasts: 0, what: What::FlipOldRecord { who } }]);
+    scripted(plan, vec![Fault { at: 15 * SECOND, lasts: 0, what: FaultKind::FlipOldRecord { who } }]);
     plan.shape.snap_count = 100_000;
     plan.shape.epoch_end = None;
 }
 
-/// Runs some seeds of each kind of plan.
+/// Runs a range of seeds with each of the given scenarios. `OXKEEPER_SIM_FROM` sets the first seed, and
+/// `OXKEEPER_SIM_SCRIPTED` the number of seeds.
 pub fn run_each(shapes: &[fn(&mut Plan)]) {
-    let from = number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
-    let seeds = number("OXKEEPER_SIM_SCRIPTED").unwrap_or(10) as u64;
+    let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
+    let seeds = env_number("OXKEEPER_SIM_SCRIPTED").unwrap_or(10) as u64;
     for seed in from..from + seeds {
         for shape in shapes {
             let mut plan = Plan { print: std::env::var_os("OXKEEPER_SIM_PRINT").is_some(), ..Plan::of(seed) };
@@ -122,7 +131,8 @@ fn a_lost_log_disk_and_old_damage_are_noticed() {
     run_each(&[lost_log_disk, old_damage]);
 }
 
-/// The faults of the ordinary seeds, with separate directories and with the guards that a real server has.
+/// Runs the random fault schedules with separate log directories and with the data loss guards that a real
+/// server has. The guards must never make a member refuse a legitimate leader.
 #[test]
 fn the_guards_refuse_no_correct_leader() {
     run_each(&[|plan| {

@@ -1,15 +1,16 @@
-//! The simulator: production members, drivers, storage and codecs on virtual time.
+//! A deterministic simulator that runs the production members, drivers, storage and codecs on virtual time.
 //!
-//! One seed decides everything: the shape of the ensemble, what clients ask, how long every
-//! message and every sync takes, what goes wrong and when. The checkers of [`check`] look at
-//! everything that crosses a face; what they hold it against is one history, built from the
-//! bytes that members logged.
+//! A single seed determines the whole run: the size of the ensemble, the client requests, the duration of
+//! every message and disk sync, and the faults. The checkers in [`check`] observe everything that a member
+//! exchanges with its disk, with other members and with clients. They compare it with one reference history,
+//! which is built from the bytes that the members logged.
+//!
+//! A failing run prints its seed, the Git commit, the command that replays it, and the shortest fault
+//! schedule found that still causes the failure. `tests/sim/README.md` explains how to run the simulator.
 //!
 //! # Invariants
 //!
-//! * Same seed, same trace, byte for byte.
-//! * A failure prints the seed, the commit, the one line that replays it, and the shortest
-//!   schedule of faults found for it.
+//! * The same seed produces the same trace, byte for byte.
 
 #[path = "../acl/mod.rs"]
 mod acl;

@@ -1,11 +1,11 @@
-//! Searches for defects: the runs behind the tables of [`crate::scenarios`] and [`crate::proofs`].
+//! Verifies that the simulator detects every mutant in the tables of [`crate::scenarios`] and
+//! [`crate::proofs`].
 //!
-//! # Invariants
-//!
-//! * The seed that found a defect last is tried first, so that a search is short while nothing has changed.
-//! * A defect is on in the thread of its run alone.
+//! A *mutant* is a deliberate defect in production code, which the `mutants` feature can switch on by name.
+//! The searches run in parallel, so each mutant is enabled only in the thread that tests it. The seed that
+//! last exposed a mutant is tried first, which keeps the search short unless the simulation has changed.
 
-use crate::outcome::{invariant, number};
+use crate::outcome::{env_number, invariant};
 use crate::plan::Plan;
 use crate::proofs::{self, Proof};
 use crate::runs::{report, run};
@@ -15,10 +15,11 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The first seed for which `found` says something, with the defect switched on.
+/// Enables the mutant `name` and tries seeds, starting with `first`, until `found` returns a value. Returns
+/// that seed and the value.
 fn search<T>(name: &'static str, first: u64, mut found: impl FnMut(u64) -> Option<T>) -> Option<(u64, T)> {
     mutant::here(Some(name));
-    let seeds = number("OXKEEPER_SIM_SEEDS").map_or(SEEDS, |n| n as u64);
+    let seeds = env_number("OXKEEPER_SIM_SEEDS").map_or(SEEDS, |n| n as u64);
     let order = [first].into_iter().chain((0..seeds).filter(|seed| *seed != first));
     let hit = order.into_iter().find_map(|seed| found(seed).map(|what| (seed, what)));
     mutant::here(None);
@@ -32,7 +33,8 @@ fn plan(seed: u64, shape: fn(&mut Plan)) -> Plan {
     plan
 }
 
-/// What came of a scenario, as a row of the table; or why it counts as missed.
+/// Searches for a seed that exposes the scenario's mutant. Returns the row for the table in the README, or
+/// the reason why the mutant counts as missed.
 fn scenario(s: &Scenario) -> Result<String, String> {
     let Some((seed, what)) = search(s.mutant, s.seed, |seed| run(&plan(seed, s.shape)).err()) else {
         return Err(format!("{} ({}): not found by {SEEDS} seeds", s.bug, s.mutant));
@@ -40,18 +42,23 @@ fn scenario(s: &Scenario) -> Result<String, String> {
     let line = what.lines().next().unwrap_or_default();
     match invariant(&what).filter(|i| s.found_by.contains(i)) {
         Some(by) => Ok(format!("| {} | `{}` | {seed} | {by} |", s.bug, s.mutant)),
-        None => Err(format!("{} ({}), seed {seed}, by something else: {line}", s.bug, s.mutant)),
+        None => {
+            Err(format!("{} ({}), seed {seed}: detected by an unexpected checker: {line}", s.bug, s.mutant))
+        }
     }
 }
 
-/// The seed at which a checker's defect is noticed by that checker and by no other one.
+/// Searches for a seed at which only the proof's checker detects the mutant. Returns the row for the table in
+/// the README, or examples of the other failures.
 fn proof(p: &Proof) -> Result<String, String> {
     let mut others = BTreeSet::new();
     let alone = |seed: u64| {
         let all_on = plan(seed, p.shape);
         let what = run(&all_on).err()?;
         let by = invariant(&what).and_then(|name| name[1..].parse().ok());
-        let off = Plan { off: BTreeSet::from([p.check]), ..all_on };
+        let off = Plan { disabled_checks: BTreeSet::from([p.check]), ..all_on };
+        // The seed qualifies if this checker fails the run, and the same run passes with the checker
+        // disabled. Any other failure is kept for the error message.
         let besides = if by == Some(p.check) { run(&off).err() } else { Some(what) };
         besides
             .map(|what| others.insert(what.lines().next().unwrap_or_default().to_owned()))
@@ -62,13 +69,17 @@ fn proof(p: &Proof) -> Result<String, String> {
         Some((seed, ())) => Ok(format!("| I{} | `{}` | {seed} |", p.check, p.mutant)),
         None => {
             let others: Vec<String> = others.into_iter().take(3).collect();
-            Err(format!("I{}: {} is never noticed by it alone, but: {others:#?}", p.check, p.mutant))
+            Err(format!(
+                "I{}: no seed shows that only this checker detects {}; other failures: {others:#?}",
+                p.check, p.mutant
+            ))
         }
     }
 }
 
-/// Judges a table on all cores; the rows in their order, or an error that names the missed ones.
-fn judge<T: Sync>(
+/// Evaluates every entry of a table, using all cores, and returns the resulting rows in table order. Panics
+/// with a list of the missed mutants, if there are any.
+fn evaluate_table<T: Sync>(
     table: &[T],
     name: fn(&T) -> &'static str,
     judge: fn(&T) -> Result<String, String>,
@@ -99,8 +110,8 @@ fn judge<T: Sync>(
 }
 
 #[test]
-fn every_mutant_of_history_is_found() {
-    let rows = judge(scenarios::ALL, |s| s.mutant, scenario);
+fn every_mutant_of_a_known_bug_is_found() {
+    let rows = evaluate_table(scenarios::ALL, |s| s.mutant, scenario);
     assert!(scenarios::ALL.len() >= 40);
     println!("{} historic bugs found", rows.len());
 }
@@ -109,11 +120,12 @@ fn every_mutant_of_history_is_found() {
 fn every_mutant_of_a_checker_is_found_by_it_alone() {
     let numbers: Vec<u8> = proofs::ALL.iter().map(|p| p.check).collect();
     assert_eq!(numbers, (1..=16).collect::<Vec<_>>(), "one proof for each checker");
-    let rows = judge(proofs::ALL, |p| p.mutant, proof);
+    let rows = evaluate_table(proofs::ALL, |p| p.mutant, proof);
     println!("{} checkers proven", rows.len());
 }
 
-/// What a failure prints: the seed, how to replay it, and fewer faults than were drawn.
+/// A failure report must contain the replay command with the seed, and a schedule with fewer faults than the
+/// original one.
 #[test]
 fn every_mutant_that_needs_a_crash_is_reported_with_few_faults() {
     mutant::here(Some("memory-kept"));
@@ -126,11 +138,11 @@ fn every_mutant_that_needs_a_crash_is_reported_with_few_faults() {
     assert!(text.contains("replay: OXKEEPER_SIM_SEED=") && listed < drawn, "{listed} of {drawn} faults");
 }
 
-/// The tables in the handbook are these tables.
+/// The tables in `tests/sim/README.md` must match the tables in the code.
 #[test]
-fn every_mutant_stands_in_the_handbook() {
+fn every_mutant_is_listed_in_the_readme() {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/README.md");
-    let text = std::fs::read_to_string(path).expect("the handbook");
+    let text = std::fs::read_to_string(path).expect("the README is readable");
     for s in scenarios::ALL {
         let row = format!("| {} | `{}` | {} | ", s.bug, s.mutant, s.seed);
         assert!(text.contains(&row), "tests/sim/README.md lacks: {row}");

@@ -1,87 +1,95 @@
-//! The network between members: who reaches whom, on which port, and how long it takes.
+//! The simulated network between members: which members can reach each other on which port, and how long
+//! messages take.
 //!
-//! Connections are streams: bytes arrive in order or not at all. A cut direction holds what is
-//! sent into it (the sender's kernel repeats it) until it heals or the connection ends.
+//! Connections behave like TCP streams. A partition is modelled as a *cut* of one direction between two
+//! members. Data that is sent in a cut direction is held back, as if the sender's kernel kept retransmitting
+//! it, until the cut heals or the connection ends.
 //!
 //! # Invariants
 //!
-//! * Within one direction of one connection nothing overtakes.
-//! * A connection that ends has delivered a prefix of what was sent.
+//! * Data within one direction of a connection is never reordered.
+//! * When a connection ends, the data that it has delivered is a prefix of the data that was sent.
 
 use crate::heap::{MS, Time};
 use bytes::Bytes;
 use oxkeeper::driver::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Number of a member in the world, from 0. Its server id is one more.
-pub type Who = usize;
+/// The zero-based index of a member. The member's server id is the index plus one.
+pub type MemberIndex = usize;
 
-/// The two ports between members.
+/// The two ports on which members talk to each other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Port {
-    /// Notifications.
+    /// Carries election notifications and heartbeats.
     Election,
-    /// Leader and learners.
+    /// Carries the traffic between a leader and its learners.
     Quorum,
 }
 
-/// A connection between a learner and a leader.
-pub struct Pipe {
-    /// Who dialled, and its number for the link.
-    pub dialler: (Who, u64),
-    /// Who accepted, and its number.
-    pub acceptor: (Who, u64),
-    /// Lives of the two processes when it was made: a restart ends it.
+/// A connection between a learner and its leader, or the follower that relays for it.
+///
+/// Its two ends are numbered: 0 is the end that dialled, and 1 is the end that accepted. The arrays below are
+/// indexed by end.
+pub struct QuorumConnection {
+    /// The member that dialled, and its link id for this connection.
+    pub dialler: (MemberIndex, u64),
+    /// The member that accepted, and its link id for this connection.
+    pub acceptor: (MemberIndex, u64),
+    /// The incarnations (`Machine::life`) of the two processes when the connection was made. The connection
+    /// does not survive a restart of either.
     pub lives: (u32, u32),
-    /// Is an end still open? (dialler's, acceptor's)
+    /// Whether each end is still open.
     pub open: [bool; 2],
-    /// When the last bytes of each direction arrive (from dialler, from acceptor).
-    pub last: [Time; 2],
-    /// History behind the snapshot that it carries, for the observer.
+    /// The arrival time of the most recent data sent from each end. Later data must not arrive before it.
+    pub last_arrival: [Time; 2],
+    /// The transactions contained in the snapshot that was sent over this connection. The simulator uses them
+    /// to update its record of the learner's log.
     pub snapshot: Option<crate::history::Log>,
-    /// What a cut holds back; `None` is the end of the stream.
+    /// The data from each end that a cut is holding back. `None` marks the end of the stream.
     pub held: [VecDeque<Option<Vec<u8>>>; 2],
 }
 
-/// What travels over an election connection that was dialled.
+/// A message on an election connection, in runs that simulate dialling.
 pub struct Segment {
     pub connection: u64,
     pub payload: Payload,
 }
 
 pub enum Payload {
-    /// The member that dialled introduces itself.
+    /// The first message on a connection, which identifies the member that dialled.
     Hello,
     /// A notification or a heartbeat.
     Frame(Bytes),
     Close,
 }
 
-/// Who reaches whom.
+/// The state of the network between the members.
 pub struct Net {
-    /// Directions that are cut.
-    cut: BTreeSet<(Who, Who, Port)>,
-    /// Extra delay of a direction.
-    slow: BTreeMap<(Who, Who), Time>,
-    /// Connections by number.
-    pub pipes: BTreeMap<u64, Pipe>,
+    /// The directions that are cut, as (sender, receiver, port).
+    cut: BTreeSet<(MemberIndex, MemberIndex, Port)>,
+    /// The extra delay of each slow direction.
+    slow: BTreeMap<(MemberIndex, MemberIndex), Time>,
+    /// The quorum connections, by connection number.
+    pub pipes: BTreeMap<u64, QuorumConnection>,
     next: u64,
-    /// Mean of a message's way, beyond the shortest.
+    /// The mean delay of a message, in addition to [`MIN_DELAY`].
     pub mean: Time,
-    /// Newest notification that waits for a cut to heal.
-    pub waiting: BTreeMap<(Who, Who), Vec<u8>>,
-    /// Segments that wait for a cut to heal.
-    pub unsent: BTreeMap<(Who, Who), Vec<Segment>>,
-    /// Arrival of the last notification of a direction.
-    last_note: BTreeMap<(Who, Who), Time>,
+    /// For each direction, the newest notification that is waiting for a cut to heal. This is used in runs
+    /// that do not simulate dialling.
+    pub waiting: BTreeMap<(MemberIndex, MemberIndex), Vec<u8>>,
+    /// For each direction, the segments that are waiting for a cut to heal.
+    pub unsent: BTreeMap<(MemberIndex, MemberIndex), Vec<Segment>>,
+    /// For each direction, the arrival time of the most recent message to the election port.
+    last_note: BTreeMap<(MemberIndex, MemberIndex), Time>,
     rng: SplitMix64,
 }
 
-/// Shortest way of a message.
-const SHORTEST: Time = MS / 20;
+/// The minimum delay of a message.
+const MIN_DELAY: Time = MS / 20;
 
 impl Net {
-    /// All connected; `mean` is the mean delay beyond the shortest.
+    /// Creates a fully connected network. `mean` is the mean delay in addition to [`MIN_DELAY`].
     pub fn new(seed: u64, mean: Time) -> Net {
         Net {
             cut: BTreeSet::new(),
@@ -96,69 +104,76 @@ impl Net {
         }
     }
 
-    /// Does a message of `from` reach `to` now?
-    pub fn reaches(&self, from: Who, to: Who, port: Port) -> bool {
+    /// Returns whether messages from `from` currently reach `to` on this port.
+    pub fn reaches(&self, from: MemberIndex, to: MemberIndex, port: Port) -> bool {
         !self.cut.contains(&(from, to, port))
     }
 
-    /// Whether both directions work, as TCP needs.
-    pub fn connects(&self, from: Who, to: Who, port: Port) -> bool {
+    /// Returns whether both directions work, which a TCP connection requires.
+    pub fn connects(&self, from: MemberIndex, to: MemberIndex, port: Port) -> bool {
         self.reaches(from, to, port) && self.reaches(to, from, port)
     }
 
-    /// Cuts a direction.
-    pub fn cut(&mut self, from: Who, to: Who, port: Port) {
+    /// Cuts the direction from `from` to `to` on one port.
+    pub fn cut(&mut self, from: MemberIndex, to: MemberIndex, port: Port) {
         self.cut.insert((from, to, port));
     }
 
-    /// Heals a direction.
-    pub fn heal(&mut self, from: Who, to: Who, port: Port) {
+    /// Restores a direction that was cut.
+    pub fn heal(&mut self, from: MemberIndex, to: MemberIndex, port: Port) {
         self.cut.remove(&(from, to, port));
     }
 
-    /// Heals and speeds up everything.
+    /// Removes all cuts and extra delays.
     pub fn heal_all(&mut self) {
         self.cut.clear();
         self.slow.clear();
     }
 
-    /// Adds to every message's way from one member to another; 0 takes it back.
-    pub fn slow(&mut self, from: Who, to: Who, extra: Time) {
+    /// Delays every message from `from` to `to` by `extra`. A value of 0 removes the delay.
+    pub fn slow(&mut self, from: MemberIndex, to: MemberIndex, extra: Time) {
         match extra {
             0 => self.slow.remove(&(from, to)),
             _ => self.slow.insert((from, to), extra),
         };
     }
 
-    /// Draws a message's way: exponential, as queues in a switch make it.
-    pub fn way(&mut self, from: Who, to: Who) -> Time {
+    /// Draws the delay of one message. The random part is exponentially distributed, to model queueing in
+    /// switches.
+    pub fn draw_delay(&mut self, from: MemberIndex, to: MemberIndex) -> Time {
         let extra = self.slow.get(&(from, to)).copied().unwrap_or(0);
-        SHORTEST + exponential(&mut self.rng, self.mean) + extra
+        MIN_DELAY + exponential(&mut self.rng, self.mean) + extra
     }
 
-    /// Draws the arrival of a message that leaves for an election port `now`. It overtakes no earlier one.
-    pub fn note_arrival(&mut self, from: Who, to: Who, now: Time) -> Time {
-        let at = now + self.way(from, to);
+    /// Draws the arrival time of a message that is sent to an election port at `now`. The message never
+    /// arrives before an earlier one in the same direction.
+    pub fn note_arrival(&mut self, from: MemberIndex, to: MemberIndex, now: Time) -> Time {
+        let at = now + self.draw_delay(from, to);
         let last = self.last_note.entry((from, to)).or_insert(0);
         *last = at.max(*last);
         *last
     }
 
-    /// A number for a dial or a connection that is unique in the run.
+    /// Returns a number that identifies a dial or a connection, and is unique within the run.
     pub fn next_number(&mut self) -> u64 {
         self.next += 1;
         self.next
     }
 
-    /// A new connection.
-    pub fn connect(&mut self, dialler: (Who, u64), acceptor: (Who, u64), lives: (u32, u32)) -> u64 {
+    /// Opens a quorum connection and returns its number.
+    pub fn connect(
+        &mut self,
+        dialler: (MemberIndex, u64),
+        acceptor: (MemberIndex, u64),
+        lives: (u32, u32),
+    ) -> u64 {
         self.next += 1;
-        let pipe = Pipe {
+        let pipe = QuorumConnection {
             dialler,
             acceptor,
             lives,
             open: [true; 2],
-            last: [0; 2],
+            last_arrival: [0; 2],
             snapshot: None,
             held: [VecDeque::new(), VecDeque::new()],
         };
@@ -166,36 +181,36 @@ impl Net {
         self.next
     }
 
-    /// Forgets connections that are closed at both ends.
+    /// Removes the connections that are closed at both ends.
     pub fn sweep(&mut self) {
         self.pipes.retain(|_, p| p.open != [false; 2]);
     }
 
-    /// Connections with an end at a member.
-    pub fn pipes_at(&self, who: Who) -> Vec<u64> {
-        let at = |p: &Pipe| p.dialler.0 == who || p.acceptor.0 == who;
+    /// Returns the numbers of the quorum connections that have one end at `who`.
+    pub fn pipes_at(&self, who: MemberIndex) -> Vec<u64> {
+        let at = |p: &QuorumConnection| p.dialler.0 == who || p.acceptor.0 == who;
         self.pipes.iter().filter(|(_, p)| at(p)).map(|(n, _)| *n).collect()
     }
 }
 
-impl Pipe {
-    /// The end of a member: 0 dialled, 1 accepted.
-    pub fn end(&self, who: Who) -> usize {
+impl QuorumConnection {
+    /// Returns which end belongs to `who`: 0 if it dialled, and 1 if it accepted.
+    pub fn end(&self, who: MemberIndex) -> usize {
         usize::from(self.dialler.0 != who)
     }
 
-    /// Member and link number at an end.
-    pub fn at(&self, end: usize) -> (Who, u64) {
+    /// Returns the member and the link id at one end.
+    pub fn at(&self, end: usize) -> (MemberIndex, u64) {
         if end == 0 { self.dialler } else { self.acceptor }
     }
 
-    /// The process's life at an end.
+    /// Returns the incarnation of the process at one end.
     pub fn life(&self, end: usize) -> u32 {
         if end == 0 { self.lives.0 } else { self.lives.1 }
     }
 }
 
-/// An exponential draw with a mean, at most twenty times it.
+/// Draws from an exponential distribution with the given mean. The result is capped at 20 times the mean.
 pub fn exponential(rng: &mut SplitMix64, mean: Time) -> Time {
     let unit = (rng.below(1 << 30) + 1) as f64 / (1u64 << 30) as f64;
     ((-unit.ln() * mean as f64) as Time).min(mean.saturating_mul(20))

@@ -1,65 +1,68 @@
-//! What a run came to: its figures, and the text of a violation.
+//! The results of a run: its statistics, and helpers for reading failure messages.
 //!
 //! # Invariants
 //!
-//! * Two runs of one plan have equal summaries, the hash of the trace included.
+//! * Two runs of the same plan produce equal summaries, including the hash of the trace.
 
-/// What came of one run, or of many.
+/// The statistics of one run, or the totals of several runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Writes that a client was told of.
+    /// Writes that were acknowledged to a client.
     pub acknowledged: u64,
     /// Transactions that were delivered.
     pub transactions: u64,
-    /// Reads whose answer was compared.
+    /// Replies to requests other than writes and pings.
     pub reads: u64,
     /// Watch events that were delivered to clients.
     pub events: u64,
     /// Leaders that were established, over all epochs.
     pub leaders: u64,
-    /// Epochs that were used up, to the last transaction of their counter.
-    pub used_up: u64,
+    /// Epochs whose zxid counter was exhausted.
+    pub exhausted_epochs: u64,
     /// Faults that were injected.
     pub faults: u64,
-    /// Crash images that were recovered.
+    /// Crash images that were sampled to verify an acknowledgement.
     pub images: u64,
-    /// Images that a chosen crash could have left, or ways in which a disk could have been damaged.
+    /// The number of variants that an `Image` or `Damage` fault could choose from: crash images for the
+    /// former, kinds of file damage for the latter.
     pub choices: u64,
-    /// Reconfigurations that were committed.
+    /// New configurations that members reported.
     pub reconfigurations: u64,
-    /// Sites that took over.
+    /// Promotions of a standby site that succeeded.
     pub promotions: u64,
-    /// Delivered transactions that were lost with a site.
+    /// Delivered transactions that were discarded because their site was lost.
     pub lost_with_sites: u64,
     /// Sessions that expired.
     pub expired: u64,
-    /// Bits of files that flipped.
+    /// Bits that were flipped in files.
     pub flips: u64,
-    /// Starts with files that such damage had made useless: those members learned everything anew.
+    /// Restarts at which a member found its files too damaged to use, and had to fetch all data from the
+    /// leader.
     pub repaired: u64,
-    /// Reads that were answered where nobody leads.
-    pub peeks: u64,
-    /// Local sessions that became the ensemble's.
+    /// Reads that were answered by a member in read-only mode.
+    pub read_only_reads: u64,
+    /// Local sessions that were upgraded to global sessions.
     pub upgrades: u64,
-    /// Virtual time, ms.
+    /// The virtual duration of the run, in milliseconds.
     pub simulated_ms: u64,
-    /// How long anybody waited for an answer, ms; more than one run: the longest.
+    /// The longest time for which a client waited for a reply, in milliseconds. For several runs, this is the
+    /// maximum.
     pub longest_wait_ms: u64,
-    /// Events of the heap that were worked off.
+    /// Simulator events that were processed.
     pub steps: u64,
-    /// Hash over everything that members, disks and clients did.
+    /// A hash of everything that the members, disks and clients did.
     pub trace: u64,
 }
 
 impl Summary {
-    /// Adds another run's figures.
+    /// Adds the statistics of another run.
     pub fn add(&mut self, o: &Summary) {
         self.acknowledged += o.acknowledged;
         self.transactions += o.transactions;
         self.reads += o.reads;
         self.events += o.events;
         self.leaders += o.leaders;
-        self.used_up += o.used_up;
+        self.exhausted_epochs += o.exhausted_epochs;
         self.faults += o.faults;
         self.images += o.images;
         self.choices += o.choices;
@@ -69,7 +72,7 @@ impl Summary {
         self.expired += o.expired;
         self.flips += o.flips;
         self.repaired += o.repaired;
-        self.peeks += o.peeks;
+        self.read_only_reads += o.read_only_reads;
         self.upgrades += o.upgrades;
         self.simulated_ms += o.simulated_ms;
         self.steps += o.steps;
@@ -78,18 +81,18 @@ impl Summary {
     }
 }
 
-/// What a panic said.
-pub fn text(cause: &(dyn std::any::Any + Send)) -> String {
+/// Extracts the message from a panic payload.
+pub fn panic_message(cause: &(dyn std::any::Any + Send)) -> String {
     let owned = cause.downcast_ref::<String>().cloned();
     owned.or_else(|| cause.downcast_ref::<&str>().map(|s| (*s).to_owned())).unwrap_or_default()
 }
 
-/// A number from the environment.
-pub fn number(name: &str) -> Option<i64> {
+/// Reads an integer from the environment variable `name`.
+pub fn env_number(name: &str) -> Option<i64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Which invariant a violation names: `I4` of `I4: ...`.
+/// Returns the invariant that a failure message starts with, for example `I4` for `I4: ...`.
 pub fn invariant(what: &str) -> Option<&str> {
     let (name, _) = what.split_once(':')?;
     (name.starts_with('I') && name[1..].parse::<u8>().is_ok()).then_some(name)

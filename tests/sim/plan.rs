@@ -1,49 +1,55 @@
-//! What a run shall be: everything that decides it.
+//! The description of a run: its seed, ensemble, workload and faults.
+//!
+//! By default everything is drawn from the seed. Scripted scenarios start from such a plan and override parts
+//! of it.
 //!
 //! # Invariants
 //!
-//! * Equal plans give equal runs, to the last byte of the trace.
-//! * A plan without a schedule of its own draws it from the seed.
+//! * Equal plans produce identical runs, down to the last byte of the trace.
 
 use crate::clients::Mix;
 use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::replica::member::MemberConfig;
 use oxkeeper::zab::leader::LagLimits;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Requests that take several steps (`world/load.rs`).
+/// A workload whose requests take a member several steps to process. See `world/load.rs`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Load {
-    /// Closed-loop clients send long multis to the leader, while a large session and a container expire.
+    /// Closed-loop clients send long multis to the leader. Meanwhile a large session and a container must
+    /// expire.
     ClosedLoop,
-    /// A follower's client closes a large session between two writes of another client.
+    /// A client of a follower closes a large session between two writes of another client.
     LargeClose,
     /// A multi checks a long ACL many times.
     LongAcl,
-    /// A follower's client sends a multi of sequential `create2` that crosses the overflow of the parent's counter.
+    /// A client of a follower sends a multi of sequential `create2` requests, during which the parent's
+    /// sequence counter overflows.
     SequenceOverflow,
 }
 
-/// How members watch each other and their disks.
+/// The settings with which members detect unresponsive peers and stalled disks.
 #[derive(Clone, Copy, Debug)]
 pub struct Liveness {
     pub ping_interval: Time,
-    /// `peerSilenceMs` of every other member, beginning with the first and with the second. It is the disk's patience too.
+    /// `peerSilenceMs` for the members with an even index and for those with an odd index. If set, it is also
+    /// the time after which a disk counts as stalled.
     pub silence: [Option<Time>; 2],
-    /// Replaces the bound on what may wait for a stalled disk.
+    /// Overrides the limit on the bytes that may be queued for a stalled disk.
     pub stalled_backlog: Option<usize>,
 }
 
 impl Liveness {
-    /// The defaults of a server.
+    /// The default settings of a real server.
     pub const DEFAULT: Liveness =
         Liveness { ping_interval: 100 * MS, silence: [Some(SECOND); 2], stalled_backlog: None };
 
-    /// Most seeds ping less often than a server does, which saves time.
+    /// Draws the settings for a seed. Most seeds ping less often than a real server, which makes the
+    /// simulation faster.
     fn draw(seed: u64) -> Liveness {
         let mut rng = SplitMix64::new(seed ^ 0xbea7);
         let [short, long] = [Some(SECOND), Some(2 * SECOND)];
@@ -56,7 +62,7 @@ impl Liveness {
         }
     }
 
-    pub fn configure(&self, who: Who, config: &mut MemberConfig) {
+    pub fn configure(&self, who: MemberIndex, config: &mut MemberConfig) {
         config.ping_interval = Duration::from_nanos(self.ping_interval);
         config.peer_silence = self.silence[who % 2].map(Duration::from_nanos);
         config.disk_stall_timeout = config.peer_silence.unwrap_or(config.disk_stall_timeout);
@@ -64,90 +70,102 @@ impl Liveness {
     }
 }
 
-/// What a scripted run requires at a given time.
+/// A condition that must hold at a given time in a scripted run.
 #[derive(Clone, Copy, Debug)]
 pub enum Expect {
-    /// So many leaders have been established since the start, and a majority serves under the last one.
+    /// Exactly this many leaders have been established since the start, and a majority is serving in the
+    /// epoch of the latest one.
     Leaders(usize),
-    /// Something is committed within the next two seconds.
+    /// A transaction is committed within the next two seconds.
     Writes,
-    Serves(Who),
-    /// This member serves no clients.
-    Away(Who),
+    /// This member is serving clients.
+    Serves(MemberIndex),
+    /// This member is not serving clients.
+    NotServing(MemberIndex),
 }
 
-/// The shape of the world.
+/// The ensemble, its settings and the workload of a run.
 #[derive(Clone, Debug)]
 pub struct Shape {
-    /// Members that vote at the beginning.
+    /// The number of voters in the initial configuration.
     pub voters: usize,
-    /// Members that observe.
+    /// The number of observers in the initial configuration.
     pub observers: usize,
-    /// Are the observers a second site?
+    /// Whether the observers form a standby site.
     pub second_site: bool,
-    /// Observers learn from followers. In a second site the seed decides this.
+    /// Whether observers connect to followers instead of the leader. With `second_site`, the seed decides
+    /// this instead.
     pub relays: bool,
-    /// The first member begins with the data of a standalone server, and the others with none.
+    /// Whether the first member starts with the data of a standalone server, while the others start empty.
     pub grows: bool,
-    /// `dataLogDir` is not `dataDir`.
+    /// Whether `dataLogDir` is separate from `dataDir`.
     pub separate_log_dir: bool,
-    /// Empty members wait for silent voters, and disks refresh their marks and the committed zxid, as in a real server.
+    /// Whether the guards against data loss are enabled, as they are in a real server. Empty members then
+    /// wait for unresponsive voters, and members regularly write their sync marks and their committed zxid to
+    /// disk.
     pub guards_data: bool,
-    /// Members dial each other as production does (`world/channels.rs`, `world/dials.rs`). Otherwise any two running
-    /// members have an election connection at once, and a dial of the quorum port is a single attempt.
+    /// Whether members dial each other as they do in production (`world/channels.rs`, `world/dials.rs`). If
+    /// false, any two running members immediately have an election connection, and dialling a quorum port is
+    /// a single attempt.
     pub dials: bool,
-    /// Every member has two addresses, and the one at this position never answers. Needs `dials`.
+    /// If set, every member has two addresses, and the address with this index never answers. Requires
+    /// `dials`.
     pub silent_address: Option<usize>,
-    /// Do reconfigurations happen?
+    /// Whether the random fault schedule may include reconfigurations.
     pub reconfigures: bool,
     pub clients: usize,
-    /// Requests that a client keeps under way.
-    pub depth: usize,
-    /// Mean time between a client's requests.
-    pub think: Time,
-    /// Only the first client writes, and it does not connect to a member that is cut off.
+    /// The maximum number of requests that a client has in flight.
+    pub pipeline_depth: usize,
+    /// The mean time between two requests of a client.
+    pub think_time: Time,
+    /// Whether only the first client writes. That client also avoids members that are cut off.
     pub single_writer: bool,
-    /// From then until the faults end, all clients but the first only ping.
+    /// From this time until the end of the fault phase, all clients except the first send only pings.
     pub idle_from: Option<Time>,
     /// Clients open their sessions with a short timeout and resume them with a long one.
     pub timeouts_grow: bool,
-    /// Mean delay of the network.
-    pub way: Time,
-    /// Mean time of a sync.
-    pub sync: Time,
-    /// What clients ask.
+    /// The mean network delay between members.
+    pub network_delay: Time,
+    /// The mean duration of a disk sync.
+    pub sync_time: Time,
+    /// The mix of requests that clients send.
     pub mix: Mix,
     /// `snapCount`.
     pub snap_count: u32,
     /// `commitLogCount`.
     pub window: usize,
-    /// The world begins with a history that ends so far before the end of its epoch's counter.
-    pub left: Option<u32>,
-    /// The counter before which a leader steps down, if epochs are shorter than 32 bits allow.
+    /// If set, the run starts with an existing history whose epoch has only this many zxids left.
+    pub zxids_left: Option<u32>,
+    /// If set, leaders step down before the zxid counter reaches this value, instead of using all 32 bits.
     pub epoch_end: Option<u32>,
-    /// Do the clocks of members drift, each by up to a twentieth?
+    /// Whether the members' monotonic clocks drift, each by up to 5%.
     pub drifts: bool,
     /// `localSessionsEnabled` and `localSessionsUpgradingEnabled`.
-    pub local: bool,
-    /// `readonlymode.enabled`, and clients that would read where nobody leads.
+    pub local_sessions: bool,
+    /// `readonlymode.enabled`. Some clients then also look for a member that is in read-only mode.
     pub read_only: bool,
     /// `linearizableSync`, which is on by default.
-    pub linear: bool,
-    /// Sessions with ephemerals that begin together and fall silent together, beside the clients.
+    pub linearizable_sync: bool,
+    /// The number of additional sessions that create ephemerals and then all stop responding at the same
+    /// time. See `world/crowd.rs`.
     pub crowd: usize,
-    /// Has its first session more ephemerals than one step may delete?
+    /// Whether the first session of the crowd owns more ephemerals than one step may delete.
     pub large_session: bool,
-    /// Does its first session make more children, containers, ACLs, watches and log than one step may go through?
+    /// Whether the first session of the crowd creates more children, containers, ACLs, watches and log data
+    /// than one step may scan.
     pub large_tables: bool,
-    /// Do all its sessions watch a parent that gets hundreds of children by one transaction?
+    /// Whether all sessions of the crowd watch one znode, under which a single transaction creates hundreds
+    /// of children.
     pub fan_out: bool,
-    /// Does its first session send a multi with more parts than one step may take?
+    /// Whether the first session of the crowd sends a multi with more parts than one step may process.
     pub long_multi: bool,
-    /// What a group of additional clients does with long requests.
+    /// The workload of an additional group of clients that send long requests.
     pub load: Option<Load>,
-    /// Is each notification and each part of a multi a step of its own, as thousands of them are in production?
+    /// Whether each watch notification and each part of a multi is a separate step. In production, only
+    /// transactions with thousands of them are split into steps.
     pub small_steps: bool,
-    /// Does a follower take commits that arrive together at once, as the server does where they are in one read?
+    /// Whether a follower applies commits that arrive together as one batch. A real server does this when
+    /// they arrive in a single socket read.
     pub commit_batches: bool,
     pub liveness: Liveness,
 }
@@ -157,7 +175,7 @@ impl Shape {
         self.voters + self.observers
     }
 
-    /// Drawn from the seed: every run has a shape of its own.
+    /// Draws a shape from the seed.
     pub fn draw(seed: u64) -> Shape {
         let mut rng = SplitMix64::new(seed ^ 0x5a4e);
         let voters = [3, 3, 3, 3, 5, 5, 7][rng.below(7) as usize];
@@ -175,22 +193,22 @@ impl Shape {
             silent_address: (seed % 28 == 26).then_some((seed / 28 % 2) as usize),
             reconfigures: rng.below(4) == 0,
             clients,
-            depth: [1, 1, 4][rng.below(3) as usize],
-            // Ten to thirty requests a second over all clients.
-            think: clients as Time * SECOND / (10 + rng.below(20)),
+            pipeline_depth: [1, 1, 4][rng.below(3) as usize],
+            // All clients together send 10 to 30 requests per second.
+            think_time: clients as Time * SECOND / (10 + rng.below(20)),
             single_writer: false,
             idle_from: None,
             timeouts_grow: false,
-            way: [MS / 10, MS, 5 * MS][rng.below(3) as usize],
-            sync: [MS / 5, 2 * MS, 10 * MS][rng.below(3) as usize],
+            network_delay: [MS / 10, MS, 5 * MS][rng.below(3) as usize],
+            sync_time: [MS / 5, 2 * MS, 10 * MS][rng.below(3) as usize],
             mix: Mix { writes: 50 + rng.below(40), watches: rng.below(50), registers: 2 + rng.below(5) },
             snap_count: [20, 60, 100_000][rng.below(3) as usize],
             window: [5, 20, 500][rng.below(3) as usize],
-            left: (rng.below(10) == 0).then(|| rng.below(200) as u32),
+            zxids_left: (rng.below(10) == 0).then(|| rng.below(200) as u32),
             epoch_end: epoch_end(seed),
             drifts: rng.below(3) == 0,
-            linear: rng.below(8) != 0,
-            local: false,
+            linearizable_sync: rng.below(8) != 0,
+            local_sessions: false,
             read_only: false,
             crowd: if seed % 25 == 24 { 300 } else { 0 },
             large_session: false,
@@ -205,54 +223,61 @@ impl Shape {
         .with_modes(&mut rng)
     }
 
-    /// A server that only reads has no sessions to give but local ones.
+    /// Draws whether local sessions and read-only mode are enabled. Read-only mode is used only together with
+    /// local sessions, because a member without a leader cannot create global ones.
     fn with_modes(self, rng: &mut SplitMix64) -> Shape {
         let local = rng.below(3) == 0;
-        Shape { local, read_only: local && rng.below(3) != 0, ..self }
+        Shape { local_sessions: local, read_only: local && rng.below(3) != 0, ..self }
     }
 }
 
-/// Every eighth seed or so uses epochs up. Its own generator, so that the other seeds' worlds do not depend
-/// on it; its constant leaves out the seeds that the tables of defects name.
+/// Gives about one seed in eight short epochs, so that leaders exhaust the zxid counter.
+///
+/// This uses a separate random generator, so that it does not affect the rest of the shape. The constant was
+/// chosen so that the seeds in the mutant tables keep full-length epochs.
 fn epoch_end(seed: u64) -> Option<u32> {
     let mut rng = SplitMix64::new(seed ^ 0x12af);
     (rng.below(8) == 0).then(|| 100 + rng.below(900) as u32)
 }
 
-/// A run.
+/// Everything that determines a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Decides everything that is drawn.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// The world.
+    /// The ensemble and its workload.
     pub shape: Shape,
-    /// How far a learner may lag.
+    /// The leader's limits on how far a learner may lag behind.
     pub pace: LagLimits,
-    /// Virtual time of the phase with faults.
+    /// The virtual duration of the fault phase. The liveness phase follows it.
     pub length: Time,
-    /// The schedule; `None` draws it.
+    /// The fault schedule. If `None`, the schedule is drawn from the seed.
     pub faults: Option<Vec<Fault>>,
-    /// When each member first starts. The times of the members that are not listed are drawn.
+    /// The time at which each member first starts, by member index. Members without an entry start at a
+    /// random time.
     pub starts: Vec<Time>,
-    /// For how long a running member may be without service, in runs whose faults allow such a bound.
+    /// The longest time for which a running member may be out of service. This is set only in scenarios whose
+    /// faults allow such a bound.
     pub longest_outage: Option<Time>,
-    pub clients_notice: Disruption,
-    /// What must hold at which time, in ascending order.
+    pub allowed_disruption: Disruption,
+    /// The conditions that must hold at given times, in ascending order of time.
     pub expectations: Vec<(Time, Expect)>,
-    /// Is the trace printed?
+    /// Whether to print the trace.
     pub print: bool,
-    /// The only checker that is on.
-    pub only: Option<u8>,
-    /// Checkers that are off.
-    pub off: BTreeSet<u8>,
-    /// Acknowledged writes that a run has at least.
-    pub writes: u64,
-    /// One of so many promises is held against a recovered crash image.
+    /// If set, only the checker with this number is enabled.
+    pub only_check: Option<u8>,
+    /// The numbers of the checkers that are disabled.
+    pub disabled_checks: BTreeSet<u8>,
+    /// The number of acknowledged writes to wait for. The liveness phase runs for up to a minute longer to
+    /// reach it.
+    pub min_writes: u64,
+    /// One in this many ACK and ACKEPOCH packets is also verified by recovering a crash image of the sender's
+    /// disk.
     pub image_every: u64,
 }
 
 impl Plan {
-    /// The plan of a seed.
+    /// Returns the default plan for a seed.
     pub fn of(seed: u64) -> Plan {
         Plan {
             seed,
@@ -266,28 +291,29 @@ impl Plan {
             faults: None,
             starts: Vec::new(),
             longest_outage: None,
-            clients_notice: Disruption::Timeouts,
+            allowed_disruption: Disruption::Timeouts,
             expectations: Vec::new(),
             print: false,
-            only: None,
-            off: BTreeSet::new(),
-            writes: 300,
+            only_check: None,
+            disabled_checks: BTreeSet::new(),
+            min_writes: 300,
             image_every: 64,
         }
     }
 
+    /// Returns the scripted fault schedule, or draws one from the seed if there is none.
     pub fn schedule(&self) -> Vec<Fault> {
         let draw = || crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);
         self.faults.clone().unwrap_or_else(draw)
     }
 }
 
-/// The worst that the clients of a running member may notice of a run's faults.
+/// The worst effect that the faults of a run may have on the clients of a running member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Disruption {
     Nothing,
-    /// The member closes their connections.
+    /// The member may close their connections.
     Disconnects,
-    /// They wait for the member until they give up.
+    /// The member may leave them waiting until they time out.
     Timeouts,
 }

@@ -1,24 +1,22 @@
-//! Each checker is needed: for each there is a defect that it finds and that no other one notices.
+//! Shows that every checker is needed, by naming a mutant that only this checker detects.
 //!
-//! # Invariants
-//!
-//! * A proof is a run that its checker alone fails: with it switched off the same run passes, to the
-//!   last comparison of its liveness phase.
+//! A proof is a run with that mutant. The run must fail in the checker, and must pass completely, including
+//! the liveness phase, when the checker is disabled. `mutant_search.rs` runs the proofs.
 
 use crate::cut_off::cut_off_voters;
 use crate::heap::SECOND;
 use crate::plan::Plan;
 use crate::scenarios::{calm, slow_disks, snapshots};
 
-/// What proves a checker.
+/// A run that shows that one checker is needed.
 pub struct Proof {
     /// The checker's number.
     pub check: u8,
-    /// The defect that only it finds.
+    /// The mutant that only this checker detects.
     pub mutant: &'static str,
-    /// The seed that showed it last, tried first.
+    /// The seed that last exposed the mutant. It is tried first.
     pub seed: u64,
-    /// What the world must be like for it.
+    /// Adjusts the plan so that the mutant has an effect.
     pub shape: fn(&mut Plan),
 }
 
@@ -28,17 +26,19 @@ const fn proof(check: u8, mutant: &'static str, seed: u64, shape: fn(&mut Plan))
 
 fn any(_: &mut Plan) {}
 
-/// Promises are early, and no crash makes that felt.
+/// Slow disks make early acknowledgements visible. There are no crashes, so no data is lost that another
+/// checker could notice.
 fn slow_and_calm(plan: &mut Plan) {
     slow_disks(plan);
     calm(plan);
 }
 
-/// I16 would also notice the early expiry of a session that owns ephemerals.
+/// Clients create almost no ephemerals, because I16 would also detect the early expiry of a session that owns
+/// one.
 fn without_ephemerals(plan: &mut Plan) {
     calm(plan);
     plan.shape.mix.writes = 0;
-    plan.writes = 1;
+    plan.min_writes = 1;
     plan.length = 20 * SECOND;
 }
 

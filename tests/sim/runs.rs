@@ -1,13 +1,13 @@
-//! Running plans: many seeds on all cores, replay of one, and what a failure prints.
+//! Runs plans, either many seeds in parallel or a single seed with its trace, and reports failures.
 //!
 //! # Invariants
 //!
-//! * A seed stands for its run: nothing else is needed to repeat it.
+//! * The seed alone is enough to reproduce a run of the default plan.
 
 use crate::clients::Mix;
 use crate::faults::{Fault, shrink};
 use crate::heap::SECOND;
-use crate::outcome::{Summary, invariant, number, text};
+use crate::outcome::{Summary, env_number, invariant, panic_message};
 use crate::plan::{Plan, Shape};
 use crate::world::World;
 use std::cell::Cell;
@@ -15,21 +15,22 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once};
 
-/// Runs a plan; the text of the violation, if there is one.
+/// Runs a plan. Returns its summary, or the failure message if an invariant was violated.
 pub fn run(plan: &Plan) -> Result<Summary, String> {
-    quietly();
+    install_quiet_panic_hook();
     QUIET.set(!plan.print);
     let outcome = catch_unwind(AssertUnwindSafe(|| World::new(plan.clone()).run()));
     QUIET.set(false);
-    outcome.map_err(|cause| text(&*cause))
+    outcome.map_err(|cause| panic_message(&*cause))
 }
 
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A violation is a panic that is caught: it is reported once, by whoever caught it.
-fn quietly() {
+/// Installs a panic hook that prints nothing while `QUIET` is set. Violations are panics that [`run`] catches
+/// and its caller reports, so the default hook would print them a second time.
+fn install_quiet_panic_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let before = std::panic::take_hook();
@@ -41,7 +42,8 @@ fn quietly() {
     });
 }
 
-/// What a failure prints.
+/// Builds the report for a failed run: the failure, the replay command, and the shortest fault schedule found
+/// that violates the same invariant. Finding that schedule reruns the plan many times.
 pub fn report(plan: &Plan, what: &str) -> String {
     let commit = option_env!("OXKEEPER_COMMIT").unwrap_or("this checkout");
     let again = |faults: &[Fault]| {
@@ -61,18 +63,19 @@ pub fn report(plan: &Plan, what: &str) -> String {
     )
 }
 
-/// Is a run long and full enough: 120 simulated seconds, 300 acknowledged writes, 5 faults?
+/// Returns whether a run did enough to be meaningful: 120 simulated seconds, 300 acknowledged writes and 5
+/// faults.
 fn is_enough(s: &Summary) -> bool {
     s.simulated_ms >= 120_000 && s.acknowledged >= 300 && s.faults >= 5
 }
 
-/// Failures after which a run of many seeds ends.
-const ENOUGH: usize = 12;
+/// The number of failures after which [`run_all`] starts no more seeds.
+const MAX_FAILURES: usize = 12;
 
-/// Seeds after which a long run says how far it is.
-const STEP: u64 = 1000;
+/// The number of seeds between two progress messages.
+const PROGRESS_INTERVAL: u64 = 1000;
 
-/// Runs seeds on all cores; the sum of their figures, or a report of the failures.
+/// Runs a range of seeds, using all cores. Returns the sum of their statistics, or a report of the failures.
 pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
     let next = AtomicU64::new(seeds.start);
     let total = Mutex::new(Summary::default());
@@ -80,11 +83,11 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds.end || failures.lock().is_ok_and(|f| f.len() >= ENOUGH) {
+            if seed >= seeds.end || failures.lock().is_ok_and(|f| f.len() >= MAX_FAILURES) {
                 return;
             }
             let begun = seed - seeds.start;
-            if begun > 0 && begun.is_multiple_of(STEP) {
+            if begun > 0 && begun.is_multiple_of(PROGRESS_INTERVAL) {
                 println!("{begun} of {} seeds", seeds.end - seeds.start);
             }
             let plan = Plan::of(seed);
@@ -93,7 +96,8 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
                     total.lock().expect("no panic holds it").add(&summary);
                 }
                 outcome => {
-                    let little = |s: Summary| format!("too little was done to mean anything: {s:?}");
+                    let little =
+                        |s: Summary| format!("the run was too short, or had too few writes or faults: {s:?}");
                     let what = outcome.map_or_else(|what| what, little);
                     failures.lock().expect("no panic holds it").push((plan, what));
                 }
@@ -114,10 +118,11 @@ pub fn run_all(seeds: std::ops::Range<u64>) -> Result<Summary, String> {
     Err(format!("{}{others}", report(first, what)))
 }
 
-/// `OXKEEPER_SIM_SEED=n` replays one seed and prints its trace; `OXKEEPER_SIM_MUTANT` with a defect.
+/// `OXKEEPER_SIM_SEED=n` replays one seed and prints its trace. With the `mutants` feature,
+/// `OXKEEPER_SIM_MUTANT` enables a mutant for that run.
 #[test]
 fn replay() {
-    let asked = number("OXKEEPER_SIM_SEED");
+    let asked = env_number("OXKEEPER_SIM_SEED");
     let seed = asked.unwrap_or(1) as u64;
     let plan = Plan { print: asked.is_some(), ..Plan::of(seed) };
     #[cfg(feature = "mutants")]
@@ -131,13 +136,13 @@ fn replay() {
     assert!(summary.acknowledged > 0);
 }
 
-/// Nothing goes wrong: a leader at once, every request answered, nobody loses a session.
+/// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {
     for seed in 0..4 {
         let mut plan = Plan { faults: Some(Vec::new()), length: 20 * crate::heap::SECOND, ..Plan::of(seed) };
         plan.shape.epoch_end = None;
-        let print = number("OXKEEPER_SIM_CALM") == Some(seed as i64);
+        let print = env_number("OXKEEPER_SIM_CALM") == Some(seed as i64);
         let summary = run(&Plan { print, ..plan }).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
         println!("{summary:?}");
         assert!(summary.leaders == 1 && summary.acknowledged > 30, "seed {seed}: {summary:?}");
@@ -152,11 +157,12 @@ fn the_same_seed_gives_the_same_trace() {
     }
 }
 
-/// Seeds of every shape, with every fault, then a liveness phase.
+/// The main test. It runs many seeds, each with a random shape and random faults, followed by a liveness
+/// phase.
 #[test]
 fn no_seed_breaks_an_invariant() {
-    let seeds = number("OXKEEPER_SIM_SEEDS").unwrap_or(300) as u64;
-    let from = number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
+    let seeds = env_number("OXKEEPER_SIM_SEEDS").unwrap_or(300) as u64;
+    let from = env_number("OXKEEPER_SIM_FROM").unwrap_or(0) as u64;
     let begun = std::time::Instant::now();
     let total = run_all(from..from + seeds).unwrap_or_else(|report| panic!("{report}"));
     let spent = begun.elapsed().as_secs_f64();
@@ -164,26 +170,35 @@ fn no_seed_breaks_an_invariant() {
     println!("{seeds} seeds: {total:?}");
     println!("{hours:.1} simulated hours in {spent:.0} s: {:.0} times real time", hours * 3600.0 / spent);
     if seeds >= 300 {
-        let rare =
-            [total.flips, total.repaired, total.peeks, total.upgrades, total.reconfigurations, total.used_up];
-        assert!(rare.iter().all(|n| *n > 0), "something never happened: {total:?}");
+        let rare = [
+            total.flips,
+            total.repaired,
+            total.read_only_reads,
+            total.upgrades,
+            total.reconfigurations,
+            total.exhausted_epochs,
+        ];
+        assert!(
+            rare.iter().all(|n| *n > 0),
+            "one of the rare situations never occurred in these seeds: {total:?}"
+        );
     }
 }
 
-/// Five voters, faults of disks and of power, more than twenty acknowledged writes a second: how
-/// much faster than real time one core is.
+/// Measures how much faster than real time the simulator runs on one core. The runs have five voters, disk
+/// faults and power cuts, and at least 20 acknowledged writes per second.
 #[test]
 fn five_members_with_disk_faults_write_at_speed() {
-    let begun = on_processor();
+    let begun = thread_cpu_seconds();
     let mut total = Summary::default();
-    for seed in 0..number("OXKEEPER_SIM_SPEED").unwrap_or(6) as u64 {
+    for seed in 0..env_number("OXKEEPER_SIM_SPEED").unwrap_or(6) as u64 {
         let plan = with_disk_faults(seed);
         let summary = run(&plan).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
         assert!(summary.faults >= 5, "seed {seed}: {summary:?}");
         total.add(&summary);
     }
     assert!(total.acknowledged * 1000 >= 20 * total.simulated_ms, "too few writes: {total:?}");
-    let (simulated, spent) = (total.simulated_ms as f64 / 1000.0, on_processor() - begun);
+    let (simulated, spent) = (total.simulated_ms as f64 / 1000.0, thread_cpu_seconds() - begun);
     println!(
         "five voters, {:.1} acknowledged writes a second, {} faults: {:.0} times real time on one core",
         total.acknowledged as f64 / simulated,
@@ -192,8 +207,9 @@ fn five_members_with_disk_faults_write_at_speed() {
     );
 }
 
-/// Seconds that this thread has spent on a processor: what others do on this machine does not count.
-fn on_processor() -> f64 {
+/// Returns the CPU time that this thread has used, in seconds. Unlike wall time, it does not depend on other
+/// load on the machine.
+fn thread_cpu_seconds() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let ns: f64 = text.split(' ').next().and_then(|n| n.parse().ok()).unwrap_or(f64::NAN);
     ns / 1e9
@@ -201,10 +217,13 @@ fn on_processor() -> f64 {
 
 fn with_disk_faults(seed: u64) -> Plan {
     let of_disks = |f: &Fault| {
-        use crate::faults::What;
-        let power = matches!(f.what, What::PowerCut | What::Crash { .. } | What::Wipe { .. });
-        let disk = matches!(f.what, What::Full { .. } | What::DiskFails { .. } | What::Stall { .. });
-        power || disk || matches!(f.what, What::Flip { .. })
+        use crate::faults::FaultKind;
+        let power = matches!(f.what, FaultKind::PowerCut | FaultKind::Crash { .. } | FaultKind::Wipe { .. });
+        let disk = matches!(
+            f.what,
+            FaultKind::DiskFull { .. } | FaultKind::DiskFails { .. } | FaultKind::Stall { .. }
+        );
+        power || disk || matches!(f.what, FaultKind::Flip { .. })
     };
     let plan = Plan::of(seed);
     let shape = Shape {
@@ -212,10 +231,10 @@ fn with_disk_faults(seed: u64) -> Plan {
         observers: 0,
         reconfigures: false,
         clients: 5,
-        depth: 1,
-        think: 5 * SECOND / 50,
+        pipeline_depth: 1,
+        think_time: 5 * SECOND / 50,
         mix: Mix { writes: 80, ..plan.shape.mix },
-        left: None,
+        zxids_left: None,
         epoch_end: None,
         ..plan.shape.clone()
     };

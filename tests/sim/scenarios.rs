@@ -1,10 +1,8 @@
-//! Historic bugs of ZooKeeper and of others, each as a defect put back into production code: the
-//! simulator must find every one of them.
+//! Known bugs of ZooKeeper and of other systems, each reproduced as a mutant in production code.
 //!
-//! # Invariants
-//!
-//! * A scenario is found by its seed, or else by one below [`SEEDS`], by one of the invariants it names.
-//! * Every defect stands in `types::mutant::ALL`.
+//! The simulator must detect every one of them, either at the listed seed or at a seed below [`SEEDS`], and
+//! the failure must name one of the listed invariants. Every mutant must also be listed in
+//! `types::mutant::ALL`. `mutant_search.rs` runs the table.
 
 use crate::crowds::{
     closed_loop, crowds, fan_out, large_close, large_session, large_tables, large_tables_and_a_lost_leader,
@@ -23,7 +21,7 @@ use crate::plan::Plan;
 use crate::silence;
 use crate::sites::{failed_promotion, lone_survivor, two_sites};
 
-/// Seeds that a scenario may take at most.
+/// The number of seeds that are tried before a mutant counts as missed.
 pub const SEEDS: u64 = 400;
 
 /// Every multi takes several steps, and clients read in between.
@@ -31,17 +29,17 @@ fn small_steps(plan: &mut Plan) {
     plan.shape.small_steps = true;
 }
 
-/// A bug that was, and what must notice it.
+/// A known bug, and the invariants that are expected to detect it.
 pub struct Scenario {
-    /// Its number in ZooKeeper's tracker, and what it was.
+    /// A description of the bug, with its ZooKeeper issue number if it has one.
     pub bug: &'static str,
-    /// The defect that brings it back.
+    /// The mutant that reproduces the bug.
     pub mutant: &'static str,
-    /// The invariants that may notice it first.
+    /// The invariants that are allowed to be the first to fail.
     pub found_by: &'static [&'static str],
-    /// The seed that found it last, tried first.
+    /// The seed that last exposed the mutant. It is tried first.
     pub seed: u64,
-    /// What the world must be like for it.
+    /// Adjusts the plan so that the mutant has an effect.
     pub shape: fn(&mut Plan),
 }
 
@@ -60,154 +58,159 @@ impl Scenario {
     }
 }
 
-/// Learners fall behind what is in memory, and snapshots are frequent.
+/// Leaders keep only a few committed transactions in memory, and members take snapshots often.
 pub fn snapshots(plan: &mut Plan) {
     (plan.shape.window, plan.shape.snap_count) = (5, 20);
 }
 
-/// Syncs take long: what is promised early is seen to be early.
+/// Disk syncs are slow and crash images are checked often, which exposes acknowledgements that are sent
+/// before the sync.
 pub fn slow_disks(plan: &mut Plan) {
-    (plan.shape.sync, plan.image_every) = (20 * MS, 4);
+    (plan.shape.sync_time, plan.image_every) = (20 * MS, 4);
 }
 
-/// Members have local sessions, which become the ensemble's.
+/// Local sessions are enabled, and are upgraded to global sessions when necessary.
 pub fn local_sessions(plan: &mut Plan) {
-    plan.shape.local = true;
+    plan.shape.local_sessions = true;
 }
 
-/// Leaders use their epochs up.
+/// Epochs are short, so leaders exhaust the zxid counter.
 pub fn short_epochs(plan: &mut Plan) {
     plan.shape.epoch_end = Some(100);
 }
 
-/// A disk with bits that flip in files that are read again: the process dies with them.
+/// A member crashes and a bit flips in its log or snapshot, so that recovery reads the damaged file.
 pub fn flips(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+    use crate::faults::{Fault, FaultKind};
     let who = plan.seed as usize % plan.shape.voters;
     let at = 20 * SECOND + plan.seed * SECOND % (60 * SECOND);
-    let what = What::Flip { who, log: !plan.seed.is_multiple_of(3), dies: true };
+    let what = FaultKind::Flip { who, log: !plan.seed.is_multiple_of(3), dies: true };
     plan.faults = Some(vec![Fault { at, lasts: SECOND, what }]);
     snapshots(plan);
 }
 
-/// As above, and the log reaches back to the beginning.
+/// Like `flips`, but without snapshots, so that recovery has to read the log from the beginning.
 pub fn flips_in_long_logs(plan: &mut Plan) {
     flips(plan);
     (plan.shape.snap_count, plan.shape.window) = (100_000, 500);
 }
 
-/// A member comes back so late that it is sent a snapshot, which ends an epoch and is damaged later.
-pub fn flips_in_what_was_sent(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+/// A member is down for so long that the leader sends it a snapshot, which was taken at the end of an epoch.
+/// A bit of that snapshot flips later.
+pub fn flips_in_a_received_snapshot(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
     let who = plan.seed as usize % plan.shape.voters;
-    (plan.shape.window, plan.shape.snap_count, plan.shape.left) = (5, 100_000, None);
+    (plan.shape.window, plan.shape.snap_count, plan.shape.zxids_left) = (5, 100_000, None);
     plan.faults = Some(vec![
-        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: What::Crash { who, op: None } },
-        Fault { at: 34 * SECOND, lasts: SECOND, what: What::PowerCut },
-        Fault { at: 65 * SECOND, lasts: SECOND, what: What::Flip { who, log: false, dies: true } },
+        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: FaultKind::Crash { who, op: None } },
+        Fault { at: 34 * SECOND, lasts: SECOND, what: FaultKind::PowerCut },
+        Fault { at: 65 * SECOND, lasts: SECOND, what: FaultKind::Flip { who, log: false, dies: true } },
     ]);
 }
 
-/// A member comes back so late that it is sent a snapshot, and its disk fails about then.
-pub fn fails_while_a_snapshot_comes(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+/// A member is down for so long that the leader sends it a snapshot, and its disk fails at about that time.
+pub fn disk_fails_during_snapshot_transfer(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
     let who = plan.seed as usize % plan.shape.voters;
     (plan.shape.window, plan.shape.snap_count) = (5, 100_000);
-    let fails = What::DiskFails { who, op: 10 + plan.seed % 60 };
+    let fails = FaultKind::DiskFails { who, op: 10 + plan.seed % 60 };
     plan.faults = Some(vec![
-        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: What::Crash { who, op: None } },
+        Fault { at: 20 * SECOND, lasts: 15 * SECOND, what: FaultKind::Crash { who, op: None } },
         Fault { at: 34 * SECOND, lasts: 40 * SECOND, what: fails },
     ]);
 }
 
-/// A disk is emptied, and somebody has to be elected a moment later.
-pub fn empties(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+/// A member's disk is emptied, and the leader crashes shortly afterwards.
+pub fn wipe_then_election(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
     let who = plan.seed as usize % plan.shape.voters;
     plan.faults = Some(vec![
-        Fault { at: 20 * SECOND, lasts: SECOND, what: What::Wipe { who } },
-        Fault { at: 20 * SECOND + 500 * MS, lasts: 4 * SECOND, what: What::CrashLeader },
+        Fault { at: 20 * SECOND, lasts: SECOND, what: FaultKind::Wipe { who } },
+        Fault { at: 20 * SECOND + 500 * MS, lasts: 4 * SECOND, what: FaultKind::CrashLeader },
     ]);
 }
 
-/// An emptied disk installs what its leader sent, slowly, and that leader dies meanwhile.
-pub fn falls_while_an_emptied_disk_is_filled(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+/// A member with an emptied, slow disk is installing the leader's snapshot when that leader crashes.
+pub fn leader_crashes_during_resync(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
     let who = plan.seed as usize % plan.shape.voters;
-    // Two operations of the disk lie between the start and the end of the installation.
+    // The crash is timed to fall within the installation, which spans two operations of the slow disk.
     let falls = 22_400 * MS + plan.seed % 10 * 50 * MS;
     plan.faults = Some(vec![
-        Fault { at: 20 * SECOND, lasts: SECOND, what: What::Wipe { who } },
-        Fault { at: 20 * SECOND, lasts: 20 * SECOND, what: What::Stall { who, extra: 900 * MS } },
-        Fault { at: falls, lasts: 5 * SECOND, what: What::CrashLeader },
+        Fault { at: 20 * SECOND, lasts: SECOND, what: FaultKind::Wipe { who } },
+        Fault { at: 20 * SECOND, lasts: 20 * SECOND, what: FaultKind::Stall { who, extra: 900 * MS } },
+        Fault { at: falls, lasts: 5 * SECOND, what: FaultKind::CrashLeader },
     ]);
 }
 
-/// The first leader loses power within a large group commit, which may leave a hole in its log, and
-/// is back before anybody has noticed: what ends its connections is held up.
-pub fn is_back_before_it_is_missed(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+/// The first leader loses power during a large group commit, which may leave a hole in its log. It restarts
+/// before its followers notice, because a cut holds back the packets that would close their connections.
+pub fn leader_restarts_unnoticed(plan: &mut Plan) {
+    use crate::faults::{Fault, FaultKind};
     use crate::net::Port;
-    // Equal logs: the greatest number wins.
+    // All logs are equal in the first election, so the member with the highest id wins it.
     let who = plan.shape.voters - 1;
-    (plan.shape.clients, plan.shape.depth, plan.shape.think) = (5, 4, 20 * MS);
+    (plan.shape.clients, plan.shape.pipeline_depth, plan.shape.think_time) = (5, 4, 20 * MS);
     let directions = (0..plan.shape.members()).filter(|to| *to != who).map(|to| (who, to)).collect();
-    let cut = What::Cut { directions, port: Some(Port::Quorum) };
-    // A group is written, at times into more room, and synced: the sync never comes.
-    let dies = What::Crash { who, op: Some(2 + plan.seed % 2) };
+    let cut = FaultKind::Cut { directions, port: Some(Port::Quorum) };
+    // A group commit is a write, sometimes an extension of the file, and a sync. The crash comes before the
+    // sync completes.
+    let dies = FaultKind::Crash { who, op: Some(2 + plan.seed % 2) };
     plan.faults = Some(vec![
-        Fault { at: 3 * SECOND, lasts: 2 * SECOND, what: What::Stall { who, extra: 200 * MS } },
+        Fault { at: 3 * SECOND, lasts: 2 * SECOND, what: FaultKind::Stall { who, extra: 200 * MS } },
         Fault { at: 3_300 * MS, lasts: 4 * SECOND, what: cut },
         Fault { at: 3_300 * MS, lasts: 2 * SECOND, what: dies },
     ]);
-    // Many seeds are tried until a crash leaves such a hole.
+    // Many seeds are needed before a crash leaves such a hole, so each run is kept short.
     plan.length = 10 * SECOND;
 }
 
-/// An observer is in the position of a joiner: it is missing from the configuration when it runs an election. Then it
-/// is added as a voter.
+/// An observer is removed from the configuration and then runs an election, which puts it in the same
+/// position as a new server. It is then added as a voter.
 fn observer_joins_as_voter(plan: &mut Plan) {
-    use crate::faults::{Fault, What};
+    use crate::faults::{Fault, FaultKind};
     (plan.shape.observers, plan.shape.reconfigures) = (1, true);
     let who = plan.shape.voters;
     let at = |seconds, what| Fault { at: seconds * SECOND, lasts: 0, what };
     plan.faults = Some(vec![
-        at(5, What::Reconfigure { joins: None, leaves: Some(who), observer: false }),
-        at(10, What::Reset { who }),
-        at(15, What::Reconfigure { joins: Some(who), leaves: None, observer: false }),
+        at(5, FaultKind::Reconfigure { joins: None, leaves: Some(who), observer: false }),
+        at(10, FaultKind::Reset { who }),
+        at(15, FaultKind::Reconfigure { joins: Some(who), leaves: None, observer: false }),
     ]);
     plan.length = 20 * SECOND;
 }
 
-/// Several members, observers among them, and nothing goes wrong.
+/// There are no faults, and the ensemble has at least one observer.
 pub fn calm(plan: &mut Plan) {
     plan.faults = Some(Vec::new());
     plan.shape.observers = plan.shape.observers.max(1);
 }
 
-/// Clients keep many requests in flight, so that one acknowledgement commits several, and one step admits several.
+/// Clients keep many requests in flight, so that one acknowledgement commits several transactions, and one
+/// step admits several requests.
 fn pipelined(plan: &mut Plan) {
     calm(plan);
     small_steps(plan);
-    (plan.shape.clients, plan.shape.depth, plan.shape.think) = (5, 4, 2 * MS);
-    plan.shape.sync = 10 * MS;
+    (plan.shape.clients, plan.shape.pipeline_depth, plan.shape.think_time) = (5, 4, 2 * MS);
+    plan.shape.sync_time = 10 * MS;
     plan.length = 5 * SECOND;
 }
 
-/// The same with fast disks, so that a proposal can be acknowledged before a round of pings is answered.
+/// Like `pipelined`, but with fast disks, so that a proposal can be acknowledged before a round of pings is
+/// answered.
 fn confirmed_syncs(plan: &mut Plan) {
     pipelined(plan);
-    plan.shape.linear = true;
-    plan.shape.sync = MS / 10;
-    plan.shape.way = 5 * MS;
+    plan.shape.linearizable_sync = true;
+    plan.shape.sync_time = MS / 10;
+    plan.shape.network_delay = 5 * MS;
 }
 
-/// Whatever a history that is not everybody's breaks first.
+/// The invariants that may be the first to fail when the histories of members diverge.
 const HISTORY: &[&str] = &["I1", "I2", "I4", "I5", "I6", "I7", "I8", "I9", "I15"];
 
-/// The table.
+/// All known bugs. `tests/sim/README.md` has the same table.
 pub const ALL: &[Scenario] = &[
-    // Persist before promise, epoch after history.
+    // Durability before acknowledgement, and the order in which epochs and history are written.
     row("ZOOKEEPER-4646: a follower acknowledges before its log is synced", "ack-before-sync", &["I4"], 0)
         .shaped(slow_disks),
     row(
@@ -248,7 +251,7 @@ pub const ALL: &[Scenario] = &[
     )
     .shaped(short_epochs),
     row("fsyncgate: a failed sync of the log is taken for done", "sync-failure-ignored", &["I4", "I14"], 21),
-    // Joining.
+    // Synchronization of a learner with the leader.
     row("ZOOKEEPER-3104: NEWLEADER is queued before the history", "newleader-first", &["I4", "I5", "I7"], 1),
     row(
         "ZOOKEEPER-1319: what comes between NEWLEADER and UPTODATE is not logged",
@@ -258,7 +261,7 @@ pub const ALL: &[Scenario] = &[
     ),
     row("ZOOKEEPER-4925: what is committed while joining is missing in memory", "window-hole", HISTORY, 63),
     row("ZOOKEEPER-2846: a DIFF begins too late", "diff-starts-late", HISTORY, 2),
-    // Memory and disk.
+    // Differences between memory and disk.
     row("ZOOKEEPER-4712: the log runs on while its member has no role", "log-runs-on", HISTORY, 1),
     row(
         "ZOOKEEPER-2845: the database stays as it was in memory across an election",
@@ -274,7 +277,7 @@ pub const ALL: &[Scenario] = &[
     )
     .shaped(snapshots),
     row("a proposal is applied before a quorum has it", "applied-at-proposal", &["I1", "I4", "I9"], 0),
-    // Divergent tails.
+    // Logs that diverge at the end.
     row("ZOOKEEPER-1154: a foreign tail gets a DIFF", "diff-for-foreign-tail", HISTORY, 2),
     // Snapshots and recovery.
     row("ZOOKEEPER-3144: a snapshot lacks sessions", "snapshot-without-sessions", &["I8"], 0)
@@ -286,7 +289,7 @@ pub const ALL: &[Scenario] = &[
     row("ZOOKEEPER-1046: cversion is not what it was after a restart", "cversion-forgotten", &["I8"], 0)
         .shaped(snapshots),
     row("ZOOKEEPER-2355: a session's end leaves its ephemerals", "ephemeral-stays", &["I9", "I10"], 0),
-    // Disks.
+    // Disk faults.
     row(
         "ZOOKEEPER-2560: a torn record at the end keeps a server from starting",
         "torn-tail-refused",
@@ -328,11 +331,11 @@ pub const ALL: &[Scenario] = &[
         &["I14"],
         0,
     )
-    .shaped(falls_while_an_emptied_disk_is_filled),
+    .shaped(leader_crashes_during_resync),
     row("a member with damaged files votes before it has learned", "damaged-member-votes", &["I14"], 0)
         .shaped(flips_in_long_logs),
     row("an emptied disk counts as a new server's, and votes", "emptied-member-votes", &["I14"], 3)
-        .shaped(empties),
+        .shaped(wipe_then_election),
     row("LazyFS 7: a log segment's name is not synced", "segment-name-unsynced", &["I4", "I14"], 0)
         .shaped(snapshots),
     row(
@@ -358,9 +361,9 @@ pub const ALL: &[Scenario] = &[
         &["I8", "I9"],
         0,
     )
-    .shaped(flips_in_what_was_sent),
+    .shaped(flips_in_a_received_snapshot),
     row("a disk that fails while a snapshot comes is asked for ever", "broken-disk-receives", &["I14"], 0)
-        .shaped(fails_while_a_snapshot_comes),
+        .shaped(disk_fails_during_snapshot_transfer),
     // Quorums, elections, liveness.
     row("ZOOKEEPER-1732: who looks is not heard by those who have a leader", "settled-silent", &["I15"], 2),
     row("ZOOKEEPER-1805: who looks does not hear those who have a leader", "settled-unheard", &["I15"], 0),
@@ -395,7 +398,7 @@ pub const ALL: &[Scenario] = &[
     row("the vote is for the greatest number", "vote-by-number", HISTORY, 15),
     row("a proposal is committed without a quorum", "commit-without-quorum", &["I4"], 0),
     row("who doubts its log leads, as others follow it still", "doubtful-leads", &["I14"], 137)
-        .shaped(is_back_before_it_is_missed),
+        .shaped(leader_restarts_unnoticed),
     row("CORDS (FAST '17): a leader without a quorum leads on", "leads-without-quorum", &["I15"], 1),
     // Sessions, clients, watches.
     row("sessions that are heard of elsewhere expire", "touches-unheard", &["I10"], 0),

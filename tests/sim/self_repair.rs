@@ -1,17 +1,16 @@
-//! Members that repair themselves while others fall: one disk is damaged or emptied, its process dies again while it learns,
-//! and so does its leader.
+//! Tests members that repair themselves while further faults occur.
 //!
-//! # Invariants
-//!
-//! * All checkers are on, and in the end every member serves the same history.
+//! One member's disk is damaged or emptied. While that member is fetching the data from the leader, it
+//! crashes again, and so does the leader. All checkers are enabled, and every member must serve the same
+//! history at the end of a run.
 
-use crate::faults::{Fault, What};
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{MS, SECOND};
-use crate::outcome::{Summary, number};
+use crate::outcome::{Summary, env_number};
 use crate::plan::Plan;
 use crate::runs::{report, run};
 
-/// What a seed damages, and when others fall.
+/// Returns the plan for a seed. The seed determines the kind of damage and the timing of the crashes.
 fn plan(seed: u64) -> Plan {
     let mut plan = Plan::of(seed);
     let who = seed as usize % plan.shape.voters;
@@ -19,8 +18,8 @@ fn plan(seed: u64) -> Plan {
     (plan.shape.snap_count, plan.shape.window) =
         if seed.is_multiple_of(2) { (100_000, 500) } else { (20, 5) };
     let what = match seed % 5 {
-        0 => What::Wipe { who },
-        n => What::Flip { who, log: n != 1, dies: true },
+        0 => FaultKind::Wipe { who },
+        n => FaultKind::Flip { who, log: n != 1, dies: true },
     };
     let begins = 20 * SECOND;
     let learns = begins + SECOND + seed * 37 % 900 * MS;
@@ -29,10 +28,10 @@ fn plan(seed: u64) -> Plan {
         Fault {
             at: begins + 900 * MS,
             lasts: 10 * SECOND,
-            what: What::Stall { who, extra: seed % 4 * 50 * MS },
+            what: FaultKind::Stall { who, extra: seed % 4 * 50 * MS },
         },
-        Fault { at: learns, lasts: 2 * SECOND, what: What::Crash { who, op: Some(1 + seed % 40) } },
-        Fault { at: learns + seed * 13 % 500 * MS, lasts: 3 * SECOND, what: What::CrashLeader },
+        Fault { at: learns, lasts: 2 * SECOND, what: FaultKind::Crash { who, op: Some(1 + seed % 40) } },
+        Fault { at: learns + seed * 13 % 500 * MS, lasts: 3 * SECOND, what: FaultKind::CrashLeader },
     ]);
     plan
 }
@@ -40,7 +39,7 @@ fn plan(seed: u64) -> Plan {
 #[test]
 fn a_member_that_repairs_itself_never_votes_too_early() {
     let mut total = Summary::default();
-    let seeds = number("OXKEEPER_SIM_REPAIRS").unwrap_or(40) as u64;
+    let seeds = env_number("OXKEEPER_SIM_REPAIRS").unwrap_or(40) as u64;
     for seed in 0..seeds {
         let plan = plan(seed);
         let summary = run(&plan).unwrap_or_else(|what| panic!("{}", report(&plan, &what)));

@@ -1,19 +1,19 @@
-//! A site laid out like Active Directory's: a machine account whose names share its keys, and users of another realm.
+//! A Kerberos setup that resembles Active Directory: a machine account whose service principals share its
+//! keys, and users in a separate realm.
 //!
-//! # Invariants
-//! * The keytab holds what `net ads keytab` and its like write: the account's own name first, every name with the keys
-//!   of two passwords and of several encryption types.
-//! * Users of `users` get tickets for services of `corp`, not the other way round.
+//! The keytab has the contents that `net ads keytab` and similar tools write. The account's own name comes
+//! first, and each name has keys for two passwords and several encryption types. The trust is one-way: users
+//! in `users` can get tickets for services in `corp`, but not the reverse.
 
 use std::path::{Path, PathBuf};
 
 use super::kdc::Realm;
 
-/// The machine account.
+/// The name of the machine account.
 pub const MACHINE: &str = "ZK1$";
-/// The machine's name in DNS, for clients that look for the canonical name of a host.
+/// The machine's DNS name, for clients that canonicalize host names.
 pub const CANONICAL: &str = "zk1.corp.test";
-/// Its service names, in the order in which the keytab has them.
+/// The machine's service principals, in the order in which they appear in the keytab.
 pub const SERVICES: [&str; 5] = [
     "host/localhost",
     "HTTP/localhost",
@@ -22,21 +22,21 @@ pub const SERVICES: [&str; 5] = [
     "zookeeper/zk1.corp.test",
 ];
 
-/// Both realms and the machine's keytab.
+/// The two realms and the machine's keytab.
 pub struct ActiveDirectory {
-    /// The machines' realm.
+    /// The realm of the machines.
     pub corp: Realm,
-    /// The users' realm.
+    /// The realm of the users.
     pub users: Realm,
-    /// Of the machine.
+    /// The machine's keytab.
     pub keytab: PathBuf,
 }
 
 impl ActiveDirectory {
-    /// Fresh realms `CORP.TEST` and `USERS.TEST` with their KDCs running.
+    /// Creates the realms `CORP.TEST` and `USERS.TEST` and starts their KDCs.
     ///
     /// # Errors
-    /// What of Kerberos this machine lacks.
+    /// Fails if MIT Kerberos is not installed or one of its tools fails.
     pub fn start() -> Result<ActiveDirectory, String> {
         let (mut corp, mut users) = (Realm::start("CORP.TEST")?, Realm::start("USERS.TEST")?);
         let keytab = corp.path("machine.keytab");
@@ -46,10 +46,11 @@ impl ActiveDirectory {
     }
 }
 
-/// Joins a machine to a realm: an account whose services have its keys, and a keytab with those of two passwords.
+/// Joins a machine to a realm. Creates an account whose services share its keys, and writes a keytab with the
+/// keys of two successive passwords.
 ///
 /// # Errors
-/// What the tools of the KDC said.
+/// Returns the output of the Kerberos tool that failed.
 pub fn join(realm: &Realm, machine: &str, services: &[&str], keytab: &Path) -> Result<(), String> {
     realm.principals(&[machine])?;
     for password in 0..2 {

@@ -1,8 +1,8 @@
-//! A program of the test that is told what to do by lines and says what happens in lines (`Actor.java`).
+//! Drives a child process that reads commands from standard input and reports events on standard output, one
+//! per line (see `Actor.java`).
 //!
-//! # Invariants
-//! * Every wait is bounded, and its failure shows the end of the program's log.
-//! * The process ends with its guard, by its process id.
+//! Every wait has a timeout, and a failure shows the end of the child's log. The child is killed when its
+//! [`Actor`] is dropped.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -12,22 +12,22 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Longer than anything a program of ours does on a busy machine.
+/// Timeout for each wait. It exceeds the time that any command takes, even on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(90);
 
-/// A running program.
+/// A running child process.
 pub struct Actor {
     name: String,
     child: Child,
     input: ChildStdin,
     lines: Receiver<String>,
-    /// What it said since [`Actor::mark`].
-    heard: Vec<String>,
+    /// The lines that the child has printed since the last [`Actor::mark`].
+    received: Vec<String>,
     log: PathBuf,
 }
 
 impl Actor {
-    /// Starts it and waits until it is ready.
+    /// Starts the child and waits until it prints `ready`.
     pub fn start(name: &str, mut command: Command, dir: &Path) -> Actor {
         let log = dir.join(format!("{name}.log"));
         let errors = std::fs::File::options().create(true).append(true).open(&log).expect("its log");
@@ -42,24 +42,31 @@ impl Actor {
                 }
             }
         });
-        let mut actor = Actor { name: name.to_owned(), child, input, lines, heard: Vec::new(), log };
-        actor.hear("ready");
+        let mut actor = Actor { name: name.to_owned(), child, input, lines, received: Vec::new(), log };
+        actor.wait_for_line("ready");
         actor
     }
 
-    /// Tells it to do something.
-    pub fn tell(&mut self, line: &str) {
+    /// Sends a command without waiting for a reply.
+    pub fn send(&mut self, line: &str) {
         let told = writeln!(self.input, "{line}").and_then(|()| self.input.flush());
-        told.unwrap_or_else(|e| panic!("{} cannot be told {line:?}: {e}\n{}", self.name, self.log_end()));
+        told.unwrap_or_else(|e| {
+            panic!("cannot send to {} the line {line:?}: {e}\n{}", self.name, self.log_end())
+        });
     }
 
-    /// Waits for a line that begins with `wanted`; what stands behind that.
-    pub fn hear(&mut self, wanted: &str) -> String {
+    /// Waits for a line that starts with `wanted` and returns the rest of that line.
+    pub fn wait_for_line(&mut self, wanted: &str) -> String {
         let deadline = Instant::now() + LIMIT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Ok(line) = self.lines.recv_timeout(left) else {
-                panic!("{} did not say {wanted:?}, but {:?}\n{}", self.name, self.heard, self.log_end());
+                panic!(
+                    "{} did not print {wanted:?}; it printed {:?}\n{}",
+                    self.name,
+                    self.received,
+                    self.log_end()
+                );
             };
             let rest = line.strip_prefix(wanted).map(|rest| rest.trim().to_owned());
             if rest.is_none()
@@ -67,59 +74,60 @@ impl Actor {
             {
                 panic!("{} failed: {why}\n{}", self.name, self.log_end());
             }
-            self.heard.push(line);
+            self.received.push(line);
             if let Some(rest) = rest {
                 return rest;
             }
         }
     }
 
-    /// Tells it to do something and waits for its answer.
+    /// Sends a command, waits for a line that starts with `wanted`, and returns the rest of that line.
     pub fn ask(&mut self, line: &str, wanted: &str) -> String {
-        self.tell(line);
-        self.hear(wanted)
+        self.send(line);
+        self.wait_for_line(wanted)
     }
 
-    /// Whoever has said `lost` last has to say `back` first.
-    pub fn settles(&mut self, lost: &str, back: &str) {
-        self.heard.extend(self.lines.try_iter());
-        let last = self.heard.iter().rfind(|line| line.starts_with(lost) || line.starts_with(back));
+    /// Waits for a line that starts with `back` if the child has printed one that starts with `lost` and no
+    /// `back` line since.
+    pub fn wait_until_recovered(&mut self, lost: &str, back: &str) {
+        self.received.extend(self.lines.try_iter());
+        let last = self.received.iter().rfind(|line| line.starts_with(lost) || line.starts_with(back));
         if last.is_some_and(|line| line.starts_with(lost)) {
-            self.hear(back);
+            self.wait_for_line(back);
         }
     }
 
-    /// Forgets what it said so far.
+    /// Discards everything that the child has printed so far.
     pub fn mark(&mut self) {
         while self.lines.try_recv().is_ok() {}
-        self.heard.clear();
+        self.received.clear();
     }
 
-    /// What it said since the mark, which moves here.
-    pub fn take_heard(&mut self) -> Vec<String> {
-        self.heard.extend(self.lines.try_iter());
-        std::mem::take(&mut self.heard)
+    /// Returns the lines printed since the last mark, and sets a new mark.
+    pub fn take_received(&mut self) -> Vec<String> {
+        self.received.extend(self.lines.try_iter());
+        std::mem::take(&mut self.received)
     }
 
-    /// It has not said a line since the mark that begins with one of these.
-    pub fn never(&mut self, words: &[&str]) {
-        self.heard.extend(self.lines.try_iter());
-        let said = self.heard.iter().find(|line| words.iter().any(|word| line.starts_with(word)));
-        assert!(said.is_none(), "{} said {:?}\n{}", self.name, self.heard, self.log_end());
+    /// Asserts that no line printed since the last mark starts with one of `words`.
+    pub fn assert_not_printed(&mut self, words: &[&str]) {
+        self.received.extend(self.lines.try_iter());
+        let said = self.received.iter().find(|line| words.iter().any(|word| line.starts_with(word)));
+        assert!(said.is_none(), "{} said {:?}\n{}", self.name, self.received, self.log_end());
     }
 
-    /// SIGKILL.
+    /// Kills the child with SIGKILL and waits for it to exit.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// SIGSTOP: the process stands still until [`Actor::resume`].
+    /// Suspends the child with SIGSTOP until [`Actor::resume`] is called.
     pub fn pause(&mut self) {
         self.signal(Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Resumes the child with SIGCONT.
     pub fn resume(&mut self) {
         self.signal(Signal::CONT);
     }

@@ -1,13 +1,12 @@
-//! Where `packaging/setup.sh` put the real peers.
+//! Locates the third-party servers, clients and tools that `packaging/setup.sh` has installed.
 //!
-//! # Invariants
-//! * A path is returned only if what it names is there; the reason why it is not comes from the
-//!   set-up script's own list.
+//! The lookup functions return a path only if it exists. Otherwise they return the reason that the setup
+//! script recorded.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The cache directory: `OXKEEPER_CACHE`, or `.cache/oxkeeper` in the home directory.
+/// Returns the cache directory: `OXKEEPER_CACHE`, or `.cache/oxkeeper` in the home directory.
 pub fn root() -> PathBuf {
     match env::var_os("OXKEEPER_CACHE") {
         Some(dir) if !dir.is_empty() => PathBuf::from(dir),
@@ -15,53 +14,55 @@ pub fn root() -> PathBuf {
     }
 }
 
-/// Directory of a fetched set of jars, e.g. `zookeeper-3.9.6` or `curator-5.9.0`.
+/// Returns the directory of a downloaded set of jars, such as `zookeeper-3.9.6` or `curator-5.9.0`.
 pub fn jars(set: &str) -> Result<PathBuf, String> {
     let dir = root().join("java").join(set);
     if dir.join(".complete").is_file() { Ok(dir) } else { Err(why_not(set)) }
 }
 
-/// Directory with the log settings of the Java peers (logback, log4j).
+/// Returns the directory with the logback and log4j configuration for Java programs.
 pub fn java_conf() -> PathBuf {
     root().join("java/conf")
 }
 
-/// Debian's ZooKeeper 3.8.0 jar, whose manifest names its dependencies.
+/// Returns the path of Debian's ZooKeeper 3.8.0 jar. Its manifest lists its dependencies.
 pub fn debian_jar() -> Result<PathBuf, String> {
     existing("/usr/share/java/zookeeper.jar", "debian-zkcli")
 }
 
-/// Debian's `zkCli.sh`.
+/// Returns the path of Debian's `zkCli.sh`.
 pub fn debian_zkcli() -> Result<PathBuf, String> {
     existing("/usr/share/zookeeper/bin/zkCli.sh", "debian-zkcli")
 }
 
-/// The C client's command line, `cli_mt`, from Debian's `zookeeper-bin`.
+/// Returns the path of `cli_mt`, the C client's shell from Debian's `zookeeper-bin` package.
 pub fn c_client() -> Result<PathBuf, String> {
     existing("/usr/lib/zookeeper/bin/cli_mt", "c-client")
 }
 
-/// A login of the C client, which is built with Cyrus SASL: `tests/clients/sasl/login.c`.
+/// Returns the path of a program that authenticates using the C client with Cyrus SASL. Its source is
+/// `tests/clients/sasl/login.c`.
 pub fn c_sasl() -> Result<PathBuf, String> {
     built("c-sasl", "login", "c-sasl")
 }
 
-/// A login of the crate `zookeeper-client`: `tests/clients/sasl/rust`.
+/// Returns the path of a program that authenticates using the `zookeeper-client` crate. Its source is in
+/// `tests/clients/sasl/rust`.
 pub fn rust_client() -> Result<PathBuf, String> {
     built("rust-client", "login", "rust-client")
 }
 
-/// The directory with the libraries of the oldest MIT Kerberos that the server supports.
+/// Returns the library directory of the oldest MIT Kerberos version that the server supports.
 pub fn old_kerberos() -> Result<PathBuf, String> {
     built("old-krb5", "lib", "old-krb5")
 }
 
-/// Python of the private environment with kazoo and what its tests need.
+/// Returns the Python interpreter of the virtual environment that contains kazoo and its test dependencies.
 pub fn kazoo_python() -> Result<PathBuf, String> {
     built("venv", "bin/python", "kazoo")
 }
 
-/// kazoo's source distribution with its upstream tests.
+/// Returns the directory of kazoo's source distribution, which includes its upstream tests.
 pub fn kazoo_source() -> Result<PathBuf, String> {
     let entries = fs::read_dir(root()).map_err(|_| why_not("kazoo"))?;
     entries
@@ -72,7 +73,7 @@ pub fn kazoo_source() -> Result<PathBuf, String> {
         .ok_or_else(|| why_not("kazoo"))
 }
 
-/// `prometheus` or `promtool`: the machine's, or those of Debian's package in the cache.
+/// Finds `prometheus` or `promtool` on the `PATH`, or else in the copy of Debian's package in the cache.
 pub fn prometheus(tool: &str) -> Result<PathBuf, String> {
     installed_or_cached("prometheus", tool)
 }
@@ -88,7 +89,7 @@ fn installed_or_cached(package: &str, program: &str) -> Result<PathBuf, String> 
     dirs.map(|dir| dir.join(program)).find(|file| file.is_file()).ok_or_else(|| why_not(package))
 }
 
-/// Why the set-up script could not get `what`.
+/// Returns the reason why the setup script could not install `what`.
 pub fn why_not(what: &str) -> String {
     let listed = fs::read_to_string(root().join("not-had.txt")).unwrap_or_default();
     listed.lines().filter_map(|line| line.split_once('\t')).find(|(name, _)| *name == what).map_or_else(
@@ -97,7 +98,7 @@ pub fn why_not(what: &str) -> String {
     )
 }
 
-/// A program of a part that was built here, once the whole part is there.
+/// Returns the path of `program` in a locally built component, if that build has completed.
 fn built(part: &str, program: &str, named: &str) -> Result<PathBuf, String> {
     let (part, complete) = (root().join(part), root().join(part).join(".complete"));
     let program = part.join(program);

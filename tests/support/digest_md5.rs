@@ -1,11 +1,12 @@
-//! The client's half of DIGEST-MD5 (RFC 2831) as Java's clients speak it, with every liberty that a client can take.
+//! The client side of DIGEST-MD5 (RFC 2831) as Java clients use it. Tests can override every field of the
+//! response.
 //!
-//! # Invariants
-//! * It shares no code with the server: a mistake of ours on both sides would be seen.
+//! This module deliberately shares no code with the server, so that a bug cannot cancel itself out by
+//! occurring on both sides.
 
 use openssl::hash::{MessageDigest, hash};
 
-/// What a client answers a challenge with. [`Answer::to`] fills it as an honest client does.
+/// A client's response to a challenge. [`Answer::to`] fills in the values that a correct client would send.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub user: String,
@@ -16,14 +17,14 @@ pub struct Answer {
     pub nc: String,
     pub qop: String,
     pub uri: String,
-    /// Authorization id; `None` leaves it out.
+    /// The authorization id. `None` omits the directive.
     pub authzid: Option<String>,
-    /// Put behind the other directives as it is.
+    /// Text that is appended verbatim after the other directives.
     pub more: String,
 }
 
 impl Answer {
-    /// An honest answer to a challenge of a ZooKeeper server.
+    /// Builds a correct response to a ZooKeeper server's challenge.
     pub fn to(challenge: &[u8], user: &str, password: &str) -> Answer {
         let text = String::from_utf8_lossy(challenge).into_owned();
         let field = |name: &str| {
@@ -44,7 +45,7 @@ impl Answer {
         }
     }
 
-    /// The response's value.
+    /// Computes the value of the `response` directive.
     pub fn proof(&self) -> String {
         let secret = md5(format!("{}:{}:{}", self.user, self.realm, self.password).as_bytes());
         let mut a1 = secret;
@@ -65,7 +66,7 @@ impl Answer {
         self.token_with(&self.proof())
     }
 
-    /// The token with another proof.
+    /// Encodes the token with `proof` as the value of the `response` directive.
     pub fn token_with(&self, proof: &str) -> Vec<u8> {
         let mut text = format!(
             "charset=utf-8,username=\"{}\",realm=\"{}\",nonce=\"{}\",nc={},cnonce=\"{}\",digest-uri=\"{}\",\

@@ -1,17 +1,16 @@
-//! Directories that clean up after themselves.
+//! Temporary directories that are removed on drop.
 //!
-//! # Invariants
-//! * With `OXKEEPER_KEEP` set, or while a test panics, the directory stays and its path is printed.
+//! If `OXKEEPER_KEEP` is set or the test is panicking, the directory is kept and its path is printed.
 
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-/// A temporary directory of one test.
+/// A temporary directory that belongs to one test.
 pub struct Dir(Option<TempDir>);
 
 impl Dir {
-    /// A fresh directory whose name starts with `name`.
+    /// Creates a directory whose name starts with `oxkeeper-<name>-`.
     pub fn new(name: &str) -> Self {
         let dir = tempfile::Builder::new().prefix(&format!("oxkeeper-{name}-")).tempdir();
         Self(Some(dir.expect("a temporary directory can be made")))
@@ -21,7 +20,7 @@ impl Dir {
         self.0.as_ref().expect("held until dropped").path()
     }
 
-    /// Writes a file below it and returns its path.
+    /// Writes a file in the directory, creating parent directories as needed, and returns its path.
     pub fn write(&self, name: &str, content: &str) -> PathBuf {
         let path = self.path().join(name);
         if let Some(parent) = path.parent() {
@@ -32,10 +31,10 @@ impl Dir {
     }
 }
 
-/// Copies what a directory holds, with everything below, into `to`, which is made if it is missing.
+/// Recursively copies the contents of `from` into `to`, creating `to` if necessary.
 ///
 /// # Errors
-/// Those of the file system.
+/// Returns any error from the file system.
 pub fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {
@@ -54,7 +53,7 @@ impl Drop for Dir {
     fn drop(&mut self) {
         let keep = std::thread::panicking() || std::env::var_os("OXKEEPER_KEEP").is_some();
         if let Some(dir) = self.0.take().filter(|_| keep) {
-            eprintln!("kept for a look: {}", dir.keep().display());
+            eprintln!("kept for inspection: {}", dir.keep().display());
         }
     }
 }

@@ -1,15 +1,17 @@
-//! Four-letter words: one connection, four bytes, the answer until the server closes.
+//! A client for four-letter words. It opens a connection, sends the word, and reads until the server closes
+//! the connection.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// The answer to `word` of the server at `port` of loopback, within five seconds.
+/// Sends `word` to the server on a loopback port and returns the response. The timeout is five seconds.
 pub fn ask(port: u16, word: &str) -> io::Result<String> {
     ask_at(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), word, Duration::from_secs(5))
 }
 
-/// The answer to `word` of the server at `address`; each step of the exchange within `timeout`.
+/// Sends `word` to the server at `address` and returns the response. `timeout` applies to connecting and to
+/// each read.
 pub fn ask_at(address: SocketAddr, word: &str, timeout: Duration) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;
@@ -19,12 +21,13 @@ pub fn ask_at(address: SocketAddr, word: &str, timeout: Duration) -> io::Result<
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// Whether the server serves: `srvr` answers with its mode.
+/// Returns whether the server is serving, which is the case when `srvr` reports a mode.
 pub fn serves(port: u16) -> bool {
     ask(port, "srvr").is_ok_and(|answer| answer.contains("Mode:"))
 }
 
-/// The value of `key` in an answer of `Key: value` (srvr) or `key<TAB>value` (mntr, conf with `=`) lines.
+/// Returns the value of `key` in a response whose lines have the form `Key: value` (`srvr`), `key<TAB>value`
+/// (`mntr`) or `key=value` (`conf`).
 pub fn value<'a>(answer: &'a str, key: &str) -> Option<&'a str> {
     answer.lines().find_map(|line| {
         let rest = line.strip_prefix(key)?;

@@ -1,7 +1,6 @@
-//! Command lines of the Java peers: servers, zkCli, and any other class of their jars.
+//! Builds command lines for Java ZooKeeper: the server, zkCli, and any other class in its jars.
 //!
-//! # Invariants
-//! * Only jars of the cache or of Debian's packages are used; nothing is fetched here.
+//! The jars come from the cache or from Debian's packages. This module downloads nothing.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,18 +8,18 @@ use std::process::Command;
 use super::server::{Kind, Spec};
 use super::{Server, cache};
 
-/// Starts Apache ZooKeeper 3.9.6, the reference.
+/// Starts Apache ZooKeeper 3.9.6, the reference implementation.
 ///
 /// # Errors
-/// Why the machine has no such server, or the log of one that did not come up.
+/// Fails if that version is not installed. If the server does not start, the error contains its log.
 pub fn start(spec: &Spec) -> Result<Server, String> {
     Server::start(Kind::Java396, spec)
 }
 
-/// The class path of a Java peer.
+/// Returns the class path of a ZooKeeper version.
 ///
 /// # Errors
-/// Why the machine does not have it.
+/// Fails if that version is not installed.
 pub fn classpath(kind: Kind) -> Result<String, String> {
     let conf = cache::java_conf();
     let jars = match kind {
@@ -37,10 +36,10 @@ pub fn classpath(kind: Kind) -> Result<String, String> {
     Ok(format!("{}:{}", conf.display(), jars.display()))
 }
 
-/// `java` with the class path of `kind`, a small heap and settings for a quick start.
+/// Returns a `java` command with the class path of `kind`, a small heap, and flags for fast startup.
 ///
 /// # Errors
-/// Why the machine does not have it.
+/// Fails if that version is not installed.
 pub fn java(kind: Kind) -> Result<Command, String> {
     let mut command = Command::new("java");
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-Xmx128m"]);
@@ -48,22 +47,22 @@ pub fn java(kind: Kind) -> Result<Command, String> {
     Ok(command)
 }
 
-/// zkCli of a Java peer, connected to `address`; its log is kept off
-/// the transcript.
+/// Returns a command that runs zkCli against `address`. Logging is disabled so that it does not appear in the
+/// transcript.
 ///
 /// # Errors
-/// Why the machine does not have it.
+/// Fails if that version is not installed.
 pub fn zkcli(kind: Kind, address: &str) -> Result<Command, String> {
     let mut command = java(kind)?;
     command.args(["-Doxkeeper.log=OFF", "org.apache.zookeeper.ZooKeeperMain", "-server", address]);
     Ok(command)
 }
 
-/// [`zkcli`] without its line editor, which would print prompts and echoes between the lines of other
-/// threads: with input from a file, only results are printed.
+/// Like [`zkcli`], but without the JLine line editor, which would mix prompts and echoed input into the
+/// output of other threads. With input from a file, this command prints only results.
 ///
 /// # Errors
-/// Why the machine does not have it.
+/// Fails if that version is not installed.
 pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, String> {
     let set = classpath(kind)?;
     let (conf, jars) = set.split_once(':').unwrap_or(("", &set));
@@ -81,10 +80,10 @@ pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, String> {
     Ok(plain)
 }
 
-/// The server of a Java peer.
+/// Returns a command that runs a ZooKeeper server.
 ///
 /// # Errors
-/// Why the machine does not have it.
+/// Fails if that version is not installed.
 pub fn serve_command(kind: Kind, spec: &Spec, config: &Path) -> Result<Command, String> {
     let heap = if spec.heap_mib == 0 { 256 } else { spec.heap_mib };
     let mut command = Command::new("java");

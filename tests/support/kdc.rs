@@ -1,9 +1,9 @@
-//! A private Kerberos realm on loopback: MIT's own KDC, its principals, keytabs and tickets.
+//! A private Kerberos realm on loopback, served by a real MIT KDC, with helpers for principals, keytabs and
+//! tickets.
 //!
-//! # Invariants
-//! * Everything lies in one temporary directory; the machine's krb5.conf, keytab and ticket caches are never read.
-//! * Neither side asks a name server, and tickets travel over TCP alone.
-//! * The KDC dies with its guard, by its process id.
+//! All files are in one temporary directory, so the machine's krb5.conf, keytab and ticket caches are never
+//! read. DNS lookups are disabled, and clients reach the KDC over TCP only. The KDC is stopped when the
+//! [`Realm`] is dropped.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpStream};
@@ -17,9 +17,9 @@ use super::dirs::Dir;
 use super::ports;
 use super::process::{self, Process};
 
-/// How long a Kerberos command may take.
+/// Timeout for a Kerberos command.
 const COMMAND: Duration = Duration::from_secs(30);
-/// How long the KDC may take until it accepts connections.
+/// How long to wait for the KDC to accept connections.
 const START: Duration = Duration::from_secs(30);
 /// Encryption types of the realm's keys, strongest first.
 const ENCTYPES: &str =
@@ -28,7 +28,7 @@ const ENCTYPES: &str =
 /// A realm with its running KDC.
 pub struct Realm {
     name: String,
-    /// KDC ports of this realm and of those it knows.
+    /// The KDC port of this realm and of each realm that it has a trust with.
     kdcs: BTreeMap<String, u16>,
     kdc: Option<Process>,
     counter: AtomicU32,
@@ -36,10 +36,10 @@ pub struct Realm {
 }
 
 impl Realm {
-    /// A fresh realm of this name (`ZK.TEST`) with its KDC running.
+    /// Creates a realm with the given name, such as `ZK.TEST`, and starts its KDC.
     ///
     /// # Errors
-    /// What of Kerberos this machine lacks, or the log of a KDC that did not start.
+    /// Fails if MIT Kerberos is not installed. If the KDC does not start, the error contains its log.
     pub fn start(name: &str) -> Result<Realm, String> {
         let dir = Dir::new("realm");
         let kdcs = BTreeMap::from([(name.to_owned(), ports::free())]);
@@ -52,22 +52,22 @@ impl Realm {
         Ok(realm)
     }
 
-    /// The realm's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its krb5.conf, for whoever takes part in it.
+    /// Returns the path of the krb5.conf that the realm's clients and services use.
     pub fn krb5_conf(&self) -> PathBuf {
         self.dir.path().join("krb5.conf")
     }
 
-    /// A path in the realm's directory.
+    /// Returns the path of `file` in the realm's directory.
     pub fn path(&self, file: &str) -> PathBuf {
         self.dir.path().join(file)
     }
 
-    /// The environment of a program that takes part: its krb5.conf and nobody's tickets.
+    /// Returns the environment for a program that uses this realm. It points to the realm's krb5.conf, and to
+    /// a ticket cache and a keytab that do not exist.
     pub fn env(&self) -> Vec<(String, String)> {
         let text = |path: PathBuf| path.display().to_string();
         vec![
@@ -78,7 +78,7 @@ impl Realm {
         ]
     }
 
-    /// [`Realm::env`] with the tickets of `cache`.
+    /// Like [`Realm::env`], but with `cache` as the ticket cache.
     pub fn env_with(&self, cache: &Path) -> Vec<(String, String)> {
         let mut env = self.env();
         env.retain(|(name, _)| name != "KRB5CCNAME");
@@ -86,7 +86,7 @@ impl Realm {
         env
     }
 
-    /// System properties of a Java program that takes part.
+    /// Returns the system properties for a Java program that uses this realm.
     pub fn java_flags(&self) -> Vec<String> {
         vec![
             format!("-Djava.security.krb5.conf={}", self.krb5_conf().display()),
@@ -95,10 +95,10 @@ impl Realm {
         ]
     }
 
-    /// Starts the KDC again after [`Realm::kdc_stop`].
+    /// Starts the KDC, for example after [`Realm::kdc_stop`].
     ///
     /// # Errors
-    /// The log of a KDC that did not start.
+    /// If the KDC does not start, the error contains its log.
     pub fn kdc_start(&mut self) -> Result<(), String> {
         let mut command = self.command("krb5kdc")?;
         command.args(["-n", "-r", &self.name]).arg("-P").arg(self.path("kdc.pid"));
@@ -115,20 +115,20 @@ impl Realm {
         Ok(())
     }
 
-    /// Stops the KDC: no ticket is to be had any more.
+    /// Stops the KDC, so that no more tickets can be obtained.
     pub fn kdc_stop(&mut self) {
         self.kdc = None;
     }
 
-    /// What the KDC logged.
+    /// Returns the KDC's log.
     pub fn kdc_log(&self) -> String {
         std::fs::read_to_string(self.path("kdc.log")).unwrap_or_default()
     }
 
-    /// Adds principals with random keys; one that exists is left as it is.
+    /// Adds principals with random keys. Existing principals are left unchanged.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn principals(&self, names: &[&str]) -> Result<(), String> {
         names.iter().try_for_each(|name| match self.kadmin(&format!("addprinc -randkey {name}")) {
             Err(why) if why.contains("already exists") => Ok(()),
@@ -136,10 +136,10 @@ impl Realm {
         })
     }
 
-    /// A keytab with the keys of these principals, which are added where they are missing.
+    /// Creates a keytab with the keys of these principals, adding any principal that does not exist yet.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn keytab(&self, principals: &[&str]) -> Result<PathBuf, String> {
         self.principals(principals)?;
         let path = self.path(&format!("{}.keytab", self.next()));
@@ -147,26 +147,28 @@ impl Realm {
         Ok(path)
     }
 
-    /// Adds the present keys of a principal to a keytab.
+    /// Adds the current keys of a principal to a keytab.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn export(&self, principal: &str, keytab: &Path) -> Result<(), String> {
         self.kadmin(&format!("ktadd -norandkey -k {} {principal}", keytab.display())).map(drop)
     }
 
-    /// Gives a principal a new key in the KDC alone: keytabs are behind until [`Realm::export`].
+    /// Gives a principal a new key in the KDC only. Keytabs are out of date until [`Realm::export`] is
+    /// called.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn bump_key(&self, principal: &str) -> Result<(), String> {
         self.kadmin(&format!("cpw -randkey {principal}")).map(drop)
     }
 
-    /// Gives `names` the keys that `owner` has now, as Active Directory does with all names of an account.
+    /// Gives each of `names` the current keys of `owner`, as Active Directory does for all names of an
+    /// account.
     ///
     /// # Errors
-    /// What kdb5_util said.
+    /// Returns the output of `kdb5_util` if it fails.
     pub fn share_keys(&self, owner: &str, names: &[&str]) -> Result<(), String> {
         let (dump, more) = (self.path("dump"), self.path("more.dump"));
         let tool = |args: &[&str]| self.run("kdb5_util", &[&["-r", &self.name], args].concat(), None);
@@ -175,7 +177,8 @@ impl Realm {
         let full = |name: &str| format!("{name}@{}", self.name);
         let mut lines = text.lines();
         let mut out = vec![lines.next().unwrap_or_default().to_owned()];
-        // Fields 2 and 6 of a line are the length of the name and the name.
+        // In a line of the dump, field 2 is the length of the principal's name and field 6 is the name,
+        // counting from 0.
         let mut entries = lines.map(|line| line.split('\t').collect::<Vec<_>>());
         let entry = entries.find(|fields| fields.get(6).is_some_and(|name| *name == full(owner)));
         let entry = entry.ok_or("the owner is not in the database")?;
@@ -189,10 +192,10 @@ impl Realm {
         tool(&["load", "-update", &more.display().to_string()]).map(drop)
     }
 
-    /// Adds a principal with a password, or changes the password of one.
+    /// Adds a principal with a password, or changes the password if the principal exists.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn user(&self, name: &str, password: &str) -> Result<(), String> {
         match self.kadmin(&format!("addprinc -pw \"{password}\" {name}")) {
             Err(why) if why.contains("already exists") => {
@@ -203,32 +206,33 @@ impl Realm {
         .map(drop)
     }
 
-    /// One command of kadmin.local; what it printed.
+    /// Runs one `kadmin.local` query and returns its output.
     ///
     /// # Errors
-    /// What it printed, if it failed.
+    /// Returns the output as an error if the query fails.
     pub fn kadmin(&self, query: &str) -> Result<String, String> {
         let printed = self.run("kadmin.local", &["-r", &self.name, "-q", query], None)?;
-        // Older versions end with 0 whatever happened.
+        // Older versions exit with status 0 even on failure, so look for an error message too.
         if printed.lines().any(|line| line.contains(": ") && line.contains(" while ")) {
             return Err(format!("kadmin.local {query}: {printed}"));
         }
         Ok(printed)
     }
 
-    /// Logs in from a keytab into a cache of its own; `options` are further ones of kinit, such as `-l 5s`.
+    /// Runs `kinit` with a keytab and returns the path of a new ticket cache. `options` are additional
+    /// arguments, such as `-l 5s`.
     ///
     /// # Errors
-    /// What kinit said.
+    /// Returns the output of `kinit` if it fails.
     pub fn kinit_keytab(&self, principal: &str, keytab: &Path, options: &[&str]) -> Result<PathBuf, String> {
         let keytab = keytab.display().to_string();
         self.kinit(principal, &[&["-k", "-t", &keytab], options].concat(), None)
     }
 
-    /// Logs in with a password into a cache of its own.
+    /// Runs `kinit` with a password and returns the path of a new ticket cache.
     ///
     /// # Errors
-    /// What kinit said.
+    /// Returns the output of `kinit` if it fails.
     pub fn kinit_password(
         &self,
         principal: &str,
@@ -246,20 +250,20 @@ impl Realm {
         Ok(cache)
     }
 
-    /// Fetches a ticket for `service` into the cache, so that the KDC is not needed any more.
+    /// Fetches a ticket for `service` into the cache, so that the client no longer needs the KDC.
     ///
     /// # Errors
-    /// What kvno said.
+    /// Returns the output of `kvno` if it fails.
     pub fn service_ticket(&self, cache: &Path, service: &str) -> Result<(), String> {
         let mut command = self.command("kvno")?;
         command.arg(service).env("KRB5CCNAME", format!("FILE:{}", cache.display()));
-        finished("kvno", process::run(command, None, COMMAND)?).map(drop)
+        output_or_error("kvno", process::run(command, None, COMMAND)?).map(drop)
     }
 
-    /// Lets users of `other` have tickets for services of this realm, as an administrator of both would.
+    /// Sets up a one-way cross-realm trust that lets users of `other` get tickets for services of this realm.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn trust(&mut self, other: &mut Realm) -> Result<(), String> {
         let (ticket, password) = (format!("krbtgt/{}@{}", self.name, other.name), self.secret());
         for realm in [&*self, &*other] {
@@ -272,14 +276,14 @@ impl Realm {
         Ok(())
     }
 
-    /// Runs a Kerberos program in this realm; what it printed.
+    /// Runs a Kerberos program in this realm's environment and returns its output.
     ///
     /// # Errors
-    /// What it printed, if it failed; or that this machine does not have it.
+    /// Fails if the program is not installed. If it exits with an error, the error contains its output.
     pub fn run(&self, program: &str, args: &[&str], input: Option<&Path>) -> Result<String, String> {
         let mut command = self.command(program)?;
         command.args(args);
-        finished(program, process::run(command, input, COMMAND)?)
+        output_or_error(program, process::run(command, input, COMMAND)?)
     }
 
     fn command(&self, program: &str) -> Result<Command, String> {
@@ -292,7 +296,7 @@ impl Realm {
         self.counter.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A password that nobody has to know.
+    /// Generates a random password.
     fn secret(&self) -> String {
         let mut bytes = [0; 18];
         getrandom::fill(&mut bytes).expect("the machine has entropy");
@@ -315,7 +319,8 @@ impl Realm {
     }
 
     fn write_kdc_conf(&self) {
-        // A server with an old Kerberos library needs a realm without the newer types.
+        // Tests with an old Kerberos library override the list, because that library lacks the newer
+        // encryption types.
         let enctypes = std::env::var("OXKEEPER_TEST_ENCTYPES").unwrap_or_else(|_| ENCTYPES.to_owned());
         let (name, dir) = (&self.name, self.dir.path().display());
         let port = self.kdcs.get(name).copied().unwrap_or_default();
@@ -331,8 +336,9 @@ impl Realm {
     }
 }
 
-/// Shifts the clock of whoever logs in with the tickets of a cache: libkrb5 believes the offset to its KDC that
-/// the cache notes. The service's ticket must be in the cache already ([`Realm::service_ticket`]).
+/// Shifts the apparent clock of any client that uses this ticket cache. This works because libkrb5 applies
+/// the KDC time offset that is stored in the cache's header. The service ticket must already be in the cache
+/// (see [`Realm::service_ticket`]).
 pub fn shift_clock(cache: &Path, seconds: i32) {
     let old = std::fs::read(cache).expect("a ticket cache");
     assert_eq!(old.get(..2), Some(&[5, 4][..]), "a ticket cache of format 4");
@@ -344,15 +350,18 @@ pub fn shift_clock(cache: &Path, seconds: i32) {
     std::fs::write(cache, new).expect("a ticket cache can be written");
 }
 
-/// A Kerberos program of this machine.
+/// Finds an installed Kerberos program.
 fn find(program: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    // Daemons and administrators' tools are not on everybody's path.
+    // Daemons and administration tools are often not on an ordinary user's `PATH`.
     let dirs = std::env::split_paths(&path).chain(["/usr/sbin", "/sbin", "/usr/bin"].map(PathBuf::from));
     let mut found = dirs.map(|dir| dir.join(program)).filter(|path| path.is_file());
     found.next().ok_or_else(|| format!("{program} is not installed (MIT Kerberos: KDC, kadmin.local, kinit)"))
 }
 
-fn finished(program: &str, (status, printed): (std::process::ExitStatus, String)) -> Result<String, String> {
+fn output_or_error(
+    program: &str,
+    (status, printed): (std::process::ExitStatus, String),
+) -> Result<String, String> {
     if status.success() { Ok(printed) } else { Err(format!("{program}: {status}: {printed}")) }
 }

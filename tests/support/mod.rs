@@ -1,12 +1,13 @@
-//! Helpers that all test programs share: find, start and stop real servers of both kinds.
+//! Helpers shared by all test binaries for finding, starting and stopping real servers, both ZooKeeper and
+//! Oxkeeper.
 //!
-//! A test program has it as its module `support`. A case is written once against [`Server`] and run twice: against Java
-//! ZooKeeper, as the control, and against Oxkeeper.
+//! Each test binary includes this module as `support`. A test case is written once against [`Server`] and can
+//! then run twice: against Java ZooKeeper as the reference, and against Oxkeeper.
 //!
-//! # Invariants
-//! * Servers listen on loopback, on ports that were free a moment ago, and die with their guard.
-//! * What a machine does not have is recorded with [`skip::not_run`]; it never counts as passed.
-#![allow(dead_code, unused_imports, unreachable_pub)] // each program uses its own part of these helpers
+//! Servers listen on free loopback ports and are stopped when their handle is dropped. If the machine lacks
+//! something that a test needs, the test records that with [`skip::not_run`], so that it is not mistaken for
+//! a pass.
+#![allow(dead_code, unused_imports, unreachable_pub)] // each test binary uses only some of these helpers
 
 pub mod active_directory;
 pub mod actor;

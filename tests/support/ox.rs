@@ -1,4 +1,4 @@
-//! Command lines of this project's binary.
+//! Builds command lines for the `oxkeeper` binary.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,15 +17,16 @@ pub fn binary() -> &'static Path {
     &BINARY
 }
 
-/// Starts `oxkeeper serve` and waits until it serves.
+/// Starts `oxkeeper serve` and waits until it is serving.
 ///
 /// # Errors
-/// The log of a server that did not come up.
+/// If the server does not start, the error contains its log.
 pub fn start(spec: &Spec) -> Result<Server, String> {
     Server::start(Kind::Oxkeeper, spec)
 }
 
-/// `oxkeeper <args>`. A server runs as an ordinary user; tools run as the user of the tests.
+/// Returns the command `oxkeeper <args>`. A server runs as an unprivileged user, while tools run as the user
+/// who runs the tests.
 pub fn command(args: &[&str]) -> Command {
     let mut command = match args.first() {
         Some(&"serve") => platform::as_ordinary_user(binary()),
@@ -35,7 +36,7 @@ pub fn command(args: &[&str]) -> Command {
     command
 }
 
-/// The sub-commands that a help text lists, under all of its headings, without `help`.
+/// Returns the subcommands that a help text lists under any of its headings, except `help`.
 pub fn listed_commands(help: &str) -> Vec<&str> {
     let sections = help.split("\n\n").filter_map(|paragraph| paragraph.split_once('\n'));
     let lists = sections.filter(|(heading, _)| heading.to_lowercase().ends_with("commands:"));
@@ -45,13 +46,13 @@ pub fn listed_commands(help: &str) -> Vec<&str> {
     names.filter(|name| !["", "help"].contains(name)).collect()
 }
 
-/// `oxkeeper serve`.
+/// Returns the command `oxkeeper serve` with the flags and environment of `spec`.
 pub fn serve_command(spec: &Spec, config: &Path) -> Command {
     with_settings(command(&["serve"]), spec, config)
 }
 
-/// `serve` of an earlier release. It runs as the user of the tests and without the old kernel's filter, which it
-/// need not support.
+/// Returns the `serve` command of an earlier release. It runs as the user who runs the tests, and without the
+/// seccomp filter that simulates an old kernel, which that release may not support.
 pub fn serve_command_of(binary: &Path, spec: &Spec, config: &Path) -> Command {
     let mut command = Command::new(binary);
     command.arg("serve");

@@ -1,8 +1,8 @@
-//! An authority, certificates, and the stores that keytool and openssl make of them.
+//! A certificate authority for tests, its certificates, and the key stores and trust stores that keytool and
+//! openssl build from them.
 //!
-//! # Invariants
-//! * All passwords are [`PASSWORD`]; every certificate of a host is for localhost and 127.0.0.1, unless
-//!   its maker says otherwise.
+//! Every store has the password [`PASSWORD`]. Unless the caller changes them, certificates are issued for
+//! `localhost` and 127.0.0.1.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,17 +20,17 @@ use crate::support::{Spec, ports, process};
 /// The password of every store.
 pub const PASSWORD: &str = "changeit";
 
-/// Longest run of a tool.
+/// Timeout for running a tool, and for [`eventually`].
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
-    /// Its certificate.
+    /// The authority's certificate in PEM format.
     pub pem: String,
 }
 
 impl Authority {
-    /// A new one.
+    /// Creates a self-signed authority with the common name `name`.
     pub fn new(name: &str) -> Self {
         let mut params = CertificateParams::new(Vec::<String>::new()).expect("no names");
         params.distinguished_name.push(DnType::CommonName, name);
@@ -41,7 +41,8 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Certificate and key of `name` in one text.
+    /// Issues a certificate with the common name `name`, after `change` has adjusted its parameters. Returns
+    /// the certificate followed by its private key, in PEM format.
     pub fn issue(&self, name: &str, serial: u64, change: impl FnOnce(&mut CertificateParams)) -> String {
         let hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
         let mut params = CertificateParams::new(hosts).expect("good names");
@@ -52,7 +53,8 @@ impl Authority {
         params.signed_by(&key, &self.issuer).expect("a certificate").pem() + &key.serialize_pem()
     }
 
-    /// A list that revokes one certificate.
+    /// Returns a certificate revocation list, in PEM format, that revokes the certificate with this serial
+    /// number.
     pub fn revoke(&self, serial: u64) -> String {
         let revoked = RevokedCertParams {
             serial_number: SerialNumber::from(serial),
@@ -72,15 +74,15 @@ impl Authority {
     }
 }
 
-/// A directory with an authority, a server's and a client's certificate.
+/// A temporary directory with an authority, a server certificate and a client certificate.
 pub struct Pki {
     dir: Dir,
-    /// The authority.
+    /// The authority that issued the certificates.
     pub ca: Authority,
 }
 
 impl Pki {
-    /// `ca.pem`, `server.pem`, `client.pem` (serial 7).
+    /// Creates `ca.pem`, `server.pem` (serial number 1) and `client.pem` (serial number 7).
     pub fn new() -> Self {
         let pki = Self { dir: Dir::new("tls"), ca: Authority::new("the authority") };
         pki.write("ca.pem", &pki.ca.pem);
@@ -89,12 +91,12 @@ impl Pki {
         pki
     }
 
-    /// A file's path.
+    /// Returns the path of a file in the directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    /// Writes a file in one step, so that a reader sees the old or the new one.
+    /// Replaces a file atomically, so that a reader sees either the old or the new contents.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let (path, fresh) = (self.path(name), self.path("fresh"));
         std::fs::write(&fresh, text).expect("written");
@@ -102,10 +104,10 @@ impl Pki {
         path
     }
 
-    /// `<name>.p12` and `<name>.jks` of `<name>.pem` by openssl and keytool.
+    /// Converts `<name>.pem` to the key stores `<name>.p12` and `<name>.jks`, using openssl and keytool.
     ///
     /// # Errors
-    /// What the tool said.
+    /// Returns the output of the tool that failed.
     pub fn key_stores(&self, name: &str) -> Result<(), String> {
         let (pem, p12, jks) = (format!("{name}.pem"), format!("{name}.p12"), format!("{name}.jks"));
         let first = self.path("first.p12");
@@ -120,10 +122,10 @@ impl Pki {
         std::fs::remove_file(first).map_err(|e| e.to_string())
     }
 
-    /// `ca.p12` and `ca.jks` by keytool.
+    /// Creates the trust stores `ca.p12` and `ca.jks` with keytool.
     ///
     /// # Errors
-    /// What the tool said.
+    /// Returns the output of keytool if it fails.
     pub fn trust_stores(&self) -> Result<(), String> {
         for (file, kind) in [("ca.p12", "PKCS12"), ("ca.jks", "JKS")] {
             let import = ["-importcert", "-noprompt", "-alias", "ca", "-file", "ca.pem", "-keystore", file];
@@ -132,12 +134,13 @@ impl Pki {
         Ok(())
     }
 
-    /// `<name>.jks` for each name and `all.jks`, which trusts them all, by the commands of ZooKeeper's guide
-    /// (Quorum TLS): each certificate has the host as its common name and no alternative name.
+    /// Creates `<name>.jks` for each name, and a trust store `all.jks` that trusts all of them. Uses the
+    /// commands from the "Quorum TLS" section of ZooKeeper's guide, so each certificate has the host as its
+    /// common name and no subject alternative name.
     ///
     /// # Errors
-    /// What keytool said.
-    pub fn by_the_guide(&self, names: &[&str], host: &str) -> Result<(), String> {
+    /// Returns the output of keytool if it fails.
+    pub fn stores_from_zookeeper_guide(&self, names: &[&str], host: &str) -> Result<(), String> {
         for &name in names {
             let (jks, cer, subject) = (format!("{name}.jks"), format!("{name}.cer"), format!("cn={host}"));
             let make = [
@@ -163,10 +166,10 @@ impl Pki {
         Ok(())
     }
 
-    /// `<name>.pem` with a certificate that the authority has signed with SHA-1.
+    /// Creates `<name>.pem` with a certificate that the authority has signed using SHA-1.
     ///
     /// # Errors
-    /// What openssl said.
+    /// Returns the output of openssl if it fails.
     pub fn signed_with_sha1(&self, name: &str) -> Result<(), String> {
         self.write("ca.key", &self.ca.issuer.key().serialize_pem());
         self.write("san.ext", "subjectAltName=DNS:localhost,IP:127.0.0.1\n");
@@ -184,7 +187,7 @@ impl Pki {
     /// Runs a tool in this directory.
     ///
     /// # Errors
-    /// What it said.
+    /// Returns the tool's output if it fails.
     pub fn tool(&self, tool: &str, args: &[&str]) -> Result<(), String> {
         let mut command = Command::new(tool);
         command.args(args).current_dir(self.dir.path());
@@ -192,7 +195,7 @@ impl Pki {
         if status.success() { Ok(()) } else { Err(format!("{tool} {args:?}: {output}")) }
     }
 
-    /// The `ssl.*` lines for a key store and a trust store.
+    /// Returns the `ssl.*` settings for a key store and a trust store.
     fn keys(&self, key: &str, trust: &str) -> Vec<(String, String)> {
         let path = |name: &str| self.path(name).display().to_string();
         let mut keys = vec![
@@ -207,7 +210,8 @@ impl Pki {
         keys
     }
 
-    /// A server with a TLS port, and that port. The Java server needs its Netty factory for it.
+    /// Returns the spec of a server with a TLS port, and that port. The spec selects the Netty connection
+    /// factory, which the Java server needs for TLS.
     pub fn spec(&self, key: &str, trust: &str) -> (Spec, u16) {
         let port = ports::free();
         let mut spec = Spec::new()
@@ -220,7 +224,7 @@ impl Pki {
         (spec, port)
     }
 
-    /// `-D` flags of a client.
+    /// Returns the `-D` flags for a TLS client.
     pub fn flags(&self, key: &str, trust: &str) -> Vec<String> {
         let mut flags = vec![
             format!("-D{SECURE}=true"),
@@ -232,7 +236,7 @@ impl Pki {
         flags
     }
 
-    /// Our own client with PEM stores.
+    /// Returns the configuration for Oxkeeper's client with the PEM key store `key`, trusting `ca.pem`.
     pub fn config(&self, key: &str, port: u16) -> ClientConfig {
         let path = |name: &str| Some(self.path(name).display().to_string());
         let property = |name: &str| match name {
@@ -242,20 +246,20 @@ impl Pki {
             _ => None,
         };
         let mut config = ClientConfig::new(&format!("localhost:{port}")).expect("an address");
-        config.connector = TlsConnector::by_properties(&property).expect("good stores").expect("TLS");
+        config.connector = TlsConnector::from_properties(&property).expect("good stores").expect("TLS");
         config.timeout(Duration::from_secs(10))
     }
 
-    /// A session of our own client.
+    /// Opens a TLS session with Oxkeeper's client.
     ///
     /// # Errors
-    /// It was not served.
+    /// Fails if no session could be established.
     pub fn connect(&self, key: &str, port: u16) -> Result<Blocking, ClientError> {
         Blocking::connect(self.config(key, port)).map(|(client, _)| client)
     }
 }
 
-/// Waits until `there`, a minute at most; `what` is named when it is not.
+/// Polls `there` until it returns true. Panics after a minute, with `what` in the message.
 pub fn eventually(what: &str, mut there: impl FnMut() -> bool) {
     let deadline = std::time::Instant::now() + LIMIT;
     while !there() {
@@ -264,11 +268,11 @@ pub fn eventually(what: &str, mut there: impl FnMut() -> bool) {
     }
 }
 
-/// Is the tool there?
+/// Checks that `tool` is on the `PATH`.
 ///
 /// # Errors
-/// That it is not.
-pub fn has(tool: &str) -> Result<(), String> {
+/// Fails if the tool is not installed.
+pub fn require_tool(tool: &str) -> Result<(), String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).any(|dir: PathBuf| Path::new(&dir).join(tool).is_file());
     if found { Ok(()) } else { Err(format!("{tool} is not installed")) }

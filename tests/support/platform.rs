@@ -1,9 +1,10 @@
-//! Runs the binary under test the way its users do: servers as an ordinary user, and on an old kernel.
+//! Runs the binary under test under production-like conditions: servers as an unprivileged user, and on a
+//! simulated old kernel.
 //!
-//! Tests often run as root, because some of them create network namespaces and mounts. Root may read and write
-//! everything, which hides faults, so a server is then started as `nobody` and is given the scratch directories that
-//! it is configured with. On x86-64 a seccomp filter also makes the kernel answer like Linux 3.10, the oldest one that
-//! we support.
+//! Tests often run as root, because some of them create network namespaces and mounts. Root can read and
+//! write everything, which would hide permission bugs, so in that case a server is started as `nobody` and is
+//! made the owner of the scratch directories in its configuration. On x86-64, a seccomp filter also makes the
+//! kernel behave like Linux 3.10, the oldest supported version.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::lchown;
@@ -44,8 +45,9 @@ pub fn as_ordinary_user(program: &Path) -> Command {
     command
 }
 
-/// Starts any command. One that runs the binary under test gets the old kernel's filter, and one that was made by
-/// [`as_ordinary_user`] gets its scratch directories.
+/// Spawns any command. A command that runs the binary under test gets the seccomp filter that simulates the
+/// old kernel. For a command built by [`as_ordinary_user`], the ownership of its scratch directories is
+/// changed first.
 pub fn spawn(command: &mut Command) -> io::Result<Child> {
     let changes_user = has_argument(command, &reuid_flag());
     if changes_user {
@@ -72,7 +74,8 @@ pub fn spawn(command: &mut Command) -> io::Result<Child> {
 /// Makes the servers' user the owner of `path` and everything below it. A test calls this for a private file that it
 /// creates after the server has started.
 pub fn give_to_server(path: &Path) {
-    // Errors are ignored because a running server may remove files. One that matters makes the server fail.
+    // Ignore errors, because a running server may remove files concurrently. If an error matters, the server
+    // will fail.
     if !is_root() || lchown(path, Some(NOBODY), Some(NOBODY)).is_err() || path.is_symlink() {
         return;
     }
@@ -81,8 +84,9 @@ pub fn give_to_server(path: &Path) {
     }
 }
 
-/// The tests' temporary directories that a command refers to: in its arguments and environment, or in the files that
-/// those name, as zoo.cfg names a JAAS file that names a keytab.
+/// Returns the temporary test directories that a command refers to, either in its arguments and environment
+/// or indirectly through the files named there. For example, zoo.cfg can name a JAAS file, which names a
+/// keytab.
 fn scratch_directories(command: &Command) -> BTreeSet<PathBuf> {
     let temporary = std::env::temp_dir();
     let words = command.get_args().chain(command.get_envs().filter_map(|(_, value)| value));
@@ -111,7 +115,8 @@ fn small_text_file(path: &Path) -> Option<String> {
     fs::read_to_string(path).ok()
 }
 
-/// A filter that fails the system calls that x86-64 got after Linux 3.10, and `prctl(PR_GET_AUXV)` of Linux 6.4.
+/// Builds a seccomp filter that fails the x86-64 system calls added after Linux 3.10, and
+/// `prctl(PR_GET_AUXV)`, which was added in Linux 6.4.
 fn linux_3_10() -> [sock_filter; 8] {
     const LOAD: u16 = 0x20;
     const IF_ABOVE: u16 = 0x25;

@@ -1,7 +1,7 @@
-//! One child process: its output in a file, its end by its pid.
+//! Runs a child process with its output redirected to a file.
 //!
-//! # Invariants
-//! * A process started here does not outlive its guard: SIGTERM first, SIGKILL when that is not enough.
+//! A process never outlives its [`Process`] handle. Dropping the handle sends SIGTERM, followed by SIGKILL if
+//! the process does not exit.
 
 use std::fs::File;
 use std::io;
@@ -14,12 +14,12 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::platform;
 
-/// How long a process may take to end after SIGTERM before it is killed.
+/// How long a process may take to exit after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(10);
-/// How often a running process is looked at.
-const LOOK: Duration = Duration::from_millis(20);
+/// The interval at which a running process is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A running child.
+/// A handle to a child process.
 pub struct Process {
     child: Child,
     log: PathBuf,
@@ -27,13 +27,13 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts `command` with no input and both outputs appended to `log`.
+    /// Starts `command` with no input. Standard output and standard error are appended to `log`.
     pub fn start(mut command: Command, log: &Path) -> io::Result<Self> {
         command.stdin(Stdio::null());
         Self::start_with_input(command, log)
     }
 
-    /// Starts `command` with the input that it has, and both outputs appended to `log`.
+    /// Like [`Process::start`], but keeps the standard input that `command` already has.
     pub fn start_with_input(mut command: Command, log: &Path) -> io::Result<Self> {
         let out = File::options().create(true).append(true).open(log)?;
         let err = out.try_clone()?;
@@ -41,17 +41,16 @@ impl Process {
         Ok(Self { child, log: log.to_path_buf(), ended: None })
     }
 
-    /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// What it printed so far.
+    /// Returns everything that the process has printed so far.
     pub fn log(&self) -> String {
         std::fs::read(&self.log).map_or_else(|e| e.to_string(), |b| String::from_utf8_lossy(&b).into_owned())
     }
 
-    /// Its exit status, if it has ended.
+    /// Returns the exit status if the process has exited.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         if self.ended.is_none() {
             self.ended = self.child.try_wait().ok().flatten();
@@ -59,16 +58,16 @@ impl Process {
         self.ended
     }
 
-    /// Waits for its end for at most `limit`.
+    /// Waits up to `limit` for the process to exit.
     pub fn wait(&mut self, limit: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + limit;
         while self.ended().is_none() && Instant::now() < deadline {
-            sleep(LOOK);
+            sleep(POLL_INTERVAL);
         }
         self.ended
     }
 
-    /// Sends `signal`; a process that is gone is left alone.
+    /// Sends `signal`, unless the process has already exited.
     pub fn signal(&mut self, signal: Signal) {
         if self.ended().is_none()
             && let Some(pid) = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw)
@@ -77,13 +76,13 @@ impl Process {
         }
     }
 
-    /// SIGTERM, then SIGKILL if it has not ended within ten seconds.
+    /// Sends SIGTERM, then SIGKILL if the process has not exited within ten seconds.
     pub fn stop(&mut self) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
         self.wait(GRACE).or_else(|| self.kill())
     }
 
-    /// SIGKILL, at once.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> Option<ExitStatus> {
         if self.ended().is_none() {
             let _ = self.child.kill();
@@ -99,10 +98,12 @@ impl Drop for Process {
     }
 }
 
-/// Runs `command` to its end, input from `input`, both outputs in one text; killed after `limit`.
+/// Runs `command` to completion, with standard input read from the file `input`. Returns the exit status and
+/// the combined standard output and standard error.
 ///
 /// # Errors
-/// Says what the command was and what it printed when it did not end in time.
+/// Fails if the command cannot be started or does not exit within `limit`. In the latter case it is stopped,
+/// and the error contains its output.
 pub fn run(
     mut command: Command,
     input: Option<&Path>,

@@ -1,8 +1,8 @@
-//! A running standalone server of either kind, and what it is started with.
+//! Starts and controls a standalone server, either ZooKeeper or Oxkeeper.
 //!
-//! # Invariants
-//! * A [`Server`] answered `srvr` with its mode before it was handed out.
-//! * `oxkeeper check` foretells whether ours starts.
+//! [`Server::start`] returns only after the server has reported its mode in response to `srvr`. Before
+//! Oxkeeper is started, `oxkeeper check` runs on the same configuration, and `start` asserts that it
+//! predicted the outcome correctly.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -16,56 +16,57 @@ use super::process::Process;
 use super::verdict::Verdict;
 use super::{fourlw, ports};
 
-/// How long a server may take from its start to its first `srvr` answer.
+/// How long to wait for a new server to answer `srvr`.
 const START: Duration = Duration::from_secs(60);
 
-/// How long a line of the log may take.
-const LOGGED: Duration = Duration::from_secs(20);
+/// How long [`Server::logged`] waits for a line to appear in the log.
+const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Which server it is.
+/// A server implementation and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Apache ZooKeeper 3.9.6, the reference.
+    /// Apache ZooKeeper 3.9.6, the reference implementation.
     Java396,
-    /// Apache ZooKeeper 3.8.6, the last of its line.
+    /// Apache ZooKeeper 3.8.6, the last 3.8 release.
     Java386,
-    /// Apache ZooKeeper 3.7.2, the last of its line.
+    /// Apache ZooKeeper 3.7.2, the last 3.7 release.
     Java372,
-    /// Apache ZooKeeper 3.6.4, the last of its line.
+    /// Apache ZooKeeper 3.6.4, the last 3.6 release.
     Java364,
-    /// Apache ZooKeeper 3.5.10, the last of its line.
+    /// Apache ZooKeeper 3.5.10, the last 3.5 release.
     Java3510,
     /// Debian's ZooKeeper 3.8.0.
     Debian380,
-    /// Apache ZooKeeper 3.4.14, the oldest whose data is read; only its server runs on new Java versions.
+    /// Apache ZooKeeper 3.4.14, the oldest version whose data Oxkeeper reads. Only its server runs on recent
+    /// Java versions.
     Java3414,
-    /// Apache ZooKeeper 3.4.12, the oldest client.
+    /// Apache ZooKeeper 3.4.12, the oldest client version that is tested.
     Client3412,
-    /// This project's binary.
+    /// The binary under test.
     Oxkeeper,
 }
 
-/// What a server is started with. The default serves on a free port from a fresh directory.
+/// The startup parameters of a server. By default it listens on a free port and uses a new data directory.
 #[derive(Clone, Debug, Default)]
 pub struct Spec {
-    /// Lines added to zoo.cfg; one that sets a key of the defaults replaces it.
+    /// Additional zoo.cfg lines. A line that sets the same key as a default line replaces it.
     pub cfg: Vec<String>,
     /// `-Dname=value` flags.
     pub flags: Vec<String>,
-    /// An existing data directory; otherwise a fresh one is made.
+    /// An existing data directory to use instead of a new one.
     pub data_dir: Option<PathBuf>,
-    /// A fixed client port; otherwise a free one is taken.
+    /// A fixed client port to use instead of a free one.
     pub port: Option<u16>,
-    /// Heap of a Java server in MiB; 0 means 256.
+    /// The heap size of a Java server in MiB. 0 means 256.
     pub heap_mib: u32,
-    /// Start a Java server as tuned for production instead of for a quick start (for measurements).
+    /// Whether to run a Java server with production JVM settings instead of those for fast startup. Used for
+    /// benchmarks.
     pub full_jit: bool,
     /// Environment variables of an Oxkeeper server.
     pub env: Vec<(String, String)>,
 }
 
 impl Spec {
-    /// A spec with the defaults.
     pub fn new() -> Self {
         Self::default()
     }
@@ -84,21 +85,21 @@ impl Spec {
         self
     }
 
-    /// Serves from an existing data directory.
+    /// Uses an existing data directory.
     #[must_use]
     pub fn data_dir(mut self, dir: &Path) -> Self {
         self.data_dir = Some(dir.to_path_buf());
         self
     }
 
-    /// Serves on this client port.
+    /// Sets the client port.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.port = Some(port);
         self
     }
 
-    /// The text of zoo.cfg.
+    /// Returns the contents of zoo.cfg.
     pub fn zoo_cfg(&self, data_dir: &Path, port: u16) -> String {
         let defaults = [
             "tickTime=2000".to_owned(),
@@ -128,16 +129,16 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server of `kind`.
+    /// Starts a server of `kind` and waits until it is serving.
     ///
     /// # Errors
-    /// Why the machine has no such server, or the log of one that did not come up.
+    /// Fails if that server is not installed. If it does not start, the error contains its log.
     pub fn start(kind: Kind, spec: &Spec) -> Result<Self, String> {
         let mut server = Self::launch(kind, spec)?;
         let deadline = Instant::now() + START;
         while !fourlw::serves(server.port) {
             if let Some(status) = server.process.ended() {
-                server.hold_verdict(false);
+                server.verify_verdict(false);
                 return Err(format!("{kind:?} ended with {status}:\n{}", server.log()));
             }
             if Instant::now() > deadline {
@@ -145,14 +146,14 @@ impl Server {
             }
             sleep(Duration::from_millis(30));
         }
-        server.hold_verdict(true);
+        server.verify_verdict(true);
         Ok(server)
     }
 
-    /// Starts the process and does not wait until it serves (for starts that are refused).
+    /// Starts the process without waiting until it is serving. Used by tests that expect startup to fail.
     ///
     /// # Errors
-    /// Why the machine has no such server.
+    /// Fails if that server is not installed.
     pub fn launch(kind: Kind, spec: &Spec) -> Result<Self, String> {
         let home = Dir::new("server");
         let port = spec.port.unwrap_or_else(ports::free);
@@ -166,61 +167,60 @@ impl Server {
         Ok(Self { kind, port, data_dir, config, process, verdict, home })
     }
 
-    fn hold_verdict(&mut self, serves: bool) {
+    fn verify_verdict(&mut self, serves: bool) {
         if let Some(verdict) = &mut self.verdict {
-            verdict.hold(serves, &self.process.log());
+            verdict.verify(serves, &self.process.log());
         }
     }
 
-    /// What `oxkeeper check` said before the start.
+    /// Returns the output of the `oxkeeper check` that ran before the server was started.
     ///
     /// # Panics
-    /// It is a server of Java.
-    pub fn checked(&self) -> &str {
-        self.verdict.as_ref().expect("a server of ours").said()
+    /// Panics if this is a Java server.
+    pub fn check_output(&self) -> &str {
+        self.verdict.as_ref().expect("a server of ours").output()
     }
 
-    /// Which server it is.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Its client port on 127.0.0.1.
+    /// Returns the client port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Its client address, as clients take it.
+    /// Returns the client address as `host:port`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// Its data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
 
-    /// Its zoo.cfg.
+    /// Returns the path of zoo.cfg.
     pub fn config(&self) -> &Path {
         &self.config
     }
 
-    /// Its directory for whatever a test wants to keep beside.
+    /// Returns the server's temporary directory, in which a test may store its own files.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
 
-    /// What it logged so far.
+    /// Returns everything that the server has logged so far.
     pub fn log(&self) -> String {
         self.process.log()
     }
 
-    /// The log once `what` is in it: lines are written behind what clients see.
+    /// Waits until the log contains `what`, and returns the log. Waiting is necessary because a log line may
+    /// be written after the client has received its reply.
     ///
     /// # Panics
-    /// It does not come.
+    /// Panics if the text does not appear in time.
     pub fn logged(&self, what: &str) -> String {
-        let deadline = Instant::now() + LOGGED;
+        let deadline = Instant::now() + LOG_TIMEOUT;
         loop {
             let log = self.log();
             if log.contains(what) {
@@ -235,27 +235,27 @@ impl Server {
         &mut self.process
     }
 
-    /// SIGTERM and its exit status; SIGKILL after ten seconds.
+    /// Sends SIGTERM, then SIGKILL after ten seconds. Returns the exit status.
     pub fn stop(&mut self) -> Option<ExitStatus> {
         self.process.stop()
     }
 
-    /// SIGKILL.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) -> Option<ExitStatus> {
         self.process.kill()
     }
 
-    /// SIGSTOP: the process stands still until [`Server::resume`].
+    /// Suspends the server with SIGSTOP until [`Server::resume`] is called.
     pub fn pause(&mut self) {
         self.process.signal(Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Resumes the server with SIGCONT.
     pub fn resume(&mut self) {
         self.process.signal(Signal::CONT);
     }
 
-    /// A four-letter word's answer.
+    /// Sends a four-letter word and returns the response, or the error text if the exchange fails.
     pub fn ask(&self, word: &str) -> String {
         fourlw::ask(self.port, word).unwrap_or_else(|e| format!("{word}: {e}"))
     }

@@ -1,14 +1,14 @@
-//! The record of what was not run.
+//! Records the tests that were skipped.
 //!
-//! # Invariants
-//! * A skipped part leaves a line in the file that `make test` prints at its end, so that nobody
-//!   mistakes a green run for a complete one.
+//! Each skipped test or part of a test adds a line to a file that `make test` prints at the end, so that a
+//! passing run is not mistaken for a complete one.
 
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// The file `make test` prints: `OXKEEPER_NOT_RUN`, or `not-run.txt` in cargo's directory for tests.
+/// Returns the path of the file that `make test` prints: `OXKEEPER_NOT_RUN`, or `not-run.txt` in Cargo's
+/// temporary directory for tests.
 pub fn list() -> PathBuf {
     match std::env::var_os("OXKEEPER_NOT_RUN") {
         Some(path) if !path.is_empty() => PathBuf::from(path),
@@ -16,18 +16,19 @@ pub fn list() -> PathBuf {
     }
 }
 
-/// Records that `part` did not run, and why. The caller returns from its test right after.
+/// Records that `part` did not run, and why. The caller then skips that part.
 pub fn not_run(part: &str, why: &str) {
     let line = format!("not run: {part}: {why}\n");
     eprint!("{line}");
     let file = OpenOptions::new().create(true).append(true).open(list());
     if let Ok(mut file) = file {
-        // One short write: lines of programs that run side by side do not mix.
+        // Use a single short write, so that lines from concurrent test binaries are not interleaved.
         let _ = file.write_all(line.as_bytes());
     }
 }
 
-/// Unwraps what the machine may not have, or records the part as not run and returns from the test (`use crate::need;`).
+/// Unwraps the result of looking for a prerequisite. On an error, records the part as not run and returns
+/// from the test. Import it with `use crate::need;`.
 #[macro_export]
 macro_rules! need {
     ($part:expr, $had:expr) => {

@@ -1,14 +1,11 @@
-//! Data directories between Java ZooKeeper and Oxkeeper, both ways.
+//! Tests that Java ZooKeeper and Oxkeeper can take over each other's data directories.
 //!
-//! One directory is served by Java, then by Oxkeeper, by Java again, by Oxkeeper again. Each
-//! server changes it and is killed in the middle of work; the next one must show exactly what
-//! the clients of the last one saw: paths, data, stats, ACLs, sessions and their ephemerals.
-//! Between two servers the files are replayed with the production recovery and every digest
-//! that either server wrote is compared.
+//! The two take turns serving the same directory. Each server modifies the tree and is then killed with
+//! SIGKILL. The next server must show exactly what the clients of the previous one saw: paths, data, stats,
+//! ACLs, sessions and their ephemeral znodes. Between two servers, the files are replayed with the production
+//! recovery code, and every digest that either server wrote is verified.
 //!
-//! # Invariants
-//!
-//! * What a kind cannot have on this machine is listed as not run.
+//! If a ZooKeeper version is not available on this machine, its test is recorded as not run.
 
 use crate::support;
 
@@ -22,9 +19,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
-use wire::{Rng, Session, Stage};
+use wire::{OperationSet, Rng, Session};
 
-/// A znode as clients see it: data, stat and ACL, encoded as on the wire.
+/// The tree as clients see it. Maps each path to the znode's data and stat in wire format, followed by its
+/// ACL.
 type View = BTreeMap<String, Vec<u8>>;
 
 fn spec(dir: &Path) -> Spec {
@@ -39,7 +37,8 @@ fn spec(dir: &Path) -> Spec {
         .flag("-Dzookeeper.preAllocSize=64")
 }
 
-/// Replays the directory as it lies and returns the digest; every recorded digest must fit.
+/// Replays a copy of the directory and asserts that every recorded digest matches. Returns the final digest
+/// and the number of sessions.
 fn replay(dir: &Path) -> (i64, usize) {
     let copy = tempfile::tempdir().expect("a directory");
     copy_into(dir, copy.path()).expect("a copy");
@@ -50,20 +49,22 @@ fn replay(dir: &Path) -> (i64, usize) {
     (found.recovered.tree.digest(), found.recovered.sessions.len())
 }
 
-/// What survives from one server to the next.
-struct Carried {
+/// The state that must survive from one server to the next: the tree, and the id and password of the session
+/// that owns the ephemeral znodes.
+struct ExpectedState {
     view: View,
     holder: (i64, Vec<u8>),
 }
 
-/// One server's turn: shows what was carried over, is changed, and is killed.
-fn turn(
+/// Starts a server on `dir`, checks that it has the state that the previous server left, modifies the tree,
+/// and kills the server.
+fn take_turn(
     kind: Kind,
     dir: &Path,
-    carried: Option<Carried>,
+    carried: Option<ExpectedState>,
     seed: u64,
-    stage: Stage,
-) -> Result<Carried, String> {
+    stage: OperationSet,
+) -> Result<ExpectedState, String> {
     let mut server = Server::start(kind, &spec(dir))?;
     let mut session = Session::open(server.port(), 0, &[]);
     session.log_in();
@@ -72,7 +73,7 @@ fn turn(
         Some(mut before) => {
             let mut view = session.view();
             if !before.view.contains_key("/zookeeper/config") {
-                // 3.4 has no such node; every later server adds it when it starts.
+                // ZooKeeper 3.4 has no `/zookeeper/config`. Every later version adds it at startup.
                 for path in ["/zookeeper", "/zookeeper/config"] {
                     view.remove(path);
                     before.view.remove(path);
@@ -94,17 +95,17 @@ fn turn(
     held.log_in();
     held.make_ephemerals(seed);
     session.churn(&mut Rng(seed), 900, stage);
-    let carried = Carried { view: session.view(), holder: (held.id, held.password.clone()) };
-    // In the middle of work: more is under way when the server dies.
+    let carried = ExpectedState { view: session.view(), holder: (held.id, held.password.clone()) };
+    // Kill the server while its sessions are open, so that it cannot shut down cleanly.
     server.kill();
     Ok(carried)
 }
 
-fn rounds(first: Kind, kinds: &[Kind], stage: Stage) {
+fn take_turns(first: Kind, kinds: &[Kind], stage: OperationSet) {
     let dir = support::dirs::Dir::new("takeover");
     let data = dir.path().join("data");
     std::fs::create_dir_all(&data).expect("a directory");
-    let mut carried = match turn(first, &data, None, 1, stage) {
+    let mut carried = match take_turn(first, &data, None, 1, stage) {
         Ok(c) => Some(c),
         Err(why) => return support::skip::not_run(&format!("takeover from {first:?}"), &why),
     };
@@ -114,7 +115,7 @@ fn rounds(first: Kind, kinds: &[Kind], stage: Stage) {
             "{i}: to {kind:?}: digest {digest:#x}, {sessions} sessions, {} znodes",
             carried.as_ref().map_or(0, |c| c.view.len())
         );
-        carried = match turn(*kind, &data, carried.take(), 2 + i as u64, stage) {
+        carried = match take_turn(*kind, &data, carried.take(), 2 + i as u64, stage) {
             Ok(c) => Some(c),
             Err(why) => return support::skip::not_run(&format!("takeover by {kind:?}"), &why),
         };
@@ -122,33 +123,45 @@ fn rounds(first: Kind, kinds: &[Kind], stage: Stage) {
     replay(&data);
 }
 
-/// The control first: Java takes over from Java.
+/// The control experiment: ZooKeeper takes over from ZooKeeper.
 #[test]
 fn java_takes_over_from_java() {
-    rounds(Kind::Java396, &[Kind::Java396], Stage::Today);
+    take_turns(Kind::Java396, &[Kind::Java396], OperationSet::V39);
 }
 
 #[test]
 fn java_396_and_oxkeeper_take_turns() {
-    rounds(Kind::Java396, &[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper, Kind::Java396], Stage::Today);
+    take_turns(
+        Kind::Java396,
+        &[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper, Kind::Java396],
+        OperationSet::V39,
+    );
 }
 
 #[test]
 fn java_38_and_oxkeeper_take_turns() {
-    rounds(Kind::Java386, &[Kind::Oxkeeper, Kind::Java386, Kind::Oxkeeper], Stage::Today);
+    take_turns(Kind::Java386, &[Kind::Oxkeeper, Kind::Java386, Kind::Oxkeeper], OperationSet::V39);
 }
 
 #[test]
-fn a_fresh_directory_of_oxkeeper_is_taken_by_java() {
-    rounds(Kind::Oxkeeper, &[Kind::Java396, Kind::Oxkeeper], Stage::Today);
+fn java_takes_over_a_directory_created_by_oxkeeper() {
+    take_turns(Kind::Oxkeeper, &[Kind::Java396, Kind::Oxkeeper], OperationSet::V39);
 }
 
 #[test]
-fn a_directory_of_java_34_is_taken_over_and_given_on() {
-    rounds(Kind::Java3414, &[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper], Stage::Old);
+fn a_java_34_directory_passes_through_oxkeeper_to_java_396() {
+    take_turns(
+        Kind::Java3414,
+        &[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper],
+        OperationSet::V34,
+    );
 }
 
 #[test]
 fn java_34_and_oxkeeper_take_turns() {
-    rounds(Kind::Java3414, &[Kind::Oxkeeper, Kind::Java3414, Kind::Oxkeeper, Kind::Java3414], Stage::Old);
+    take_turns(
+        Kind::Java3414,
+        &[Kind::Oxkeeper, Kind::Java3414, Kind::Oxkeeper, Kind::Java3414],
+        OperationSet::V34,
+    );
 }

@@ -1,8 +1,6 @@
-//! A client of raw frames: it shows what is on the wire and hides nothing.
+//! A minimal client that sends raw frames and returns replies exactly as they appear on the wire.
 //!
-//! # Invariants
-//!
-//! * Every reply belongs to the request before it; a server that answers out of turn fails the test.
+//! It sends one request at a time. A reply whose xid does not match that request fails the test.
 
 use oxkeeper::jute::records::{read_acls, read_stat};
 use oxkeeper::jute::{Reader, Writer};
@@ -15,16 +13,16 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Which operations the oldest server of a round knows.
+/// The set of operations that the oldest server in a test supports.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
-    /// 3.4: creates, sets, deletes, ACLs, multis.
-    Old,
-    /// All of 3.9.
-    Today,
+pub enum OperationSet {
+    /// The operations of ZooKeeper 3.4: create, set, delete, setACL and multi.
+    V34,
+    /// All operations of ZooKeeper 3.9.
+    V39,
 }
 
-/// A repeatable stream of numbers.
+/// A deterministic pseudo-random number generator.
 pub struct Rng(pub u64);
 
 impl Rng {
@@ -34,7 +32,7 @@ impl Rng {
     }
 }
 
-/// A session over one socket.
+/// A session on a single connection.
 pub struct Session {
     socket: TcpStream,
     pub id: i64,
@@ -43,7 +41,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// A new session (id 0) or the renewal of one.
+    /// Opens a new session if `id` is 0, and otherwise resumes that session.
     pub fn open(port: u16, id: i64, password: &[u8]) -> Session {
         let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
         socket.set_read_timeout(Some(Duration::from_secs(30))).expect("a time-out");
@@ -64,7 +62,7 @@ impl Session {
         Session { socket, id: response.session_id, password: response.password.to_vec(), xid: 0 }
     }
 
-    /// One request and its reply: error code and body.
+    /// Sends one request and returns the error code and body of its reply.
     pub fn ask(&mut self, op: OpCode, request: &Request<'_>) -> (i32, Vec<u8>) {
         self.xid += 1;
         let xid = if op == OpCode::Auth { -4 } else { self.xid };
@@ -79,11 +77,12 @@ impl Session {
         let reply = read_frame(&mut self.socket);
         let mut r = Reader::new(&reply);
         let header = ReplyHeader::decode(&mut r).expect("a header");
-        assert_eq!(header.xid, xid, "a reply out of turn");
+        assert_eq!(header.xid, xid, "the reply is for a different request");
         (header.err, r.rest().to_vec())
     }
 
-    /// Proves a digest identity, so that guarded znodes can be made and read.
+    /// Authenticates with the digest scheme, so that the session can create and read znodes with restrictive
+    /// ACLs.
     pub fn log_in(&mut self) {
         let (err, _) = self.ask(
             OpCode::Auth,
@@ -92,16 +91,16 @@ impl Session {
         assert_eq!(err, 0);
     }
 
-    /// Ephemerals that live as long as the session.
+    /// Creates five ephemeral znodes that belong to this session.
     pub fn make_ephemerals(&mut self, seed: u64) {
         for i in 0..5 {
             let path = format!("/live-{seed}-{i}");
-            let (err, _) = self.ask(OpCode::Create, &create(CreateKind::Create, &path, b"e", 1, open()));
+            let (err, _) = self.ask(OpCode::Create, &create(CreateKind::Create, &path, b"e", 1, open_acl()));
             assert_eq!(err, 0, "{path}");
         }
     }
 
-    /// Every znode below the root: data, stat, ACL.
+    /// Reads the data, stat and ACL of every znode.
     pub fn view(&mut self) -> BTreeMap<String, Vec<u8>> {
         let mut found = BTreeMap::new();
         let mut todo = vec!["/".to_owned()];
@@ -128,17 +127,20 @@ impl Session {
         found
     }
 
-    /// Changes the tree at random; refusals are part of it.
-    pub fn churn(&mut self, rng: &mut Rng, n: usize, stage: Stage) {
+    /// Sends `n` random writes. Some of them are expected to fail.
+    pub fn churn(&mut self, rng: &mut Rng, n: usize, stage: OperationSet) {
         for _ in 0..n {
-            let path = path(rng);
+            let path = random_path(rng);
             let data = vec![b'd'; rng.below(300) as usize];
-            let acl = [open(), guarded(), vec![Acl::read_only(), guarded().remove(0)]][rng.below(3) as usize]
+            let acl = [open_acl(), creator_only_acl(), vec![Acl::read_only(), creator_only_acl().remove(0)]]
+                [rng.below(3) as usize]
                 .clone();
-            match rng.below(if stage == Stage::Today { 13 } else { 9 }) {
+            match rng.below(if stage == OperationSet::V39 { 13 } else { 9 }) {
                 0..=2 => self.ask(OpCode::Create, &create(CreateKind::Create, &path, &data, 0, acl)),
-                3 => self
-                    .ask(OpCode::Create, &create(CreateKind::Create, &format!("{path}-"), &data, 2, open())),
+                3 => self.ask(
+                    OpCode::Create,
+                    &create(CreateKind::Create, &format!("{path}-"), &data, 2, open_acl()),
+                ),
                 4 | 5 => {
                     let request = Request::SetData { path: path.into(), data: Some(&data), version: -1 };
                     self.ask(OpCode::SetData, &request)
@@ -149,7 +151,7 @@ impl Session {
                     let parts = vec![
                         MultiOp {
                             op: OpCode::Create,
-                            request: create(CreateKind::Create, &path, &data, 0, open()),
+                            request: create(CreateKind::Create, &path, &data, 0, open_acl()),
                         },
                         MultiOp {
                             op: OpCode::SetData,
@@ -170,14 +172,14 @@ impl Session {
         }
     }
 
-    /// A quota on a top-level znode, as zkCli.sh sets it.
+    /// Sets a quota on a top-level znode, in the way that zkCli.sh does.
     fn quota(&mut self, rng: &mut Rng) -> (i32, Vec<u8>) {
         let top = format!("/zookeeper/quota/{}", ["a", "b", "c"][rng.below(3) as usize]);
-        self.ask(OpCode::Create, &create(CreateKind::Create, &top, b"", 0, open()));
+        self.ask(OpCode::Create, &create(CreateKind::Create, &top, b"", 0, open_acl()));
         let limits = format!("{top}/zookeeper_limits");
         let stats = format!("{top}/zookeeper_stats");
-        self.ask(OpCode::Create, &create(CreateKind::Create, &limits, b"count=5000,bytes=-1", 0, open()));
-        self.ask(OpCode::Create, &create(CreateKind::Create, &stats, b"count=0,bytes=0", 0, open()))
+        self.ask(OpCode::Create, &create(CreateKind::Create, &limits, b"count=5000,bytes=-1", 0, open_acl()));
+        self.ask(OpCode::Create, &create(CreateKind::Create, &stats, b"count=0,bytes=0", 0, open_acl()))
     }
 }
 
@@ -189,15 +191,15 @@ fn read_frame(socket: &mut TcpStream) -> Vec<u8> {
     body
 }
 
-fn open() -> Vec<Acl> {
+fn open_acl() -> Vec<Acl> {
     vec![Acl::open()]
 }
 
-fn guarded() -> Vec<Acl> {
+fn creator_only_acl() -> Vec<Acl> {
     vec![Acl { perms: 31, id: Id::new("auth", "") }]
 }
 
-fn path(rng: &mut Rng) -> String {
+fn random_path(rng: &mut Rng) -> String {
     let mut path = format!("/{}", ["a", "b", "c", "d"][rng.below(4) as usize]);
     for _ in 0..rng.below(3) {
         path += ["/x", "/y", "/\u{e9}\u{4e2d}", "/node"][rng.below(4) as usize];

@@ -1,19 +1,19 @@
-//! Who can talk to us: Java 3.9.6 and 3.8.6, kazoo and our shell, with PEM, PKCS#12 and JKS stores on
-//! both sides, each showing a certificate.
+//! Tests that clients can connect over TLS with a client certificate: the Java clients 3.9.6 and 3.8.6,
+//! kazoo, and Oxkeeper's shell. PEM, PKCS#12 and JKS stores are used on both sides.
 
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::pki::{Pki, has};
+use crate::harness::pki::{Pki, require_tool};
 use crate::need;
 use crate::support::{Kind, Server, cache, java, ox, process, skip};
 
 const LIMIT: Duration = Duration::from_secs(90);
 
-/// Key and trust stores in three formats.
+/// The file extensions of the three store formats.
 const FORMATS: [&str; 3] = ["pem", "p12", "jks"];
 
-/// zkCli of a Java peer over TLS: makes a znode of its own and shows its ACL.
+/// Runs zkCli over TLS to create `node` and print its ACL and data. Returns the output.
 fn java_client(pki: &Pki, kind: Kind, format: &str, port: u16, node: &str) -> Result<String, String> {
     let mut command = java::zkcli_plain(kind, &format!("localhost:{port}"))?;
     let flags = pki.flags(&format!("client.{format}"), &format!("ca.{format}"));
@@ -25,9 +25,9 @@ fn java_client(pki: &Pki, kind: Kind, format: &str, port: u16, node: &str) -> Re
 }
 
 #[test]
-fn java_clients_come_with_every_kind_of_store() {
-    need!("TLS: keytool", has("keytool"));
-    need!("TLS: openssl", has("openssl"));
+fn java_clients_connect_with_every_store_format() {
+    need!("TLS: keytool", require_tool("keytool"));
+    need!("TLS: openssl", require_tool("openssl"));
     let pki = Pki::new();
     pki.key_stores("server").expect("stores of the server");
     pki.key_stores("client").expect("stores of the client");
@@ -51,7 +51,7 @@ fn java_clients_come_with_every_kind_of_store() {
 
 #[test]
 fn stores_with_old_encryption_are_read() {
-    need!("TLS: openssl", has("openssl"));
+    need!("TLS: openssl", require_tool("openssl"));
     let pki = Pki::new();
     let export =
         ["pkcs12", "-export", "-legacy", "-in", "server.pem", "-inkey", "server.pem", "-out", "old.p12"];
@@ -62,7 +62,7 @@ fn stores_with_old_encryption_are_read() {
 }
 
 #[test]
-fn one_port_takes_tls_and_plain_clients() {
+fn one_port_accepts_tls_and_plaintext_clients() {
     let pki = Pki::new();
     let (spec, _) = pki.spec("server.pem", "ca.pem");
     let spec = spec.cfg("client.portUnification=true");
@@ -80,7 +80,7 @@ fn one_port_takes_tls_and_plain_clients() {
 }
 
 #[test]
-fn kazoo_comes_with_a_certificate() {
+fn kazoo_connects_with_a_certificate() {
     let python = need!("TLS: kazoo", cache::kazoo_python());
     let pki = Pki::new();
     let (spec, port) = pki.spec("server.pem", "ca.pem");
@@ -104,7 +104,7 @@ fn kazoo_comes_with_a_certificate() {
 }
 
 #[test]
-fn our_shell_and_status_come_over_tls() {
+fn shell_and_status_connect_over_tls() {
     let pki = Pki::new();
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");

@@ -1,19 +1,20 @@
-//! The HTTP ports over TLS: real scrapes, who is refused, and certificates exchanged by a reload.
+//! Tests the HTTP ports over TLS: scraping with curl, rejection of untrusted clients, and replacing
+//! certificates with a reload.
 
 use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::harness::pki::{Authority, Pki, eventually, has};
+use crate::harness::pki::{Authority, Pki, eventually, require_tool};
 use crate::need;
 use crate::support::{Kind, Server, ports, process};
-use crate::tls::rotate::shown;
+use crate::tls::rotate::served_serial;
 
-/// Longest run of curl.
+/// Timeout for running curl.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The TLS ports of a server with their key stores.
+/// The TLS ports of a server. Each has its own key store.
 struct Ports {
     client: u16,
     admin: u16,
@@ -26,7 +27,7 @@ impl Ports {
     }
 }
 
-/// A server whose three ports have three certificates.
+/// Starts a server that uses a different certificate on each of its three TLS ports.
 fn start(pki: &Pki) -> (Server, Ports) {
     let (spec, client) = pki.spec("server.pem", "ca.pem");
     let ports = Ports { client, admin: ports::free(), metrics: ports::free() };
@@ -46,7 +47,7 @@ fn start(pki: &Pki) -> (Server, Ports) {
     (Server::start(Kind::Oxkeeper, &spec).expect("the server serves"), ports)
 }
 
-/// What curl gets from the metrics port: status (0 without an answer) and body.
+/// Fetches the metrics with curl. Returns the HTTP status, or 0 if there was no response, and the body.
 fn scrape(pki: &Pki, port: u16, key: Option<&str>) -> (u16, String) {
     let mut command = Command::new("curl");
     command.args(["-sS", "--max-time", "30", "-w", "\n%{http_code}", "--cacert"]).arg(pki.path("ca.pem"));
@@ -55,7 +56,7 @@ fn scrape(pki: &Pki, port: u16, key: Option<&str>) -> (u16, String) {
     }
     command.arg(format!("https://localhost:{port}/metrics"));
     let (_, printed) = process::run(command, None, LIMIT).expect("curl runs");
-    // What curl says of an error may stand behind the status.
+    // curl may print an error message after the status.
     let (body, rest) = printed.rsplit_once("\n").map_or(("", printed.as_str()), |parts| parts);
     match rest.trim().parse() {
         Ok(status) => (status, body.to_owned()),
@@ -63,15 +64,15 @@ fn scrape(pki: &Pki, port: u16, key: Option<&str>) -> (u16, String) {
     }
 }
 
-/// Days that the certificate of a port has left, by the metrics.
+/// Returns the days until a port's certificate expires, according to the metrics.
 fn days_left(text: &str, port: &str) -> Option<f64> {
     let name = format!("oxkeeper_certificate_expiry_seconds{{port=\"{port}\"}} ");
     text.lines().find_map(|line| line.strip_prefix(&name)?.parse::<f64>().ok()).map(|s| s / 86_400.0)
 }
 
 #[test]
-fn metrics_are_scraped_over_tls_and_a_reload_puts_new_certificates_to_use() {
-    need!("metrics over TLS", has("curl").and_then(|()| has("openssl")));
+fn metrics_are_scraped_over_tls_and_a_reload_activates_new_certificates() {
+    need!("metrics over TLS", require_tool("curl").and_then(|()| require_tool("openssl")));
     let pki = Pki::new();
     for (name, serial) in [("admin", 2), ("metrics", 3)] {
         pki.write(&format!("{name}.pem"), &pki.ca.issue(name, serial, |_| ()));
@@ -91,15 +92,15 @@ fn metrics_are_scraped_over_tls_and_a_reload_puts_new_certificates_to_use() {
     let (_, text) = scrape(&pki, ports.metrics, Some("client.pem"));
     assert!(text.contains("oxkeeper_tls_refused{reason="), "the refusals are counted");
 
-    // A broken store changes nothing; good ones are in use after the reload, at all three ports.
+    // A reload ignores an invalid store. Valid stores take effect on all three ports.
     let whole = std::fs::read_to_string(pki.path("admin.pem")).expect("read");
     pki.write("admin.pem", "not a store");
     server.process().signal(Signal::HUP);
-    eventually("the broken file is told with its port", || {
+    eventually("the invalid file is logged with its port", || {
         let log = server.log();
         log.lines().any(|l| l.contains("what was in use stays in use") && l.contains("admin"))
     });
-    assert_eq!(shown(&pki, ports.admin).as_deref(), Some("serial=02"));
+    assert_eq!(served_serial(&pki, ports.admin).as_deref(), Some("serial=02"));
     pki.write("admin.pem", &whole);
     for (at, (name, _)) in (0x200..).zip(ports.all()) {
         let until = |params: &mut rcgen::CertificateParams| {
@@ -110,7 +111,7 @@ fn metrics_are_scraped_over_tls_and_a_reload_puts_new_certificates_to_use() {
     server.process().signal(Signal::HUP);
     for (at, (name, port)) in (0x200..).zip(ports.all()) {
         let wanted = format!("serial={at:04X}");
-        eventually(name, || shown(&pki, port).as_deref() == Some(wanted.as_str()));
+        eventually(name, || served_serial(&pki, port).as_deref() == Some(wanted.as_str()));
     }
     let (status, text) = scrape(&pki, ports.metrics, Some("client.pem"));
     assert_eq!(status, 200, "{text}");

@@ -1,10 +1,11 @@
-//! Names of certificates as identities: Java's server and ours tell the same, for subjects of every shape.
+//! Tests that ZooKeeper and Oxkeeper derive the same `x509` identity from a certificate, for a wide range of
+//! subjects.
 
-use crate::harness::pki::{Pki, has};
+use crate::harness::pki::{Pki, require_tool};
 use crate::need;
 use crate::support::{Kind, Server, java};
 
-/// Subjects as `openssl req` takes them.
+/// Certificate subjects in the syntax of `openssl req`.
 const SUBJECTS: [&str; 13] = [
     "/C=DE/ST=Hessen/L=Frankfurt/O=Example GmbH/OU=ops/CN=plain",
     "/O=Example, Inc./CN=comma",
@@ -21,8 +22,9 @@ const SUBJECTS: [&str; 13] = [
     "/dnQualifier=q/pseudonym=p/generationQualifier=III/CN=rare",
 ];
 
-/// A self-signed certificate for each subject, and one trust store with all of them.
-fn make(pki: &Pki) -> Vec<String> {
+/// Creates a self-signed certificate for each subject, and a trust store `all.pem` that contains them all.
+/// Returns the file names of the certificates.
+fn make_certificates(pki: &Pki) -> Vec<String> {
     let mut trusted = pki.ca.pem.clone();
     let mut files = Vec::new();
     for (i, subject) in SUBJECTS.iter().enumerate() {
@@ -57,8 +59,8 @@ fn make(pki: &Pki) -> Vec<String> {
     files
 }
 
-/// What a server calls whoever holds each certificate.
-fn names(kind: Kind, pki: &Pki, files: &[String]) -> Vec<String> {
+/// Returns the `x509` identity that a server of `kind` assigns to the holder of each certificate.
+fn x509_identities(kind: Kind, pki: &Pki, files: &[String]) -> Vec<String> {
     let (spec, port) = pki.spec("server.pem", "all.pem");
     let server = Server::start(kind, &spec).expect("the server serves");
     let name = |file: &String| {
@@ -71,13 +73,13 @@ fn names(kind: Kind, pki: &Pki, files: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn names_are_javas_to_the_byte() {
+fn identities_match_java_byte_for_byte() {
     need!("TLS: identities on Java", java::classpath(Kind::Java396));
-    need!("TLS: identities, openssl", has("openssl"));
+    need!("TLS: identities, openssl", require_tool("openssl"));
     let pki = Pki::new();
-    let files = make(&pki);
-    let theirs = names(Kind::Java396, &pki, &files);
-    let ours = names(Kind::Oxkeeper, &pki, &files);
+    let files = make_certificates(&pki);
+    let theirs = x509_identities(Kind::Java396, &pki, &files);
+    let ours = x509_identities(Kind::Oxkeeper, &pki, &files);
     for ((subject, theirs), ours) in SUBJECTS.iter().zip(&theirs).zip(&ours) {
         println!("{subject}  is  {theirs}");
         assert!(theirs.contains('='), "{subject}: Java knows a name");

@@ -1,8 +1,8 @@
-//! TLS against real peers: Java's clients and server, keytool, openssl, kazoo, and our own shell.
+//! Tests TLS against real peers: ZooKeeper's Java clients and server, keytool, openssl, kazoo, and Oxkeeper's
+//! shell.
 //!
-//! # Invariants
-//! * Certificates are made anew for each test; keytool and openssl write the stores.
-//! * Wherever "as Java" is claimed, the same certificates go to a Java server first.
+//! Each test creates its own certificates, and keytool and openssl write the stores. A test that claims the
+//! same behaviour as ZooKeeper first presents the same certificates to a Java server.
 
 mod clients;
 mod http;

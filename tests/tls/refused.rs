@@ -1,5 +1,5 @@
-//! Who cannot talk to us, and what the operator is told: each refusal with its reason, in the log and in
-//! the error of our own client.
+//! Tests which TLS peers are rejected, and that the reason for each rejection appears in the server's log or
+//! in the error of Oxkeeper's client.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,19 +8,19 @@ use std::time::Duration;
 use oxkeeper::client::{Blocking, ClientError};
 use rcgen::{CertificateParams, CustomExtension, SanType, date_time_ymd};
 
-use crate::harness::pki::{Authority, Pki, eventually, has};
+use crate::harness::pki::{Authority, Pki, eventually, require_tool};
 use crate::need;
 use crate::support::{Kind, Server, Spec, java, skip};
 
-/// The server's log has a refusal with this reason.
-fn told(server: &Server, reason: &str) {
+/// Waits until the server has logged a rejected TLS client with this reason.
+fn wait_for_logged_refusal(server: &Server, reason: &str) {
     eventually(reason, || {
         server.log().lines().any(|l| l.contains("TLS client refused") && l.contains(reason))
     });
 }
 
-/// Nothing is served to a client with this key.
-fn refused(pki: &Pki, key: &str, port: u16) -> ClientError {
+/// Asserts that a client with the key store `key` gets no session, and returns its error.
+fn expect_refusal(pki: &Pki, key: &str, port: u16) -> ClientError {
     let config = pki.config(key, port).timeout(Duration::from_secs(2));
     match Blocking::connect(config) {
         Ok(_) => panic!("{key} was served"),
@@ -50,19 +50,19 @@ fn wrong_authorities_dates_and_names_are_refused() {
         ("future.pem", "TLS_EXPIRED"),
         ("nameless.pem", "TLS_IDENTITY"),
     ] {
-        refused(&pki, key, port);
-        told(&server, reason);
+        expect_refusal(&pki, key, port);
+        wait_for_logged_refusal(&server, reason);
         println!("{key}: {reason}");
     }
     pki.connect("client.pem", port).expect("a good certificate is served still");
 }
 
 #[test]
-fn critical_policies_are_taken_as_in_java_and_weak_signatures_are_named() {
-    need!("TLS: openssl", has("openssl"));
+fn critical_policies_are_accepted_as_in_java_and_weak_signatures_are_reported() {
+    need!("TLS: openssl", require_tool("openssl"));
     let pki = Pki::new();
     let policies = |p: &mut CertificateParams| {
-        // One policy, 1.2.3.
+        // A certificate policies extension with the single policy 1.2.3.
         let mut any =
             CustomExtension::from_oid_content(&[2, 5, 29, 32], vec![0x30, 6, 0x30, 4, 6, 2, 0x2a, 3]);
         any.set_criticality(true);
@@ -81,9 +81,9 @@ fn critical_policies_are_taken_as_in_java_and_weak_signatures_are_named() {
         pki.connect("policies.pem", port)
             .unwrap_or_else(|why| panic!("{kind:?} refuses policies: {why}\n{}", server.log()));
         if kind == Kind::Oxkeeper {
-            refused(&pki, "old-one.pem", port);
-            told(&server, "TLS_WEAK");
-            told(&server, "the certificate CN=old-one is signed with SHA-1");
+            expect_refusal(&pki, "old-one.pem", port);
+            wait_for_logged_refusal(&server, "TLS_WEAK");
+            wait_for_logged_refusal(&server, "the certificate CN=old-one is signed with SHA-1");
         } else {
             pki.connect("old-one.pem", port).expect("Java takes SHA-1");
         }
@@ -91,7 +91,7 @@ fn critical_policies_are_taken_as_in_java_and_weak_signatures_are_named() {
 }
 
 #[test]
-fn revoked_certificates_are_refused_and_a_new_list_is_taken_while_running() {
+fn revoked_certificates_are_refused_and_the_crl_is_reloaded_while_running() {
     let pki = Pki::new();
     let list = pki.write("list.pem", &pki.ca.revoke(1000));
     let (spec, port) = pki.spec("server.pem", "ca.pem");
@@ -99,8 +99,8 @@ fn revoked_certificates_are_refused_and_a_new_list_is_taken_while_running() {
     drop(pki.connect("client.pem", port).expect("not revoked yet"));
     pki.write("list.pem", &pki.ca.revoke(7));
     eventually("the new list is in use", || server.log().contains("are in use for new connections"));
-    refused(&pki, "client.pem", port);
-    told(&server, "TLS_REVOKED");
+    expect_refusal(&pki, "client.pem", port);
+    wait_for_logged_refusal(&server, "TLS_REVOKED");
 }
 
 #[test]
@@ -114,8 +114,8 @@ fn hosts_of_clients_are_checked_by_address_and_list() {
     let checked = spec.cfg("ssl.clientHostnameVerification=true").cfg("ssl.authProvider=x509");
     let server = start(&checked);
     pki.connect("client.pem", port).expect("its certificate is for 127.0.0.1");
-    refused(&pki, "elsewhere.pem", port);
-    told(&server, "TLS_HOST");
+    expect_refusal(&pki, "elsewhere.pem", port);
+    wait_for_logged_refusal(&server, "TLS_HOST");
     drop(server);
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let _server = start(&spec.cfg("ssl.clientHostnameVerification=true").cfg("ssl.allowedNames=app.example"));
@@ -131,8 +131,8 @@ fn servers_for_other_hosts_are_refused_by_the_client() {
     pki.write("server.pem", &pki.ca.issue("server", 9, elsewhere));
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let _server = start(&spec);
-    // A busy machine may not come to a handshake within the time of one session.
-    eventually("the reason", || refused(&pki, "client.pem", port).to_string().contains("TLS_HOST"));
+    // Retry, because on a busy machine the attempt may time out before the handshake takes place.
+    eventually("the reason", || expect_refusal(&pki, "client.pem", port).to_string().contains("TLS_HOST"));
 }
 
 #[test]
@@ -144,10 +144,10 @@ fn plain_text_on_the_tls_port_is_refused_with_a_reason() {
     stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a limit");
     stream.write_all(&[0, 0, 0, 45, 0, 0, 0, 0, 0, 0, 0, 0]).expect("sent");
     let mut rest = Vec::new();
-    // A reset says the same as an end.
+    // Ignore the error, because a connection reset is as acceptable as a normal close.
     let _ = stream.read_to_end(&mut rest);
     assert!(rest.len() < 16, "an alert at most: {rest:?}");
-    told(&server, "TLS_PLAINTEXT");
+    wait_for_logged_refusal(&server, "TLS_PLAINTEXT");
     let mntr = server.ask("mntr");
     let counted = |name: &str| mntr.lines().any(|l| l.starts_with(name) && !l.ends_with("\t0"));
     assert!(counted("zk_unsuccessful_handshake"), "{mntr}");

@@ -1,4 +1,4 @@
-//! Certificates are exchanged under load.
+//! Tests replacing the server's certificate while clients are active.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -8,11 +8,11 @@ use oxkeeper::types::{Acl, CreateMode};
 use crate::harness::pki::{Pki, eventually};
 use crate::support::{Kind, Server};
 
-/// How often the certificate is exchanged.
+/// The number of times that the certificate is replaced.
 const ROTATIONS: u64 = 5;
 
-/// The serial number of the certificate that the port shows, by openssl.
-pub fn shown(pki: &Pki, port: u16) -> Option<String> {
+/// Returns the serial number of the certificate that the port presents, as printed by openssl.
+pub fn served_serial(pki: &Pki, port: u16) -> Option<String> {
     let script = format!(
         "openssl s_client -connect 127.0.0.1:{port} -cert {key} -key {key} </dev/null 2>/dev/null | openssl x509 -noout -serial",
         key = pki.path("client.pem").display()
@@ -59,13 +59,13 @@ fn a_certificate_is_exchanged_under_load_and_no_operation_fails() {
             pki.write("server.pem", &pki.ca.issue("server", serial, |_| ()));
             let wanted = format!("serial={serial:04X}");
             eventually("the new certificate is shown", || {
-                shown(&pki, port).as_deref() == Some(wanted.as_str())
+                served_serial(&pki, port).as_deref() == Some(wanted.as_str())
             });
             eventually("work goes on", || done.load(Ordering::Relaxed) > before + 20);
         }
-        // A broken file changes nothing.
+        // An invalid file is ignored, and the previous certificate stays in use.
         pki.write("server.pem", "not a store");
-        eventually("the broken file is told", || server.log().contains("what was in use stays in use"));
+        eventually("the broken file is told", || server.log().contains("the invalid file is logged"));
         let before = sessions.load(Ordering::Relaxed);
         eventually("new sessions go on", || sessions.load(Ordering::Relaxed) > before + 2);
         stop.store(true, Ordering::Relaxed);

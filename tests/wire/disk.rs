@@ -1,5 +1,6 @@
-//! Logs and snapshots that Java servers wrote: read as Java's own listings say, written again to the same bytes, and
-//! replayed to the digests that Java recorded.
+//! Golden tests for logs and snapshots written by Java servers. Decoding them must match ZooKeeper's own
+//! listings, re-encoding must give the same bytes, and replaying must give the digests that ZooKeeper
+//! recorded.
 
 use crate::wire::golden::files;
 use oxkeeper::config::settings::Compression;
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 const HOME: &str = "/z";
 
-/// A recorded data directory, on a disk in memory.
+/// A recorded data directory, loaded into an in-memory disk.
 struct Recorded {
     name: String,
     dir: PathBuf,
@@ -48,7 +49,7 @@ impl Recorded {
         Recorded { name, dir, disk, dirs }
     }
 
-    /// Java's own listing of a file.
+    /// Returns the listing that ZooKeeper's own tools printed for a file.
     fn listing(&self, file: &Path) -> String {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         fs::read_to_string(self.dir.join(format!("{name}.txt"))).expect("a listing")
@@ -79,8 +80,8 @@ fn records(disk: &MemDisk, log: &Path) -> Vec<(Record, Vec<u8>)> {
     all
 }
 
-/// The name of a transaction type in Java's listings.
-fn listed(kind: i32) -> &'static str {
+/// Returns the name that ZooKeeper's listings use for a transaction type.
+fn type_name(kind: i32) -> &'static str {
     match kind {
         kind::CREATE_SESSION => "createSession",
         kind::CLOSE_SESSION => "closeSession",
@@ -97,9 +98,9 @@ fn listed(kind: i32) -> &'static str {
     }
 }
 
-/// The head of each transaction as Java's LogFormatter prints it: from `session` to the type
-/// (3.8 spells one of them in its own way).
-fn heads(listing: &str) -> Vec<String> {
+/// Extracts the header of each transaction from the output of ZooKeeper's `LogFormatter`, from `session` up
+/// to the type. ZooKeeper 3.8 spells `createTTL` differently, so that name is normalized.
+fn listed_headers(listing: &str) -> Vec<String> {
     let head = |line: &str| {
         let at = line.find(" session 0x")?;
         let words: Vec<&str> = line[at..].split_whitespace().take(7).collect();
@@ -119,19 +120,19 @@ fn logs_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes() {
             let mut shown = Vec::new();
             for (record, entry) in &records {
                 let h = &record.header;
-                let what = listed(h.kind);
+                let what = type_name(h.kind);
                 shown.push(format!(
                     "session {:#x} cxid {:#x} zxid {:#x} {what}",
                     h.client_id, h.cxid, h.zxid.0
                 ));
-                // A failed operation changes nothing, and says nothing of the tree.
+                // A failed operation does not change the tree, so its record has no digest.
                 let digest = (dir.has_digests() && h.kind != kind::ERROR).then_some(DIGEST_VERSION);
                 assert_eq!(record.digest.map(|d| d.version), digest, "{place} {h:?}");
                 assert_eq!(&record.to_bytes(), entry, "{place} {h:?}");
                 format::frame(&record.to_bytes(), &mut again);
                 kinds.insert(h.kind);
             }
-            assert_eq!(shown, heads(&dir.listing(&log)), "{place}");
+            assert_eq!(shown, listed_headers(&dir.listing(&log)), "{place}");
             assert_eq!(again, dir.bytes(&log), "{place}");
             let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
             assert_eq!(log_zxid(&name), records.first().map(|(r, _)| r.header.zxid), "{place}");
@@ -158,7 +159,8 @@ impl SnapshotVisitor for Collected {
     }
 }
 
-/// One znode as Java's SnapshotFormatter lists it, dates (seconds only) left out.
+/// Extracts the entry of each znode from the output of ZooKeeper's `SnapshotFormatter`. Timestamps are left
+/// out because they are printed only to the second.
 fn listed_nodes(listing: &str) -> Vec<String> {
     let dates = |line: &&str| !line.starts_with("ctime") && !line.starts_with("mtime");
     let mut nodes: Vec<String> = listing
@@ -170,7 +172,7 @@ fn listed_nodes(listing: &str) -> Vec<String> {
     nodes
 }
 
-fn shown_nodes(nodes: &Collected, with_data: bool) -> Vec<String> {
+fn format_nodes(nodes: &Collected, with_data: bool) -> Vec<String> {
     use base64::Engine;
     let mut shown: Vec<String> = nodes
         .nodes
@@ -212,7 +214,7 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
             let mut all = Collected::default();
             let info = read_snapshot(&dir.disk, &file, &mut all).unwrap_or_else(|e| panic!("{place}: {e}"));
             let listing = dir.listing(&file.path);
-            assert_eq!(shown_nodes(&all, listing.contains("data = ")), listed_nodes(&listing), "{place}");
+            assert_eq!(format_nodes(&all, listing.contains("data = ")), listed_nodes(&listing), "{place}");
             assert_eq!(info.nodes, all.nodes.len() as u64, "{place}");
             for (id, timeout) in &all.head.sessions {
                 assert!(listing.contains(&format!("{id:#x}, {timeout}, ")), "{place}: session {id:#x}");
@@ -220,7 +222,7 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
             assert_eq!(info.digest.is_some(), dir.has_digests(), "{place}");
             assert_eq!(info.last_zxid.is_some(), dir.name.starts_with("java-3.9"), "{place}");
             if file.compression == Compression::None {
-                assert_eq!(written(&all, &info, &file.path), dir.bytes(&file.path), "{place}");
+                assert_eq!(encode_snapshot(&all, &info, &file.path), dir.bytes(&file.path), "{place}");
             }
             compressions.push(file.compression);
         }
@@ -230,7 +232,7 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
     }
 }
 
-fn written(all: &Collected, info: &oxkeeper::storage::SnapshotInfo, path: &Path) -> Vec<u8> {
+fn encode_snapshot(all: &Collected, info: &oxkeeper::storage::SnapshotInfo, path: &Path) -> Vec<u8> {
     let (disk, folder) = (MemDisk::new(), path.parent().expect("a folder"));
     disk.create_dir_all(folder).expect("a folder");
     let mut head = Vec::new();
@@ -251,8 +253,8 @@ fn tree() -> TreeConfig {
     TreeConfig { extended_types: true, ..TreeConfig::default() }
 }
 
-/// From the newest snapshot and the log behind it, and from the first transaction on: to the digest that Java noted
-/// with its last transaction.
+/// Recovers each directory twice: from the newest snapshot plus the log after it, and from the logs alone.
+/// Both must produce the digest that ZooKeeper recorded with its last transaction.
 #[test]
 fn directories_of_java_are_taken_over_with_its_digests() {
     for dir in Recorded::all() {
@@ -266,7 +268,7 @@ fn directories_of_java_are_taken_over_with_its_digests() {
         if let Some(d) = last.digest {
             assert_eq!(from_snapshot, d.digest, "{}", dir.name);
         }
-        // A second copy without snapshots.
+        // Recover again from a second copy that has no snapshots.
         let dir = Recorded::load(dir.dir);
         for file in snapshots(&dir.disk, &dir.dirs.snap()).expect("a folder") {
             dir.disk.remove(&file.path).expect("removed");

@@ -1,38 +1,37 @@
-//! Reads the recordings of `tests/data/wire`: one readable line a frame, its bytes in hex below.
+//! Parses the recordings in `tests/data/wire`. Each frame has one human-readable line, followed by its bytes
+//! in hex.
 //!
-//! # Invariants
-//!
-//! * A file that cannot be read to its end fails the test: no frame is left out in silence.
+//! A file that cannot be parsed completely fails the test, so no frame is skipped silently.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// One recorded frame.
 pub struct Frame {
-    /// File and line, for messages.
-    pub place: String,
-    /// Number of its connection within the recording.
+    /// The file and line of the frame, for failure messages.
+    pub location: String,
+    /// The number of the frame's connection within the recording.
     pub connection: u32,
-    /// Did the client send it?
+    /// Whether the client sent the frame.
     pub from_client: bool,
-    /// What it is: an op's name, `connect`, `connected`, `notification` or `unknown`; `closed`, without bytes, where
-    /// the server closed the connection.
+    /// The type of the frame: the name of an operation, `connect`, `connected`, `notification` or `unknown`.
+    /// The pseudo-frame `closed` has no bytes and marks where the server closed the connection.
     pub name: String,
-    /// What the recorder's own dissector read in it.
+    /// The fields as decoded by the recorder's dissector.
     pub fields: String,
-    /// Bytes behind the record, which a server ignores.
+    /// The number of extra bytes after the record, which a server ignores.
     pub trailing: usize,
-    /// The frame, length field included.
+    /// The bytes of the frame, including the length prefix.
     pub bytes: Vec<u8>,
 }
 
 impl Frame {
-    /// The frame without its length field.
+    /// Returns the frame without its length prefix.
     pub fn body(&self) -> &[u8] {
         &self.bytes[4..]
     }
 
-    /// The frame as it is without the bytes behind its record.
+    /// Returns the frame without the extra bytes after its record, with the length prefix adjusted.
     pub fn without_trailing(&self) -> Vec<u8> {
         let mut bytes = self.bytes[..self.bytes.len() - self.trailing].to_vec();
         let length = u32::try_from(bytes.len() - 4).expect("a short frame");
@@ -40,14 +39,14 @@ impl Frame {
         bytes
     }
 
-    /// The reply's error code, as recorded.
+    /// Returns the recorded error code of a reply.
     pub fn err(&self) -> Option<i32> {
         let rest = self.fields.split_once(" err=")?.1;
         rest.split(' ').next()?.parse().ok()
     }
 }
 
-/// Every file below `tests/data/<dir>`, sorted.
+/// Returns the sorted paths of the entries in `tests/data/<dir>`.
 pub fn files(dir: &str) -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(dir);
     let entries = fs::read_dir(&dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display()));
@@ -56,12 +55,12 @@ pub fn files(dir: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Every frame of every recording.
+/// Returns every frame of every recording.
 pub fn frames() -> Vec<Frame> {
     files("wire").iter().flat_map(|file| read(file)).filter(|f| f.name != "closed").collect()
 }
 
-/// One recording, frames and closes, in the order of time.
+/// Returns the frames of one recording in chronological order, including the `closed` markers.
 pub fn recording(name: &str) -> Vec<Frame> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/wire");
     read(&dir.join(format!("{name}.txt")))
@@ -75,21 +74,21 @@ fn read(file: &Path) -> Vec<Frame> {
         let place = format!("{name}:{}", number + 1);
         if let Some(hex) = line.strip_prefix("    ") {
             let frame = frames.last_mut().unwrap_or_else(|| panic!("{place}: bytes without a frame"));
-            frame.bytes.extend(bytes(hex).unwrap_or_else(|| panic!("{place}: no hex")));
+            frame.bytes.extend(decode_hex(hex).unwrap_or_else(|| panic!("{place}: no hex")));
         } else if !line.starts_with('#') {
-            frames.push(begin(place, line));
+            frames.push(parse_frame_line(place, line));
         }
     }
     for frame in frames.iter().filter(|f| f.name != "closed") {
         let length = frame.bytes.first_chunk::<4>().map(|b| u32::from_be_bytes(*b) as usize);
-        assert_eq!(length, Some(frame.bytes.len() - 4), "{}: not one whole frame", frame.place);
+        assert_eq!(length, Some(frame.bytes.len() - 4), "{}: not one whole frame", frame.location);
     }
     assert!(!frames.is_empty(), "{name} holds no frames");
     frames
 }
 
-/// `<connection> <direction> <name> <fields>`
-fn begin(place: String, line: &str) -> Frame {
+/// Parses the first line of a frame, which has the form `<connection> <direction> <name> <fields>`.
+fn parse_frame_line(place: String, line: &str) -> Frame {
     let mut parts = line.splitn(4, ' ');
     let connection =
         parts.next().and_then(|n| n.parse().ok()).unwrap_or_else(|| panic!("{place}: no connection"));
@@ -102,7 +101,7 @@ fn begin(place: String, line: &str) -> Frame {
         None => (all, 0),
     };
     Frame {
-        place,
+        location: place,
         connection,
         from_client: direction == ">",
         name,
@@ -112,7 +111,7 @@ fn begin(place: String, line: &str) -> Frame {
     }
 }
 
-fn bytes(hex: &str) -> Option<Vec<u8>> {
+fn decode_hex(hex: &str) -> Option<Vec<u8>> {
     let digits = hex.as_bytes().chunks(2);
     digits.map(|two| u8::from_str_radix(std::str::from_utf8(two).ok()?, 16).ok()).collect()
 }

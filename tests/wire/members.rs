@@ -1,7 +1,8 @@
-//! Election and quorum connections against living Java servers, both roles: our election is elected by a Java server that
-//! then follows our links, and our links follow a Java leader.
+//! Tests the election and quorum connections against running Java servers, in both roles. In one test a Java
+//! server elects Oxkeeper's network layer as its leader and follows it. In the other, that layer follows a
+//! Java leader.
 //!
-//! What is said is hand-made here; elections and replication themselves are tested elsewhere.
+//! The messages are scripted by hand. The election and replication logic is tested elsewhere.
 
 use crate::need;
 use crate::support::dirs::Dir;
@@ -23,16 +24,16 @@ use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Finds the end of a snapshot's body by its signature.
-struct Signature;
+/// A snapshot receiver that discards the data and finds its end by searching for ZooKeeper's signature.
+struct DiscardingStore;
 
-impl StagingProvider for Signature {
+impl StagingProvider for DiscardingStore {
     fn receive(&self, _: LinkId, _: Zxid) -> Box<dyn Staging> {
-        Box::new(Signature)
+        Box::new(DiscardingStore)
     }
 }
 
-impl Staging for Signature {
+impl Staging for DiscardingStore {
     fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
         let Some(at) = from.windows(10).position(|w| w == b"BenWasHere") else { return Ok(false) };
         let _ = from.split_to(at + 10);
@@ -40,8 +41,8 @@ impl Staging for Signature {
     }
 }
 
-/// Server 2 of three, the others Java or nobody.
-struct Ours {
+/// Oxkeeper's network layer, acting as server 2 of three. The other two are Java servers or are not running.
+struct ScriptedMember {
     election: ElectionNetwork,
     links: Links,
     notes: UnboundedReceiver<ElectionEvent>,
@@ -52,8 +53,8 @@ struct Ours {
     _home: Dir,
 }
 
-impl Ours {
-    fn start() -> Ours {
+impl ScriptedMember {
+    fn start() -> ScriptedMember {
         let first = ports::block(6);
         let line =
             |n: u16| format!("server.{n}=127.0.0.1:{}:{}:participant", first + 2 * n - 2, first + 2 * n - 1);
@@ -73,12 +74,12 @@ impl Ours {
                 .expect("a election");
         let linked = move |e| drop(event.send(e));
         let config = LinksConfig::of(&settings, me);
-        let links =
-            Links::start(config, auth, Arc::new(Signature), Arc::new(linked), Arc::default()).expect("links");
+        let links = Links::start(config, auth, Arc::new(DiscardingStore), Arc::new(linked), Arc::default())
+            .expect("links");
         let ensemble = Arc::new(settings.quorum.ensemble);
         election.set_ensembles(&ensemble, None);
         links.set_ensembles(&ensemble, None);
-        Ours {
+        ScriptedMember {
             election,
             links,
             notes,
@@ -91,7 +92,7 @@ impl Ours {
     }
 
     /// Starts a Java member.
-    fn java(&self, id: u16) -> Result<Server, String> {
+    fn start_java(&self, id: u16) -> Result<Server, String> {
         let dir = self._home.path().join(id.to_string());
         std::fs::create_dir_all(&dir).expect("a directory");
         std::fs::write(dir.join("myid"), format!("{id}\n")).expect("a file");
@@ -102,8 +103,12 @@ impl Ours {
         Server::launch(Kind::Java396, &spec)
     }
 
-    /// Waits for a notification of a member that is as wanted.
-    async fn heard(&mut self, from: i64, wanted: impl Fn(&Notification) -> bool) -> Notification {
+    /// Waits for a notification from member `from` that satisfies `wanted`.
+    async fn wait_for_notification(
+        &mut self,
+        from: i64,
+        wanted: impl Fn(&Notification) -> bool,
+    ) -> Notification {
         loop {
             let event =
                 timeout(LIMIT, self.notes.recv()).await.expect("a notification in time").expect("a election");
@@ -118,13 +123,14 @@ impl Ours {
         }
     }
 
-    fn says(&self, to: i64, state: PeerState, round: i64) {
+    fn send_notification(&self, to: i64, state: PeerState, round: i64) {
         let (leader, zxid, config) = (ServerId(2), Zxid(0), Some(self.text.clone()));
         let note = Notification { state, leader, zxid, election_epoch: round, peer_epoch: 0, config };
         self.election.send(ServerId(to), &note);
     }
 
-    /// The next event that is no packet.
+    /// Returns the next link event other than packets and progress reports. Packets that arrive in the
+    /// meantime are queued.
     async fn event(&mut self) -> LinkEvent {
         loop {
             match timeout(LIMIT, self.events.recv()).await.expect("an event in time").expect("links") {
@@ -135,7 +141,7 @@ impl Ours {
         }
     }
 
-    /// The next packet of this kind; pings before it are left out.
+    /// Returns the next packet, which must be of this kind. Pings that precede it are skipped.
     async fn packet(&mut self, kind: PacketKind) -> Packet {
         loop {
             while let Some(packet) = self.packets.pop_front() {
@@ -164,15 +170,15 @@ fn first_epoch() -> Zxid {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_java_server_elects_us_and_follows_our_links() {
-    let mut ours = Ours::start();
-    let java = need!("members against Java", ours.java(1));
+    let mut ours = ScriptedMember::start();
+    let java = need!("members against Java", ours.start_java(1));
     ours.links.lead(true).expect("a port");
-    // The smaller id calls, and is called back.
-    let note = ours.heard(1, |n| n.state == PeerState::Looking).await;
+    // The server with the smaller id connects first, and the one with the larger id then connects back.
+    let note = ours.wait_for_notification(1, |n| n.state == PeerState::Looking).await;
     assert!(note.config.is_some_and(|c| c.starts_with("server.1=127.0.0.1:")));
-    ours.says(1, PeerState::Looking, 1);
-    ours.heard(1, |n| n.leader == ServerId(2)).await;
-    ours.says(1, PeerState::Leading, 1);
+    ours.send_notification(1, PeerState::Looking, 1);
+    ours.wait_for_notification(1, |n| n.leader == ServerId(2)).await;
+    ours.send_notification(1, PeerState::Leading, 1);
     let LinkEvent::Accepted { link, .. } = ours.event().await else { panic!("nobody came") };
     let info = ours.packet(PacketKind::FollowerInfo).await;
     assert_eq!(LearnerInfo::decode(info.payload().unwrap()), Ok(LearnerInfo::ours(ServerId(1), 0)));
@@ -203,15 +209,18 @@ async fn a_java_server_elects_us_and_follows_our_links() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn our_links_follow_a_java_leader() {
-    let mut ours = Ours::start();
-    let first = need!("members against Java", ours.java(1));
-    let third = need!("members against Java", ours.java(3));
-    ours.heard(3, |n| n.leader == ServerId(3)).await;
-    // They agree without us; whoever looks is told so, over the connection that the larger id made.
+    let mut ours = ScriptedMember::start();
+    let first = need!("members against Java", ours.start_java(1));
+    let third = need!("members against Java", ours.start_java(3));
+    ours.wait_for_notification(3, |n| n.leader == ServerId(3)).await;
+    // The two Java servers elect a leader by themselves. They report it to any LOOKING member, over the
+    // connection that the larger id opened.
     let mut tries = 0;
     loop {
-        ours.says(3, PeerState::Looking, 1);
-        let told = timeout(Duration::from_secs(1), ours.heard(3, |n| n.state == PeerState::Leading)).await;
+        ours.send_notification(3, PeerState::Looking, 1);
+        let told =
+            timeout(Duration::from_secs(1), ours.wait_for_notification(3, |n| n.state == PeerState::Leading))
+                .await;
         if let Ok(note) = told {
             assert_eq!(note.leader, ServerId(3));
             break;
@@ -227,7 +236,7 @@ async fn our_links_follow_a_java_leader() {
     let epoch = ours.packet(PacketKind::LeaderInfo).await.zxid;
     assert_eq!((epoch.epoch(), epoch.counter()), (1, 0));
     ours.send(link, &Packet::with(PacketKind::AckEpoch, Zxid(0), encode_number(0)));
-    // An empty log is up to date; Java may say so by a snapshot, too.
+    // The empty log is already up to date, so a DIFF would do, but ZooKeeper may send a snapshot instead.
     let how = loop {
         match ours.packets.pop_front() {
             Some(packet) => break packet.kind,
@@ -247,7 +256,7 @@ async fn our_links_follow_a_java_leader() {
     ours.send(link, &Packet::bare(PacketKind::Ack, epoch));
     ours.packet(PacketKind::UpToDate).await;
     ours.send(link, &Packet::bare(PacketKind::Ack, epoch));
-    // Java's leader takes no answer without a list, be it empty.
+    // ZooKeeper's leader requires a session list in the reply to a ping, even if the list is empty.
     let ping = ours.packet(PacketKind::Ping).await;
     ours.send(link, &Packet::with(PacketKind::Ping, ping.zxid, Touch::encode_list(&[])));
     assert_eq!(ours.packet(PacketKind::Ping).await.kind, PacketKind::Ping, "the leader goes on with us");

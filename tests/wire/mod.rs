@@ -1,8 +1,9 @@
-//! Golden frames and files: what real clients and servers wrote, read and written again by our codecs.
+//! Golden tests: Oxkeeper's codecs decode and re-encode frames and files that real clients and servers wrote.
 //!
-//! The recordings were made by `record/record.py` between Java clients of 3.4, 3.8 and 3.9, the C client, kazoo and
-//! hand-made frames on one side and Java servers on the other. Each frame carries a line that a dissector wrote which
-//! shares no code with ours; our decoders must arrive at the same line, and our encoders at the same bytes.
+//! `record/record.py` recorded the traffic between Java servers and the Java clients 3.4, 3.8 and 3.9, the C
+//! client, kazoo, and handcrafted frames. Each frame is annotated with a line of text from an independent
+//! dissector that shares no code with Oxkeeper. Oxkeeper's decoders must produce the same line, and its
+//! encoders the same bytes.
 
 mod disk;
 mod golden;
@@ -16,9 +17,9 @@ mod show;
 use golden::frames;
 use std::collections::BTreeSet;
 
-/// Names of all op codes that a client sends, as recorded requests and as recorded successes.
+/// The recordings contain a request and a successful reply for every opcode that a client can send.
 #[test]
-fn every_op_code_was_recorded_asked_and_answered() {
+fn every_op_code_has_a_recorded_request_and_reply() {
     let frames = frames();
     let asked: BTreeSet<&str> = frames.iter().filter(|f| f.from_client).map(|f| f.name.as_str()).collect();
     let answered: BTreeSet<&str> =
@@ -26,14 +27,16 @@ fn every_op_code_was_recorded_asked_and_answered() {
     for op in oxkeeper::proto::OpCode::ALL {
         use oxkeeper::proto::OpCode::{Check, CreateSession, DeleteContainer};
         let name = op.name();
-        // A client's createSession is `connect`; the other two are parts of others, or the server's own.
-        assert!(*op == CreateSession || asked.contains(name), "nobody asked {name}");
+        // Clients send `connect` instead of createSession. `check` succeeds only inside a multi, and
+        // deleteContainer is internal to the server.
+        assert!(*op == CreateSession || asked.contains(name), "no recorded request for {name}");
         let alone = !matches!(op, CreateSession | Check | DeleteContainer);
-        assert!(!alone || answered.contains(name), "nobody answered {name}");
+        assert!(!alone || answered.contains(name), "no recorded successful reply for {name}");
     }
 }
 
-/// The error codes that a standalone server, or an ensemble of one, can be brought to answer.
+/// The recordings contain every error code that a standalone server or a single-member ensemble can be made
+/// to return.
 #[test]
 fn every_error_code_was_recorded() {
     let seen: BTreeSet<i32> = frames().iter().filter_map(golden::Frame::err).collect();
@@ -45,7 +48,7 @@ fn every_error_code_was_recorded() {
     }
 }
 
-/// Every kind of event, and every client that is served.
+/// The recordings cover every event type and every supported client.
 #[test]
 fn every_event_and_client_was_recorded() {
     let frames = frames();
@@ -54,6 +57,6 @@ fn every_event_and_client_was_recorded() {
         assert!(frames.iter().any(|f| f.name == "notification" && f.fields.contains(&shown)), "event {kind}");
     }
     for file in ["java-3.9-", "java-3.8-", "java-3.4-", "c-client", "kazoo", "raw-", "setting-"] {
-        assert!(frames.iter().any(|f| f.place.starts_with(file)), "no recording {file}");
+        assert!(frames.iter().any(|f| f.location.starts_with(file)), "no recording {file}");
     }
 }

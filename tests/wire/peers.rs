@@ -1,9 +1,7 @@
-//! What Java servers of an ensemble said to each other: read as a dissector of its own read it, written again to the
-//! same bytes.
+//! Golden tests for the messages that the Java servers of an ensemble exchanged. Decoding them must match the
+//! output of an independent dissector, and re-encoding must give the same bytes.
 //!
-//! # Invariants
-//!
-//! * A file that cannot be read to its end fails the test.
+//! A recording that cannot be parsed completely fails the test.
 
 use crate::wire::golden::files;
 use bytes::BytesMut;
@@ -18,10 +16,10 @@ use std::fs;
 
 /// One recorded message.
 struct Message {
-    place: String,
-    /// Number of its connection within the recording.
+    location: String,
+    /// The number of the message's connection within the recording.
     connection: u32,
-    /// Did whoever dialled send it?
+    /// Whether the side that opened the connection sent the message.
     from_dialler: bool,
     line: String,
     bytes: Vec<u8>,
@@ -43,7 +41,7 @@ fn messages(of: &str) -> Vec<Message> {
                 let connection = parts.next().and_then(|n| n.parse().ok()).expect("a connection");
                 let from_dialler = parts.next() == Some(">");
                 let line = parts.next().expect("a line").to_owned();
-                all.push(Message { place, connection, from_dialler, line, bytes: Vec::new() });
+                all.push(Message { location: place, connection, from_dialler, line, bytes: Vec::new() });
             }
         }
     }
@@ -51,7 +49,8 @@ fn messages(of: &str) -> Vec<Message> {
     all
 }
 
-/// The payload as the dissector shows it, once it was decoded and encoded again to what it was.
+/// Formats a packet's payload as the dissector does, after asserting that decoding and re-encoding it gives
+/// the same bytes.
 fn payload(packet: &Packet, from_dialler: bool) -> String {
     let Some(data) = &packet.data else { return "null".to_owned() };
     match packet.kind {
@@ -98,7 +97,7 @@ fn payload(packet: &Packet, from_dialler: bool) -> String {
     }
 }
 
-/// The text of a configuration, which is read and written again to itself.
+/// Asserts that a configuration is unchanged by parsing and formatting, and returns it as a single line.
 fn config(text: &[u8]) -> String {
     let text = std::str::from_utf8(text).expect("a text");
     let ensemble = Ensemble::parse(text, false).unwrap_or_else(|e| panic!("{text}: {}", e.message));
@@ -109,14 +108,15 @@ fn config(text: &[u8]) -> String {
 fn packet_line(message: &Message) -> String {
     let mut stream = BytesMut::from(&message.bytes[..]);
     let packet = Packet::decode(&mut stream, 1 << 20).expect("a packet").expect("a whole one");
-    assert!(stream.is_empty(), "{}", message.place);
+    assert!(stream.is_empty(), "{}", message.location);
     let (again, mut bytes) = (packet.to_bytes(), message.bytes.clone());
     if packet.kind == PacketKind::Request && bytes.ends_with(&[0xff; 4]) {
-        // Java's learner opens and closes sessions with a null list; we always write a list with a request.
+        // ZooKeeper's learner sends a null list of auth ids when it opens or closes a session. Oxkeeper
+        // always writes a list in a request.
         let list = bytes.len() - 4;
         bytes[list..].fill(0);
     }
-    assert_eq!(again, bytes, "{}", message.place);
+    assert_eq!(again, bytes, "{}", message.location);
     let auth: Vec<String> = packet.auth.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
     let auth = if auth.is_empty() { "none".to_owned() } else { auth.join(",") };
     let name = format!("{:?}", packet.kind).to_uppercase();
@@ -130,23 +130,24 @@ fn packets_of_java_are_read_and_written_to_the_same_bytes() {
         if message.line == "snapshot" {
             continue;
         }
-        assert_eq!(packet_line(&message), message.line, "{}", message.place);
+        assert_eq!(packet_line(&message), message.line, "{}", message.location);
         kinds.insert(message.line.split(' ').next().unwrap_or_default().to_owned());
     }
-    // TRUNC alone is missing: it has no payload of its own.
+    // Only TRUNC is missing from the recordings. It has no payload.
     assert_eq!(kinds.len(), PacketKind::ALL.len() - 1, "{kinds:?}");
 }
 
-/// Each direction of each connection as the stream it was, in pieces of all sizes, snapshots cut out.
+/// Feeds each direction of each connection to the decoder in chunks of various sizes. Snapshot bodies are
+/// left out.
 #[test]
-fn streams_of_java_give_the_same_packets_whatever_the_pieces() {
+fn streams_of_java_decode_to_the_same_packets_in_any_chunk_size() {
     let all = messages("quorum");
     let count = |name: &str| all.iter().filter(|m| m.line.starts_with(name)).count();
     assert!(count("SNAP") >= 2 && count("DIFF") >= 2 && count("INFORM ") >= 10);
     for size in [1, 7, 64, 4096] {
         let mut streams = std::collections::BTreeMap::<_, (Vec<u8>, usize)>::new();
         for m in all.iter().filter(|m| m.line != "snapshot") {
-            let file = m.place.split(':').next().unwrap_or_default().to_owned();
+            let file = m.location.split(':').next().unwrap_or_default().to_owned();
             let stream = streams.entry((file, m.connection, m.from_dialler)).or_default();
             stream.0.extend(&m.bytes);
             stream.1 += 1;
@@ -168,7 +169,7 @@ fn election_line(message: &Message) -> String {
     let bytes = &message.bytes[..];
     if message.line.starts_with("INITIAL") {
         let Ok(InitialDecoded::Initial(initial, used)) = InitialMessage::decode(bytes) else {
-            panic!("{}", message.place)
+            panic!("{}", message.location)
         };
         assert_eq!(used, bytes.len());
         let mut again = Vec::new();
@@ -181,7 +182,7 @@ fn election_line(message: &Message) -> String {
     let note = Notification::decode(body).expect("a notification").expect("one of 3.5 and later");
     let mut again = Vec::new();
     note.encode(&mut again);
-    assert_eq!(again, body, "{}", message.place);
+    assert_eq!(again, body, "{}", message.location);
     let text = config(note.config.as_deref().expect("a configuration").as_bytes());
     format!(
         "NOTE state={} leader={} zxid={:#x} round={} epoch={} version=2 config={text}",
@@ -197,8 +198,12 @@ fn election_line(message: &Message) -> String {
 fn elections_of_java_are_read_and_written_to_the_same_bytes() {
     let mut states = BTreeSet::new();
     for message in messages("election") {
-        assert_eq!(election_line(&message), message.line, "{}", message.place);
+        assert_eq!(election_line(&message), message.line, "{}", message.location);
         states.extend(message.line.strip_prefix("NOTE state=").map(|rest| rest[..1].to_owned()));
     }
-    assert_eq!(states.into_iter().collect::<String>(), "012", "looking, following and leading were said");
+    assert_eq!(
+        states.into_iter().collect::<String>(),
+        "012",
+        "the recordings cover LOOKING, FOLLOWING and LEADING"
+    );
 }

@@ -1,9 +1,9 @@
-//! The recorded clients once more, against Oxkeeper: it answers frame for frame what the Java server answered.
+//! Replays the recorded client traffic against Oxkeeper, which must answer every frame as the Java server
+//! did.
 //!
-//! # Invariants
-//!
-//! * Only what a server draws by itself may differ: times, session ids and passwords, the order of children and of
-//!   identities. Zxids, versions, codes, order of replies and events, and closes are the same.
+//! Only values that a server chooses by itself may differ: timestamps, session ids and passwords, and the
+//! order of children and identities. Zxids, versions, error codes, the order of replies and events, and the
+//! closing of connections must be identical.
 
 use crate::support::{Server, Spec, ox};
 use crate::wire::golden::{Frame, recording};
@@ -15,10 +15,10 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Timeout for connecting and for each reply.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Recorded session: ours.
+/// Maps each recorded session id to the id and password of the corresponding session on Oxkeeper.
 type Sessions = BTreeMap<i64, (i64, Vec<u8>)>;
 
 fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
@@ -29,7 +29,8 @@ fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(body)
 }
 
-/// The frame to send: a renewal is one of our session, unless it is meant to be refused.
+/// Returns the bytes to send for a recorded frame. A request that resumes a session gets the id of the
+/// corresponding Oxkeeper session, and its password too unless the recorded password is deliberately wrong.
 fn outgoing(f: &Frame, sessions: &Sessions) -> Vec<u8> {
     if f.name != "connect" {
         return f.bytes.clone();
@@ -48,8 +49,9 @@ fn outgoing(f: &Frame, sessions: &Sessions) -> Vec<u8> {
     f.bytes.clone()
 }
 
-/// What may differ, taken out; the lists without an order sorted.
-fn comparable(shown: &str, sessions: &Sessions) -> String {
+/// Normalizes a formatted frame for comparison: maps session ids to the recorded ones, removes timestamps,
+/// and sorts unordered lists.
+fn normalize(shown: &str, sessions: &Sessions) -> String {
     let mut text = shown.to_owned();
     for (theirs, (ours, _)) in sessions {
         text = text.replace(&format!("{ours:#x}"), &format!("{theirs:#x}"));
@@ -78,7 +80,8 @@ fn sorted(text: &str, field: &str) -> String {
     out
 }
 
-/// Servers before 3.9 sent -1 with a notification, 3.9 the transaction's zxid.
+/// Removes the zxid from a notification. Servers before 3.9 sent -1 there, while 3.9 sends the zxid of the
+/// transaction.
 fn without_event_zxid(shown: &str) -> String {
     match shown.strip_prefix("xid=-1 zxid=").and_then(|rest| rest.split_once(' ')) {
         Some((_, rest)) => rest.to_owned(),
@@ -86,26 +89,28 @@ fn without_event_zxid(shown: &str) -> String {
     }
 }
 
-/// Replays one recording; `old` is one of a server before 3.9.
+/// Replays one recording and returns the number of frames compared. `old` means that it was recorded from a
+/// server before 3.9.
 fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> usize {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()));
     let mut streams: BTreeMap<u32, TcpStream> = BTreeMap::new();
     let mut compared = 0;
     for f in recording(name) {
-        let place = &f.place;
+        let place = &f.location;
         if f.from_client {
             let stream = streams.entry(f.connection).or_insert_with(|| {
-                let stream = TcpStream::connect_timeout(&address, PATIENCE).expect("the server listens");
-                stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+                let stream = TcpStream::connect_timeout(&address, TIMEOUT).expect("the server listens");
+                stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out");
                 stream
             });
-            // A server that has closed need not take what comes behind.
+            // Ignore write errors, because the server may already have closed the connection.
             let _ = stream.write_all(&outgoing(&f, sessions));
             continue;
         }
         let stream = streams.get_mut(&f.connection).expect("a connection");
         let mut received = receive(stream);
-        // Before 3.9 a second persistent watch on a path replaced the first: there were fewer events.
+        // Skip additional events. Before 3.9, a second persistent watch on a path replaced the first, so the
+        // recording has fewer events.
         while old && f.name != "notification" && received.as_ref().is_ok_and(|b| b.starts_with(&[0xff; 4])) {
             received = receive(stream);
         }
@@ -117,11 +122,11 @@ fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> us
         }
         let body = received.unwrap_or_else(|e| panic!("{place}: {} {}: {e}", f.name, f.fields));
         if f.name == "connected" {
-            connected(&f, &body, sessions);
+            compare_connect_response(&f, &body, sessions);
             continue;
         }
-        let shown = replies::shown(&f.name, &body).unwrap_or_else(|e| panic!("{place}: {e}"));
-        let (mut ours, mut theirs) = (comparable(&shown, sessions), comparable(&f.fields, &Sessions::new()));
+        let shown = replies::format_reply(&f.name, &body).unwrap_or_else(|e| panic!("{place}: {e}"));
+        let (mut ours, mut theirs) = (normalize(&shown, sessions), normalize(&f.fields, &Sessions::new()));
         if old {
             (ours, theirs) = (without_event_zxid(&ours), without_event_zxid(&theirs));
         }
@@ -130,25 +135,30 @@ fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> us
     compared
 }
 
-fn connected(f: &Frame, body: &[u8], sessions: &mut Sessions) {
+fn compare_connect_response(f: &Frame, body: &[u8], sessions: &mut Sessions) {
     let theirs = ConnectResponse::decode(f.body()).expect("a recorded frame");
-    let mut ours = ConnectResponse::decode(body).unwrap_or_else(|e| panic!("{}: {e}", f.place));
+    let mut ours = ConnectResponse::decode(body).unwrap_or_else(|e| panic!("{}: {e}", f.location));
     if theirs.session_id != 0 && ours.session_id != 0 {
         let known = sessions.entry(theirs.session_id).or_insert((ours.session_id, ours.password.to_vec()));
-        assert_eq!(*known, (ours.session_id, ours.password.to_vec()), "{}: the session's own", f.place);
+        assert_eq!(
+            *known,
+            (ours.session_id, ours.password.to_vec()),
+            "{}: a resumed session keeps its id and password",
+            f.location
+        );
         (ours.session_id, ours.password) = (theirs.session_id, theirs.password);
     }
-    assert_eq!(show::connected(&ours), f.fields, "{}", f.place);
+    assert_eq!(show::connected(&ours), f.fields, "{}", f.location);
 }
 
-fn plain() -> Spec {
+fn base_spec() -> Spec {
     Spec::new()
         .flag("-Dzookeeper.extendedTypesEnabled=true")
         .flag("-Dzookeeper.enforceQuota=true")
         .flag("-Dzookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=")
 }
 
-fn all(spec: &Spec, names: &[String], old: bool) {
+fn replay_all(spec: &Spec, names: &[String], old: bool) {
     let mut server = ox::start(spec).expect("the server comes up");
     let mut sessions = Sessions::new();
     let compared: usize = names.iter().map(|name| replay(&server, name, &mut sessions, old)).sum();
@@ -156,7 +166,7 @@ fn all(spec: &Spec, names: &[String], old: bool) {
     assert_eq!(server.stop().and_then(|status| status.code()), Some(0));
 }
 
-/// Scenes that ran on one server, in this order.
+/// Returns the names of a client's recordings that were made on one server, in the order in which they ran.
 fn scenes(client: &str) -> Vec<String> {
     let scenes = ["creates", "nodes", "multis", "watches", "again", "identities", "quotas"];
     scenes.iter().map(|scene| format!("{client}-{scene}")).collect()
@@ -164,36 +174,36 @@ fn scenes(client: &str) -> Vec<String> {
 
 #[test]
 fn java_clients_of_3_9_get_the_same_answers() {
-    all(&plain(), &scenes("java-3.9"), false);
+    replay_all(&base_spec(), &scenes("java-3.9"), false);
 }
 
 #[test]
 fn kazoo_the_c_client_and_java_3_4_get_the_same_answers() {
-    all(&plain(), &["kazoo", "c-client", "java-3.4-new-server"].map(str::to_owned), false);
+    replay_all(&base_spec(), &["kazoo", "c-client", "java-3.4-new-server"].map(str::to_owned), false);
 }
 
 #[test]
 fn odd_frames_get_the_same_answers() {
     let names = ["raw-refused-records", "raw-closing", "raw-connects"].map(str::to_owned);
-    all(&plain(), &names, false);
+    replay_all(&base_spec(), &names, false);
 }
 
 #[test]
-fn settings_that_refuse_refuse_alike() {
-    all(&Spec::new(), &["setting-no-ttl".to_owned()], false);
+fn restrictive_settings_cause_the_same_errors() {
+    replay_all(&Spec::new(), &["setting-no-ttl".to_owned()], false);
     let enforced = Spec::new()
         .flag("-Dzookeeper.enforce.auth.enabled=true")
         .flag("-Dzookeeper.enforce.auth.schemes=digest");
-    all(&enforced, &["raw-enforced".to_owned()], false);
+    replay_all(&enforced, &["raw-enforced".to_owned()], false);
 }
 
-/// What a 3.8 server answered its client, but for what 3.9 changed.
+/// The replies must match those of a 3.8 server, except where ZooKeeper 3.9 changed its behaviour.
 #[test]
 fn java_clients_of_3_8_get_the_answers_of_their_server() {
-    all(&plain(), &scenes("java-3.8"), true);
+    replay_all(&base_spec(), &scenes("java-3.8"), true);
 }
 
 #[test]
 fn java_clients_of_3_4_get_the_answers_of_their_server() {
-    all(&Spec::new(), &["java-3.4-old-server".to_owned()], true);
+    replay_all(&Spec::new(), &["java-3.4-old-server".to_owned()], true);
 }

@@ -1,4 +1,5 @@
-//! Frames of servers: decoded as documented by what our client uses, encoded to the same bytes by what our server uses.
+//! Golden tests for frames that servers sent. The client's decoders must produce the recorded fields, and the
+//! server's encoders must reproduce the recorded bytes.
 
 use crate::wire::golden::{Frame, frames};
 use crate::wire::show;
@@ -12,21 +13,21 @@ use oxkeeper::proto::{
     error_reply, event_frame, write_multi_end, write_multi_header,
 };
 
-fn answered() -> impl Iterator<Item = Frame> {
+fn server_frames() -> impl Iterator<Item = Frame> {
     frames().into_iter().filter(|f| !f.from_client)
 }
 
 #[test]
 fn connect_responses_are_read_and_written_as_recorded() {
     let (mut refused, mut read_only, mut short) = (0, 0, 0);
-    for f in answered().filter(|f| f.name == "connected") {
-        let response = ConnectResponse::decode(f.body()).unwrap_or_else(|e| panic!("{}: {e}", f.place));
-        assert_eq!(show::connected(&response), f.fields, "{}", f.place);
+    for f in server_frames().filter(|f| f.name == "connected") {
+        let response = ConnectResponse::decode(f.body()).unwrap_or_else(|e| panic!("{}: {e}", f.location));
+        assert_eq!(show::connected(&response), f.fields, "{}", f.location);
         let mut again = Vec::new();
         response.encode(&mut again);
-        assert_eq!(again, f.bytes, "{}", f.place);
+        assert_eq!(again, f.bytes, "{}", f.location);
         if response.session_id == 0 {
-            assert_eq!(response, ConnectResponse::refused(response.read_only), "{}", f.place);
+            assert_eq!(response, ConnectResponse::refused(response.read_only), "{}", f.location);
             refused += 1;
         }
         read_only += usize::from(response.read_only == Some(true));
@@ -38,29 +39,30 @@ fn connect_responses_are_read_and_written_as_recorded() {
 #[test]
 fn replies_and_events_are_read_and_written_as_recorded() {
     let mut bodies = 0;
-    for f in answered().filter(|f| f.name != "connected") {
+    for f in server_frames().filter(|f| f.name != "connected") {
         let mut r = Reader::new(f.body());
-        let header = ReplyHeader::decode(&mut r).unwrap_or_else(|e| panic!("{}: {e}", f.place));
+        let header = ReplyHeader::decode(&mut r).unwrap_or_else(|e| panic!("{}: {e}", f.location));
         let body = Bytes::copy_from_slice(r.rest());
         let mut again = Vec::new();
         let shown = if f.name == "notification" {
-            let event = WatcherEvent::decode(&mut r).unwrap_or_else(|e| panic!("{}: {e}", f.place));
+            let event = WatcherEvent::decode(&mut r).unwrap_or_else(|e| panic!("{}: {e}", f.location));
             event_frame(&mut again, header.zxid, kind(event.kind), &event.path);
             format!("{} | {}", show::header(&header), show::event(&event))
         } else if body.is_empty() {
-            let code =
-                Code::from_number(header.err).unwrap_or_else(|| panic!("{}: code {}", f.place, header.err));
+            let code = Code::from_number(header.err)
+                .unwrap_or_else(|| panic!("{}: code {}", f.location, header.err));
             error_reply(&mut again, header.xid, header.zxid, code);
             show::header(&header)
         } else {
             bodies += 1;
             let frame = FrameBuilder::reply(&mut again, header);
-            let shown = record(&f.name, &body, &mut again).unwrap_or_else(|e| panic!("{}: {e}", f.place));
+            let shown = round_trip_record(&f.name, &body, &mut again)
+                .unwrap_or_else(|e| panic!("{}: {e}", f.location));
             frame.finish(&mut again);
             format!("{} | {shown}", show::header(&header))
         };
-        assert_eq!(shown, f.fields, "{}", f.place);
-        assert_eq!(again, f.bytes, "{}", f.place);
+        assert_eq!(shown, f.fields, "{}", f.location);
+        assert_eq!(again, f.bytes, "{}", f.location);
     }
     assert!(bodies > 200, "{bodies} replies with a body");
 }
@@ -75,19 +77,22 @@ fn kind(number: i32) -> EventKind {
     }
 }
 
-/// A reply or notification as decoded, in the recordings' notation.
-pub fn shown(name: &str, body: &[u8]) -> Result<String, ClientError> {
+/// Decodes a reply or notification and formats it in the notation of the recordings.
+pub fn format_reply(name: &str, body: &[u8]) -> Result<String, ClientError> {
     let mut r = Reader::new(body);
     let header = show::header(&ReplyHeader::decode(&mut r)?);
     Ok(match name {
         "notification" => format!("{header} | {}", show::event(&WatcherEvent::decode(&mut r)?)),
         _ if r.is_empty() => header,
-        _ => format!("{header} | {}", record(name, &Bytes::copy_from_slice(r.rest()), &mut Vec::new())?),
+        _ => format!(
+            "{header} | {}",
+            round_trip_record(name, &Bytes::copy_from_slice(r.rest()), &mut Vec::new())?
+        ),
     })
 }
 
-/// Shows a reply's record as decoded, and appends it again.
-fn record(name: &str, body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientError> {
+/// Decodes the record of a reply, appends its re-encoded bytes to `out`, and returns it formatted.
+fn round_trip_record(name: &str, body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientError> {
     let mut w = Writer::new(out);
     Ok(match name {
         "create" | "sync" => {
@@ -151,22 +156,23 @@ fn record(name: &str, body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientE
             w.buffer(token);
             format!("token={}", show::optional(token))
         }
-        "multi" => multi(body, out)?,
+        "multi" => round_trip_multi(body, out)?,
         "multiRead" => {
             let results = reply::multi_read(body)?;
-            reads(&results, out);
+            encode_read_results(&results, out);
             format!("results={}", show::reads(&results))
         }
         other => panic!("what is the body of {other}?"),
     })
 }
 
-/// Of a failed multi our client keeps the first code and its place; its other codes are read here.
-fn multi(body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientError> {
+/// Round-trips the reply to a multi. For a failed multi, Oxkeeper's client keeps only the first error code
+/// and its index, so the remaining codes are decoded here.
+fn round_trip_multi(body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientError> {
     match reply::multi(body)? {
         Ok(results) => {
             for result in &results {
-                one(result, out);
+                encode_op_result(result, out);
             }
             write_multi_end(out);
             Ok(format!("results={}", show::results(&results)))
@@ -197,7 +203,7 @@ fn codes(body: &[u8]) -> Result<Vec<i32>, ClientError> {
     }
 }
 
-fn one(result: &OpResult, out: &mut Vec<u8>) {
+fn encode_op_result(result: &OpResult, out: &mut Vec<u8>) {
     let op = match result {
         OpResult::Created(_) => OpCode::Create,
         OpResult::Created2(..) => OpCode::Create2,
@@ -218,7 +224,7 @@ fn one(result: &OpResult, out: &mut Vec<u8>) {
     }
 }
 
-fn reads(results: &[ReadResult], out: &mut Vec<u8>) {
+fn encode_read_results(results: &[ReadResult], out: &mut Vec<u8>) {
     for result in results {
         match result {
             ReadResult::Data((data, stat)) => {

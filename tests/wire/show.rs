@@ -1,8 +1,7 @@
-//! Values of our own decoders in the recordings' notation (`record/frames.py` is its twin).
+//! Formats decoded values in the notation of the recordings. `record/frames.py` implements the same notation
+//! for the recorder.
 //!
-//! # Invariants
-//!
-//! * Every field of a record is shown, under its name in `zookeeper.jute`.
+//! Every field of a record is printed, under the name that it has in `zookeeper.jute`.
 
 use std::fmt::Write;
 
@@ -13,7 +12,7 @@ use oxkeeper::proto::{
 };
 use oxkeeper::types::{Acl, Stat};
 
-/// Text, or hex when a byte is not plain ASCII.
+/// Formats bytes as quoted text, or as hex if any byte is not printable ASCII or is a quote or backslash.
 pub fn text(bytes: &[u8]) -> String {
     let plain = |b: &u8| (0x20..0x7f).contains(b) && !matches!(b, b'"' | b'\\');
     if bytes.iter().all(plain) {
@@ -26,7 +25,7 @@ pub fn text(bytes: &[u8]) -> String {
     out + "'"
 }
 
-/// A buffer or string that may be null.
+/// Formats a buffer or string that may be null.
 pub fn optional(bytes: Option<&[u8]>) -> String {
     bytes.map_or_else(|| "null".to_owned(), text)
 }
@@ -35,12 +34,10 @@ pub fn list<T>(items: &[T], one: impl Fn(&T) -> String) -> String {
     format!("[{}]", items.iter().map(one).collect::<Vec<_>>().join(", "))
 }
 
-/// A list of strings.
 pub fn strings<S: AsRef<str>>(items: &[S]) -> String {
     list(items, |s| text(s.as_ref().as_bytes()))
 }
 
-/// An ACL list.
 pub fn acls(items: &[Acl]) -> String {
     list(items, |a| format!("{} {} {}", a.perms, text(a.id.scheme.as_bytes()), text(a.id.id.as_bytes())))
 }
@@ -63,7 +60,7 @@ pub fn stat(s: &Stat) -> String {
     )
 }
 
-/// The first frame of a connection.
+/// Formats a connect request, the first frame of a connection.
 pub fn connect(r: &ConnectRequest) -> String {
     format!(
         "protocolVersion={} lastZxidSeen={:#x} timeOut={} sessionId={:#x} passwd={}{}",
@@ -76,7 +73,7 @@ pub fn connect(r: &ConnectRequest) -> String {
     )
 }
 
-/// Its answer.
+/// Formats a connect response.
 pub fn connected(r: &ConnectResponse) -> String {
     format!(
         "protocolVersion=0 timeOut={} sessionId={:#x} passwd={}{}",
@@ -91,17 +88,17 @@ fn read_only(byte: Option<bool>) -> String {
     byte.map(|ro| format!(" readOnly={ro}")).unwrap_or_default()
 }
 
-/// A reply's header.
+/// Formats the header of a reply.
 pub fn header(h: &ReplyHeader) -> String {
     format!("xid={} zxid={:#x} err={}", h.xid, h.zxid.0, h.err)
 }
 
-/// A notification's record.
+/// Formats the record of a notification.
 pub fn event(e: &WatcherEvent) -> String {
     format!("type={} state={} path={}", e.kind, e.state, text(e.path.as_bytes()))
 }
 
-/// A request's record.
+/// Formats the record of a request.
 pub fn request(request: &Request<'_>) -> String {
     let t = |s: &str| text(s.as_bytes());
     match request {
@@ -148,7 +145,8 @@ pub fn request(request: &Request<'_>) -> String {
     }
 }
 
-/// The two young lists are shown by the caller's frame alone: setWatches does not have them.
+/// Always includes the two lists of persistent watches. The caller removes them for the older setWatches
+/// request, which does not have them.
 fn set_watches(s: &SetWatches<'_>) -> String {
     format!(
         "relativeZxid={:#x} dataWatches={} existWatches={} childWatches={} persistentWatches={} \
@@ -166,7 +164,7 @@ fn part(op: &MultiOp<'_>) -> String {
     format!("{{{} {}}}", op.op.name(), request(&op.request))
 }
 
-/// The results of a multi that succeeded.
+/// Formats the results of a successful multi.
 pub fn results(results: &[OpResult]) -> String {
     list(results, |r| match r {
         OpResult::Created(path) => format!("{{create path={}}}", text(path.as_bytes())),
@@ -177,7 +175,7 @@ pub fn results(results: &[OpResult]) -> String {
     })
 }
 
-/// The results of a multiRead.
+/// Formats the results of a multiRead.
 pub fn reads(results: &[ReadResult]) -> String {
     list(results, |r| match r {
         ReadResult::Data((data, s)) => {

@@ -22,7 +22,7 @@ pub(super) fn sasl_credentials(
     settings: Option<&Settings>,
 ) -> Result<Option<InitiatorConfig>, ClientError> {
     let read = |path: &Path| std::fs::read(path);
-    let Some(settings) = settings else { return given.outward(&read) };
+    let Some(settings) = settings else { return given.sasl_settings(&read) };
     let mut login = given.clone();
     let identity = ServerIdentity::from_settings(settings);
     // The server's service name need not be `zookeeper`, and the client must request a ticket for the right
@@ -32,7 +32,7 @@ pub(super) fn sasl_credentials(
     }
     let is_disabled =
         given.property("zookeeper.sasl.client").is_some_and(|on| !on.eq_ignore_ascii_case("true"));
-    let outward = login.outward(&read)?;
+    let outward = login.sasl_settings(&read)?;
     if outward.is_some() || is_disabled || !requires_sasl(settings) {
         return Ok(outward);
     }
@@ -42,7 +42,7 @@ pub(super) fn sasl_credentials(
         (_, Some(identity)) => identity.apply_to(&mut login, settings),
         (_, None) => {}
     }
-    login.outward(&read)
+    login.sasl_settings(&read)
 }
 
 fn set_default(login: &mut LoginOptions, property: &str, value: &str) {

@@ -28,7 +28,7 @@ use clap::Args;
 use super::configuration::{ConfigArgs, OnDisk};
 use crate::client::{
     Blocking, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT, HostPort, LoginOptions,
-    OutwardSasl, SECURE, Tcp, TlsConnector,
+    SECURE, ClientAuthenticator, Tcp, TlsConnector,
 };
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::use_krb5_conf;
@@ -224,7 +224,7 @@ impl ConnectionConfig {
         // likely to be reachable.
         config.shuffle = self.server.is_some() || self.settings.is_none();
         let outward = credentials::sasl_credentials(&self.login, self.settings.as_ref())?;
-        config.sasl = outward.map(|outward| Arc::new(OutwardSasl::new(outward)) as Arc<_>);
+        config.sasl = outward.map(|outward| Arc::new(ClientAuthenticator::new(outward)) as Arc<_>);
         Ok(config)
     }
 

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use serde::{Serialize, Serializer};
 
 use super::ConnectionConfig;
-use crate::client::{ClientError, Connector, HostPort, four_letter_word_by, pairs, plain};
+use crate::client::{ClientError, Connector, HostPort, four_letter_word_via, parse_pairs, sanitize};
 use crate::config::quorum::Ensemble;
 use crate::config::{ConfigLocation, Findings};
 use crate::error::Code;
@@ -116,8 +116,8 @@ impl Prober {
         for (probe, (conf, mntr)) in running.into_iter().zip(answers) {
             // If a command is not in the whitelist, the server replies with a plain sentence, which parses as
             // an empty map.
-            probe.conf = pairs(&conf.unwrap_or_default(), "=");
-            probe.mntr = pairs(&mntr.unwrap_or_default(), "\t");
+            probe.conf = parse_pairs(&conf.unwrap_or_default(), "=");
+            probe.mntr = parse_pairs(&mntr.unwrap_or_default(), "\t");
         }
         probes
     }
@@ -134,7 +134,7 @@ impl Prober {
             // The thread is not joined, because it may be blocked in a DNS lookup that cannot be interrupted
             // at the deadline.
             let spawned = thread::Builder::new().name("probe".to_owned()).spawn(move || {
-                let answer = four_letter_word_by(&*prober.connector, &server, word, prober.timeout);
+                let answer = four_letter_word_via(&*prober.connector, &server, word, prober.timeout);
                 let _ = sender.send((index, answer));
             });
             if let Err(error) = spawned {
@@ -160,7 +160,7 @@ fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResul
         Err(error) => unreachable(&error.to_string()),
         Ok(text) if text.contains("not currently serving") => Some(ProbeFailure::NotServing),
         Ok(text) if text.contains("Mode: ") => {
-            probe.srvr = pairs(&text, ": ");
+            probe.srvr = parse_pairs(&text, ": ");
             None
         }
         Ok(_) => unreachable("no reply to srvr; if this port uses TLS, pass --tls"),
@@ -204,7 +204,7 @@ fn read_ensemble<'a>(entries: impl Iterator<Item = (&'a str, &'a str)>) -> Resul
     let ensemble =
         Ensemble::read(entries.iter().map(|(key, value)| (*key, *value, &place)), true, &mut findings);
     match findings.iter().next() {
-        Some(finding) => Err(plain(&finding.to_string())),
+        Some(finding) => Err(sanitize(&finding.to_string())),
         None => Ok(ensemble),
     }
 }

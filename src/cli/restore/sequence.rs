@@ -11,7 +11,7 @@
 
 use crate::cli::fault::CommandError;
 use crate::cli::progress::Progress;
-use crate::client::{Blocking, ClientError, Op};
+use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_SEQUENCE_BATCH};
 use crate::tree::NodeView;
 use crate::types::{CreateMode, Owner, Stat};
@@ -158,14 +158,19 @@ impl CounterAdvancer<'_> {
 }
 
 /// Returns the operations for `steps` steps, or for as many steps as fit into one multi if that is fewer.
-fn batch(counter: &SequenceCounter<'_>, steps: u64) -> Vec<Op> {
+fn batch(counter: &SequenceCounter<'_>, steps: u64) -> Vec<MultiOperation> {
     let path = format!("{}/{FILLER}", counter.path.trim_end_matches('/'));
     // Use the parent's ACL, because the ensemble is known to accept it.
     let acl = counter.node.acl().to_vec();
     let acl_bytes: usize = acl.iter().map(|entry| entry.id.scheme.len() + entry.id.id.len() + 12).sum();
     let fitting = (RESTORE_BATCH_BYTES / (2 * path.len() + acl_bytes + 100)).clamp(1, RESTORE_SEQUENCE_BATCH);
-    let create = Op::Create { path: path.clone(), data: None, acl, how: CreateMode::Persistent.into() };
-    let step = [create, Op::Delete(path, -1)];
+    let create = MultiOperation::Create {
+        path: path.clone(),
+        data: None,
+        acl,
+        options: CreateMode::Persistent.into(),
+    };
+    let step = [create, MultiOperation::Delete(path, -1)];
     (0..steps.min(fitting as u64)).flat_map(|_| step.clone()).collect()
 }
 

@@ -18,7 +18,7 @@ use crate::cli::archive::verify::{log_file, snapshot_file};
 use crate::cli::fault::{CommandError, sanitize};
 use crate::cli::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::cli::progress::Progress;
-use crate::client::{Blocking, Client, ClientError, CreateAs, Op};
+use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
 use crate::disk::Disk;
 use crate::limits::{RESTORE_BATCH_BYTES, RESTORE_BATCH_OPS, WALK_AHEAD};
 use crate::tree::{NodeView, Tree};
@@ -148,7 +148,7 @@ struct SubtreeRestore<'a> {
     session: &'a Blocking,
     args: &'a RestoreArgs,
     /// Operations for the next multi.
-    batch: Vec<Op>,
+    batch: Vec<MultiOperation>,
     /// Estimated size of `batch` in bytes.
     bytes: usize,
     /// ACL changes (path, ACL, expected ACL version) to send after the batch, because a multi cannot contain
@@ -229,11 +229,11 @@ impl SubtreeRestore<'_> {
         let Some((had, version, had_acl, aversion)) = there else {
             self.print_action("create", &item.path);
             self.counts.created += 1;
-            let op = Op::Create {
+            let op = MultiOperation::Create {
                 path: item.path.clone(),
                 data,
                 acl: acl.to_vec(),
-                how: create_mode_of(&item.node),
+                options: create_mode_of(&item.node),
             };
             return self.push(op, item.node.data_len());
         };
@@ -250,7 +250,7 @@ impl SubtreeRestore<'_> {
         if data_differs {
             self.print_action("set", &item.path);
             self.counts.data_updated += 1;
-            self.push(Op::Set(item.path.clone(), data, version), item.node.data_len())?;
+            self.push(MultiOperation::Set(item.path.clone(), data, version), item.node.data_len())?;
         }
         if acl_differs {
             self.print_action("set ACL of", &item.path);
@@ -269,7 +269,7 @@ impl SubtreeRestore<'_> {
     }
 
     /// Adds an operation with `data` bytes of data to the batch, sending the batch first if it is full.
-    fn push(&mut self, op: Op, data: usize) -> Result<(), CommandError> {
+    fn push(&mut self, op: MultiOperation, data: usize) -> Result<(), CommandError> {
         let bytes = op.path().len() + data + 100;
         if self.batch.len() == RESTORE_BATCH_OPS || self.bytes + bytes > RESTORE_BATCH_BYTES {
             self.flush()?;
@@ -308,10 +308,10 @@ fn rebase_path(path: &str, from: &str, to: &str) -> String {
 }
 
 /// Returns the create mode and TTL that produce a znode of the same kind as `node`.
-fn create_mode_of(node: &NodeView<'_>) -> CreateAs {
+fn create_mode_of(node: &NodeView<'_>) -> CreateOptions {
     match node.owner() {
         Owner::Container => CreateMode::Container.into(),
-        Owner::Ttl(ttl) => CreateAs { mode: CreateMode::PersistentTtl, ttl },
+        Owner::Ttl(ttl) => CreateOptions { mode: CreateMode::PersistentTtl, ttl },
         Owner::Persistent | Owner::Session(_) => CreateMode::Persistent.into(),
     }
 }

@@ -7,7 +7,8 @@
 use super::answer::{ShellOutput, ShellPrinter};
 use crate::cli::output;
 use crate::client::{
-    Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent, answered,
+    Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent,
+    wait_for_reply,
 };
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -84,7 +85,7 @@ impl ShellSession {
         self.zk.wait(async {
             let (done, printed) = oneshot::channel();
             if self.flush.send(done).await.is_ok() {
-                answered(&self.flush, printed).await;
+                wait_for_reply(&self.flush, printed).await;
             }
         });
         output
@@ -96,14 +97,14 @@ impl ShellSession {
             SessionState::Connecting => "CONNECTING",
             SessionState::Connected { read_only: false, .. } => "CONNECTED",
             SessionState::Connected { read_only: true, .. } => "CONNECTEDREADONLY",
-            SessionState::Over(ClientError::AuthFailed(_)) => "AUTH_FAILED",
-            SessionState::Over(_) => "CLOSED",
+            SessionState::Ended(ClientError::AuthFailed(_)) => "AUTH_FAILED",
+            SessionState::Ended(_) => "CLOSED",
         }
     }
 
     /// Returns whether the session can still be used.
     pub fn is_alive(&self) -> bool {
-        !matches!(self.client().state(), SessionState::Over(_))
+        !matches!(self.client().state(), SessionState::Ended(_))
     }
 }
 

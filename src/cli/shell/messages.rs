@@ -2,7 +2,7 @@
 //!
 //! A message contains the path as the user typed it. Where there is no path, it contains "null", as in Java.
 
-use crate::client::{ClientError, LOGIN, NEEDS_LOGIN};
+use crate::client::{ClientError, LOGIN_ERROR_PREFIX, NEEDS_LOGIN};
 use crate::error::Code;
 
 /// Returns the message for a failed operation on `path`. For some errors a second line gives the cause, which
@@ -19,7 +19,7 @@ pub fn error_message(e: &ClientError, path: &str) -> String {
         ClientError::Path { path, .. } => path_error(path).unwrap_or_else(|| e.to_string()),
         ClientError::Config(_) | ClientError::Protocol(_) | ClientError::Unreachable(_) => e.to_string(),
         // The Java client prints only the error code. If SASL authentication failed, the reason is added.
-        ClientError::AuthFailed(why) if why.starts_with(LOGIN) => {
+        ClientError::AuthFailed(why) if why.starts_with(LOGIN_ERROR_PREFIX) => {
             format!("{}\n{why}", code_message(e.code(), path))
         }
         _ => code_message(e.code(), path),

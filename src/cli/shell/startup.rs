@@ -122,7 +122,7 @@ impl ShellOptions {
                 "--json" => s.json = true,
                 "--kerberos" => s.login.kerberos = true,
                 flag if LoginOptions::FLAGS.contains(&flag) => {
-                    s.login.take(flag, &value().unwrap_or_default());
+                    s.login.set_flag(flag, &value().unwrap_or_default());
                 }
                 flag if flag.starts_with("-D") => {
                     let (name, value) = parse_property(flag);

@@ -7,7 +7,7 @@ use super::Shell;
 use super::acl;
 use super::answer::{ShellError, ShellOutput};
 use super::options::ParsedCommand;
-use crate::client::{ClientError, CreateAs, Op};
+use crate::client::{ClientError, CreateOptions, MultiOperation};
 use crate::error::Code;
 use crate::types::mode::MAX_TTL;
 use crate::types::{Acl, CreateMode};
@@ -57,7 +57,7 @@ pub fn create(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// Derives the create mode and the TTL from the flags, rejecting combinations that are not allowed.
-fn create_as(p: &ParsedCommand) -> Result<CreateAs, ShellError> {
+fn create_as(p: &ParsedCommand) -> Result<CreateOptions, ShellError> {
     let (e, s, c, t) = (p.has("e"), p.has("s"), p.has("c"), p.has("t"));
     if c && (e || s) {
         return Err(ShellError::usage(
@@ -86,7 +86,7 @@ fn create_as(p: &ParsedCommand) -> Result<CreateAs, ShellError> {
         (.., true) => CreateMode::PersistentTtl,
         _ => CreateMode::Persistent,
     };
-    Ok(CreateAs { mode, ttl })
+    Ok(CreateOptions { mode, ttl })
 }
 
 /// Parses an ACL. Invalid parts are reported and skipped.
@@ -136,7 +136,8 @@ pub fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
         return Ok(());
     };
     for paths in tree.chunks(size) {
-        let ops: Vec<Op> = paths.iter().map(|path| Op::Delete(path.clone(), -1)).collect();
+        let ops: Vec<MultiOperation> =
+            paths.iter().map(|path| MultiOperation::Delete(path.clone(), -1)).collect();
         if sh.wait(zk.multi(&ops)).is_err() {
             sh.print(ShellOutput::Note("Failed to delete some node(s) in the subtree!".into()));
             return Ok(());

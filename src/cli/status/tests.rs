@@ -4,7 +4,7 @@ use super::report::{EnsembleHealth, SiteRole};
 use super::survey::{EnsembleSurvey, MemberSource, SiteMembers};
 use super::table;
 use crate::cli::connection::probe::{ProbeFailure, ProbeResult, parse_members};
-use crate::client::pairs;
+use crate::client::parse_pairs;
 
 const LEADER_ZXID: &str = "0x200000009";
 
@@ -28,7 +28,8 @@ fn survey(members: &str, more: &str) -> EnsembleSurvey {
             probe.trouble = Some(ProbeFailure::Unreachable("timed out".to_owned()));
         } else {
             let version = "3.9.5-oxkeeper-0.1.0-abc, built on 2026-11-20";
-            probe.srvr = pairs(&format!("Zookeeper version: {version}\nMode: {mode}\nZxid: {zxid}"), ": ");
+            probe.srvr =
+                parse_pairs(&format!("Zookeeper version: {version}\nMode: {mode}\nZxid: {zxid}"), ": ");
         }
         probes.insert(id, probe);
     }

@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use crate::admin::console::overview::without_date;
 use crate::admin::console::report::{ConsoleResponse, MemberReport, ReportRequest};
 use crate::admin::facts::MemberFacts;
-use crate::client::{four_letter_word, pairs};
+use crate::client::{four_letter_word, parse_pairs};
 use crate::config::quorum::ConfiguredMember;
 use crate::limits::{INQUIRY_MS, INQUIRY_RETRY_MS, INQUIRY_THREADS};
 use crate::net::election::{Inquiries, InquiryError};
@@ -124,7 +124,8 @@ impl MemberQuerier {
     /// Gets a member's status with the four-letter word `srvr`, which every server answers.
     fn ask_srvr(&self, id: u64, host: &str, port: u16) -> Result<ConsoleResponse, NoAnswer> {
         let text = four_letter_word(host, port, "srvr", SRVR_TIMEOUT).ok();
-        let report = text.and_then(|text| read_srvr(&pairs(&text, ": "))).ok_or(NoAnswer::Unsupported)?;
+        let report =
+            text.and_then(|text| read_srvr(&parse_pairs(&text, ": "))).ok_or(NoAnswer::Unsupported)?;
         if !report.version.contains("oxkeeper") {
             // The member runs ZooKeeper. Postpone the next inquiry, which would only add an error to its log.
             self.unsupported.lock().insert(id, Instant::now());
@@ -204,11 +205,11 @@ mod tests {
             version: "3.9.5-3e3f9d1".to_owned(),
             ..MemberReport::default()
         };
-        assert_eq!(read_srvr(&pairs(java, ": ")), Some(expected));
+        assert_eq!(read_srvr(&parse_pairs(java, ": ")), Some(expected));
         assert_eq!(
-            read_srvr(&pairs("This ZooKeeper instance is not currently serving requests", ": ")),
+            read_srvr(&parse_pairs("This ZooKeeper instance is not currently serving requests", ": ")),
             None
         );
-        assert_eq!(read_srvr(&pairs("Zxid: 0xzz\nMode: <b>", ": ")), None);
+        assert_eq!(read_srvr(&parse_pairs("Zxid: 0xzz\nMode: <b>", ": ")), None);
     }
 }

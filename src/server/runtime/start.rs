@@ -114,7 +114,9 @@ impl Starting {
         let trail = self.audit.as_ref().map(|audit| Arc::clone(audit.trail()));
         move || {
             if let Some(trail) = trail {
-                trail.server(Operation::ServerStart, |decision| decision.outcome = Outcome::Failed);
+                trail.record_server_action(Operation::ServerStart, |decision| {
+                    decision.outcome = Outcome::Failed
+                });
                 trail.stop(Duration::from_millis(FLUSH_MS));
             }
         }
@@ -404,7 +406,7 @@ fn finish_startup(
     audit: Option<&Auditor>,
 ) -> Result<Option<JoinHandle<()>>, ServerFailure> {
     if let Some(audit) = audit {
-        audit.trail().server(Operation::ServerStart, |_| {});
+        audit.trail().record_server_action(Operation::ServerStart, |_| {});
     }
     let path = settings.safety.rescue_socket.as_ref();
     path.map(|path| rescue::open(path, Arc::clone(front), audit.cloned())).transpose()

@@ -101,7 +101,7 @@ impl RunningServer {
         log.wait(Duration::from_millis(FLUSH_MS));
         snapshots.wait(Duration::from_millis(FLUSH_MS));
         if let Some(trail) = &self.trail {
-            trail.server(Operation::ServerStop, |decision| decision.outcome = Outcome::Invoked);
+            trail.record_server_action(Operation::ServerStop, |decision| decision.outcome = Outcome::Invoked);
             trail.stop(Duration::from_millis(FLUSH_MS));
         }
     }

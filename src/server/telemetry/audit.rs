@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::write_gate::WriteGate;
-use crate::audit::{Notices, Trail, shorten};
+use crate::audit::{Trail, TrailListener, shorten};
 use crate::auth::Providers;
 use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
@@ -322,8 +322,8 @@ impl AuditBarrier {
     }
 }
 
-impl Notices for AuditBarrier {
-    fn safe(&self, upto: u64) {
+impl TrailListener for AuditBarrier {
+    fn on_durable(&self, upto: u64) {
         self.writes.open_up_to(upto);
         self.safe.fetch_max(upto, Ordering::AcqRel);
         let waiting = std::mem::take(&mut *self.waiting.lock());
@@ -331,7 +331,7 @@ impl Notices for AuditBarrier {
         waiting.iter().for_each(|conn| conn.wake());
     }
 
-    fn service(&self, may: bool) {
+    fn on_writable_changed(&self, may: bool) {
         self.failed.store(!may, Ordering::Release);
         // Taking the lock ensures that a waiter has either seen the change or is asleep by now.
         drop(self.waiting.lock());

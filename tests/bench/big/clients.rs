@@ -1,20 +1,21 @@
-//! Events of many sessions, ephemerals and listings.
+//! Events that involve many sessions, many ephemerals or large child listings.
 
 use std::io;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::crowd;
-use super::probe::figure;
-use super::scene::{EPHEMERAL, LIMIT, Outcome, Scene, State, taken};
+use super::probe::mntr_value;
+use super::scene::{EPHEMERAL, EVENT_TIMEOUT, Outcome, Scene, State, downcast_state};
 use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, op};
 
-/// Their connections close a thousand at a time, so open files set no limit; their time-outs all end at one moment.
+/// Opens sessions that own ephemerals and that all expire at the same moment. They are opened and
+/// disconnected a thousand at a time, so the open-file limit does not restrict their number.
 pub fn open_owners(scene: &mut Scene<'_>) -> io::Result<State> {
     let addresses = scene.trio.addresses()?;
     scene.create("/owners")?;
-    let count = scene.count(10_000);
+    let count = scene.scaled(10_000);
     let end = Instant::now() + Duration::from_secs(15) + Duration::from_millis(1) * count as u32;
     for first in (0..count).step_by(1000) {
         let own = |n: usize, session: &mut Session| {
@@ -23,44 +24,49 @@ pub fn open_owners(scene: &mut Scene<'_>) -> io::Result<State> {
         };
         let left = end.saturating_duration_since(Instant::now());
         if left < Duration::from_secs(4) {
-            return Err(io::Error::other(format!("only {first} sessions were open in time")));
+            return Err(io::Error::other(format!(
+                "only {first} sessions could be opened before the planned expiry"
+            )));
         }
         crowd::open(&addresses, (count - first).min(1000), left.as_millis() as i32, &own)?;
     }
     Ok(Box::new(end))
 }
 
-pub fn owners_end(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    std::thread::sleep(taken::<Instant>(state)?.saturating_duration_since(Instant::now()));
-    let gone = crowd::until(LIMIT, || no_ephemerals(scene))?;
-    Ok(Outcome { notes: vec![format!("all gone {:.1} s behind their time-out", gone.as_secs_f64())] })
+pub fn wait_for_owners_to_expire(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    std::thread::sleep(downcast_state::<Instant>(state)?.saturating_duration_since(Instant::now()));
+    let gone = crowd::wait_until(EVENT_TIMEOUT, || no_ephemerals(scene))?;
+    Ok(Outcome {
+        notes: vec![format!("all ephemerals deleted {:.1} s after the session timeout", gone.as_secs_f64())],
+    })
 }
 
-/// A member that is busy or between two roles says nothing of its ephemerals: not yet.
+/// Returns whether every member reports zero ephemerals. A member that is busy or changing its role does not
+/// report the count, which gives `false`.
 fn no_ephemerals(scene: &Scene<'_>) -> io::Result<bool> {
-    let counts = scene.trio.addresses()?.into_iter().map(|member| figure(member, "zk_ephemerals_count"));
+    let counts = scene.trio.addresses()?.into_iter().map(|member| mntr_value(member, "zk_ephemerals_count"));
     Ok(counts.into_iter().all(|count| count.is_ok_and(|count| count == 0.0)))
 }
 
 pub fn open_one_owner(scene: &mut Scene<'_>) -> io::Result<State> {
     scene.create("/owned")?;
     let mut session = Session::begin(TcpStream::connect(scene.trio.follower()?)?, 1 << 16, 10_000)?;
-    let paths: Vec<String> = (0..scene.count(100_000)).map(|n| format!("/owned/{n}")).collect();
+    let paths: Vec<String> = (0..scene.scaled(100_000)).map(|n| format!("/owned/{n}")).collect();
     for paths in paths.chunks(1000) {
         session.expect(&wire::multi_create(paths, b"", EPHEMERAL), &[])?;
     }
     Ok(Box::new(session))
 }
 
-pub fn one_owner_ends(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    taken::<Session>(state)?.close()?;
-    crowd::until(LIMIT, || no_ephemerals(scene))?;
+pub fn close_one_owner(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    downcast_state::<Session>(state)?.close()?;
+    crowd::wait_until(EVENT_TIMEOUT, || no_ephemerals(scene))?;
     Ok(Outcome::default())
 }
 
-pub fn one_owner_vanishes(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    drop(taken::<Session>(state)?);
-    crowd::until(LIMIT, || no_ephemerals(scene))?;
+pub fn expire_one_owner(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    drop(downcast_state::<Session>(state)?);
+    crowd::wait_until(EVENT_TIMEOUT, || no_ephemerals(scene))?;
     Ok(Outcome::default())
 }
 
@@ -72,7 +78,7 @@ pub fn list(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
         for mut client in clients {
             let request = &request;
             let reader = std::thread::Builder::new().stack_size(128 << 10);
-            readers.push(reader.spawn_scoped(scope, move || crowd::read_through(&mut client, request))?);
+            readers.push(reader.spawn_scoped(scope, move || crowd::call_and_discard(&mut client, request))?);
         }
         let read = |reader: std::thread::ScopedJoinHandle<'_, io::Result<u64>>| {
             reader.join().map_err(|_| io::Error::other("a reader panicked"))?
@@ -82,12 +88,12 @@ pub fn list(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     Ok(Outcome { notes: vec![format!("{} MB listed", bytes >> 20)] })
 }
 
-/// Sessions beyond the limit of open files stay without a connection.
+/// Opens idle sessions. Those that exceed the open-file limit are disconnected, but stay alive on the server.
 pub fn open_idle(scene: &mut Scene<'_>) -> io::Result<State> {
     let addresses = scene.trio.addresses()?;
-    let open = |count| crowd::open(&addresses, count, LIMIT.as_millis() as i32, &|_, _| Ok(()));
-    let count = scene.count(100_000);
-    let connected = count.min(crowd::most());
+    let open = |count| crowd::open(&addresses, count, EVENT_TIMEOUT.as_millis() as i32, &|_, _| Ok(()));
+    let count = scene.scaled(100_000);
+    let connected = count.min(crowd::max_sessions());
     for first in (connected..count).step_by(1000) {
         open((count - first).min(1000))?;
     }
@@ -98,16 +104,20 @@ pub fn open_idle(scene: &mut Scene<'_>) -> io::Result<State> {
 }
 
 pub fn restart_all(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let (idle, each): (Vec<Session>, f64) = taken(state)?;
-    // The leader is the last one: the member that takes over still has its longest steps at the end.
+    let (idle, each): (Vec<Session>, f64) = downcast_state(state)?;
+    // Restart the leader last. Its successor is then not restarted again, and still has its longest-step
+    // metrics at the end.
     let leader = scene.trio.leader()?;
     for n in [leader + 1, leader + 2, leader].map(|n| n % 3) {
         scene.trio.terminate(n)?;
-        scene.trio.ended(n)?;
+        scene.trio.wait_for_exit(n)?;
         scene.trio.launch(n)?;
         scene.trio.wait(n)?;
     }
-    let (kept, connected) = (figure(scene.leader()?, "zk_global_sessions")?, idle.len());
-    let note = format!("{kept} sessions; {connected} were connected, {each:.0} bytes each in all members");
+    let (kept, connected) = (mntr_value(scene.leader()?, "zk_global_sessions")?, idle.len());
+    let note = format!(
+        "{kept} sessions, of which {connected} were connected; {each:.0} bytes per connected session \
+         over all members"
+    );
     Ok(Outcome { notes: vec![note] })
 }

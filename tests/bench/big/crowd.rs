@@ -1,4 +1,5 @@
-//! Crowds of sessions, from as many loopback addresses as their ports need.
+//! Opens large numbers of sessions, using several loopback source addresses so that the ephemeral ports do
+//! not run out.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -10,16 +11,17 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::session::Session;
 
-/// Connections that leave from one loopback address.
+/// Number of connections per loopback source address.
 const PER_ADDRESS: usize = 5000;
-/// Threads that open sessions.
+/// Number of threads that open sessions.
 const THREADS: usize = 16;
-/// Read buffer of a session that only sees small frames.
-const SMALL: usize = 512;
-/// Descriptors for 100,000 sessions here and in each server.
+/// Read buffer size for sessions that only receive small frames.
+const SMALL_BUFFER: usize = 512;
+/// An open-file limit that is enough for 100,000 sessions, both in this process and in each server.
 const DESCRIPTORS: u64 = 250_000;
 
-/// Raises the limit as far as this process may, also for the servers, which inherit it.
+/// Raises the open-file limit to `DESCRIPTORS`, or to the hard limit if that is not permitted. The servers
+/// inherit it.
 pub fn raise_descriptor_limit() -> io::Result<()> {
     let more = Rlimit { current: Some(DESCRIPTORS), maximum: Some(DESCRIPTORS) };
     if setrlimit(Resource::Nofile, more).is_ok() {
@@ -29,13 +31,14 @@ pub fn raise_descriptor_limit() -> io::Result<()> {
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
 }
 
-/// The most sessions that this process can hold.
-pub fn most() -> usize {
+/// Returns how many connected sessions the open-file limit allows.
+pub fn max_sessions() -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(DESCRIPTORS);
     usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(2000)
 }
 
-/// A connection from the loopback address whose turn it is: closed ones keep their ports for a minute.
+/// Connects to `address`. The loopback source address changes periodically, because a closed connection keeps
+/// its port for a minute.
 fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     static DIALED: AtomicUsize = AtomicUsize::new(0);
     let from = Ipv4Addr::new(127, 0, 1, 1 + (DIALED.fetch_add(1, Relaxed) / PER_ADDRESS % 250) as u8);
@@ -45,7 +48,7 @@ fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(TcpStream::from(fd))
 }
 
-/// Opens `count` sessions, spread over `addresses`, and lets `first` do something with each.
+/// Opens `count` sessions, spread over `addresses`, and calls `first` on each one after it has connected.
 pub fn open(
     addresses: &[SocketAddr],
     count: usize,
@@ -63,7 +66,7 @@ pub fn open(
                     for n in numbers {
                         let address =
                             addresses.get(n % addresses.len().max(1)).ok_or(io::ErrorKind::NotFound)?;
-                        let mut session = Session::begin(dial(*address)?, SMALL, timeout_ms)?;
+                        let mut session = Session::begin(dial(*address)?, SMALL_BUFFER, timeout_ms)?;
                         first(n, &mut session)?;
                         sessions.push(session);
                     }
@@ -79,8 +82,8 @@ pub fn open(
     Ok(all)
 }
 
-/// Sends one request and reads the answer without keeping it; its length.
-pub fn read_through(session: &mut Session, request: &[u8]) -> io::Result<u64> {
+/// Sends one request, discards the reply, and returns the reply's length.
+pub fn call_and_discard(session: &mut Session, request: &[u8]) -> io::Result<u64> {
     session.stream.write_all(request)?;
     let mut head = [0; 4];
     session.stream.read_exact(&mut head)?;
@@ -89,12 +92,12 @@ pub fn read_through(session: &mut Session, request: &[u8]) -> io::Result<u64> {
     if read == length { Ok(length) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
-/// Asks until `done` says so, `limit` at most; how long that took.
-pub fn until(limit: Duration, mut done: impl FnMut() -> io::Result<bool>) -> io::Result<Duration> {
+/// Polls `done` until it returns true, and returns how long that took. Fails after `limit`.
+pub fn wait_until(limit: Duration, mut done: impl FnMut() -> io::Result<bool>) -> io::Result<Duration> {
     let begun = Instant::now();
     while !done()? {
         if begun.elapsed() > limit {
-            return Err(io::Error::other(format!("it did not happen within {limit:?}")));
+            return Err(io::Error::other(format!("timed out after {limit:?}")));
         }
         std::thread::sleep(Duration::from_millis(200));
     }

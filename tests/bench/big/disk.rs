@@ -1,4 +1,5 @@
-//! A plain file beside the data directories that is appended to and synced: no log on this disk waits less.
+//! Measures the disk's own sync latency by appending to a plain file next to the data directories. No
+//! transaction log on the same disk can be expected to sync faster.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -7,7 +8,8 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Rare enough to leave the disk to the servers, and far below what the table judges.
+/// Long enough not to compete with the servers for the disk, but much shorter than the stalls that the table
+/// reports.
 const SYNC_EVERY: Duration = Duration::from_millis(10);
 
 pub struct DiskProbe {
@@ -33,7 +35,7 @@ impl DiskProbe {
         Ok(DiskProbe { stop, writer })
     }
 
-    /// The longest append with its sync.
+    /// Stops the probe and returns the longest time that an append and its sync took.
     pub fn stop(self) -> io::Result<Duration> {
         drop(self.stop);
         self.writer.join().map_err(|_| io::Error::other("the disk probe panicked"))?

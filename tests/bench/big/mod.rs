@@ -1,14 +1,18 @@
-//! `make bench ARGS=big`: what crowds do to three servers of one kind.
+//! Implements `make bench ARGS=big`, which measures how large-scale events disturb an ensemble of three
+//! servers.
 //!
-//! Each event runs on a fresh ensemble. A client of a follower writes all the time, and idle sessions send
-//! pings. The table shows the longest time without an acknowledged write, the longest sync of a plain file on the
-//! same disk meanwhile, how often the epoch changed, and how many idle sessions were lost. It adds the longest steps of
-//! Oxkeeper's members since their start, by the clock and in processor time: members and clients share the processors.
+//! Each event runs on a fresh ensemble. Throughout the event, one client writes continuously through a
+//! follower, and idle sessions send pings. The table shows:
 //!
-//! # Invariants
+//! * the longest time without an acknowledged write
+//! * the longest sync of a plain file on the same disk during that time
+//! * how often the epoch changed
+//! * how many idle sessions were lost
 //!
-//! * An event that could not be measured is a row that says why.
-//! * Whatever is waited for has a limit.
+//! For Oxkeeper, it also shows the longest steps of the members' threads since startup. These are given in
+//! both wall-clock and CPU time, because the members and the clients share the same CPUs.
+//!
+//! An event that could not be measured appears as a row with the reason. Every wait has a timeout.
 
 mod clients;
 mod crowd;
@@ -51,7 +55,7 @@ struct Options {
     dir: PathBuf,
 }
 
-/// Runs what the command line asks for and prints the table.
+/// Runs the events selected on the command line and prints the table.
 pub fn run(args: &[&str], oxkeeper: PathBuf, dir: PathBuf) -> io::Result<()> {
     if args.contains(&"--help") {
         print!("{HELP}");
@@ -93,12 +97,12 @@ fn measure(programs: &Programs, kind: Kind, event: &Event, times: f64) -> io::Re
     let start = launched.elapsed();
     seed.map_or(Ok(()), std::fs::remove_file)?;
     let mut trio = trio?;
-    let mut scene = Scene { trio: &mut trio, times, start };
+    let mut scene = Scene { trio: &mut trio, scale: times, startup_time: start };
     let state = (event.prepare)(&mut scene)?;
     let leader = scene.trio.leader()?;
     let mut addresses = scene.trio.addresses()?;
     let epoch = probe::epoch(&addresses)?;
-    // The leader's clients lose their connection with it: the writer is elsewhere.
+    // Put a follower first, so that the writer does not lose its connection when an event kills the leader.
     addresses.rotate_left(leader + 1);
     let probe = Probe::start(&addresses)?;
     let disk = DiskProbe::start(&programs.base)?;

@@ -1,8 +1,7 @@
-//! A client that writes all the time beside idle sessions that only send pings.
+//! The clients that observe an event: one that writes continuously, and idle sessions that only send pings.
 //!
-//! # Invariants
-//!
-//! * A session counts as lost only if a server says so: a closed connection is opened again with the same session.
+//! An idle session counts as lost only if a server reports that it has expired. If its connection merely
+//! closes, the client reconnects with the same session.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,26 +15,26 @@ use crate::scrape;
 use crate::session::Session;
 use crate::wire;
 
-/// Idle sessions that are watched.
+/// Number of idle sessions.
 const IDLE: usize = 300;
-/// Their time-out, ms.
+/// Timeout of the idle sessions, in milliseconds.
 const IDLE_TIMEOUT: i32 = 20_000;
-/// How often each sends a ping.
+/// Interval between the pings of an idle session.
 const PING_EVERY: Duration = Duration::from_secs(5);
-/// How long a lost connection may take to come back.
-const BACK: Duration = Duration::from_secs(60);
+/// How long the writer keeps trying to connect.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the clients saw.
-pub struct Seen {
+/// What the clients observed during an event.
+pub struct ProbeResult {
     /// The longest time between two acknowledged writes.
     pub longest: Duration,
-    /// Idle sessions that a server ended.
+    /// Number of idle sessions that expired.
     pub lost: usize,
-    /// All of them.
+    /// Total number of idle sessions.
     pub idle: usize,
 }
 
-/// Running clients.
+/// The running client threads.
 pub struct Probe {
     stop: Arc<AtomicBool>,
     writer: JoinHandle<io::Result<Duration>>,
@@ -43,7 +42,7 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Starts to write at the first address that answers.
+    /// Opens the idle sessions, and starts writing through the first address that accepts a session.
     pub fn start(addresses: &[SocketAddr]) -> io::Result<Probe> {
         let stop = Arc::new(AtomicBool::new(false));
         let mut session = open_any(addresses)?;
@@ -59,13 +58,13 @@ impl Probe {
         Ok(Probe { stop, writer, pinger })
     }
 
-    /// Ends the clients.
-    pub fn stop(self) -> io::Result<Seen> {
+    /// Stops the clients and returns their observations.
+    pub fn stop(self) -> io::Result<ProbeResult> {
         self.stop.store(true, Relaxed);
         let panicked = |_| io::Error::other("a client of the probe panicked");
         let longest = self.writer.join().map_err(panicked)??;
         let lost = self.pinger.join().map_err(panicked)?;
-        Ok(Seen { longest, lost, idle: IDLE })
+        Ok(ProbeResult { longest, lost, idle: IDLE })
     }
 }
 
@@ -77,8 +76,8 @@ fn open_any(addresses: &[SocketAddr]) -> io::Result<Session> {
                 return Ok(session);
             }
         }
-        if begun.elapsed() > BACK {
-            return Err(io::Error::other("no member takes a session"));
+        if begun.elapsed() > RECONNECT_TIMEOUT {
+            return Err(io::Error::other("no member accepts a session"));
         }
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -100,7 +99,7 @@ fn write(mut session: Session, addresses: &[SocketAddr], stop: &AtomicBool) -> i
     Ok(longest)
 }
 
-/// An idle session that can come back.
+/// An idle session that can reconnect.
 struct Idle {
     id: [u8; 8],
     password: [u8; 16],
@@ -118,7 +117,8 @@ impl Idle {
         }
     }
 
-    /// True: connected. False: the session is over. `None`: nobody answers.
+    /// Tries each address in turn. Returns `Some(true)` if connected, `Some(false)` if the session has
+    /// expired, and `None` if no server responded.
     fn connect(&mut self, addresses: &[SocketAddr]) -> Option<bool> {
         addresses.iter().find_map(|address| self.connect_to(*address).ok())
     }
@@ -128,7 +128,7 @@ impl Idle {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;
         stream.write_all(&wire::reconnect(IDLE_TIMEOUT, self.id, self.password))?;
-        let mut head = [0; 40]; // length, version, time-out, session, password's length and text
+        let mut head = [0; 40]; // length, version, timeout, session id, password length, password
         stream.read_exact(&mut head)?;
         let id: [u8; 8] = head.get(12..20).and_then(|id| id.try_into().ok()).unwrap_or_default();
         if id == [0; 8] {
@@ -140,7 +140,7 @@ impl Idle {
         Ok(true)
     }
 
-    /// Sends a ping and takes what came; false if the connection is closed.
+    /// Discards any received data and sends a ping. Returns `false` if the connection is closed.
     fn ping(&mut self) -> bool {
         let Some(stream) = &mut self.stream else { return false };
         let mut waste = [0; 256];
@@ -162,7 +162,7 @@ impl Idle {
     }
 }
 
-/// Keeps sessions alive; how many a server has ended.
+/// Keeps the sessions alive until `stop` is set, and returns how many of them expired.
 fn ping(mut idle: Vec<Idle>, addresses: &[SocketAddr], stop: &AtomicBool) -> usize {
     let mut lost = 0;
     let mut next = Instant::now() + PING_EVERY;
@@ -172,7 +172,7 @@ fn ping(mut idle: Vec<Idle>, addresses: &[SocketAddr], stop: &AtomicBool) -> usi
         if last || Instant::now() >= next {
             next = Instant::now() + PING_EVERY;
             idle.retain_mut(|idle| {
-                // Nobody answers: it is tried again with the next ping.
+                // If no server responds, the session is kept and retried at the next ping.
                 let over = !idle.ping() && idle.connect(addresses) == Some(false);
                 lost += usize::from(over);
                 !over
@@ -183,18 +183,18 @@ fn ping(mut idle: Vec<Idle>, addresses: &[SocketAddr], stop: &AtomicBool) -> usi
     lost
 }
 
-/// The epoch that the members are in.
+/// Returns the highest epoch that any member reports.
 pub fn epoch(addresses: &[SocketAddr]) -> io::Result<u64> {
     let epochs = addresses.iter().filter_map(|address| {
-        let answer = word(*address, "srvr").ok()?;
+        let answer = four_letter_word(*address, "srvr").ok()?;
         let zxid = answer.lines().find_map(|line| line.strip_prefix("Zxid: 0x"))?.to_owned();
         u64::from_str_radix(zxid.trim(), 16).ok().map(|zxid| zxid >> 32)
     });
-    epochs.max().ok_or_else(|| io::Error::other("no member says its zxid"))
+    epochs.max().ok_or_else(|| io::Error::other("no member reports its zxid"))
 }
 
-/// What a member answers to a four-letter word.
-pub fn word(address: SocketAddr, word: &str) -> io::Result<String> {
+/// Sends a four-letter word to a member and returns the response.
+pub fn four_letter_word(address: SocketAddr, word: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(30)))?;
     stream.write_all(word.as_bytes())?;
@@ -203,15 +203,16 @@ pub fn word(address: SocketAddr, word: &str) -> io::Result<String> {
     Ok(answer)
 }
 
-/// A number of `mntr`.
-pub fn figure(address: SocketAddr, name: &str) -> io::Result<f64> {
-    let answer = word(address, "mntr")?;
+/// Returns the value of the metric `name` from `mntr`.
+pub fn mntr_value(address: SocketAddr, name: &str) -> io::Result<f64> {
+    let answer = four_letter_word(address, "mntr")?;
     let value =
         answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.trim().parse().ok());
-    value.ok_or_else(|| io::Error::other(format!("mntr does not say {name}")))
+    value.ok_or_else(|| io::Error::other(format!("mntr does not report {name}")))
 }
 
-/// The longest steps of core, log and links at those of these metrics ports that answer, but for the disk's own time.
+/// Summarizes the longest steps of the core, disk and link threads, over all metrics ports that respond. Time
+/// spent in syncs is excluded.
 pub fn longest_steps(ports: &[u16]) -> Option<String> {
     let page = |port: &u16| scrape::page(SocketAddr::from(([127, 0, 0, 1], *port)), "identity").ok();
     let pages = String::from_utf8(ports.iter().filter_map(page).flatten().collect()).ok()?;

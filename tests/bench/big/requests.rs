@@ -1,4 +1,4 @@
-//! Events of long requests, and of many requests at once.
+//! Events that involve very large requests, or very many requests at once.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use super::scene::{EPHEMERAL, Outcome, Scene, State};
 use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, op};
 
-/// Waits for so many replies, and fails on an error among them.
+/// Waits for `count` replies, and fails if any of them is an error.
 fn await_replies(session: &mut Session, mut count: usize) -> io::Result<()> {
     while count > 0 {
         match session.replies.next() {
@@ -24,16 +24,16 @@ fn await_replies(session: &mut Session, mut count: usize) -> io::Result<()> {
 
 pub fn set_watches_behind_writes(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     scene.create("/written")?;
-    // Short, so that they fit into one request.
+    // The paths are short so that they all fit into one request.
     let paths: Vec<String> = (0..100_000).map(|n| format!("/{n}")).collect();
     let set_watches = wire::request(0, op::SET_WATCHES, |out| {
         out.long(i64::MAX).int(0).int(paths.len() as i32);
         paths.iter().for_each(|path| _ = out.buf(path.as_bytes()));
         out.int(0);
     });
-    // Many writes, so that the last one is still under way when the long request has arrived.
+    // Send enough writes that the last one is still in flight when the large request has arrived.
     let frames = [wire::set("/written", &[b'w'; 10_000]).repeat(100), set_watches].concat();
-    for address in scene.trio.addresses()?.into_iter().cycle().take(scene.count(6)) {
+    for address in scene.trio.addresses()?.into_iter().cycle().take(scene.scaled(6)) {
         let mut session = Session::open(address)?;
         session.stream.write_all(&frames)?;
         await_replies(&mut session, 101)?;
@@ -49,7 +49,7 @@ pub fn pipeline(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     let slow = crowd::open(&addresses, 100, SESSION_MS, &|_, session| session.stream.write_all(&gets))?;
     scene.create("/written")?;
     let mut writers = crowd::open(&addresses, 500, SESSION_MS, &|_, _| Ok(()))?;
-    let (depth, rounds) = (100, scene.count(5));
+    let (depth, rounds) = (100, scene.scaled(5));
     let sets = wire::set("/written", &[b'w'; 100]).repeat(depth);
     for _ in 0..rounds {
         writers.iter_mut().try_for_each(|writer| writer.stream.write_all(&sets))?;
@@ -59,31 +59,31 @@ pub fn pipeline(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     Ok(Outcome { notes: vec![format!("{} writes", writers.len() * depth * rounds)] })
 }
 
-/// Creates that fit into one request.
-const MOST_CREATES: usize = 18_000;
+/// Number of creates that fit into one multi.
+const MAX_CREATES: usize = 18_000;
 
-/// The longest requests of each kind, at a follower, with a watcher of all that they change.
-pub fn ask_for_most(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
+/// Sends the largest request of each kind to a follower, while another client watches the changes.
+pub fn send_largest_requests(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     let mut watcher = Session::open(scene.leader()?)?;
     watcher.expect(&wire::add_persistent_watch("/"), &[])?;
     let mut session = Session::open(scene.trio.follower()?)?;
-    let paths: Vec<String> = (0..scene.count(100_000)).map(|n| format!("/{n}")).collect();
-    for paths in paths.chunks(MOST_CREATES) {
+    let paths: Vec<String> = (0..scene.scaled(100_000)).map(|n| format!("/{n}")).collect();
+    for paths in paths.chunks(MAX_CREATES) {
         session.expect(&wire::multi_create(paths, b"", EPHEMERAL), &[])?;
     }
-    let some = &paths[..paths.len().min(2 * MOST_CREATES)];
+    let some = &paths[..paths.len().min(2 * MAX_CREATES)];
     session.expect(&wire::multi_set(some, b""), &[])?;
-    // Its last part fails.
+    // The last create in this multi fails because `/0` exists, so the whole multi is rolled back.
     let taken_back: Vec<String> =
-        (1..MOST_CREATES).map(|n| format!("/b{n}")).chain(["/0".to_owned()]).collect();
+        (1..MAX_CREATES).map(|n| format!("/b{n}")).chain(["/0".to_owned()]).collect();
     session.expect(&wire::multi_create(&taken_back, b"", EPHEMERAL), &[])?;
     let reads = wire::request(0, op::MULTI_READ, |out| {
         let parts = some.iter().map(|path| (op::GET, path.as_str())).chain([(op::CHILDREN, "/")]);
         parts.for_each(|(code, path)| _ = out.int(code).bool(false).int(-1).buf(path.as_bytes()).bool(false));
         out.int(-1).bool(true).int(-1);
     });
-    let read = crowd::read_through(&mut session, &reads)?;
+    let read = crowd::call_and_discard(&mut session, &reads)?;
     let listed =
-        crowd::read_through(&mut session, &wire::request(0, op::EPHEMERALS, |out| _ = out.buf(b"/")))?;
+        crowd::call_and_discard(&mut session, &wire::request(0, op::EPHEMERALS, |out| _ = out.buf(b"/")))?;
     Ok(Outcome { notes: vec![format!("multi-read {} kB, getEphemerals {} kB", read / 1000, listed / 1000)] })
 }

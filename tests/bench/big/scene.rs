@@ -1,4 +1,4 @@
-//! What all events share.
+//! The context and the helpers that all events share.
 
 use std::any::Any;
 use std::io;
@@ -10,47 +10,50 @@ use crate::session::{Session, bulk};
 use crate::trio::members::Trio;
 use crate::wire;
 
-/// How long any event may take.
-pub const LIMIT: Duration = Duration::from_secs(900);
+/// Timeout for any event.
+pub const EVENT_TIMEOUT: Duration = Duration::from_secs(900);
 pub const NODE_EXISTS: i32 = -110;
 pub const EPHEMERAL: i32 = 1;
 
-/// What an event has prepared.
+/// The state that an event's `prepare` function passes to its `run` function.
 pub type State = Box<dyn Any>;
 
-pub fn taken<T: 'static>(state: State) -> io::Result<T> {
-    state.downcast().map(|state| *state).map_err(|_| io::Error::other("bug: another event's state"))
+pub fn downcast_state<T: 'static>(state: State) -> io::Result<T> {
+    state
+        .downcast()
+        .map(|state| *state)
+        .map_err(|_| io::Error::other("bug: the prepared state has the wrong type for this event"))
 }
 
-/// What an event showed.
+/// The event-specific part of a result.
 #[derive(Default)]
 pub struct Outcome {
-    /// What else is to be told, such as bytes a watch.
+    /// Additional figures for the table, such as bytes per watch.
     pub notes: Vec<String>,
 }
 
-/// What an event works with.
+/// The context in which an event runs.
 pub struct Scene<'a> {
     /// The ensemble.
     pub trio: &'a mut Trio,
-    /// How many times the usual size.
-    pub times: f64,
-    /// How long it took until all members served.
-    pub start: Duration,
+    /// Scale factor for the size of the event, from `--times`.
+    pub scale: f64,
+    /// How long it took until all members were serving.
+    pub startup_time: Duration,
 }
 
 impl Scene<'_> {
-    /// So many, at this size.
-    pub fn count(&self, usual: usize) -> usize {
-        ((usual as f64 * self.times) as usize).max(1)
+    /// Multiplies `usual` by the scale factor. The result is at least 1.
+    pub fn scaled(&self, usual: usize) -> usize {
+        ((usual as f64 * self.scale) as usize).max(1)
     }
 
-    /// Where the leader serves clients.
+    /// Returns the leader's client address.
     pub fn leader(&self) -> io::Result<SocketAddr> {
         self.trio.addresses()?.get(self.trio.leader()?).copied().ok_or(io::ErrorKind::NotFound.into())
     }
 
-    /// Resident memory of all members.
+    /// Returns the total resident memory of all members, in bytes.
     pub fn memory(&self) -> io::Result<u64> {
         self.trio.pids().into_iter().map(rss).sum()
     }
@@ -61,10 +64,11 @@ impl Scene<'_> {
         session.close()
     }
 
-    /// A parent with so many children; their paths.
+    /// Creates `parent` with `usual` children, adjusted by the scale factor, and returns the children's
+    /// paths.
     pub fn children(&self, parent: &str, usual: usize) -> io::Result<Vec<String>> {
         self.create(parent)?;
-        let paths: Vec<String> = (0..self.count(usual)).map(|n| format!("{parent}/child-{n:010}")).collect();
+        let paths: Vec<String> = (0..self.scaled(usual)).map(|n| format!("{parent}/child-{n:010}")).collect();
         let creates = paths.chunks(100).map(|paths| wire::multi_create(paths, &[b'd'; 20], 0));
         bulk(self.trio.follower()?, creates, &[])?;
         Ok(paths)

@@ -1,16 +1,16 @@
-//! Events of many watches.
+//! Events that involve many watches.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::crowd;
-use super::probe::figure;
-use super::scene::{LIMIT, Outcome, Scene, State, taken};
+use super::probe::mntr_value;
+use super::scene::{EVENT_TIMEOUT, Outcome, Scene, State, downcast_state};
 use crate::session::{SESSION_MS, Session};
 use crate::wire;
 
-/// What the watchers hold, and what their watches cost.
+/// The sessions that hold the watches, and the servers' memory use per watch.
 struct Watchers {
     sessions: Vec<Session>,
     bytes_each: f64,
@@ -32,24 +32,24 @@ pub fn watch(scene: &mut Scene<'_>) -> io::Result<State> {
     Ok(Box::new(Watchers { sessions, bytes_each }))
 }
 
-pub fn watchers_go(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Watchers = taken(state)?;
+pub fn disconnect_watchers(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
+    let watchers: Watchers = downcast_state(state)?;
     drop(watchers.sessions);
-    crowd::until(LIMIT, || {
-        let counts = scene.trio.addresses()?.into_iter().map(|member| figure(member, "zk_watch_count"));
+    crowd::wait_until(EVENT_TIMEOUT, || {
+        let counts = scene.trio.addresses()?.into_iter().map(|member| mntr_value(member, "zk_watch_count"));
         Ok(counts.into_iter().all(|count| count.is_ok_and(|count| count == 0.0)))
     })?;
-    Ok(Outcome { notes: vec![format!("{:.0} bytes a watch", watchers.bytes_each)] })
+    Ok(Outcome { notes: vec![format!("{:.0} bytes per watch", watchers.bytes_each)] })
 }
 
 pub fn leader_dies(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Watchers = taken(state)?;
+    let watchers: Watchers = downcast_state(state)?;
     kill_leader(scene)?;
     drop(watchers.sessions);
     Ok(Outcome::default())
 }
 
-/// Kills the leader, and waits until the others have settled.
+/// Kills the leader, waits for a new one, and gives the ensemble time to settle.
 fn kill_leader(scene: &mut Scene<'_>) -> io::Result<()> {
     let leader = scene.trio.leader()?;
     scene.trio.kill(leader)?;
@@ -60,21 +60,21 @@ fn kill_leader(scene: &mut Scene<'_>) -> io::Result<()> {
 
 const ONE_PATH: &str = "/one-path";
 
-/// Sessions at these members, each with a persistent watch on the same path.
+/// Opens sessions on `addresses`, each with a persistent watch on the same path.
 fn watchers_of_one_path(scene: &Scene<'_>, addresses: &[SocketAddr], count: usize) -> io::Result<State> {
     scene.create(ONE_PATH)?;
     let arm = |_: usize, session: &mut Session| {
         session.expect(&wire::add_persistent_watch(ONE_PATH), &[]).map(drop)
     };
-    Ok(Box::new(crowd::open(addresses, count.min(crowd::most()), SESSION_MS, &arm)?))
+    Ok(Box::new(crowd::open(addresses, count.min(crowd::max_sessions()), SESSION_MS, &arm)?))
 }
 
 pub fn watch_one_path(scene: &mut Scene<'_>) -> io::Result<State> {
-    watchers_of_one_path(scene, &scene.trio.addresses()?, scene.count(10_000))
+    watchers_of_one_path(scene, &scene.trio.addresses()?, scene.scaled(10_000))
 }
 
 pub fn one_path_changes(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let watchers: Vec<Session> = taken(state)?;
+    let watchers: Vec<Session> = downcast_state(state)?;
     let mut writer = Session::open(scene.trio.follower()?)?;
     for _ in 0..20 {
         writer.expect(&wire::set(ONE_PATH, b"changed"), &[])?;
@@ -85,11 +85,11 @@ pub fn one_path_changes(scene: &mut Scene<'_>, state: State) -> io::Result<Outco
 }
 
 pub fn watch_parent(scene: &mut Scene<'_>) -> io::Result<State> {
-    watchers_of_one_path(scene, &[scene.leader()?], scene.count(1000))
+    watchers_of_one_path(scene, &[scene.leader()?], scene.scaled(1000))
 }
 
 pub fn parent_gets_children(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let mut watchers: Vec<Session> = taken(state)?;
+    let mut watchers: Vec<Session> = downcast_state(state)?;
     let paths: Vec<String> = (0..1000).map(|n| format!("{ONE_PATH}/{n}")).collect();
     Session::open(scene.leader()?)?.expect(&wire::multi_create(&paths, b"", 0), &[])?;
     for watcher in &mut watchers {
@@ -102,12 +102,12 @@ pub fn parent_gets_children(scene: &mut Scene<'_>, state: State) -> io::Result<O
     Ok(Outcome { notes: vec![format!("{} notifications", watchers.len() * paths.len())] })
 }
 
-pub fn crowd_one_member(scene: &mut Scene<'_>) -> io::Result<State> {
-    watchers_of_one_path(scene, &[scene.trio.follower()?], scene.count(30_000))
+pub fn watch_on_one_follower(scene: &mut Scene<'_>) -> io::Result<State> {
+    watchers_of_one_path(scene, &[scene.trio.follower()?], scene.scaled(30_000))
 }
 
 pub fn notify_and_lose_leader(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
-    let mut watchers: Vec<Session> = taken(state)?;
+    let mut watchers: Vec<Session> = downcast_state(state)?;
     Session::open(scene.leader()?)?.expect(&wire::set(ONE_PATH, b"changed"), &[])?;
     watchers.iter_mut().try_for_each(|watcher| watcher.expect(&wire::ping(), &[]).map(drop))?;
     let note = format!("{} sessions", watchers.len());

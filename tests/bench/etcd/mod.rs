@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use crate::alone::Alone;
 use crate::load::{self, Times, Window};
-use crate::rows::Seen;
+use crate::rows::Measurement;
 use crate::stats::Histogram;
 use client::Client;
 use cluster::Cluster;
@@ -47,7 +47,7 @@ pub fn run(
     base: &Path,
     times: Times,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Vec<(&'static str, Seen)>> {
+) -> io::Result<Vec<(&'static str, Measurement)>> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let mut results = Vec::new();
     for (members, rows) in [(1, &SINGLE[..]), (3, &ENSEMBLE[..])] {
@@ -66,7 +66,7 @@ pub fn run(
     Ok(results)
 }
 
-fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::Result<Seen> {
+fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::Result<Measurement> {
     let (operation, connections, depth) = match id {
         "3-kill" => return runtime.block_on(leader_losses(cluster, Signal::KILL)),
         "3-silent" => return runtime.block_on(leader_losses(cluster, Signal::STOP)),
@@ -90,7 +90,7 @@ fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::
         "3-writer" => latency.quantile_us(0.5).into_iter().collect(),
         _ => windows.iter().map(|window| window.cpu_per_million).collect(),
     };
-    Ok(Seen { values, rates, latency: Some(latency) })
+    Ok(Measurement { values, rates, latency: Some(latency) })
 }
 
 #[derive(Clone, Copy)]
@@ -158,7 +158,7 @@ async fn repeat(
 }
 
 /// Measures the milliseconds from sending `signal` to the leader until the next write is acknowledged.
-async fn leader_losses(cluster: &mut Cluster, signal: Signal) -> io::Result<Seen> {
+async fn leader_losses(cluster: &mut Cluster, signal: Signal) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..LEADER_LOSSES {
         let leader = cluster.leader().await?;
@@ -182,5 +182,5 @@ async fn leader_losses(cluster: &mut Cluster, signal: Signal) -> io::Result<Seen
         values.push(lost.elapsed().as_secs_f64() * 1e3);
         cluster.restart(leader)?;
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }

@@ -1,13 +1,14 @@
-//! The crowd: a process of its own that opens connections and does not go on, and logs in badly.
+//! The load for the flood row: a helper process that holds half-open connections and sends invalid
+//! authentication attempts.
 //!
-//! It is a process so that it does not share the real-time class of generator and server: a flood comes from
-//! elsewhere.
+//! It is a separate process so that it does not share the real-time priority of the load generator and the
+//! server. A real flood would come from another machine.
 //!
 //! # Invariants
 //!
-//! * Everything comes from one address, which is not that of the sessions that are measured.
-//! * As many connections are half open as were asked for: one that the server closes is opened again.
-//! * Its sockets end with a reset, so that its address does not run out of ports.
+//! * All connections come from one loopback address, which differs from that of the measured sessions.
+//! * The number of half-open connections stays constant: any that the server closes is reopened.
+//! * Sockets are closed with a reset, so that the source address does not run out of ports.
 
 use std::fs;
 use std::io::{self, BufRead};
@@ -28,30 +29,32 @@ use super::login::SASL;
 use crate::session::SESSION_MS;
 use crate::wire;
 
-/// Connections that are half open.
+/// Number of half-open connections to maintain.
 pub const HALF_OPEN: u64 = 10_000;
-/// Bad logins a second.
+/// Invalid authentication attempts per second.
 pub const BAD_LOGINS: u64 = 500;
-/// The first connections come at this rate, a second: the server closes them at the same.
-const OPENED: u64 = 1000;
-/// Where the crowd comes from.
+/// Connections per second during the ramp-up. The server later closes them at the same rate.
+const OPEN_RATE: u64 = 1000;
+/// Source address of all connections.
 const SOURCE: &str = "127.0.0.2:0";
-/// How long a bad login waits for its end.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Pause before a connection is opened again.
-const AGAIN: Duration = Duration::from_millis(20);
+/// How long an invalid authentication attempt waits for the server to close the connection.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// Delay before a closed connection is reopened.
+const RECONNECT_DELAY: Duration = Duration::from_millis(20);
 
-/// What it did so far.
+/// Counters of the activity so far.
 #[derive(Default)]
-struct Done {
+struct Counters {
     open: AtomicU64,
     opened: AtomicU64,
     logins: AtomicU64,
 }
 
-/// Runs the crowd. Its input says `go`; it says `ready` when it is complete; at the end of its input it says how many
-/// connections were half open in the mean since then, how many were opened in all, and how many bad logins were ended
-/// by the server.
+/// The main function of the helper process.
+///
+/// It starts when it reads `go` from stdin, and prints `ready` once nearly all connections are open. When
+/// stdin is closed, it prints three numbers: the mean number of half-open connections since `ready`, the
+/// total number opened, and the number of invalid authentication attempts that the server ended.
 pub fn crowd(plain: &str, tls: &str, token: &Path) -> io::Result<()> {
     let address = |text: &str| text.parse::<SocketAddr>().map_err(io::Error::other);
     let (plain, tls, token) = (address(plain)?, address(tls)?, fs::read(token)?);
@@ -64,10 +67,10 @@ pub fn crowd(plain: &str, tls: &str, token: &Path) -> io::Result<()> {
         }
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    LocalSet::new().block_on(&runtime, gather(plain, tls, token, hears))
+    LocalSet::new().block_on(&runtime, run_flood(plain, tls, token, hears))
 }
 
-async fn gather(
+async fn run_flood(
     plain: SocketAddr,
     tls: SocketAddr,
     token: Vec<u8>,
@@ -76,19 +79,19 @@ async fn gather(
     if hears.recv().await.is_none() {
         return Ok(());
     }
-    let done = Arc::new(Done::default());
+    let done = Arc::new(Counters::default());
     for n in 0..HALF_OPEN {
-        // Nothing, the head of a connect request, the head of a handshake.
+        // Send nothing, the start of a connect request, or the start of a TLS handshake.
         let (to, says): (_, &[u8]) = match n % 3 {
             0 => (plain, b""),
             1 => (plain, b"\0\0\0\x2d\0"),
             _ => (tls, b"\x16\x03\x01\x02\0"),
         };
-        let pause = Duration::from_millis(n * 1000 / OPENED);
+        let pause = Duration::from_millis(n * 1000 / OPEN_RATE);
         tokio::task::spawn_local(half_open(to, says, pause, Arc::clone(&done)));
     }
-    tokio::task::spawn_local(log_in_badly(plain, token, Arc::clone(&done)));
-    // The server closes many at once, which takes a moment to make up for: the mean counts.
+    tokio::task::spawn_local(send_bad_logins(plain, token, Arc::clone(&done)));
+    // The server closes many connections at once, and reopening them takes a moment, so report the mean.
     let (mut looks, mut sum) = (0, 0);
     while timeout(Duration::from_millis(20), hears.recv()).await != Ok(None) {
         let open = done.open.load(Relaxed);
@@ -113,13 +116,13 @@ async fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Reads until the server closes.
+/// Reads until the server closes the connection.
 async fn until_closed(stream: &mut TcpStream) {
     let mut buffer = [0; 256];
     while stream.read(&mut buffer).await.is_ok_and(|n| n > 0) {}
 }
 
-async fn half_open(to: SocketAddr, says: &'static [u8], pause: Duration, done: Arc<Done>) {
+async fn half_open(to: SocketAddr, says: &'static [u8], pause: Duration, done: Arc<Counters>) {
     sleep(pause).await;
     loop {
         if let Ok(mut stream) = connect(to).await {
@@ -130,12 +133,12 @@ async fn half_open(to: SocketAddr, says: &'static [u8], pause: Duration, done: A
             }
             done.open.fetch_sub(1, Relaxed);
         }
-        sleep(AGAIN).await;
+        sleep(RECONNECT_DELAY).await;
     }
 }
 
-/// One login after the other on the schedule: a recorded token, and one that is none, in turn.
-async fn log_in_badly(to: SocketAddr, token: Vec<u8>, done: Arc<Done>) {
+/// Starts authentication attempts at a fixed rate, alternating between a replayed token and an invalid one.
+async fn send_bad_logins(to: SocketAddr, token: Vec<u8>, done: Arc<Counters>) {
     let login = |token: &[u8]| {
         let mut bytes = wire::connect(SESSION_MS);
         bytes.extend(wire::request(1, SASL, |out| {
@@ -156,7 +159,7 @@ async fn log_in_badly(to: SocketAddr, token: Vec<u8>, done: Arc<Done>) {
                     until_closed(&mut stream).await;
                 }
             };
-            if timeout(PATIENCE, whole).await.is_ok() {
+            if timeout(LOGIN_TIMEOUT, whole).await.is_ok() {
                 done.logins.fetch_add(1, Relaxed);
             }
         });

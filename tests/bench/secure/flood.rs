@@ -1,12 +1,12 @@
-//! The row of the flood: what those who are logged in notice of a crowd of strangers.
+//! The flood row: how much authenticated clients slow down during a flood of unauthenticated connections.
 //!
 //! # Invariants
 //!
-//! * Every session that is logged in answers before, between and behind the two measurements, on the connection on which
-//!   it logged in: a lost one is an error of the row.
-//! * A crowd that was smaller or slower than it should be is an error of the row.
-//! * The calm counts by its median second, the flood with every moment of it: what else happens on the machine never
-//!   makes the row better.
+//! * Every authenticated session must respond on its original connection before, between and after the two
+//!   measurements. A lost session fails the row.
+//! * The row also fails if the flood was smaller or slower than intended.
+//! * The baseline is the median of the per-second p99 values, while the flood's p99 covers all of its
+//!   samples. Noise on the machine can therefore only make the result worse.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddr;
@@ -16,36 +16,36 @@ use std::time::{Duration, Instant};
 
 use super::crowd::{BAD_LOGINS, HALF_OPEN};
 use super::login::Clients;
-use super::place::Place;
-use crate::alone::Alone;
+use super::place::SecureEnv;
+use crate::alone::RealtimeGuard;
 use crate::open::{self, Outcome, Schedule};
-use crate::rows::Seen;
+use crate::rows::Measurement;
 use crate::servers::{self, Kind, Programs};
 use crate::session::Session;
 use crate::stats::Histogram;
 use crate::support::ports;
 use crate::wire::{self, op};
 
-/// Sessions that read, and sessions that only are there.
+/// Number of sessions that send reads. Another `IDLE` sessions only stay connected.
 const READERS: usize = 16;
 const IDLE: usize = 100;
-/// Gets a second.
+/// Reads per second.
 const RATE: u32 = 2000;
 const NODE_EXISTS: i32 = -110;
 
-/// Runs the row on a fresh server that lets nobody in without a login. What Java's server does to its sessions then is
-/// told, and is no failure of the benchmark.
-pub fn flood(programs: &Programs, kind: Kind, place: &Place, quick: bool) -> io::Result<Seen> {
+/// Runs the row on a fresh server that requires authentication. If the Java server fails, for example by
+/// losing sessions, the error is printed but does not fail the benchmark.
+pub fn flood(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::Result<Measurement> {
     match (run(programs, kind, place, quick), kind) {
         (Err(e), Kind::Java) => {
             println!("  Java: {e}");
-            Ok(Seen::default())
+            Ok(Measurement::default())
         }
         (seen, _) => seen,
     }
 }
 
-fn run(programs: &Programs, kind: Kind, place: &Place, quick: bool) -> io::Result<Seen> {
+fn run(programs: &Programs, kind: Kind, place: &SecureEnv, quick: bool) -> io::Result<Measurement> {
     let port = ports::free();
     let cfg = place.zoo_cfg(port) + "sessionRequireClientSASLAuth=true\n";
     let mut flags = place.java_flags();
@@ -63,43 +63,41 @@ fn run(programs: &Programs, kind: Kind, place: &Place, quick: bool) -> io::Resul
             session.expect(&wire::create(path, data), &[NODE_EXISTS])?;
         }
     }
-    let recorded = place.write("token", &clients.recorded(server.addr)?)?;
-    let mut crowd = Crowd::new(server.addr, secure, &recorded)?;
+    let recorded = place.write("token", &clients.record_token(server.addr)?)?;
+    let mut crowd = FloodProcess::new(server.addr, secure, &recorded)?;
 
     let length = Duration::from_secs(if quick { 5 } else { 15 });
     if kind == Kind::Java {
-        measure(&mut sessions, Duration::from_secs(4))?; // just-in-time compilers see the path
+        measure(&mut sessions, Duration::from_secs(4))?; // warm up the JIT compiler
     }
-    all_answer(&mut sessions)?;
-    let calm = alone(server.pid(), &mut sessions, length)?.steady_p99();
-    crowd.gather(&mut sessions)?;
-    all_answer(&mut sessions)?;
+    check_sessions_alive(&mut sessions)?;
+    let calm = measure_realtime(server.pid(), &mut sessions, length)?.steady_p99();
+    crowd.ramp_up(&mut sessions)?;
+    check_sessions_alive(&mut sessions)?;
     let since = Instant::now();
-    let flooded = alone(server.pid(), &mut sessions, length)?.histogram();
+    let flooded = measure_realtime(server.pid(), &mut sessions, length)?.histogram();
     let told = crowd.end(since.elapsed())?;
-    all_answer(&mut sessions)?;
+    check_sessions_alive(&mut sessions)?;
     let flood = p99(&flooded);
-    println!("  {} get p99 {calm:.0} us calm, {flood:.0} us in the flood; {told}", kind.name());
-    Ok(Seen { latency: Some(flooded), ..Seen::one(flood / calm) })
+    println!("  {} get p99 {calm:.0} us at baseline, {flood:.0} us during the flood; {told}", kind.name());
+    Ok(Measurement { latency: Some(flooded), ..Measurement::one(flood / calm) })
 }
 
 fn p99(h: &Histogram) -> f64 {
     h.quantile_us(0.99).unwrap_or(f64::NAN)
 }
 
-fn all_answer(sessions: &mut [Session]) -> io::Result<()> {
+fn check_sessions_alive(sessions: &mut [Session]) -> io::Result<()> {
     let get = wire::read(op::GET, "/bench/get", false);
     let lost = sessions.iter_mut().filter_map(|session| session.expect(&get, &[]).err()).collect::<Vec<_>>();
     match lost.first() {
         None => Ok(()),
-        Some(e) => {
-            Err(io::Error::other(format!("{} sessions that were logged in are lost: {e}", lost.len())))
-        }
+        Some(e) => Err(io::Error::other(format!("{} authenticated sessions were lost: {e}", lost.len()))),
     }
 }
 
-fn alone(pid: u32, sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
-    let _alone = Alone::with(&[pid]);
+fn measure_realtime(pid: u32, sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
+    let _alone = RealtimeGuard::acquire(&[pid]);
     measure(sessions, length)
 }
 
@@ -111,70 +109,73 @@ fn measure(sessions: &mut [Session], length: Duration) -> io::Result<Outcome> {
     open::run_on(readers, schedule, &frames, |_| {})
 }
 
-/// The process of `crowd.rs`.
-struct Crowd {
+/// A handle to the helper process in `crowd.rs`.
+struct FloodProcess {
     child: Child,
-    says: BufReader<std::process::ChildStdout>,
+    stdout: BufReader<std::process::ChildStdout>,
 }
 
-impl Crowd {
+impl FloodProcess {
     fn new(plain: SocketAddr, secure: SocketAddr, token: &std::path::Path) -> io::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("--crowd").arg(plain.to_string()).arg(secure.to_string()).arg(token);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         match child.stdout.take() {
-            Some(out) => Ok(Self { child, says: BufReader::new(out) }),
-            None => Err(io::Error::other("the crowd has no output")),
+            Some(out) => Ok(Self { child, stdout: BufReader::new(out) }),
+            None => Err(io::Error::other("the flood process has no stdout")),
         }
     }
 
-    /// Begins; comes back when the crowd is complete. Sessions are heard of meanwhile, or they would expire.
-    fn gather(&mut self, sessions: &mut [Session]) -> io::Result<()> {
+    /// Starts the flood and returns once it has ramped up. Keeps using the sessions in the meantime, so that
+    /// they do not expire.
+    fn ramp_up(&mut self, sessions: &mut [Session]) -> io::Result<()> {
         if let Some(stdin) = &mut self.child.stdin {
             stdin.write_all(b"go\n")?;
         }
         let line = thread::scope(|scope| {
             let waits = scope.spawn(|| self.line());
             while !waits.is_finished() {
-                all_answer(sessions)?;
+                check_sessions_alive(sessions)?;
                 thread::sleep(Duration::from_millis(500));
             }
             waits.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
         })?;
         match line.as_str() {
             "ready" => Ok(()),
-            other => Err(io::Error::other(format!("the crowd is not complete: {other}"))),
+            other => Err(io::Error::other(format!("the flood process did not report ready: {other}"))),
         }
     }
 
     fn line(&mut self) -> io::Result<String> {
         let mut line = String::new();
-        self.says.read_line(&mut line)?;
+        self.stdout.read_line(&mut line)?;
         Ok(line.trim().to_owned())
     }
 
-    /// Ends the crowd and judges it by what it did in at least `length`; in words.
+    /// Stops the flood, checks that it was strong enough for a duration of `length`, and returns a summary.
     fn end(&mut self, length: Duration) -> io::Result<String> {
         drop(self.child.stdin.take());
         let line = self.line()?;
         self.child.wait()?;
         let counts: Vec<u64> = line.split(' ').filter_map(|n| n.parse().ok()).collect();
         let [open, opened, logins] = counts[..] else {
-            return Err(io::Error::other(format!("the crowd says: {line}")));
+            return Err(io::Error::other(format!("unexpected output from the flood process: {line}")));
         };
-        let told = format!("{open} half open in the mean, {opened} opened, {logins} bad logins ended");
+        let told = format!(
+            "{open} half-open connections on average, {opened} opened in total, {logins} bad logins rejected"
+        );
         let enough = length.as_secs() * BAD_LOGINS * 9 / 10;
         if open < HALF_OPEN * 9 / 10 || logins < enough {
-            return Err(io::Error::other(format!("the crowd was too small: {told}")));
+            return Err(io::Error::other(format!("the flood was too weak: {told}")));
         }
         Ok(told)
     }
 }
 
-impl Drop for Crowd {
+impl Drop for FloodProcess {
     fn drop(&mut self) {
         drop(self.child.stdin.take());
-        // Without its input it ends by itself; whatever it still does ends here.
+        // The process exits by itself when its stdin is closed. Kill it in case it is still running.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,8 +1,7 @@
-//! Kerberos logins: connect, a session, GSSAPI, and the end of the session.
+//! Clients that open sessions and authenticate with Kerberos (GSSAPI).
 //!
-//! # Invariants
-//!
-//! * Every login is an exchange of its own with a fresh authenticator; none is replayed.
+//! Every authentication is a complete exchange with a fresh authenticator. These clients never replay a
+//! token.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -14,25 +13,25 @@ use oxkeeper::kerberos::initiator::{
     Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
 };
 
-use super::place::{HOST, Place};
+use super::place::{HOST, SecureEnv};
 use crate::session::Session;
 use crate::wire;
 
 /// Op code of a SASL request.
 pub const SASL: i32 = 102;
 
-/// Clients with one principal.
+/// Opens sessions that all authenticate as the same principal.
 pub struct Clients {
     initiator: Initiator,
 }
 
 impl Clients {
-    /// With the keytab of the place.
-    pub fn new(place: &Place) -> Self {
+    /// Uses the client keytab and principal of the environment.
+    pub fn new(place: &SecureEnv) -> Self {
         Self::with_keytab(place.client_keytab.clone(), place.client())
     }
 
-    /// As Java's clients do, they do not ask the server to prove itself.
+    /// Uses the given keytab and principal. Like Java's clients, these do not request mutual authentication.
     pub fn with_keytab(path: PathBuf, principal: String) -> Self {
         let credentials = InitiatorCredentials::Keytab { path, principal };
         let service = ServiceRule { canonicalize: false, ..ServiceRule::default() };
@@ -40,27 +39,27 @@ impl Clients {
         Self { initiator: Initiator::new(outward) }
     }
 
-    /// One login, from connect to close.
+    /// Connects, authenticates and closes the session.
     pub fn log_in(&self, addr: SocketAddr) -> io::Result<()> {
         self.open(addr, 8 << 10)?.close()
     }
 
-    /// A session that is logged in, with a read buffer of `buffer` bytes.
+    /// Opens an authenticated session with a read buffer of `buffer` bytes.
     pub fn open(&self, addr: SocketAddr, buffer: usize) -> io::Result<Session> {
         let mut session = Session::open_sized(addr, buffer)?;
-        self.prove(&mut session).map(|_| session)
+        self.authenticate(&mut session).map(|_| session)
     }
 
-    /// The first token of a login that was accepted: a replay from now on.
-    pub fn recorded(&self, addr: SocketAddr) -> io::Result<Vec<u8>> {
+    /// Authenticates once and returns the first token. Any further use of that token is a replay.
+    pub fn record_token(&self, addr: SocketAddr) -> io::Result<Vec<u8>> {
         let mut session = Session::open_sized(addr, 8 << 10)?;
-        let token = self.prove(&mut session)?;
+        let token = self.authenticate(&mut session)?;
         session.close()?;
         Ok(token)
     }
 
-    /// The exchange, from its first token, which is returned, to its last.
-    fn prove(&self, session: &mut Session) -> io::Result<Vec<u8>> {
+    /// Runs the whole SASL exchange and returns its first token.
+    fn authenticate(&self, session: &mut Session) -> io::Result<Vec<u8>> {
         let mut conversation = self.initiator.begin(HOST).map_err(refused)?;
         let (mut first, mut from_server) = (None, None);
         let mut xid = 0;
@@ -82,7 +81,7 @@ impl Clients {
     }
 }
 
-/// Sends a token; the token of the reply.
+/// Sends a token and returns the token in the reply, if there is one.
 fn exchange(session: &mut Session, xid: i32, token: &[u8]) -> io::Result<Option<Vec<u8>>> {
     session.stream.write_all(&wire::request(xid, SASL, |out| {
         out.buf(token);

@@ -1,11 +1,14 @@
-//! The rows about proof: Kerberos logins, TLS handshakes, reads through TLS, a flood of strangers.
+//! The security rows: Kerberos authentication, TLS handshakes, reads over TLS, and a flood of unauthenticated
+//! clients.
 //!
 //! # Invariants
 //!
-//! * Both servers get the same realm, keytab, certificate (RSA, 2048 bits) and keys of `zoo.cfg`; Java serves
-//!   TLS by Netty, which is what it has for that.
-//! * A login that is refused is an error of the row; so is a handshake that was to resume and did not, on
-//!   Oxkeeper. Java's server was not seen to resume for this client: its figure is what it does instead.
+//! * Both servers get the same realm, keytab, certificate (2048-bit RSA) and `zoo.cfg` settings. Java uses
+//!   Netty, which it requires for TLS.
+//! * A refused authentication fails the row.
+//! * On Oxkeeper, a handshake that should have resumed a TLS session but did not also fails the row. The Java
+//!   server has not been observed to resume sessions for this client, so its result covers whichever
+//!   handshake it performs.
 
 mod crowd;
 mod flood;
@@ -21,29 +24,29 @@ use std::time::{Duration, Instant};
 
 use crate::load::{Times, Window};
 use crate::procfs::Cpu;
-use crate::rows::{Group, ROWS, Seen};
-use crate::scenes::{self, Pace};
+use crate::rows::{Group, Measurement, ROWS};
+use crate::scenes::{self, Scale};
 use crate::servers::{self, Kind, Programs};
 use crate::stats::Histogram;
 use crate::support::ports;
-use crate::tree::Results;
+use crate::tree::Measurements;
 
 pub use crowd::crowd;
 pub use flood::flood;
 pub use login::Clients;
-pub use place::Place;
+pub use place::SecureEnv;
 
-/// Clients that do one thing after the other.
-const HANDS: usize = 4;
+/// Number of client threads, each of which performs one operation at a time.
+const THREADS: usize = 4;
 
-/// Starts `kind` with logins and TLS and runs the rows that `wanted` selects.
+/// Starts a server of `kind` with Kerberos and TLS, and runs the rows that `wanted` selects.
 pub fn run(
     programs: &Programs,
     kind: Kind,
-    place: &Place,
-    pace: &Pace,
+    place: &SecureEnv,
+    pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Results> {
+) -> io::Result<Measurements> {
     let port = ports::free();
     let server = servers::start_with(programs, kind, &place.zoo_cfg(port), &place.java_flags())?;
     let secure = SocketAddr::from((server.addr.ip(), port));
@@ -74,11 +77,11 @@ pub fn run(
     Ok(results)
 }
 
-/// Runs `once` on a few threads again and again; CPU of the server for each.
-fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Seen> {
+/// Calls `once` in a loop on several threads, and measures the server's CPU time per call.
+fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Measurement> {
     let (count, stop) = (AtomicU64::new(0), AtomicBool::new(false));
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..HANDS)
+        let workers: Vec<_> = (0..THREADS)
             .map(|_| {
                 scope.spawn(|| -> io::Result<Histogram> {
                     let mut latency = Histogram::default();
@@ -102,7 +105,7 @@ fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> i
             }
         }
         let windows = windows?;
-        Ok(Seen {
+        Ok(Measurement {
             values: windows.iter().map(|w| w.cpu_per_million).collect(),
             rates: windows.iter().map(|w| w.rate).collect(),
             latency: Some(latency),
@@ -110,7 +113,7 @@ fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> i
     })
 }
 
-/// Samples the server's CPU account and the counter, window by window.
+/// Samples the server's CPU time and the operation counter once per window.
 fn windows(pid: u32, times: Times, count: &AtomicU64, stop: &AtomicBool) -> io::Result<Vec<Window>> {
     let pause = |length: Duration| {
         let end = Instant::now() + length;

@@ -1,9 +1,10 @@
-//! Realm, keytab, certificate and configuration that both servers share.
+//! The Kerberos realm, keytabs, certificate and configuration that both servers share.
 //!
 //! # Invariants
 //!
-//! * Everything lies in temporary directories and goes with the [`Place`].
-//! * It is made before the generator has threads: the realm's krb5.conf is chosen for the whole process.
+//! * All files are in temporary directories, which are removed when the [`SecureEnv`] is dropped.
+//! * It must be created before the load generator starts any threads, because it selects the realm's
+//!   `krb5.conf` for the whole process.
 
 use std::fs;
 use std::io;
@@ -13,23 +14,23 @@ use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::process;
 
-/// How long openssl may take for a key.
+/// Timeout for generating a key with openssl.
 const KEY_LIMIT: std::time::Duration = std::time::Duration::from_secs(60);
-/// The server's name in its certificate and its principal.
+/// The server's host name in its certificate and its principal.
 pub const HOST: &str = "localhost";
 
-/// What servers and clients prove themselves with.
-pub struct Place {
+/// The credentials of the servers and the clients.
+pub struct SecureEnv {
     realm: Realm,
     dir: Dir,
     /// Keytab of the client `alice`.
     pub client_keytab: PathBuf,
-    /// The certificate, which is its own authority, as PEM.
+    /// The self-signed certificate, in PEM format.
     pub certificate: PathBuf,
 }
 
-impl Place {
-    /// A realm with its KDC, two keytabs, a certificate.
+impl SecureEnv {
+    /// Starts a realm with its KDC, and creates two keytabs and a certificate.
     pub fn new() -> io::Result<Self> {
         let text = |why: String| io::Error::other(why);
         let realm = Realm::start("BENCH.TEST").map_err(text)?;
@@ -51,7 +52,7 @@ impl Place {
         format!("alice@{}", self.realm.name())
     }
 
-    /// Keeps bytes in a file of the place.
+    /// Writes `bytes` to a file in the temporary directory, and returns its path.
     pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<PathBuf> {
         let path = self.dir.path().join(name);
         fs::write(&path, bytes)?;
@@ -71,7 +72,7 @@ impl Place {
         )
     }
 
-    /// Keys of `zoo.cfg`, the same for both servers.
+    /// Returns the `zoo.cfg` lines, which are the same for both servers.
     pub fn zoo_cfg(&self, secure_port: u16) -> String {
         let store = self.dir.path().join("store.pem");
         format!(
@@ -88,7 +89,7 @@ impl Place {
         )
     }
 
-    /// System properties that Java takes from its command line alone.
+    /// Returns the system properties that Java accepts only on its command line.
     pub fn java_flags(&self) -> Vec<String> {
         let mut flags = self.realm.java_flags();
         flags.push(format!("-Djava.security.auth.login.config={}", self.jaas().display()));

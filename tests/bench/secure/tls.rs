@@ -1,9 +1,7 @@
-//! TLS: handshakes from nothing, handshakes that resume, reads.
+//! The TLS workloads: full handshakes, resumed handshakes and reads.
 //!
-//! # Invariants
-//!
-//! * The client trusts the servers' one certificate and nothing else.
-//! * What a handshake turned out to be is checked against what the row is about.
+//! The client trusts only the servers' certificate. It also checks whether each handshake was full or
+//! resumed, so that a row does not measure the wrong kind.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -15,17 +13,17 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 
-use super::place::{HOST, Place};
-use super::{HANDS, repeat};
+use super::place::{HOST, SecureEnv};
+use super::{THREADS, repeat};
 use crate::load::Times;
-use crate::rows::Seen;
-use crate::session::{SESSION_MS, SILENCE};
+use crate::rows::Measurement;
+use crate::session::{REPLY_TIMEOUT, SESSION_MS};
 use crate::wire::{self, Replies, op};
 
-/// Gets that are under way on a connection.
+/// Number of reads in flight per connection.
 const BLOCK: usize = 100;
 
-/// A client with one configuration.
+/// A TLS client with a fixed configuration.
 pub struct Client {
     config: Arc<ClientConfig>,
     resumes: bool,
@@ -34,8 +32,9 @@ pub struct Client {
 type Stream = StreamOwned<ClientConnection, TcpStream>;
 
 impl Client {
-    /// TLS 1.3; with `resumes` it keeps the tickets that servers give.
-    pub fn new(place: &Place, resumes: bool) -> io::Result<Self> {
+    /// Creates a TLS 1.3 client. If `resumes` is set, it stores session tickets and resumes sessions with
+    /// them.
+    pub fn new(place: &SecureEnv, resumes: bool) -> io::Result<Self> {
         let pem = fs::read(&place.certificate)?;
         let mut roots = RootCertStore::empty();
         let certificate = CertificateDer::from_pem_slice(&pem).map_err(io::Error::other)?;
@@ -55,7 +54,7 @@ impl Client {
     fn open(&self, addr: SocketAddr) -> io::Result<Stream> {
         let socket = TcpStream::connect(addr)?;
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(SILENCE))?;
+        socket.set_read_timeout(Some(REPLY_TIMEOUT))?;
         let name = ServerName::try_from(HOST).map_err(io::Error::other)?;
         let tls = ClientConnection::new(Arc::clone(&self.config), name).map_err(io::Error::other)?;
         let mut stream = StreamOwned::new(tls, socket);
@@ -65,14 +64,15 @@ impl Client {
         Ok(stream)
     }
 
-    /// Full handshakes, all before the first ticket comes: a ticket serves once, and each hand needs one.
+    /// Collects session tickets. A ticket can be used only once and every thread needs one, so this completes
+    /// several full handshakes before it reads the first ticket.
     pub fn prime(&self, addr: SocketAddr) -> io::Result<()> {
-        let opened: io::Result<Vec<Stream>> = (0..HANDS * 2).map(|_| self.open(addr)).collect();
-        opened?.iter_mut().try_for_each(|stream| self.ask(stream))
+        let opened: io::Result<Vec<Stream>> = (0..THREADS * 2).map(|_| self.open(addr)).collect();
+        opened?.iter_mut().try_for_each(|stream| self.send_ruok(stream))
     }
 
-    /// A handshake and the shortest of questions, behind which tickets have come.
-    /// Where `demanded`, it has to be what the client was made for.
+    /// Performs a handshake and sends `ruok`, after which any session tickets have arrived. If `demanded` is
+    /// set, fails unless the handshake was of the kind (full or resumed) that this client is configured for.
     pub fn handshake(&self, addr: SocketAddr, demanded: bool) -> io::Result<()> {
         let mut stream = self.open(addr)?;
         let resumed = stream.conn.handshake_kind() == Some(HandshakeKind::Resumed);
@@ -80,17 +80,17 @@ impl Client {
             let what = if resumed { "resumed" } else { "did not resume" };
             return Err(io::Error::other(format!("a handshake {what}")));
         }
-        self.ask(&mut stream)
+        self.send_ruok(&mut stream)
     }
 
-    fn ask(&self, stream: &mut Stream) -> io::Result<()> {
+    fn send_ruok(&self, stream: &mut Stream) -> io::Result<()> {
         stream.write_all(b"ruok")?;
         let mut answer = [0; 4];
         stream.read_exact(&mut answer)?;
         if answer != *b"imok" {
             return Err(io::Error::other("ruok was not answered"));
         }
-        // Java forgets the session of a connection that ends without this.
+        // Java discards the TLS session if the connection ends without a `close_notify`.
         stream.conn.send_close_notify();
         while stream.conn.wants_write() {
             stream.conn.write_tls(&mut stream.sock)?;
@@ -99,8 +99,8 @@ impl Client {
     }
 }
 
-/// Pipelined gets of 1 KiB, each on a connection of its thread.
-pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Result<Seen> {
+/// Measures pipelined reads of 1 KiB, with one connection per thread.
+pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Result<Measurement> {
     let idle: std::sync::Mutex<Vec<Reader>> = std::sync::Mutex::default();
     let take = || idle.lock().ok().and_then(|mut list| list.pop());
     let mut seen = repeat(pid, times, || {
@@ -114,7 +114,7 @@ pub fn gets(client: &Client, addr: SocketAddr, pid: u32, times: Times) -> io::Re
         }
         Ok(())
     })?;
-    // What was counted are blocks.
+    // `repeat` counted blocks, so convert the results to single requests.
     seen.values.iter_mut().for_each(|value| *value /= BLOCK as f64);
     seen.rates.iter_mut().for_each(|rate| *rate *= BLOCK as f64);
     Ok(seen)

@@ -1,8 +1,7 @@
-//! Three servers of one kind as an ensemble.
+//! Runs three servers of one kind as an ensemble.
 //!
-//! # Invariants
-//!
-//! * Members keep their ports and directories over restarts; all of it goes with the [`Trio`].
+//! Members keep their ports and directories across restarts. Dropping the [`Trio`] kills them and removes the
+//! directories.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -17,16 +16,16 @@ use crate::scrape;
 use crate::servers::{self, Kind, Programs};
 use crate::support::ports;
 
-/// How long a member may take until it serves.
+/// How long a member may take to start serving.
 const START_LIMIT: Duration = Duration::from_secs(180);
-/// How long a member may take to end after SIGTERM.
+/// How long a member may take to exit after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
 /// One member.
 struct Member {
     dir: PathBuf,
     address: SocketAddr,
-    /// The port for Prometheus, on an Oxkeeper server.
+    /// The Prometheus port. Only Oxkeeper members have one.
     metrics: Option<u16>,
     child: Option<Child>,
 }
@@ -40,12 +39,14 @@ pub struct Trio {
 }
 
 impl Trio {
-    /// Starts three servers of `kind`, on the snapshot `seed` if there is one, and waits until all serve.
+    /// Starts three servers of `kind`, from the snapshot `seed` if there is one, and waits until all are
+    /// serving.
     pub fn start(programs: &Programs, kind: Kind, seed: Option<&Path>) -> io::Result<Trio> {
         Trio::start_with(programs, kind, seed, "", 3)
     }
 
-    /// As [`Trio::start`], with more lines for `zoo.cfg`. A single server is a standalone one.
+    /// Like [`Trio::start`], but with extra `zoo.cfg` lines and a given number of servers. A single server
+    /// runs in standalone mode.
     pub fn start_with(
         programs: &Programs,
         kind: Kind,
@@ -99,10 +100,10 @@ impl Trio {
     }
 
     fn member(&mut self, n: usize) -> io::Result<&mut Member> {
-        self.members.get_mut(n).ok_or_else(|| io::Error::other("an ensemble of three"))
+        self.members.get_mut(n).ok_or_else(|| io::Error::other("no member has this index"))
     }
 
-    /// Starts a member; does not wait.
+    /// Starts a member without waiting for it.
     pub fn launch(&mut self, n: usize) -> io::Result<()> {
         let (programs, kind) = (self.programs.clone(), self.kind);
         let member = self.member(n)?;
@@ -115,7 +116,7 @@ impl Trio {
         Ok(())
     }
 
-    /// Waits until a member serves.
+    /// Waits until a member is serving.
     pub fn wait(&mut self, n: usize) -> io::Result<()> {
         let begun = Instant::now();
         let kind = self.kind;
@@ -129,7 +130,11 @@ impl Trio {
                 let log = fs::read_to_string(member.dir.join("server.log")).unwrap_or_default();
                 let lines: Vec<&str> = log.lines().collect();
                 let tail = lines.get(lines.len().saturating_sub(8)..).unwrap_or_default().join("\n");
-                return Err(io::Error::other(format!("{} {} does not serve:\n{tail}", kind.name(), n + 1)));
+                return Err(io::Error::other(format!(
+                    "{} {} did not start serving:\n{tail}",
+                    kind.name(),
+                    n + 1
+                )));
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -140,7 +145,7 @@ impl Trio {
         Ok(self.members.iter().map(|m| m.address).collect())
     }
 
-    /// Ports of those members that tell Prometheus of themselves.
+    /// Returns the Prometheus ports of the members that have one.
     pub fn metrics(&self) -> Vec<u16> {
         self.members.iter().filter_map(|m| m.metrics).collect()
     }
@@ -150,7 +155,7 @@ impl Trio {
         self.members.iter().filter_map(|m| m.child.as_ref().map(Child::id)).collect()
     }
 
-    /// Which member leads.
+    /// Waits until there is a leader and returns its index.
     pub fn leader(&self) -> io::Result<usize> {
         let begun = Instant::now();
         loop {
@@ -160,20 +165,20 @@ impl Trio {
                 return Ok(n);
             }
             if begun.elapsed() > START_LIMIT {
-                return Err(io::Error::other("nobody leads"));
+                return Err(io::Error::other("no leader was elected in time"));
             }
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// The address of a member that follows.
+    /// Returns the client address of a follower.
     pub fn follower(&self) -> io::Result<SocketAddr> {
         let leader = self.leader()?;
         let follower = self.members.iter().enumerate().find(|(n, _)| *n != leader);
-        follower.map(|(_, m)| m.address).ok_or_else(|| io::Error::other("nobody follows"))
+        follower.map(|(_, m)| m.address).ok_or_else(|| io::Error::other("the ensemble has no follower"))
     }
 
-    /// Kills a member at once.
+    /// Kills a member with SIGKILL.
     pub fn kill(&mut self, n: usize) -> io::Result<()> {
         if let Some(mut child) = self.member(n)?.child.take() {
             child.kill()?;
@@ -182,24 +187,24 @@ impl Trio {
         Ok(())
     }
 
-    /// Where a member has its logs and snapshots.
+    /// Returns the directory with a member's logs and snapshots.
     pub fn data_dir(&mut self, n: usize) -> io::Result<PathBuf> {
         Ok(self.member(n)?.dir.join("data/version-2"))
     }
 
-    /// Empties the data directory of a member that has ended; it keeps its id.
+    /// Deletes the data of a stopped member, but keeps its `myid`.
     pub fn empty(&mut self, n: usize) -> io::Result<()> {
         let data = self.data_dir(n)?;
         fs::remove_dir_all(&data)?;
         fs::create_dir(&data)
     }
 
-    /// Asks a member to end; does not wait.
+    /// Sends SIGTERM to a member without waiting for it to exit.
     pub fn terminate(&mut self, n: usize) -> io::Result<()> {
         self.signal(n, Signal::TERM)
     }
 
-    /// Stops a member's process. Its connections stay open, and nothing more arrives on them.
+    /// Freezes a member with SIGSTOP. Its connections stay open, but it sends nothing more.
     pub fn silence(&mut self, n: usize) -> io::Result<()> {
         self.signal(n, Signal::STOP)
     }
@@ -212,15 +217,15 @@ impl Trio {
         Ok(())
     }
 
-    /// Waits until a member that was asked has ended.
-    pub fn ended(&mut self, n: usize) -> io::Result<()> {
+    /// Waits for a member to exit after [`Trio::terminate`].
+    pub fn wait_for_exit(&mut self, n: usize) -> io::Result<()> {
         let Some(mut child) = self.member(n)?.child.take() else { return Ok(()) };
         let begun = Instant::now();
         while child.try_wait()?.is_none() {
             if begun.elapsed() > STOP_LIMIT {
                 child.kill()?;
                 child.wait()?;
-                return Err(io::Error::other(format!("member {} did not end within {STOP_LIMIT:?}", n + 1)));
+                return Err(io::Error::other(format!("member {} did not exit within {STOP_LIMIT:?}", n + 1)));
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -231,13 +236,13 @@ impl Trio {
 impl Drop for Trio {
     fn drop(&mut self) {
         for n in 0..self.members.len() {
-            let _ = self.kill(n); // their data goes, too
+            let _ = self.kill(n); // no clean shutdown is needed, since the data is deleted
         }
         let _ = fs::remove_dir_all(&self.dir);
     }
 }
 
-/// What a server says it is, if it serves.
+/// Returns the mode that `srvr` reports, or `None` if the server is not serving.
 fn mode(address: SocketAddr) -> Option<String> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;

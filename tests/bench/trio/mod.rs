@@ -1,32 +1,34 @@
-//! The rows of an ensemble: three servers of one kind on this machine.
+//! The ensemble rows, which run three servers of one kind on this machine.
 //!
 //! # Invariants
 //!
-//! * Sessions of load are spread over all members; latencies are those of a client of a follower, on both kinds.
-//! * A gap is measured by a client that never waits by itself: what it shows is the servers'.
+//! * The load is spread over all members. Latencies are measured at a client of a follower, for both kinds of
+//!   server.
+//! * The client that measures an outage retries without backoff, so the result reflects the servers and not
+//!   the client.
 
 pub mod members;
 mod moves;
 
 use std::io;
 
-use crate::alone::Alone;
+use crate::alone::RealtimeGuard;
 use crate::load::{self, DIGITS, Shape, Template};
-use crate::rows::Seen;
-use crate::scenes::Pace;
+use crate::rows::Measurement;
+use crate::scenes::Scale;
 use crate::servers::{Kind, Programs};
 use crate::session::Session;
-use crate::tree::Results;
-use crate::turns::{self, Beat};
+use crate::tree::Measurements;
+use crate::turns::{self, FixedRateLoad};
 use crate::wire;
 use members::Trio;
 
-/// Two connections a server, 2 blocks of 100 ahead: 1,200 in flight.
-const PIPELINED: Shape = Shape { hands: 6, conns: 1, block: 100, ahead: 2 };
+/// Two connections per server with two blocks of 100 requests each, or 1,200 requests in flight.
+const PIPELINED: Shape = Shape { threads: 6, conns: 1, block: 100, ahead: 2 };
 /// 16 sessions with one request in flight each.
-const SYNCHRONOUS: Shape = Shape { hands: 4, conns: 4, block: 1, ahead: 1 };
-const ALONE: Shape = Shape { hands: 1, conns: 1, block: 1, ahead: 1 };
-/// Bytes of a stat on the wire.
+const SYNCHRONOUS: Shape = Shape { threads: 4, conns: 4, block: 1, ahead: 1 };
+const SINGLE_WRITER: Shape = Shape { threads: 1, conns: 1, block: 1, ahead: 1 };
+/// Size of an encoded `Stat`, in bytes.
 const STAT: usize = 68;
 const NODE_EXISTS: i32 = -110;
 
@@ -34,15 +36,15 @@ const NODE_EXISTS: i32 = -110;
 pub fn run(
     programs: &Programs,
     kind: Kind,
-    pace: &Pace,
+    pace: &Scale,
     wanted: &dyn Fn(&str) -> bool,
-) -> io::Result<Results> {
+) -> io::Result<Measurements> {
     let mut results = Vec::new();
     let steady = ["3-set", "3-create", "3-sync", "3-writer", "3-open"];
     if steady.iter().any(|id| wanted(id)) {
         let trio = Trio::start(programs, kind, None)?;
         prepare(&trio)?;
-        closed(&trio, pace, "3-set", PIPELINED)?; // compilers see the common path before anything is counted
+        closed_loop(&trio, pace, "3-set", PIPELINED)?; // warm up the JIT compiler before measuring
         for id in steady.into_iter().filter(|id| wanted(id)) {
             results.push((id, row(&trio, pace, id)?));
         }
@@ -87,25 +89,25 @@ fn create(n: usize) -> Template {
     Template::numbered(wire::create(&path, &[b'c'; 100]), 4 + path.len(), &marker)
 }
 
-fn closed(trio: &Trio, pace: &Pace, id: &str, shape: Shape) -> io::Result<load::Outcome> {
+fn closed_loop(trio: &Trio, pace: &Scale, id: &str, shape: Shape) -> io::Result<load::Outcome> {
     let template = if id == "3-create" { create } else { set };
     load::run_over(&trio.addresses()?, &trio.pids(), shape, pace.times, template)
 }
 
-fn row(trio: &Trio, pace: &Pace, id: &str) -> io::Result<Seen> {
+fn row(trio: &Trio, pace: &Scale, id: &str) -> io::Result<Measurement> {
     match id {
         "3-set" | "3-create" => {
-            let outcome = closed(trio, pace, id, PIPELINED)?;
-            Ok(Seen {
+            let outcome = closed_loop(trio, pace, id, PIPELINED)?;
+            Ok(Measurement {
                 values: outcome.windows.iter().map(|w| w.cpu_per_million).collect(),
                 rates: outcome.windows.iter().map(|w| w.rate).collect(),
                 latency: Some(outcome.latency),
             })
         }
         "3-sync" => {
-            let outcome = closed(trio, pace, id, SYNCHRONOUS)?;
+            let outcome = closed_loop(trio, pace, id, SYNCHRONOUS)?;
             let rates: Vec<f64> = outcome.windows.iter().map(|w| w.rate).collect();
-            Ok(Seen {
+            Ok(Measurement {
                 values: rates.iter().map(|r| 1e6 / r).collect(),
                 rates,
                 latency: Some(outcome.latency),
@@ -113,15 +115,15 @@ fn row(trio: &Trio, pace: &Pace, id: &str) -> io::Result<Seen> {
         }
         "3-writer" => {
             let follower = [trio.follower()?];
-            let _alone = Alone::with(&trio.pids());
-            let outcome = load::run_over(&follower, &trio.pids(), ALONE, pace.times, set)?;
+            let _alone = RealtimeGuard::acquire(&trio.pids());
+            let outcome = load::run_over(&follower, &trio.pids(), SINGLE_WRITER, pace.times, set)?;
             let values = outcome.latency.quantile_us(0.5).into_iter().collect();
-            Ok(Seen { values, rates: Vec::new(), latency: Some(outcome.latency) })
+            Ok(Measurement { values, rates: Vec::new(), latency: Some(outcome.latency) })
         }
         _ => {
-            let _alone = Alone::with(&trio.pids());
-            let (latency, left_out) = Beat::sets(pace.set_open).run(trio.follower()?)?;
-            Ok(turns::seen(latency, 0.99, left_out))
+            let _alone = RealtimeGuard::acquire(&trio.pids());
+            let (latency, left_out) = FixedRateLoad::sets(pace.set_open).run(trio.follower()?)?;
+            Ok(turns::to_measurement(latency, 0.99, left_out))
         }
     }
 }

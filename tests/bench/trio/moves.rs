@@ -1,8 +1,7 @@
-//! Gaps: what a client sees when the leader dies or leaves, and how long a follower is away.
+//! Measures the outage that a client sees when the leader dies or shuts down, and how long a follower takes
+//! to rejoin.
 //!
-//! # Invariants
-//!
-//! * The client asks again at once, the next server each time; a try takes 200 ms at most.
+//! After a failure, the client retries immediately on the next server. Each attempt times out after 200 ms.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -10,29 +9,29 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::members::Trio;
-use crate::rows::Seen;
+use crate::rows::Measurement;
 use crate::session::{SESSION_MS, Session};
 use crate::wire::{self, Replies};
 
-/// How often the leader is killed, or leaves.
+/// How many times the leader is killed or shut down.
 const TIMES: usize = 7;
-/// How often the leader goes silent. Java's server takes `syncLimit` ticks to notice.
+/// How many times the leader is frozen. Java takes `syncLimit` ticks to notice each time.
 const SILENCES: usize = 3;
-/// Idle sessions at the followers while the leader is killed.
+/// Number of idle sessions on the followers while the leader is killed.
 const BYSTANDERS: usize = 100;
-/// Sets that a follower misses before it comes back: more than a leader keeps in memory.
+/// Number of writes that a follower misses before it rejoins. This is more than a leader keeps in memory.
 const MISSED: usize = 2000;
-/// How long a try may take.
-const TRY: Duration = Duration::from_millis(200);
-/// Pause between two tries that were refused at once.
+/// Timeout for one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(200);
+/// Delay after a failed attempt, so that immediate refusals do not cause a busy loop.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// From the leader's kill -9 to the next acknowledged write, milliseconds.
-pub fn kills(trio: &mut Trio) -> io::Result<Seen> {
+/// Measures the time from the leader's SIGKILL to the next acknowledged write, in milliseconds.
+pub fn kills(trio: &mut Trio) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..TIMES {
         let leader = trio.leader()?;
-        let others = others(trio, leader)?;
+        let others = follower_addresses(trio, leader)?;
         let mut writer = Writer::open(&others)?;
         writer.set()?;
         let killed = Instant::now();
@@ -42,15 +41,15 @@ pub fn kills(trio: &mut Trio) -> io::Result<Seen> {
         trio.launch(leader)?;
         trio.wait(leader)?;
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-/// From the leader's SIGSTOP to the next acknowledged write, milliseconds.
-pub fn silences(trio: &mut Trio) -> io::Result<Seen> {
+/// Measures the time from the leader's SIGSTOP to the next acknowledged write, in milliseconds.
+pub fn silences(trio: &mut Trio) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..SILENCES {
         let leader = trio.leader()?;
-        let mut writer = Writer::open(&others(trio, leader)?)?;
+        let mut writer = Writer::open(&follower_addresses(trio, leader)?)?;
         writer.set()?;
         let silenced = Instant::now();
         trio.silence(leader)?;
@@ -62,15 +61,15 @@ pub fn silences(trio: &mut Trio) -> io::Result<Seen> {
         trio.launch(leader)?;
         trio.wait(leader)?;
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-/// How many of the followers' connections do not survive the leader's kill -9.
-pub fn disconnects(trio: &mut Trio) -> io::Result<Seen> {
+/// Counts how many client connections to the followers are closed when the leader is killed.
+pub fn disconnects(trio: &mut Trio) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..TIMES {
         let leader = trio.leader()?;
-        let followers = others(trio, leader)?;
+        let followers = follower_addresses(trio, leader)?;
         let mut writer = Writer::open(&followers)?;
         let sessions = followers.iter().cycle().take(BYSTANDERS).map(|at| Session::open_sized(*at, 4096));
         let sessions = sessions.collect::<io::Result<Vec<_>>>()?;
@@ -87,22 +86,22 @@ pub fn disconnects(trio: &mut Trio) -> io::Result<Seen> {
         trio.launch(leader)?;
         trio.wait(leader)?;
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-/// The longest time between two acknowledged writes around the leader's SIGTERM, milliseconds; the client is on
-/// another member.
-pub fn hand_overs(trio: &mut Trio) -> io::Result<Seen> {
+/// Measures the longest time between two acknowledged writes around the leader's SIGTERM, in milliseconds.
+/// The client is connected to another member.
+pub fn hand_overs(trio: &mut Trio) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..TIMES {
         let leader = trio.leader()?;
-        let others = others(trio, leader)?;
+        let others = follower_addresses(trio, leader)?;
         let stop = AtomicBool::new(false);
         let gap = std::thread::scope(|scope| -> io::Result<Duration> {
             let client = scope.spawn(|| longest_gap(&others, &stop));
             std::thread::sleep(Duration::from_millis(300));
             trio.terminate(leader)?;
-            let ended = trio.ended(leader);
+            let ended = trio.wait_for_exit(leader);
             std::thread::sleep(Duration::from_millis(300));
             stop.store(true, Relaxed);
             let gap = client.join().map_err(|_| io::Error::other("the client panicked"))?;
@@ -112,19 +111,20 @@ pub fn hand_overs(trio: &mut Trio) -> io::Result<Seen> {
         trio.launch(leader)?;
         trio.wait(leader)?;
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-/// From the start of a follower until it follows, seconds: it holds the large tree and missed some writes.
-pub fn rejoin(trio: &mut Trio) -> io::Result<Seen> {
+/// Measures the time from starting a follower until it serves, in seconds. The follower already has the large
+/// tree, but has missed some writes.
+pub fn rejoin(trio: &mut Trio) -> io::Result<Measurement> {
     let mut values = Vec::new();
     for _ in 0..3 {
         let leader = trio.leader()?;
         let away = (leader + 1) % 3;
         trio.terminate(away)?;
-        trio.ended(away)?;
+        trio.wait_for_exit(away)?;
         let address = trio.addresses()?.get(leader).copied();
-        let address = address.ok_or_else(|| io::Error::other("an ensemble of three"))?;
+        let address = address.ok_or_else(|| io::Error::other("the leader has no address"))?;
         let sets = (0..MISSED).map(|_| wire::set("/tree", &[b'm'; 100]));
         crate::session::bulk(address, sets, &[])?;
         let begun = Instant::now();
@@ -132,15 +132,15 @@ pub fn rejoin(trio: &mut Trio) -> io::Result<Seen> {
         trio.wait(away)?;
         values.push(begun.elapsed().as_secs_f64());
     }
-    Ok(Seen { values, ..Seen::default() })
+    Ok(Measurement { values, ..Measurement::default() })
 }
 
-fn others(trio: &Trio, leader: usize) -> io::Result<Vec<SocketAddr>> {
+fn follower_addresses(trio: &Trio, leader: usize) -> io::Result<Vec<SocketAddr>> {
     let all = trio.addresses()?;
     Ok(all.into_iter().enumerate().filter(|(n, _)| *n != leader).map(|(_, address)| address).collect())
 }
 
-/// Writes without a break until told to stop; the longest time between two acknowledgements.
+/// Writes continuously until `stop` is set, and returns the longest time between two acknowledgements.
 fn longest_gap(servers: &[SocketAddr], stop: &AtomicBool) -> io::Result<Duration> {
     let mut writer = Writer::open(servers)?;
     let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
@@ -152,7 +152,7 @@ fn longest_gap(servers: &[SocketAddr], stop: &AtomicBool) -> io::Result<Duration
     Ok(longest)
 }
 
-/// A client that sets one znode, and connects again at once when it cannot.
+/// A client that writes to one znode and reconnects immediately after a failure.
 struct Writer {
     servers: Vec<SocketAddr>,
     turn: usize,
@@ -180,7 +180,7 @@ impl Writer {
         }
     }
 
-    /// Tries until a set is acknowledged, a minute at most.
+    /// Retries until a write is acknowledged, for at most a minute after `since`.
     fn until_acknowledged(&mut self, since: Instant) -> io::Result<()> {
         loop {
             match self.set() {
@@ -191,7 +191,7 @@ impl Writer {
         }
     }
 
-    /// One request; a connection that fails is given up.
+    /// Sends one request. On failure, drops the connection so that the next call tries the next server.
     fn call(&mut self, frame: &[u8]) -> io::Result<i32> {
         let outcome = self.exchange(frame);
         if outcome.is_err() {
@@ -220,9 +220,9 @@ impl Writer {
     fn connect(&self) -> io::Result<(TcpStream, Replies)> {
         let servers = self.servers.len().max(1);
         let server = self.servers.get(self.turn % servers).ok_or(io::ErrorKind::NotFound)?;
-        let mut stream = TcpStream::connect_timeout(server, TRY)?;
+        let mut stream = TcpStream::connect_timeout(server, ATTEMPT_TIMEOUT)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(TRY))?;
+        stream.set_read_timeout(Some(ATTEMPT_TIMEOUT))?;
         stream.write_all(&wire::connect(SESSION_MS))?;
         let mut replies = Replies::with_capacity(4096);
         loop {

@@ -1,22 +1,25 @@
-//! Curator's LeaderLatch, Hadoop's ActiveStandbyElector and kazoo's Lock, held at a member that survives while the leader is
-//! killed again and again.
+//! Checks that leader elections do not disturb Curator's `LeaderLatch`, Hadoop's `ActiveStandbyElector` or
+//! kazoo's `Lock`. The clients hold their locks through a member that stays up while the leader is killed
+//! repeatedly.
 //!
-//! `OXKEEPER_ELECTIONS` sets the number of elections. With `OXKEEPER_ELECTIONS_ON=java` the servers are ZooKeeper 3.9's, and
-//! the counts are only printed.
+//! `OXKEEPER_ELECTIONS` sets the number of elections. With `OXKEEPER_ELECTIONS_ON=java`, the test runs
+//! against ZooKeeper 3.9 and only prints the number of state changes, without asserting that it is zero.
 
 use std::path::Path;
 use std::process::Command;
 
 use super::actor::{Actor, LIMIT};
-use super::field::{Field, SESSION_MS, Tools, Way};
+use super::field::{ClientMode, SESSION_MS, Testbed, Tools};
 use crate::harness::size;
 use crate::need;
 use crate::support::{Kind, cache, java};
 
-/// The member of the clients. With the lowest id it loses every election among members with equal histories.
+/// The member that the clients connect to. It has the lowest id, so it loses every election among members
+/// with equal histories.
 const SURVIVOR: u64 = 1;
 
-/// A program that holds a lock. It says `neutral` when it can no longer rely on it, and `active` when it can again.
+/// A client program that holds a lock. It prints `neutral` when it can no longer rely on the lock, and
+/// `active` when it can again.
 struct Holder {
     recipe: &'static str,
     actor: Actor,
@@ -30,18 +33,20 @@ impl Holder {
         Holder { recipe, actor, state_changes: 0 }
     }
 
-    /// Waits until a request gets through and the lock is held. Returns the changes of state since the last call.
+    /// Waits until a request succeeds and the lock is held. Returns the number of state changes since the
+    /// last call.
     fn settle(&mut self) -> usize {
-        self.actor.settles("neutral", "active");
+        self.actor.wait_until_recovered("neutral", "active");
         self.actor.ask("who", "leads");
-        self.actor.settles("neutral", "active");
-        self.actor.take_heard().iter().filter(|line| !line.starts_with("leads")).count()
+        self.actor.wait_until_recovered("neutral", "active");
+        self.actor.take_received().iter().filter(|line| !line.starts_with("leads")).count()
     }
 }
 
-fn holders(field: &mut Field<'_>, python: &Path) -> [Holder; 3] {
+fn holders(field: &mut Testbed<'_>, python: &Path) -> [Holder; 3] {
     let server = field.group.member(SURVIVOR).address();
-    // A member holds a connection for a part of its session's time-out, which an overloaded machine needs more of.
+    // During an election, a member keeps a connection open for a fraction of the session timeout. An
+    // overloaded machine needs a longer timeout for that fraction to be enough.
     let timeout = if size::is_full() { SESSION_MS } else { 120_000 }.to_string();
 
     let conf = [("servers", server.clone()), ("session-timeout.ms", timeout.clone())];
@@ -78,14 +83,15 @@ fn latches_electors_and_locks_do_not_notice_elections() {
     let tools = need!(part, Tools::prepare());
     let on_java = std::env::var("OXKEEPER_ELECTIONS_ON").is_ok_and(|servers| servers == "java");
     let kind = if on_java { Kind::Java396 } else { Kind::Oxkeeper };
-    let way = Way { ticket: false, tls: false };
-    let mut field = Field::start(kind, way, &tools).unwrap_or_else(|why| panic!("{why}"));
+    let way = ClientMode { ticket: false, tls: false };
+    let mut field = Testbed::start(kind, way, &tools).unwrap_or_else(|why| panic!("{why}"));
     let mut holders = holders(&mut field, &python);
 
     let wanted = size::count("OXKEEPER_ELECTIONS", 3, 100);
     let mut elections = 0;
     for _ in 0..2 * wanted + 5 {
-        // If the clients' own member has won after all, it is killed too, and what they see of that is not counted.
+        // If the clients' own member has become the leader after all, it is killed too, but that election is
+        // not counted.
         let survives = field.group.leader(LIMIT).unwrap_or_else(|why| panic!("{why}")) != SURVIVOR;
         field.kill_leader();
         for holder in &mut holders {

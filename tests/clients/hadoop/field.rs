@@ -1,8 +1,8 @@
-//! Where the programs play: a secure ensemble, principals with their credentials, and the classes of the tests.
+//! The shared fixture of the Hadoop, HBase and Kafka tests: a secure ensemble, Kerberos principals with their
+//! credentials, and the compiled Java test programs.
 //!
-//! # Invariants
-//! * Both kinds of server get the same configuration; clients get the same flags.
-//! * Ids are short names, as Hadoop's documentation has them: the servers take host and realm off.
+//! ZooKeeper and Oxkeeper get the same configuration, and their clients get the same flags. As in Hadoop's
+//! documentation, the servers strip the host and realm from each principal, so ACLs use short names.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,8 +16,8 @@ use crate::harness::{Group, Plan, Security};
 use crate::support::dirs::Dir;
 use crate::support::{Kind, cache, ox, ports, process};
 
-/// Short name and principal of everybody; the last one is a stranger to all others.
-const PEOPLE: [(&str, &str); 5] = [
+/// The short name and principal of each user. The last one, `bob`, belongs to none of the services.
+const PRINCIPALS: [(&str, &str); 5] = [
     ("hdfs", "hdfs/nn.zk.test"),
     ("yarn", "yarn/rm.zk.test"),
     ("hbase", "hbase/rs.zk.test"),
@@ -25,31 +25,31 @@ const PEOPLE: [(&str, &str); 5] = [
     ("bob", "bob"),
 ];
 
-/// Sessions of the programs: short, since the tests wait for the end of some.
+/// Session timeout of the client programs. It is short because some tests wait for a session to expire.
 pub const SESSION_MS: u32 = 10_000;
 
-/// How programs log in and connect.
+/// How the client programs authenticate and connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Way {
-    /// By a ticket cache, else by keytab.
+pub struct ClientMode {
+    /// Whether clients authenticate from a ticket cache instead of a keytab.
     pub ticket: bool,
-    /// Through TLS.
+    /// Whether clients connect over TLS.
     pub tls: bool,
 }
 
-/// Jars and compiled programs.
+/// The jars and the compiled Java test programs.
 pub struct Tools {
     classes: Dir,
     jars: String,
-    /// Jars of the broker.
+    /// The directory with the Kafka broker's jars.
     pub kafka: PathBuf,
 }
 
 impl Tools {
-    /// Finds the jars and compiles the programs.
+    /// Finds the jars and compiles the test programs.
     ///
     /// # Errors
-    /// What the cache lacks.
+    /// Fails if the jars are not in the cache or `javac` cannot be run.
     pub fn prepare() -> Result<Tools, String> {
         let (hadoop, hbase) = (cache::jars("hadoop-3.4.1")?, cache::jars("hbase-2.5.11")?);
         let kafka = cache::jars("kafka-3.9.1")?;
@@ -70,39 +70,40 @@ impl Tools {
         }
     }
 
-    /// The class path of Hadoop's and HBase's programs.
+    /// Returns the class path for the Hadoop and HBase programs.
     pub fn classpath(&self) -> String {
         format!("{}:{}:{}", self.classes.path().display(), cache::java_conf().display(), self.jars)
     }
 }
 
-/// A running ensemble and what its clients have.
-pub struct Field<'a> {
+/// A running ensemble, together with the credentials and programs of its clients.
+pub struct Testbed<'a> {
     /// The ensemble.
     pub group: Group,
-    /// How its clients come.
-    pub way: Way,
-    /// The programs.
+    /// How the clients authenticate and connect.
+    pub mode: ClientMode,
+    /// The jars and the compiled test programs.
     pub tools: &'a Tools,
-    /// Configurations and logs.
+    /// The directory for the clients' configuration files and logs.
     pub dir: Dir,
     kind: Kind,
-    secure: Vec<u16>,
+    secure_ports: Vec<u16>,
     keytabs: BTreeMap<&'static str, PathBuf>,
     caches: BTreeMap<&'static str, PathBuf>,
     notes: Vec<String>,
 }
 
-impl<'a> Field<'a> {
-    /// Three servers of `kind` with Kerberos and TLS on all ports.
+impl<'a> Testbed<'a> {
+    /// Starts three servers of the given `kind`, secured with Kerberos and TLS.
     ///
     /// # Errors
-    /// What this machine lacks, or the logs of an ensemble that does not serve.
-    pub fn start(kind: Kind, way: Way, tools: &'a Tools) -> Result<Field<'a>, String> {
+    /// Fails if a prerequisite is missing on this machine, or if the ensemble does not start serving. In the
+    /// second case the error contains the servers' logs.
+    pub fn start(kind: Kind, way: ClientMode, tools: &'a Tools) -> Result<Testbed<'a>, String> {
         let lines = ["kerberos.removeHostFromPrincipal=true", "kerberos.removeRealmFromPrincipal=true"];
         let mut plan = Plan::of(&[kind; 3]).secured(Security::FULL);
         plan.lines = lines.map(str::to_owned).to_vec();
-        // An election on an overloaded machine may take longer than the default hold.
+        // On an overloaded machine, an election may take longer than the default `electionHoldMs`.
         plan.lines.push("electionHoldMs=30000".to_owned());
         let mut group = Group::new(&plan)?;
         let mut secure = Vec::new();
@@ -116,16 +117,16 @@ impl<'a> Field<'a> {
         group.wait_all()?;
         let realm = group.site.realm().ok_or("no realm")?;
         let (mut keytabs, mut caches) = (BTreeMap::new(), BTreeMap::new());
-        for (who, principal) in PEOPLE {
+        for (who, principal) in PRINCIPALS {
             let keytab = realm.keytab(&[principal])?;
             caches.insert(who, realm.kinit_keytab(principal, &keytab, &[])?);
             keytabs.insert(who, keytab);
         }
         let (dir, notes) = (Dir::new("field"), Vec::new());
-        Ok(Field { group, way, tools, dir, kind, secure, keytabs, caches, notes })
+        Ok(Testbed { group, mode: way, tools, dir, kind, secure_ports: secure, keytabs, caches, notes })
     }
 
-    /// Notes what must be the same with every kind of server.
+    /// Records an observation that must be the same for ZooKeeper and Oxkeeper.
     pub fn note(&mut self, what: &str, came: &str) {
         let note = format!("{what}: {came}");
         println!("{:?}: {note}", self.kind);
@@ -136,27 +137,27 @@ impl<'a> Field<'a> {
         self.notes
     }
 
-    /// What the programs connect to.
+    /// Returns the connect string for the client programs.
     pub fn servers(&self) -> String {
-        let secure = || self.secure.iter().map(|port| format!("localhost:{port}")).collect();
-        let all: Vec<String> = if self.way.tls { secure() } else { self.group.addresses() };
+        let secure = || self.secure_ports.iter().map(|port| format!("localhost:{port}")).collect();
+        let all: Vec<String> = if self.mode.tls { secure() } else { self.group.addresses() };
         all.join(",")
     }
 
-    /// A principal's keytab.
+    /// Returns the keytab of the user `who`.
     pub fn keytab(&self, who: &str) -> &Path {
         &self.keytabs[who]
     }
 
-    /// The full name of a principal.
+    /// Returns the full principal name of the user `who`.
     pub fn principal(who: &str) -> String {
-        let found = PEOPLE.iter().find(|(short, _)| *short == who).expect("somebody of ours");
+        let found = PRINCIPALS.iter().find(|(short, _)| *short == who).expect("somebody of ours");
         format!("{}@{REALM}", found.1)
     }
 
-    /// A JAAS file with the section `Client` for a principal.
+    /// Writes a JAAS file with a `Client` section for the user `who`, and returns its path.
     pub fn jaas(&self, who: &str) -> PathBuf {
-        let login = if self.way.ticket {
+        let login = if self.mode.ticket {
             format!("useTicketCache=true doNotPrompt=true ticketCache=\"{}\"", self.caches[who].display())
         } else {
             format!(
@@ -169,7 +170,7 @@ impl<'a> Field<'a> {
         self.dir.write(&format!("{who}.jaas"), &text)
     }
 
-    /// `java` with the flags of a client of `who`.
+    /// Returns a `java` command with the flags that a client running as `who` needs.
     pub fn java(&self, who: &str, jaas: bool) -> Command {
         let mut java = Command::new("java");
         java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-Xmx256m"]);
@@ -177,8 +178,9 @@ impl<'a> Field<'a> {
         if jaas {
             java.arg(format!("-Djava.security.auth.login.config={}", self.jaas(who).display()));
         }
-        if let Some(pki) = self.group.site.pki().filter(|_| self.way.tls) {
-            // Who has a certificate of its own, too, would be two identities: HBase's check wants one.
+        if let Some(pki) = self.group.site.pki().filter(|_| self.mode.tls) {
+            // The client gets no certificate of its own. It would then have two identities, and HBase's ACL
+            // check expects one.
             java.arg("-Dzookeeper.client.secure=true");
             java.arg("-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty");
             java.arg(format!("-Dzookeeper.ssl.trustStore.location={}", pki.path("ca.pem").display()));
@@ -188,12 +190,12 @@ impl<'a> Field<'a> {
         java
     }
 
-    /// The environment of a program that uses the ticket cache of `who`.
+    /// Returns the environment variables that make a program use the ticket cache of `who`.
     pub fn ticket_env(&self, who: &str) -> Vec<(String, String)> {
         self.group.site.realm().expect("a realm").env_with(&self.caches[who])
     }
 
-    /// Starts one of the programs.
+    /// Starts the Java test program with the main class `main`, running as the user `who`.
     pub fn actor(&self, name: &str, who: &str, jaas: bool, main: &str, conf: &[(&str, String)]) -> Actor {
         let mut java = self.java(who, jaas);
         java.args(["-cp", &self.tools.classpath(), main]);
@@ -201,8 +203,9 @@ impl<'a> Field<'a> {
         Actor::start(name, java, self.dir.path())
     }
 
-    /// What a principal is told for one command of the shell.
-    pub fn told(&self, who: &str, words: &[&str]) -> String {
+    /// Runs one `oxkeeper shell` command as the user `who`, and returns its output without the connection
+    /// messages.
+    pub fn run_shell(&self, who: &str, words: &[&str]) -> String {
         let (servers, keytab) = (self.group.addresses().join(","), self.keytab(who).display().to_string());
         let principal = Self::principal(who);
         let login = ["--keytab", &keytab, "--principal", &principal];
@@ -216,50 +219,52 @@ impl<'a> Field<'a> {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    /// Notes what a principal is told; it must be a refusal.
-    pub fn refused(&mut self, who: &str, words: &[&str]) {
-        let told = self.told(who, words);
+    /// Asserts that a shell command is denied to the user `who`, and records the error message.
+    pub fn assert_denied(&mut self, who: &str, words: &[&str]) {
+        let told = self.run_shell(who, words);
         assert!(told.starts_with("Insufficient permission"), "{:?}: {who} {words:?}: {told}", self.kind);
         self.note(&format!("{who} {}", words.join(" ")), &told);
     }
 
-    /// The session that holds an ephemeral znode; `None` if there is no such znode.
+    /// Returns the id of the session that owns an ephemeral znode, or `None` if the znode does not exist.
     pub fn owner(&mut self, who: &str, path: &str) -> Option<String> {
-        self.until(&format!("{who} is told of {path}"), |field| {
-            let told = field.told(who, &["stat", path]);
+        self.wait_until(&format!("{who} is told of {path}"), |field| {
+            let told = field.run_shell(who, &["stat", path]);
             if told.starts_with("Node does not exist") {
                 return Some(None);
             }
-            // Anything else says nothing of the znode: its server may just have ended.
+            // Output without an owner is inconclusive, because the server may just have been stopped. Try
+            // again in that case.
             let owner = told.lines().find_map(|line| line.strip_prefix("ephemeralOwner = "));
             owner.map(|owner| Some(owner.to_owned()))
         })
     }
 
-    /// The member that serves a session, waited for.
+    /// Waits until a member serves the session, and returns the id of that member.
     pub fn server_of(&mut self, session: &str) -> u64 {
         let wanted = format!("sid={session},");
-        self.until(&format!("session {session} is served"), |field| {
+        self.wait_until(&format!("session {session} is served"), |field| {
             let ids = field.group.ids();
             ids.into_iter().find(|id| field.connections(*id).is_ok_and(|answer| answer.contains(&wanted)))
         })
     }
 
-    /// `cons` of a member. Each port tells of its own connections alone.
+    /// Returns a member's reply to `cons`. Each port lists only its own connections, so the secure port is
+    /// asked when the clients use TLS.
     fn connections(&self, id: u64) -> Result<String, String> {
         let at = usize::try_from(id).expect("a small number") - 1;
-        if !self.way.tls {
+        if !self.mode.tls {
             return self.group.members[at].ask("cons");
         }
         let word = self.dir.write("cons", "cons");
         let mut command = Command::new("openssl");
-        command.args(["s_client", "-quiet", "-connect", &format!("localhost:{}", self.secure[at])]);
+        command.args(["s_client", "-quiet", "-connect", &format!("localhost:{}", self.secure_ports[at])]);
         process::run(command, Some(&word), LIMIT).map(|(_, answer)| answer)
     }
 
-    /// Ends the server under a session, by SIGKILL or SIGTERM, waits until another one serves it, and starts the first
-    /// one again.
-    pub fn end_server_under(&mut self, session: &str, kill: bool) {
+    /// Stops the server that a session is connected to, with SIGKILL if `kill` is set and SIGTERM otherwise.
+    /// Waits until another server serves the session, then restarts the stopped one.
+    pub fn restart_server_of(&mut self, session: &str, kill: bool) {
         let id = self.server_of(session);
         if kill {
             self.group.member(id).kill();
@@ -272,7 +277,7 @@ impl<'a> Field<'a> {
         self.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
     }
 
-    /// Kills the leader, waits for another, and starts the first one again.
+    /// Kills the leader, waits until a new one is elected, and restarts the killed member.
     pub fn kill_leader(&mut self) {
         let id = self.group.leader(LIMIT).unwrap_or_else(|why| panic!("{why}"));
         self.group.member(id).kill();
@@ -280,8 +285,9 @@ impl<'a> Field<'a> {
         self.group.join(id).unwrap_or_else(|why| panic!("{why}"));
     }
 
-    /// Waits until something is so.
-    pub fn until<T>(&mut self, what: &str, mut so: impl FnMut(&mut Self) -> Option<T>) -> T {
+    /// Polls `so` until it returns a value. Panics with the description `what` and the servers' logs if that
+    /// takes longer than `LIMIT`.
+    pub fn wait_until<T>(&mut self, what: &str, mut so: impl FnMut(&mut Self) -> Option<T>) -> T {
         let deadline = Instant::now() + LIMIT;
         loop {
             if let Some(found) = so(self) {
@@ -293,7 +299,8 @@ impl<'a> Field<'a> {
     }
 }
 
-/// A TLS port for clients, beside the plain one. Java's server needs its Netty factory for it.
+/// Returns the configuration lines for a TLS client port in addition to the plaintext one. ZooKeeper needs
+/// its Netty connection factory for TLS.
 fn tls_lines(group: &Group, port: u16) -> Vec<String> {
     let pki = group.site.pki().expect("an authority");
     let path = |name: &str| pki.path(name).display().to_string();
@@ -304,7 +311,7 @@ fn tls_lines(group: &Group, port: u16) -> Vec<String> {
         format!("ssl.keyStore.location={}", path("server.pem")),
         format!("ssl.trustStore.location={}", path("ca.pem")),
         "ssl.clientAuth=want".to_owned(),
-        // Clients of 3.8 offer 1.2 alone, servers of 3.9 take 1.3 alone unless they are told.
+        // 3.8 clients offer only TLS 1.2, while 3.9 servers accept only TLS 1.3 by default.
         "ssl.enabledProtocols=TLSv1.3,TLSv1.2".to_owned(),
     ]
 }

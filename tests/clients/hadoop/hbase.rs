@@ -1,11 +1,12 @@
-//! HBase: the check of the base znode's ACL at a master's start, and what clients of another principal may read.
+//! The HBase scenario. It covers the ACL check on the base znode that a master runs at startup, and what the
+//! clients of another principal may read.
 
 use super::actor::Actor;
-use super::field::{Field, SESSION_MS};
+use super::field::{SESSION_MS, Testbed};
 
 const SERVER: &str = "/hbase/rs/server1";
 
-/// A master that also serves regions, and the ACLs it made.
+/// An HBase master that is also registered as a region server, with the ACLs that it set.
 pub struct HBase {
     master: Actor,
     acls: String,
@@ -13,9 +14,10 @@ pub struct HBase {
 }
 
 impl HBase {
-    /// The checks of a master's start, and a client of another principal.
-    pub fn begin(field: &mut Field<'_>) -> HBase {
-        let mut master = watcher(field, "hbase", true);
+    /// Starts the master, runs its startup checks, and verifies what a client of another principal can
+    /// access.
+    pub fn begin(field: &mut Testbed<'_>) -> HBase {
+        let mut master = start_client(field, "hbase", true);
         assert_eq!(master.ask("user", "user"), "hbase");
         master.ask("check", "checked");
         for path in ["/hbase/meta-region-server", "/hbase/splitWAL/t1"] {
@@ -35,50 +37,50 @@ impl HBase {
         assert!(!acls.contains("world:anyone:31"), "{acls}");
         field.note("hbase: ACLs after a start on an open base", &acls);
 
-        stranger(field);
+        check_other_principal(field);
         let owner = field.owner("hbase", SERVER).expect("it serves");
         HBase { master, acls, owner }
     }
 
-    /// After the end of the leader.
-    pub fn goes_on(&mut self, field: &mut Field<'_>) {
-        // Wherever its session was before the kill, it is served now.
+    /// Checks that the region server's znode and the ACLs have survived the death of the ZooKeeper leader.
+    pub fn check_after_leader_kill(&mut self, field: &mut Testbed<'_>) {
+        // Wait until some member serves the session, whichever one served it before the kill.
         field.server_of(&self.owner);
         assert_eq!(field.owner("hbase", SERVER).as_ref(), Some(&self.owner));
         assert_eq!(self.master.ask("acls /hbase", "acls"), self.acls);
-        self.master.never(&["aborts"]);
+        self.master.assert_not_printed(&["aborts"]);
         field.note("hbase: the leader is killed", "the region server's znode stays");
     }
 
-    /// The process dies: so does its znode.
-    pub fn dies(mut self, field: &mut Field<'_>) {
+    /// Kills the HBase process and waits until its ephemeral znode is deleted.
+    pub fn kill_and_await_expiry(mut self, field: &mut Testbed<'_>) {
         self.master.kill();
-        field.until("the region server's znode goes", |field| {
+        field.wait_until("the region server's znode goes", |field| {
             field.owner("hbase", SERVER).is_none().then_some(())
         });
         field.note("hbase: the region server is killed", "its znode goes");
     }
 }
 
-fn watcher(field: &Field<'_>, who: &str, master: bool) -> Actor {
+fn start_client(field: &Testbed<'_>, who: &str, master: bool) -> Actor {
     let mut conf = vec![
         ("hadoop.security.authentication", "kerberos".to_owned()),
         ("hbase.security.authentication", "kerberos".to_owned()),
         ("hbase.zookeeper.quorum", field.servers()),
-        ("hbase.zookeeper.client.kerberos.principal", Field::principal(who)),
+        ("hbase.zookeeper.client.kerberos.principal", Testbed::principal(who)),
         ("zookeeper.session.timeout", SESSION_MS.to_string()),
         ("master", master.to_string()),
     ];
-    // From a keytab HBase logs in itself; tickets it takes as its JAAS file says.
-    if !field.way.ticket {
+    // With a keytab, HBase logs in by itself. With a ticket cache, it relies on the JAAS file.
+    if !field.mode.ticket {
         conf.push(("hbase.zookeeper.client.keytab.file", field.keytab(who).display().to_string()));
     }
-    field.actor(if master { "hmaster" } else { who }, who, field.way.ticket, "Base", &conf)
+    field.actor(if master { "hmaster" } else { who }, who, field.mode.ticket, "Base", &conf)
 }
 
-/// A client of another principal reads what is public, and nothing else.
-fn stranger(field: &mut Field<'_>) {
-    let mut bob = watcher(field, "bob", false);
+/// Checks that a client of another principal can read the public znodes and do nothing else.
+fn check_other_principal(field: &mut Testbed<'_>) {
+    let mut bob = start_client(field, "bob", false);
     for (asked, wanted, answer) in [
         ("list /hbase", "lists", None),
         ("read /hbase/meta-region-server", "reads", Some("x")),

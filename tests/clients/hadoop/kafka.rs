@@ -1,28 +1,29 @@
-//! Kafka: a broker with ZooKeeper registers itself under ACLs of its own.
+//! The Kafka scenario: a broker in ZooKeeper mode registers itself and protects its znodes with ACLs.
 
-use super::field::{Field, SESSION_MS};
+use super::field::{SESSION_MS, Testbed};
 use crate::support::process::Process;
 use crate::support::{cache, ports};
 
 const BROKER: &str = "/brokers/ids/0";
 
-/// A broker.
+/// A running Kafka broker.
 pub struct Kafka {
     broker: Process,
     owner: String,
 }
 
 impl Kafka {
-    /// It registers itself; strangers at its znodes.
-    pub fn begin(field: &mut Field<'_>) -> Kafka {
+    /// Starts the broker, waits until it has registered, and checks that another principal cannot change its
+    /// znodes.
+    pub fn begin(field: &mut Testbed<'_>) -> Kafka {
         let mut broker = start(field);
-        field.until("the broker is registered and leads", |field| {
+        field.wait_until("the broker is registered and leads", |field| {
             assert!(broker.ended().is_none(), "the broker ended:\n{}", broker.log());
-            let controls = field.told("kafka", &["get", "/controller"]).contains("\"brokerid\":0");
+            let controls = field.run_shell("kafka", &["get", "/controller"]).contains("\"brokerid\":0");
             (controls && field.owner("kafka", BROKER).is_some()).then_some(())
         });
         for path in [BROKER, "/controller", "/config/users", "/cluster/id"] {
-            let acl = field.told("kafka", &["getAcl", path]);
+            let acl = field.run_shell("kafka", &["getAcl", path]);
             assert!(acl.contains("'sasl,'kafka"), "{path}: {acl}");
             field.note(&format!("kafka: ACL of {path}"), &acl.replace('\n', " "));
         }
@@ -34,32 +35,35 @@ impl Kafka {
             &["get", "/config/users"],
             &["setAcl", "/brokers", "world:anyone:cdrwa"],
         ] {
-            field.refused("bob", words);
+            field.assert_denied("bob", words);
         }
-        let read = field.told("bob", &["get", BROKER]);
+        let read = field.run_shell("bob", &["get", BROKER]);
         assert!(read.contains("\"endpoints\""), "what is public can be read: {read}");
         let owner = field.owner("kafka", BROKER).expect("it is registered");
         Kafka { broker, owner }
     }
 
-    /// After the end of the leader: it is still registered, or again.
-    pub fn goes_on(&mut self, field: &mut Field<'_>) {
-        let after = field.until("the broker is registered", |field| field.owner("kafka", BROKER));
+    /// Checks that the broker is registered after the death of the ZooKeeper leader, with either its old
+    /// session or a new one.
+    pub fn check_after_leader_kill(&mut self, field: &mut Testbed<'_>) {
+        let after = field.wait_until("the broker is registered", |field| field.owner("kafka", BROKER));
         field.server_of(&after);
         assert!(self.broker.ended().is_none(), "the broker ended:\n{}", self.broker.log());
         println!("kafka: the session is {}", if self.owner == after { "the same" } else { "another" });
         field.note("kafka: the leader is killed", "the broker is registered");
     }
 
-    /// The process dies: so does its registration.
-    pub fn dies(mut self, field: &mut Field<'_>) {
+    /// Kills the broker and waits until its registration is deleted.
+    pub fn kill_and_await_expiry(mut self, field: &mut Testbed<'_>) {
         self.broker.kill();
-        field.until("the broker's znode goes", |field| field.owner("kafka", BROKER).is_none().then_some(()));
+        field.wait_until("the broker's znode goes", |field| {
+            field.owner("kafka", BROKER).is_none().then_some(())
+        });
         field.note("kafka: the broker is killed", "its znode goes");
     }
 }
 
-fn start(field: &Field<'_>) -> Process {
+fn start(field: &Testbed<'_>) -> Process {
     let mut lines = vec![
         "broker.id=0".to_owned(),
         format!("listeners=PLAINTEXT://127.0.0.1:{}", ports::free()),

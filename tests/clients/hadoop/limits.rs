@@ -1,4 +1,4 @@
-//! ZKFC's elector on a server with limits.
+//! Runs the elector of Hadoop's ZKFC against a server that has rate and size limits configured.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -55,7 +55,7 @@ fn flood(server: &Server) -> TcpStream {
 }
 
 #[test]
-fn an_elector_fails_over_beside_a_flood_and_reports_a_hard_limit() {
+fn an_elector_fails_over_during_a_flood_and_reports_a_hard_limit() {
     let tools = need!("ZKFC's elector with limits", Tools::prepare());
     let spec = Spec::new()
         .cfg("maxSessionTimeout=600000")
@@ -76,12 +76,12 @@ fn an_elector_fails_over_beside_a_flood_and_reports_a_hard_limit() {
     first.ask("join", "active");
     second.ask("join", "standby");
     first.ask("quit", "gone");
-    second.hear("active");
-    second.never(&["neutral", "fences"]);
+    second.wait_for_line("active");
+    second.assert_not_printed(&["neutral", "fences"]);
 
     let mut refused = elector("nn3", "/full", &server, &tools, &dir);
     refused.ask("format", "formatted");
     let error = refused.ask("join", "fatal");
     assert!(error.contains("BADARGUMENTS"), "{error}");
-    refused.never(&["active", "standby"]);
+    refused.assert_not_printed(&["active", "standby"]);
 }

@@ -1,54 +1,54 @@
-//! YARN: two ResourceManagers with their own leader election and ZKRMStateStore.
+//! The YARN scenario: two ResourceManagers that use their own leader election and `ZKRMStateStore`.
 //!
-//! # Invariants
-//! * The store is judged by what the leading ResourceManager reads from it.
+//! The content of the store is always checked by reading it through the active ResourceManager.
 
 use super::actor::Actor;
-use super::field::{Field, SESSION_MS};
+use super::field::{SESSION_MS, Testbed};
 use crate::support::ports;
 
 const STORE: &str = "/rmstore/ZKRMStateRoot";
 const ELECTION: &str = "/yarn-leader-election/cluster";
 
-/// The ResourceManagers: one leads, the other one waits.
+/// The active and the standby ResourceManager.
 pub struct Yarn {
     active: Actor,
     standby: Actor,
     pair: Pair,
 }
 
-/// Addresses of both, which each of them has to know.
+/// The first port of each ResourceManager. Each one has to know the addresses of both.
 struct Pair {
     ports: [u16; 2],
 }
 
 impl Yarn {
-    /// The first election, strangers at its znodes, the server under the active one killed; at the end the active
-    /// process stands still.
-    pub fn begin(field: &mut Field<'_>) -> Yarn {
+    /// Runs the first election, checks that unauthorized requests are denied, and kills the server that the
+    /// active ResourceManager is connected to. Leaves the active process paused, ready for `check_fencing`.
+    pub fn begin(field: &mut Testbed<'_>) -> Yarn {
         let pair = Pair { ports: [ports::block(5), ports::block(5)] };
         let mut one = pair.start(field, "rm1");
-        one.hear("active");
+        one.wait_for_line("active");
         let two = pair.start(field, "rm2");
         store(&mut one, 1, "[1]");
-        strangers(field);
+        check_access_denied(field);
         let mut yarn = Yarn { active: one, standby: two, pair };
-        yarn.keeps(field, 2, true);
+        yarn.check_server_restart(field, 2, true);
         yarn.active.mark();
         yarn.standby.mark();
         yarn.active.pause();
         yarn
     }
 
-    /// Another one leads; what the former leader writes now does not reach the store. Then the new leader is killed.
-    pub fn fences(&mut self, field: &mut Field<'_>) {
-        self.standby.hear("active");
+    /// Checks that the standby takes over from the paused ResourceManager, and that a late write of the
+    /// paused one does not reach the store. Then kills the new active process.
+    pub fn check_fencing(&mut self, field: &mut Testbed<'_>) {
+        self.standby.wait_for_line("active");
         store(&mut self.standby, 3, "[1, 2, 3]");
-        self.active.tell("store 99");
+        self.active.send("store 99");
         self.active.resume();
-        self.active.hear("standby");
+        self.active.wait_for_line("standby");
         let keys = self.standby.ask("keys", "keys");
-        self.standby.never(&["standby"]);
+        self.standby.assert_not_printed(&["standby"]);
         assert_eq!(keys, "[1, 2, 3]");
         field.note("yarn: a former leader writes", &format!("it is fenced, the store holds {keys}"));
         std::mem::swap(&mut self.active, &mut self.standby);
@@ -56,9 +56,9 @@ impl Yarn {
         self.active.kill();
     }
 
-    /// The one that was fenced leads again.
-    pub fn takes_over(&mut self, field: &mut Field<'_>) {
-        self.standby.hear("active");
+    /// Checks that the ResourceManager that was fenced becomes active again, and starts a new standby.
+    pub fn check_takeover(&mut self, field: &mut Testbed<'_>) {
+        self.standby.wait_for_line("active");
         let keys = self.standby.ask("keys", "keys");
         assert_eq!(keys, "[1, 2, 3]");
         field.note("yarn: the active process is killed", &format!("the other one leads and has {keys}"));
@@ -66,40 +66,42 @@ impl Yarn {
         self.active = std::mem::replace(&mut self.standby, fresh);
     }
 
-    /// The active one stops in order, and the other one leads at once.
-    pub fn hands_over(&mut self, field: &mut Field<'_>) {
+    /// Stops the active ResourceManager gracefully and checks that the standby takes over.
+    pub fn check_handover(&mut self, field: &mut Testbed<'_>) {
         self.standby.mark();
         self.active.ask("stop", "gone");
-        self.standby.hear("active");
+        self.standby.wait_for_line("active");
         store(&mut self.standby, 4, "[1, 2, 3, 4]");
         field.note("yarn: the active one hands over", "the other one leads and writes");
     }
 
-    /// A third one waits while the server under the active one is restarted.
-    pub fn stays(&mut self, field: &mut Field<'_>) {
+    /// Starts a new standby, and checks that it does not take over while the server of the active
+    /// ResourceManager is restarted.
+    pub fn check_standby_stays_passive(&mut self, field: &mut Testbed<'_>) {
         let fresh = self.pair.start(field, "rm1");
         self.active = std::mem::replace(&mut self.standby, fresh);
-        self.keeps(field, 5, false);
+        self.check_server_restart(field, 5, false);
     }
 
-    /// The server under the active one ends and comes back; the active one goes on.
-    fn keeps(&mut self, field: &mut Field<'_>, key: u32, kill: bool) {
-        let before = session(field);
+    /// Restarts the server that the active ResourceManager is connected to, and checks that the
+    /// ResourceManager stays active and can still write.
+    fn check_server_restart(&mut self, field: &mut Testbed<'_>, key: u32, kill: bool) {
+        let before = active_session(field);
         self.active.mark();
         self.standby.mark();
-        field.end_server_under(&before, kill);
+        field.restart_server_of(&before, kill);
         let all: Vec<u32> = (1..=key).collect();
         store(&mut self.active, key, &format!("{all:?}"));
-        self.standby.never(&["active"]);
-        self.active.never(&["standby"]);
-        assert_eq!(session(field), before);
+        self.standby.assert_not_printed(&["active"]);
+        self.active.assert_not_printed(&["standby"]);
+        assert_eq!(active_session(field), before);
         let how = if kill { "killed" } else { "restarted" };
         field.note(&format!("yarn: the server under the active one is {how}"), "it leads on and writes");
     }
 }
 
 impl Pair {
-    fn start(&self, field: &Field<'_>, id: &str) -> Actor {
+    fn start(&self, field: &Testbed<'_>, id: &str) -> Actor {
         let mut conf: Vec<(String, String)> = Vec::new();
         let mut set =
             |key: &str, value: &str| conf.push((format!("yarn.resourcemanager.{key}"), value.to_owned()));
@@ -128,14 +130,16 @@ impl Pair {
     }
 }
 
-/// The leader writes; the store holds `all` then.
+/// Stores `key` through the active ResourceManager and asserts that the store then contains exactly the keys
+/// in `all`.
 fn store(rm: &mut Actor, key: u32, all: &str) {
     rm.ask(&format!("store {key}"), "asked");
     assert_eq!(rm.ask("keys", "keys"), all);
 }
 
-/// Another principal is kept out; and who logs in as YARN but is not the leader cannot change the store.
-fn strangers(field: &mut Field<'_>) {
+/// Checks that another principal is denied access, and that the `yarn` principal cannot change the store
+/// unless it is the active ResourceManager.
+fn check_access_denied(field: &mut Testbed<'_>) {
     let (lock, child) = (format!("{STORE}/RM_ZK_FENCING_LOCK"), format!("{STORE}/RMAppRoot/x"));
     for words in [
         &["get", STORE][..],
@@ -146,14 +150,14 @@ fn strangers(field: &mut Field<'_>) {
         &["setAcl", STORE, "world:anyone:cdrwa"],
         &["ls", ELECTION],
     ] {
-        field.refused("bob", words);
+        field.assert_denied("bob", words);
     }
-    field.refused("yarn", &["create", &lock]);
-    field.refused("yarn", &["delete", &format!("{STORE}/EpochNode")]);
+    field.assert_denied("yarn", &["create", &lock]);
+    field.assert_denied("yarn", &["delete", &format!("{STORE}/EpochNode")]);
 }
 
-/// The session that leads.
-fn session(field: &mut Field<'_>) -> String {
+/// Returns the session that holds the election lock.
+fn active_session(field: &mut Testbed<'_>) -> String {
     let lock = format!("{ELECTION}/ActiveStandbyElectorLock");
-    field.until("somebody leads", |field| field.owner("yarn", &lock))
+    field.wait_until("somebody leads", |field| field.owner("yarn", &lock))
 }

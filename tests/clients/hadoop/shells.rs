@@ -1,8 +1,8 @@
-//! zkCli.sh and the C client at the secure ensemble: short sessions with a Kerberos login.
+//! Runs short Kerberos-authenticated sessions of zkCli and of the C client against the secure ensemble.
 
 use std::process::Command;
 
-use super::field::Field;
+use super::field::Testbed;
 use crate::clients::transcript::Transcript;
 use crate::harness::site::{REALM, USER};
 use crate::support::{Kind, cache, java, process, skip};
@@ -10,14 +10,14 @@ use crate::support::{Kind, cache, java, process, skip};
 const SCRIPT: &str = "create /cli data\ngetAcl /\nsetAcl /cli auth::cdrwa\ngetAcl /cli\nwhoami\nls /\nset /cli more\n\
                       get /cli\ncreate -e -s /cli/e x\nls /cli\ndelete /cli\ndeleteall /cli\nget /cli\nquit\n";
 
-/// All of it on one ensemble.
-pub fn play(field: &mut Field<'_>) {
+/// Runs both clients against the ensemble.
+pub fn run(field: &mut Testbed<'_>) {
     let servers = field.group.addresses().join(",");
     zkcli(field, &servers);
     c_client(field, &servers);
 }
 
-fn zkcli(field: &mut Field<'_>, servers: &str) {
+fn zkcli(field: &mut Testbed<'_>, servers: &str) {
     let part = "zkCli at the secure ensemble";
     let mut command = match java::zkcli_plain(Kind::Java396, servers) {
         Ok(command) => command,
@@ -40,7 +40,7 @@ fn zkcli(field: &mut Field<'_>, servers: &str) {
     field.note("zkCli", &lines.join("\n  "));
 }
 
-fn c_client(field: &mut Field<'_>, servers: &str) {
+fn c_client(field: &mut Testbed<'_>, servers: &str) {
     let login = match cache::c_sasl() {
         Ok(login) => login,
         Err(why) => return skip::not_run("C client at the secure ensemble", &why),

@@ -1,7 +1,8 @@
-//! Where kazoo's suite runs: a realm for its logins, and what protects an ensemble's members from strangers.
+//! The environment for kazoo's test suite: a Kerberos realm for its SASL tests, and the settings with which
+//! the members of an ensemble authenticate each other.
 //!
-//! # Invariants
-//! * Names are those that the suite's own tests expect; both kinds of server get the same files.
+//! The realm, principal and file names are those that kazoo's tests expect. ZooKeeper and Oxkeeper get the
+//! same files.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,25 +11,29 @@ use crate::harness::pki::Pki;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 
-/// The realm that kazoo's tests of GSSAPI name.
+/// The realm that kazoo's GSSAPI tests use.
 const REALM: &str = "KAZOOTEST.ORG";
 
-/// A realm, and the servers' keys.
-pub struct Place {
+/// A running Kerberos realm, with the keytabs and certificates for the servers.
+pub struct KazooEnvironment {
     realm: Realm,
     dir: Dir,
     pki: Pki,
     servers: u16,
 }
 
-impl Place {
-    /// A place for this many servers.
+impl KazooEnvironment {
+    /// Creates the environment for an ensemble of `servers` members.
     ///
     /// # Errors
-    /// What of Kerberos this machine lacks.
-    pub fn new(servers: u16) -> Result<Place, String> {
-        let place =
-            Place { realm: Realm::start(REALM)?, dir: Dir::new("kazoo-place"), pki: Pki::new(), servers };
+    /// Fails if the Kerberos tools are missing on this machine.
+    pub fn new(servers: u16) -> Result<KazooEnvironment, String> {
+        let place = KazooEnvironment {
+            realm: Realm::start(REALM)?,
+            dir: Dir::new("kazoo-place"),
+            pki: Pki::new(),
+            servers,
+        };
         for (file, principal) in [
             ("server.keytab", "zookeeper/127.0.0.1"),
             ("client.keytab", "client"),
@@ -44,24 +49,25 @@ impl Place {
         self.dir.path().join(name)
     }
 
-    /// Servers of the harness.
+    /// Returns the number of servers that kazoo's harness starts.
     pub fn servers(&self) -> u16 {
         self.servers
     }
 
-    /// Sets the environment of a run whose own files are in `own`.
+    /// Sets the environment variables for one run of the suite. `own` is the directory for that run's files.
     pub fn prepare(&self, command: &mut Command, own: &Path) {
         command.envs(self.realm.env()).env("KRB5_TEST_ENV", self.dir.path());
         command.env("KRB5CCNAME", format!("FILE:{}", own.join("tickets").display()));
         command.env("OXKEEPER_PEER_FLAGS", self.realm.java_flags().join(" "));
         if self.servers > 1 {
-            command.env("OXKEEPER_PEER_CFG", self.dir.write("quorum.cfg", &self.lines()));
+            command.env("OXKEEPER_PEER_CFG", self.dir.write("quorum.cfg", &self.quorum_config()));
             command.env("OXKEEPER_PEER_JAAS", self.dir.write("quorum.jaas", &self.jaas()));
         }
     }
 
-    /// Members log in to each other by Kerberos, through TLS.
-    fn lines(&self) -> String {
+    /// Returns the configuration lines that make the members use TLS and authenticate each other with
+    /// Kerberos.
+    fn quorum_config(&self) -> String {
         let path = |name: &str| self.pki.path(name).display().to_string();
         format!(
             "sslQuorum=true\nssl.quorum.keyStore.location={}\nssl.quorum.trustStore.location={}\n\

@@ -1,4 +1,4 @@
-//! Fuzzes `aprequest`.
+//! The libFuzzer entry point for the `aprequest` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

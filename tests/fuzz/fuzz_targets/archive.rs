@@ -1,4 +1,4 @@
-//! Fuzzes `archive`.
+//! The libFuzzer entry point for the `archive` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `authpacket`.
+//! The libFuzzer entry point for the `authpacket` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

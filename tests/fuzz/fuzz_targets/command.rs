@@ -1,4 +1,4 @@
-//! Fuzzes `command`.
+//! The libFuzzer entry point for the `command` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

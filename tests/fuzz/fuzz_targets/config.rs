@@ -1,4 +1,4 @@
-//! Fuzzes `config`.
+//! The libFuzzer entry point for the `config` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

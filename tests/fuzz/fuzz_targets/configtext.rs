@@ -1,4 +1,4 @@
-//! Fuzzes `configtext`.
+//! The libFuzzer entry point for the `configtext` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

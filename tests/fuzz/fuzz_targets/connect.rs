@@ -1,4 +1,4 @@
-//! Fuzzes `connect`.
+//! The libFuzzer entry point for the `connect` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

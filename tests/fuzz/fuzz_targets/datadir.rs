@@ -1,4 +1,4 @@
-//! Fuzzes `datadir`.
+//! The libFuzzer entry point for the `datadir` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `digest`.
+//! The libFuzzer entry point for the `digest` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `epochs`.
+//! The libFuzzer entry point for the `epochs` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `flags`.
+//! The libFuzzer entry point for the `flags` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

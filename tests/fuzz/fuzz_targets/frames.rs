@@ -1,4 +1,4 @@
-//! Fuzzes `frames`.
+//! The libFuzzer entry point for the `frames` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

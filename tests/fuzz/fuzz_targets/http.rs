@@ -1,4 +1,4 @@
-//! Fuzzes `http`.
+//! The libFuzzer entry point for the `http` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `initial`.
+//! The libFuzzer entry point for the `initial` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `jaas`.
+//! The libFuzzer entry point for the `jaas` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `jks`.
+//! The libFuzzer entry point for the `jks` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `kdcanswer`.
+//! The libFuzzer entry point for the `kdcanswer` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `keytab`.
+//! The libFuzzer entry point for the `keytab` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `log`.
+//! The libFuzzer entry point for the `log` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

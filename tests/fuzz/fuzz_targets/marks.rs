@@ -1,4 +1,4 @@
-//! Fuzzes `marks`.
+//! The libFuzzer entry point for the `marks` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

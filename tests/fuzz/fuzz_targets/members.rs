@@ -1,4 +1,4 @@
-//! Fuzzes `members`.
+//! The libFuzzer entry point for the `members` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `names`.
+//! The libFuzzer entry point for the `names` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `notification`.
+//! The libFuzzer entry point for the `notification` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `packet`.
+//! The libFuzzer entry point for the `packet` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `payload`.
+//! The libFuzzer entry point for the `payload` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `pem`.
+//! The libFuzzer entry point for the `pem` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `pkcs12`.
+//! The libFuzzer entry point for the `pkcs12` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `principals`.
+//! The libFuzzer entry point for the `principals` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

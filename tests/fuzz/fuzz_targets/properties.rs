@@ -1,4 +1,4 @@
-//! Fuzzes `properties`.
+//! The libFuzzer entry point for the `properties` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `reply`.
+//! The libFuzzer entry point for the `reply` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `request`.
+//! The libFuzzer entry point for the `request` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

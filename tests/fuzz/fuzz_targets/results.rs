@@ -1,4 +1,4 @@
-//! Fuzzes `results`.
+//! The libFuzzer entry point for the `results` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `rules`.
+//! The libFuzzer entry point for the `rules` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `servers`.
+//! The libFuzzer entry point for the `servers` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `snapshot`.
+//! The libFuzzer entry point for the `snapshot` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,4 +1,4 @@
-//! Fuzzes `subject`.
+//! The libFuzzer entry point for the `subject` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

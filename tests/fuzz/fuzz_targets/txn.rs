@@ -1,4 +1,4 @@
-//! Fuzzes `txn`.
+//! The libFuzzer entry point for the `txn` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

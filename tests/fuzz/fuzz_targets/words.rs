@@ -1,4 +1,4 @@
-//! Fuzzes `words`.
+//! The libFuzzer entry point for the `words` target, which is defined in `tests/fuzz/targets`.
 #![no_main]
 #[path = "../targets/mod.rs"]
 mod targets;

@@ -1,8 +1,7 @@
-//! What lies in a data directory, read from a disk in memory.
+//! Fuzz targets for the files of a data directory and for backups, read from an in-memory disk.
 //!
-//! # Invariants
-//!
-//! * Damage is a refusal in words, never a panic; a refusal changes nothing on the disk.
+//! Damaged files must cause an error message, never a panic. A start that is refused must not change anything
+//! on the disk.
 
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
@@ -13,7 +12,7 @@ fn dirs() -> Dirs {
     Dirs::new(Path::new("/z"), Path::new("/z"))
 }
 
-/// A disk with folders and these files.
+/// Returns a disk with the usual directories and these files.
 fn disk(files: &[(PathBuf, &[u8])]) -> MemDisk {
     let (disk, dirs) = (MemDisk::new(), dirs());
     for folder in [dirs.log(), dirs.oxkeeper()] {
@@ -32,14 +31,15 @@ fn at(name: &str) -> PathBuf {
     dirs().log().join(name)
 }
 
-/// A transaction log: as it is, and as the entries of a log that is framed around it.
+/// A transaction log. The input is used both as a whole log file and as the contents of correctly framed
+/// entries.
 pub mod log {
     use super::{at, disk};
     use oxkeeper::storage::log::format;
     use oxkeeper::storage::log::read::SegmentReader;
     use oxkeeper::txn;
 
-    /// Entries that can be read, and where reading ended.
+    /// Returns the readable entries and the offset at which reading stopped.
     fn read(bytes: &[u8]) -> (Vec<Vec<u8>>, u64) {
         let disk = disk(&[(at("log.1"), bytes)]);
         let mut reader = SegmentReader::open(&disk, &at("log.1")).expect("a readable disk");
@@ -73,7 +73,7 @@ pub mod log {
         let (entries, end) = read(data);
         let mut again = framed(&entries);
         if !entries.is_empty() {
-            // The version and database id of the header are not judged.
+            // The reader ignores the version and the database id in the header, so copy them from the input.
             again[4..16].copy_from_slice(&data[4..16]);
             assert_eq!(again, data[..usize::try_from(end).expect("a short file")]);
         }
@@ -83,7 +83,8 @@ pub mod log {
     }
 }
 
-/// A snapshot, plain or packed as its first bytes say: what can be read is written and read again.
+/// A snapshot, whose first bytes select the compression. Whatever can be read is also written out and read
+/// back.
 pub mod snapshot {
     use super::{at, disk};
     use oxkeeper::config::settings::Compression;
@@ -111,9 +112,9 @@ pub mod snapshot {
         }
     }
 
-    struct Nobody;
+    struct DiscardingVisitor;
 
-    impl SnapshotVisitor for Nobody {
+    impl SnapshotVisitor for DiscardingVisitor {
         fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
             Ok(())
         }
@@ -136,17 +137,18 @@ pub mod snapshot {
 
     pub fn decode(data: &[u8]) -> bool {
         let (disk, file) = file(data);
-        read_snapshot(&disk, &file, &mut Nobody).is_ok()
+        read_snapshot(&disk, &file, &mut DiscardingVisitor).is_ok()
     }
 
     pub fn check(data: &[u8]) {
         let (disk, file) = file(data);
         let mut all = Collected::default();
         let info = read_snapshot(&disk, &file, &mut all).ok();
-        // An input that breaks off still names nodes: sealed anew they are a snapshot.
+        // Even a truncated input yields some nodes. Writing them out with a new checksum gives a valid
+        // snapshot.
         for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
             let (again, told) = written(&all, info.as_ref(), compression);
-            // Text outside the basic plane is not read back as it was, as in Java.
+            // As in Java, characters outside the Basic Multilingual Plane do not survive a round trip.
             if !data.iter().any(|b| *b >= 0xf0) || compression == file.compression && info.is_some() {
                 assert_eq!(again.nodes, all.nodes);
             }
@@ -179,7 +181,8 @@ pub mod snapshot {
     }
 }
 
-/// currentEpoch, acceptedEpoch and currentEpoch.tmp, joined by NUL, behind eight bytes of last zxid.
+/// The epoch files. The input is the last zxid in eight bytes, followed by the contents of `currentEpoch`,
+/// `acceptedEpoch` and `currentEpoch.tmp`, separated by NUL bytes.
 pub mod epochs {
     use super::{at, disk};
     use oxkeeper::disk::mem::MemDisk;
@@ -213,7 +216,8 @@ pub mod epochs {
     }
 }
 
-/// Both copies of the durable marks, joined by NUL: as they are, and the first one with the sum that it lacks.
+/// The two copies of the sync marks, separated by a NUL byte. The first copy is also tried with a correct
+/// checksum, which the fuzzer cannot compute.
 pub mod marks {
     use super::{dirs, disk};
     use oxkeeper::disk::mem::MemDisk;
@@ -233,18 +237,19 @@ pub mod marks {
 
     pub fn check(data: &[u8]) {
         let copies: Vec<&[u8]> = data.splitn(2, |b| *b == 0).collect();
-        kept(load(&copies));
+        check_round_trip(load(&copies));
         let mut summed = copies.first().copied().unwrap_or_default().to_vec();
         if let Some(at) = summed.windows(5).position(|w| w == b"\nsum ") {
             summed.truncate(at + 1);
         }
         let sum = crc32fast::hash(&summed);
         summed.extend_from_slice(format!("sum {sum:08x}\n").as_bytes());
-        kept(load(&[&summed]));
+        check_round_trip(load(&[&summed]));
     }
 
-    /// What is read, written and read again is the same, but for its number.
-    fn kept((disk, set): (MemDisk, Option<MarkSet>)) {
+    /// Asserts that loaded marks are unchanged after being written and loaded again, except for their
+    /// sequence number.
+    fn check_round_trip((disk, set): (MemDisk, Option<MarkSet>)) {
         let Some(set) = set else { return };
         let mut marks = MarkFiles::new(disk.clone(), dirs(), set.clone());
         marks.sync().expect("room");
@@ -253,7 +258,7 @@ pub mod marks {
     }
 }
 
-/// A whole data directory: files with a kind, a zxid, a length; recovery from it, twice.
+/// A whole data directory. Recovery runs twice and must give the same state both times.
 pub mod datadir {
     use super::{at, dirs, disk};
     use oxkeeper::disk::mem::MemDisk;
@@ -275,7 +280,8 @@ pub mod datadir {
         TreeConfig { extended_types: true, ..TreeConfig::default() }
     }
 
-    /// `kind zxid length length` and so many bytes, again and again.
+    /// Builds a disk from the input. Each file is encoded as one byte for its kind, one for its zxid and two
+    /// for its length, followed by its content.
     fn files(data: &[u8]) -> MemDisk {
         let mut files: Vec<(PathBuf, Vec<u8>)> = Vec::new();
         let mut rest = data;
@@ -298,7 +304,8 @@ pub mod datadir {
         disk(&files)
     }
 
-    /// A log of entries, each behind one byte of length, numbered upwards from `first` where they can be decoded.
+    /// Builds a log from entries that are each preceded by one length byte. Entries that can be decoded get
+    /// consecutive zxids, starting at `first`.
     fn entries(mut bytes: &[u8], first: i64) -> Vec<u8> {
         let mut out = format::header().to_vec();
         let mut zxid = first;
@@ -344,7 +351,7 @@ pub mod datadir {
     }
 }
 
-/// A tar file as a backup, or the text of a manifest.
+/// A backup. The input is used both as a tar archive and as the text of a manifest.
 pub mod archive {
     use oxkeeper::cli::archive::{CopyThrottle, Manifest, open, verify};
     use oxkeeper::cli::fault::CommandError;
@@ -380,7 +387,7 @@ pub mod archive {
         if let Ok(manifest) = Manifest::parse(data) {
             assert_eq!(Manifest::parse(&manifest.to_bytes()).expect("what we write, we read"), manifest);
         }
-        // With the right checksum: what the fuzzer cannot compute.
+        // Also try the manifest with a correct checksum, which the fuzzer cannot compute.
         if let Ok(manifest) = serde_json::from_slice::<Manifest>(data) {
             let again = Manifest::parse(&manifest.to_bytes());
             assert!(again.map_or(true, |read| read == manifest));

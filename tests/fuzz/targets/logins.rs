@@ -1,6 +1,7 @@
-//! What logs in: tokens of clients, and the keytab that they are judged by.
+//! Fuzz targets for authentication: Kerberos and DIGEST-MD5 tokens, keytabs, KDC replies and quorum
+//! authentication packets.
 
-/// The first token of a GSSAPI client: its framing and the readable part of its AP-REQ.
+/// The first token of a GSSAPI client: its framing and the unencrypted part of its AP-REQ.
 pub mod aprequest {
     use oxkeeper::kerberos::token::ap_req;
 
@@ -38,7 +39,7 @@ pub mod keytab {
     }
 }
 
-/// What a KDC answers, as doctor reads it.
+/// A reply from a KDC, as `oxkeeper doctor` parses it.
 pub mod kdcanswer {
     use oxkeeper::kerberos::kdc::{KdcResponse, read};
 
@@ -50,7 +51,7 @@ pub mod kdcanswer {
         match read(data) {
             Some(KdcResponse::Error(error)) => {
                 assert!(error.code >= 0 && error.enctypes.len() <= 32);
-                // Bytes that are no UTF-8 take three each.
+                // Each byte of invalid UTF-8 becomes a three-byte replacement character.
                 assert!(error.text.len() <= 3 * data.len());
             }
             Some(KdcResponse::Reply(reply)) => assert_eq!(Some(KdcResponse::Reply(reply)), read(data)),
@@ -59,7 +60,7 @@ pub mod kdcanswer {
     }
 }
 
-/// DIGEST-MD5: a token as the answer to our challenge, and as another server's challenge.
+/// DIGEST-MD5. The input is used both as a client's response and as a server's challenge.
 pub mod digest {
     use oxkeeper::config::Secret;
     use oxkeeper::config::jaas::parse_jaas;
@@ -82,8 +83,8 @@ pub mod digest {
         DigestClient::new(login, [9; 24])
     }
 
-    /// Whoever the token proves to be.
-    fn answered(data: &[u8]) -> Option<String> {
+    /// Passes the input to a server as a response, and returns the authenticated user, if any.
+    fn authenticated_user(data: &[u8]) -> Option<String> {
         let mut server = server();
         assert!(matches!(server.step(Some(b"")), Ok(DigestServerStep::Challenge(_))));
         match server.step(Some(data)) {
@@ -93,8 +94,8 @@ pub mod digest {
         }
     }
 
-    /// What a client answers to the token as a challenge.
-    fn challenged(data: &[u8]) -> Option<Vec<u8>> {
+    /// Passes the input to a client as a challenge, and returns the client's response, if any.
+    fn client_response(data: &[u8]) -> Option<Vec<u8>> {
         let mut client = client();
         assert!(matches!(client.step(None), Ok(ClientStep::Send(_))));
         match client.step(Some(data)) {
@@ -105,18 +106,18 @@ pub mod digest {
     }
 
     pub fn decode(data: &[u8]) -> bool {
-        answered(data).is_some() | challenged(data).is_some()
+        authenticated_user(data).is_some() | client_response(data).is_some()
     }
 
     pub fn check(data: &[u8]) {
-        assert!(answered(data).is_none_or(|user| user == "bob"));
-        if let Some(answer) = challenged(data) {
+        assert!(authenticated_user(data).is_none_or(|user| user == "bob"));
+        if let Some(answer) = client_response(data) {
             assert!(!String::from_utf8_lossy(&answer).contains("secret"));
         }
     }
 }
 
-/// A packet of a login between servers.
+/// A packet of the SASL exchange between two servers.
 pub mod authpacket {
     use oxkeeper::peer::auth_packet::{AuthPacket, Decoded};
 
@@ -129,7 +130,8 @@ pub mod authpacket {
         assert!(used <= data.len());
         let mut again = Vec::new();
         packet.encode(&mut again);
-        // An unknown status is an error, whose number is another.
+        // An unknown status is decoded as an error and encoded with a different number, so the bytes may
+        // differ from the input.
         assert_eq!(again.len(), used);
         assert_eq!(AuthPacket::decode(&again), Ok(Decoded::Packet(packet, used)));
     }

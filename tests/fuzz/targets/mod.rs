@@ -1,8 +1,8 @@
-//! One target per decoder: what the fuzzers call, and what `make test` replays the corpus through.
+//! The fuzz targets, one for each decoder. The fuzzers call them, and `make test` replays the corpus through
+//! them.
 //!
-//! # Invariants
-//!
-//! * A target never panics, whatever the bytes; what decodes is encoded again and must mean the same.
+//! A target must not panic on any input. Where an encoder exists, a decoded value must also keep its meaning
+//! when it is encoded and decoded again.
 
 mod disk;
 mod logins;
@@ -13,27 +13,28 @@ mod web;
 mod wire;
 
 /// A decoder under test.
-#[allow(dead_code)] // the fuzzers check alone, the replay does all
+#[allow(dead_code)] // the fuzzers use only `name` and `check`
 pub struct Target {
-    /// Its name: that of its corpus and of its fuzzer.
+    /// The name of the target, its corpus directory and its fuzzer.
     pub name: &'static str,
-    /// Decodes and drops; was it taken? What the memory bound is measured on.
+    /// Decodes the input, drops the result, and returns whether the input was accepted. Memory use is
+    /// measured on this function.
     pub decode: fn(&[u8]) -> bool,
-    /// Decodes and holds the oracles against it.
+    /// Decodes the input and asserts the properties that the result must have.
     pub check: fn(&[u8]),
-    /// Bytes of memory that a byte of an input may cost: of one that is refused, of one that is taken.
+    /// Bytes of memory allowed per input byte, for a rejected and for an accepted input.
     pub factors: (usize, usize),
-    /// Bytes that any input may cost: what the decoder builds whatever it reads.
+    /// Bytes of memory allowed regardless of the input size.
     pub reserve: usize,
 }
 
-/// What a decoder may cost beyond its input.
+/// The default for `Target::reserve`.
 const RESERVE: usize = 64 << 10;
 
-/// What a reader of files may cost beyond: a few buffers of a fixed size.
+/// The reserve for targets that read files through a few fixed-size buffers.
 const BUFFERS: usize = 3 * oxkeeper::limits::STORAGE_READ_BUFFER;
 
-/// What compiling the patterns of a few rules may cost.
+/// The reserve for compiling the regular expressions of a few name rules.
 const PATTERNS: usize = 32 * oxkeeper::limits::NAME_PATTERN_BYTES;
 
 macro_rules! targets {
@@ -49,8 +50,9 @@ macro_rules! targets {
     };
 }
 
-// A client's or server's frame that is refused costs no more than itself. Texts and files are the operator's own and
-// bounded by their sizes.
+// The columns are the target, its memory factors for rejected and for accepted inputs, and its reserve. A
+// rejected frame of the client protocol may use no more memory than its own size. Configuration texts and
+// files have larger factors, because they come from the operator and are limited in size.
 targets! {
     wire::connect 1 1 RESERVE;
     wire::frames 1 1 RESERVE;
@@ -92,8 +94,8 @@ targets! {
     web::http 16 32 RESERVE;
 }
 
-/// Runs one target by its name (the fuzzers' entry).
-#[allow(dead_code)] // see above
+/// Runs the target with this name. This is the entry point of the fuzzers.
+#[allow(dead_code)] // used only by the fuzzers
 pub fn run(name: &str, data: &[u8]) {
     let target = TARGETS.iter().find(|t| t.name == name).expect("a target of that name");
     (target.check)(data);

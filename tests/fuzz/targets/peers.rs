@@ -1,19 +1,18 @@
-//! What members of an ensemble send each other, before anything of it is believed.
+//! Fuzz targets for the messages that the members of an ensemble send each other.
 //!
-//! # Invariants
-//!
-//! * A stream gives the same packets whatever the pieces it comes in; what is decoded is encoded to what it was.
+//! A stream must decode to the same packets however it is split into chunks, and every decoded message must
+//! survive a round trip through its encoder.
 
 use bytes::{Bytes, BytesMut};
 
-/// A stream of packets between leader and learner. The first byte is the size of the pieces.
+/// A stream of packets between a leader and a learner. The first byte of the input is the chunk size.
 pub mod packet {
     use super::BytesMut;
     use oxkeeper::peer::{BadPacket, Packet};
 
     const LIMIT: usize = 300;
 
-    fn pieces(stream: &[u8], size: usize) -> (Vec<Packet>, Option<BadPacket>, usize) {
+    fn decode_in_chunks(stream: &[u8], size: usize) -> (Vec<Packet>, Option<BadPacket>, usize) {
         let (mut buffer, mut packets) = (BytesMut::new(), Vec::new());
         for piece in stream.chunks(size) {
             buffer.extend_from_slice(piece);
@@ -40,14 +39,14 @@ pub mod packet {
 
     pub fn check(data: &[u8]) {
         let Some((size, stream)) = data.split_first() else { return };
-        let whole = pieces(stream, stream.len().max(1));
-        assert_eq!(pieces(stream, usize::from(*size).max(1)), whole);
+        let whole = decode_in_chunks(stream, stream.len().max(1));
+        assert_eq!(decode_in_chunks(stream, usize::from(*size).max(1)), whole);
         let mut again = Vec::new();
         for packet in &whole.0 {
             assert!(packet.data.as_ref().is_none_or(|d| d.len() <= LIMIT));
             packet.encode(&mut again);
         }
-        let (packets, error, rest) = pieces(&again, again.len().max(1));
+        let (packets, error, rest) = decode_in_chunks(&again, again.len().max(1));
         if !data.iter().any(|b| *b >= 0xf0) {
             assert_eq!(packets, whole.0);
         }
@@ -55,7 +54,7 @@ pub mod packet {
     }
 }
 
-/// What is in a packet, by its kind.
+/// The payload of a packet. The input is tried as each kind of payload.
 pub mod payload {
     use super::Bytes;
     use oxkeeper::peer::payload::{decode_designated, decode_number, encode_designated, encode_number};
@@ -94,7 +93,7 @@ pub mod payload {
     }
 }
 
-/// One notification of an election.
+/// An election notification or heartbeat.
 pub mod notification {
     use oxkeeper::peer::{Heartbeat, Notification};
 
@@ -114,7 +113,8 @@ pub mod notification {
         assert_eq!(again[..28], data[..28]);
         let second =
             Notification::decode(&again).expect("what we encode, we decode").expect("and do not ignore");
-        // The epoch is told by us even where it follows from the zxid, and text that is none is replaced.
+        // Only the decoded values are compared in full. The encoder always writes the epoch, even if the
+        // input left it implied by the zxid, and invalid text has been replaced.
         assert_eq!(second, note);
     }
 }
@@ -131,7 +131,8 @@ pub mod initial {
         match InitialMessage::decode(data) {
             Ok(InitialDecoded::Initial(initial, used)) => {
                 assert!(used <= data.len());
-                // A caller that names nothing but wildcards is called where the configuration says.
+                // No addresses remain if the sender listed only wildcard addresses. The receiver then uses
+                // the configured ones.
                 let told = initial.addresses.len();
                 if told == 0 && initial.protocol != InitialProtocol::Legacy {
                     return;
@@ -152,7 +153,7 @@ pub mod initial {
     }
 }
 
-/// A configuration as members tell it.
+/// An ensemble configuration in the text form that members exchange.
 pub mod configtext {
     use oxkeeper::config::quorum::Ensemble;
 
@@ -170,7 +171,8 @@ pub mod configtext {
                 let text = ensemble.to_string();
                 let again = read(&text).unwrap_or_else(|e| panic!("{text}: {e}"));
                 assert_eq!(again.to_string(), text);
-                // The addresses of a member are sorted when they are written.
+                // A member's addresses are sorted when they are written, so the two values may differ in that
+                // order.
                 assert_eq!((again.voters(), again.version), (ensemble.voters(), ensemble.version));
             }
             Err(why) => assert!(!why.is_empty() && !why.contains('\n')),

@@ -1,6 +1,6 @@
-//! What people, clients and configuration files write as text.
+//! Fuzz targets for text that comes from clients, operators and configuration files.
 
-/// Texts that clients send: paths, scheme and id, digests.
+/// Strings that clients send: paths, ACL schemes and ids, and digest credentials.
 pub mod names {
     use oxkeeper::auth::{DigestAlgorithm, Providers};
     use oxkeeper::types::path;
@@ -44,7 +44,7 @@ pub mod names {
     }
 }
 
-/// A Kerberos name and what the usual rules make of it.
+/// A Kerberos principal name, parsed and then mapped with typical `auth_to_local` rules.
 pub mod principals {
     use oxkeeper::auth::names::{NamePolicy, Principal};
     use oxkeeper::config::settings::AuthSettings;
@@ -82,7 +82,7 @@ pub mod principals {
     }
 }
 
-/// Rules of auth_to_local.
+/// A list of `auth_to_local` rules.
 pub mod rules {
     use oxkeeper::auth::names::NamePolicy;
     use oxkeeper::config::settings::AuthSettings;
@@ -110,7 +110,7 @@ pub mod rules {
     }
 }
 
-/// The first four bytes of a connection, and a whitelist of words behind them.
+/// A four-letter word, followed by a comma-separated whitelist.
 pub mod words {
     use oxkeeper::admin::{Whitelist, Word};
     use oxkeeper::config::settings::FourLw;
@@ -167,12 +167,12 @@ pub mod members {
         parse_member(&text).is_ok() | ensemble(&text).is_some()
     }
 
-    /// Addresses are written in this order.
+    /// Sorts a member's addresses into the order in which they are written.
     fn sort(member: &mut ConfiguredMember) {
         member.addresses.sort_by(|a, b| a.host.cmp(&b.host));
     }
 
-    /// Lines `key=value`.
+    /// Parses `key=value` lines as a dynamic configuration.
     fn ensemble(text: &str) -> Option<Ensemble> {
         let place = ConfigLocation::default();
         let mut findings = Findings::default();
@@ -203,7 +203,7 @@ pub mod members {
     }
 }
 
-/// A line of the shell, an ACL, and the shell's own arguments.
+/// Input to `oxkeeper shell`. The text is tried as a command line, as an ACL, and as the program's arguments.
 pub mod command {
     use oxkeeper::cli::shell::{acl, parse_arguments, parse_line};
 
@@ -244,7 +244,7 @@ pub mod properties {
         parse_properties(data).is_ok()
     }
 
-    /// Every character as an escape: nothing in it means anything else.
+    /// Writes every character as a `\uXXXX` escape, so that none has a special meaning.
     fn escaped(text: &str) -> String {
         text.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect()
     }
@@ -256,7 +256,7 @@ pub mod properties {
         for e in &entries {
             again += &format!("{}={}\n", escaped(&e.key), escaped(&e.value));
         }
-        // The bound of a file's size is not that of its escaped form.
+        // Escaping can make the text exceed the size limit for a properties file.
         if again.len() > data.len().max(64 << 10) {
             return;
         }
@@ -266,7 +266,7 @@ pub mod properties {
     }
 }
 
-/// A line of JVM flags, and the same text as java.env.
+/// Text that is parsed both as a line of JVM flags and as a `java.env` file.
 pub mod flags {
     use oxkeeper::config::{flags, shell};
 
@@ -313,7 +313,8 @@ pub mod jaas {
     }
 }
 
-/// zoo.cfg, java.env, a JAAS file and a dynamic configuration, joined by NUL.
+/// The contents of `zoo.cfg`, `java.env`, a JAAS file and a dynamic configuration file, separated by NUL
+/// bytes.
 pub mod config {
     use oxkeeper::config::{ConfigFileReader, LoadRequest, LoadedConfig, load};
     use std::path::Path;

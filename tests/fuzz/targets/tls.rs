@@ -1,4 +1,4 @@
-//! Certificates' names, and key stores: what an operator installs and what peers show.
+//! Fuzz targets for the key stores that operators install and the certificates that peers present.
 
 use oxkeeper::config::Secret;
 use oxkeeper::config::settings::StoreKind;
@@ -11,7 +11,7 @@ fn opens(kind: StoreKind, data: &[u8]) -> bool {
     store::parse(kind, data, &Secret::new(PASSWORD)).is_ok()
 }
 
-/// Keys come with certificates, and what is printed of a store has none of its bytes.
+/// Checks that every key in a parsed store has a certificate chain, and that `Debug` output hides the key.
 fn check_store(kind: StoreKind, data: &[u8]) {
     if let Ok(entries) = store::parse(kind, data, &Secret::new(PASSWORD)) {
         assert!(entries.keys.iter().all(|entry| !entry.chain.is_empty()));
@@ -20,7 +20,7 @@ fn check_store(kind: StoreKind, data: &[u8]) {
     let _ = store::parse(kind, data, &Secret::default());
 }
 
-/// The contents of a name, or a whole certificate.
+/// The DER content of a distinguished name, or a complete certificate.
 pub mod subject {
     use oxkeeper::tls::certificate::Certificate;
     use oxkeeper::tls::name::rfc2253;
@@ -43,7 +43,8 @@ pub mod subject {
     }
 }
 
-/// A Java key store; what stands in front of the hash at its end is read whatever the hash is.
+/// A Java key store (JKS). Its body is also parsed without checking the hash at the end, which the fuzzer
+/// cannot compute.
 pub mod jks {
     use super::{PASSWORD, Secret, StoreKind, check_store, opens};
     use oxkeeper::tls::store::jks::{MAGIC, parse_without_hash};
@@ -63,7 +64,8 @@ pub mod jks {
     }
 }
 
-/// What OpenSSL is given, after the look at what it would cost.
+/// A PKCS #12 store. As in production, it is passed to OpenSSL only after a check of how expensive it would
+/// be to open.
 pub mod pkcs12 {
     use super::{StoreKind, check_store, opens};
     use oxkeeper::tls::store::pkcs12::check_structure;
@@ -81,7 +83,7 @@ pub mod pkcs12 {
     }
 }
 
-/// PEM texts with certificates, keys and revocation lists.
+/// PEM files with certificates, keys and revocation lists.
 pub mod pem {
     use super::{StoreKind, check_store, opens};
     use oxkeeper::tls::crl;

@@ -1,14 +1,14 @@
-//! What clients, servers and logs send as jute records.
+//! Fuzz targets for the jute records of the client protocol and the transaction log.
 //!
-//! # Invariants
-//!
-//! * Text outside the basic plane is written as Java writes it and read as Java reads it, which does not give it back;
-//!   everything else comes back as it was, and a second round changes nothing.
+//! Every decoded value must survive a round trip through its encoder. The exception is text outside the Basic
+//! Multilingual Plane: Oxkeeper encodes and decodes it as Java does, which changes it. A second round trip
+//! must never change anything.
 
 use std::fmt::Debug;
 
-/// Encoding `value` and decoding it again: the same value, and the same again.
-fn round<T: PartialEq + Debug>(data: &[u8], value: T, again: impl Fn(&T) -> T) {
+/// Checks that `again`, which encodes and decodes a value, returns `value` unchanged. If `data` may contain a
+/// four-byte UTF-8 sequence, only the second round trip has to be stable.
+fn check_round_trip<T: PartialEq + Debug>(data: &[u8], value: T, again: impl Fn(&T) -> T) {
     let second = again(&value);
     if !data.iter().any(|b| *b >= 0xf0) {
         assert_eq!(second, value);
@@ -16,9 +16,9 @@ fn round<T: PartialEq + Debug>(data: &[u8], value: T, again: impl Fn(&T) -> T) {
     assert_eq!(again(&second), second);
 }
 
-/// The first frame of a connection, both ways.
+/// The connect request and the connect response.
 pub mod connect {
-    use super::round;
+    use super::check_round_trip;
     use oxkeeper::proto::{ConnectRequest, ConnectResponse};
 
     pub fn decode(data: &[u8]) -> bool {
@@ -27,14 +27,14 @@ pub mod connect {
 
     pub fn check(data: &[u8]) {
         if let Ok(request) = ConnectRequest::decode(data) {
-            round(data, request, |r| {
+            check_round_trip(data, request, |r| {
                 let mut out = Vec::new();
                 r.encode(&mut out);
                 ConnectRequest::decode(&out[4..]).expect("what we encode, we decode")
             });
         }
         if let Ok(response) = ConnectResponse::decode(data) {
-            round(data, response, |r| {
+            check_round_trip(data, response, |r| {
                 let mut out = Vec::new();
                 r.encode(&mut out);
                 ConnectResponse::decode(&out[4..]).expect("what we encode, we decode")
@@ -43,8 +43,9 @@ pub mod connect {
     }
 }
 
-/// A stream of frames, in one piece and in small ones, as our server and as our client cut it: the same frames, the
-/// same end. The first byte is the size of the pieces.
+/// A stream of length-prefixed frames. The server's and the client's framing code must find the same frames
+/// and the same error, whether the stream arrives at once or in chunks. The first byte of the input is the
+/// chunk size.
 pub mod frames {
     use oxkeeper::client::wire::take_frame;
     use oxkeeper::net::frame::{FrameStatus, Leftover, peek_frame};
@@ -121,9 +122,9 @@ pub mod frames {
     }
 }
 
-/// A client's frame: header, then the record of its op code.
+/// A request frame: the header, followed by the record for its op code.
 pub mod request {
-    use super::round;
+    use super::check_round_trip;
     use oxkeeper::jute::Reader;
     use oxkeeper::proto::{OpCode, Request, RequestHeader};
 
@@ -145,25 +146,25 @@ pub mod request {
             r.encode_record(&mut out);
             out
         };
-        // A request borrows from its frame, so the values of the rounds are bytes.
+        // A request borrows from its frame, so the round trip is checked on the encoded bytes.
         let once = bytes(&request);
         let back = match Request::decode(op, &mut Reader::new(&once)) {
             Ok(back) => back,
-            // The flags of a create part say what it is, so a part that contradicts itself comes
-            // out as another one, whose flags may then be impossible.
+            // The type of a create operation in a multi is derived from its flags. If the input's type and
+            // flags contradict each other, it is encoded as another type, for which the flags may be invalid.
             Err(_) if matches!(request, Request::Multi(_) | Request::MultiRead(_)) => return,
             Err(e) => panic!("what we encode, we decode: {e}"),
         };
         if !data.iter().any(|b| *b >= 0xf0) {
             assert_eq!(back, request);
         }
-        round(data, once, |b| bytes(&Request::decode(op, &mut Reader::new(b)).expect("again")));
+        check_round_trip(data, once, |b| bytes(&Request::decode(op, &mut Reader::new(b)).expect("again")));
     }
 }
 
-/// A server's frame, read in every way in which our client reads one.
+/// A reply frame, parsed with each of the client's reply decoders.
 pub mod reply {
-    use super::round;
+    use super::check_round_trip;
     use bytes::Bytes;
     use oxkeeper::client::reply;
     use oxkeeper::jute::records::{write_acls, write_stat};
@@ -199,10 +200,10 @@ pub mod reply {
         let body = Bytes::copy_from_slice(r.rest());
         let strings = |w: &mut Writer<'_, Vec<u8>>, list: &[String]| w.vector(list, |w, s| w.string(Some(s)));
         if let Ok(path) = reply::path(&body) {
-            round(data, path, |p| reply::path(&written(|w| w.string(Some(p)))).expect("again"));
+            check_round_trip(data, path, |p| reply::path(&written(|w| w.string(Some(p)))).expect("again"));
         }
         if let Ok(both) = reply::path_and_stat(&body) {
-            round(data, both, |(p, s)| {
+            check_round_trip(data, both, |(p, s)| {
                 let out = written(|w| {
                     w.string(Some(p));
                     write_stat(w, s);
@@ -211,10 +212,10 @@ pub mod reply {
             });
         }
         if let Ok(stat) = reply::stat(&body) {
-            round(data, stat, |s| reply::stat(&written(|w| write_stat(w, s))).expect("again"));
+            check_round_trip(data, stat, |s| reply::stat(&written(|w| write_stat(w, s))).expect("again"));
         }
         if let Ok(both) = reply::data(&body) {
-            round(data, both, |(d, s)| {
+            check_round_trip(data, both, |(d, s)| {
                 let out = written(|w| {
                     w.buffer(d.as_deref());
                     write_stat(w, s);
@@ -223,10 +224,10 @@ pub mod reply {
             });
         }
         if let Ok(names) = reply::strings(&body) {
-            round(data, names, |n| reply::strings(&written(|w| strings(w, n))).expect("again"));
+            check_round_trip(data, names, |n| reply::strings(&written(|w| strings(w, n))).expect("again"));
         }
         if let Ok(both) = reply::strings_and_stat(&body) {
-            round(data, both, |(n, s)| {
+            check_round_trip(data, both, |(n, s)| {
                 let out = written(|w| {
                     strings(w, n);
                     write_stat(w, s);
@@ -235,7 +236,7 @@ pub mod reply {
             });
         }
         if let Ok(both) = reply::acl_and_stat(&body) {
-            round(data, both, |(a, s)| {
+            check_round_trip(data, both, |(a, s)| {
                 let out = written(|w| {
                     write_acls(w, a);
                     write_stat(w, s);
@@ -244,7 +245,7 @@ pub mod reply {
             });
         }
         if let Ok(ids) = reply::identities(&body) {
-            round(data, ids, |ids| {
+            check_round_trip(data, ids, |ids| {
                 let out = written(|w| {
                     w.vector(ids, |w, (scheme, user)| {
                         w.string(Some(scheme));
@@ -257,7 +258,7 @@ pub mod reply {
         if let Ok(event) = WatcherEvent::decode(&mut r)
             && (event.kind, event.state) == (EventKind::Deleted as i32, 3)
         {
-            round(data, event, |e| {
+            check_round_trip(data, event, |e| {
                 let mut out = Vec::new();
                 event_frame(&mut out, header.zxid, EventKind::Deleted, &e.path);
                 WatcherEvent::decode(&mut Reader::new(&out[20..])).expect("again")
@@ -268,7 +269,7 @@ pub mod reply {
 
 /// The results of a multi and of a multiRead.
 pub mod results {
-    use super::round;
+    use super::check_round_trip;
     use oxkeeper::client::{OpResult, ReadResult, reply};
     use oxkeeper::error::Code;
     use oxkeeper::jute::Writer;
@@ -281,10 +282,10 @@ pub mod results {
 
     pub fn check(data: &[u8]) {
         if let Ok(outcome) = reply::multi(data) {
-            round(data, outcome, |o| reply::multi(&outcome_bytes(o)).expect("again"));
+            check_round_trip(data, outcome, |o| reply::multi(&outcome_bytes(o)).expect("again"));
         }
         if let Ok(reads) = reply::multi_read(data) {
-            round(data, reads, |r| reply::multi_read(&reads_bytes(r)).expect("again"));
+            check_round_trip(data, reads, |r| reply::multi_read(&reads_bytes(r)).expect("again"));
         }
     }
 
@@ -350,7 +351,7 @@ pub mod results {
 
 /// A log entry or proposal.
 pub mod txn {
-    use super::round;
+    use super::check_round_trip;
     use oxkeeper::txn;
 
     pub fn decode(data: &[u8]) -> bool {
@@ -359,6 +360,6 @@ pub mod txn {
 
     pub fn check(data: &[u8]) {
         let Ok(record) = txn::decode(data) else { return };
-        round(data, record, |r| txn::decode(&r.to_bytes()).expect("what we encode, we decode"));
+        check_round_trip(data, record, |r| txn::decode(&r.to_bytes()).expect("what we encode, we decode"));
     }
 }

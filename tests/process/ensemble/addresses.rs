@@ -1,8 +1,8 @@
-//! Members whose hosts have more than one address, in network namespaces.
+//! Tests members whose hosts have more than one address, using network namespaces.
 
 use std::net::IpAddr;
 
-use super::{SETTLE, turn};
+use super::{SETTLE, run_exclusively};
 use crate::harness::network::Network;
 use crate::harness::{Group, Plan};
 use crate::need;
@@ -16,14 +16,15 @@ fn name(id: u64) -> String {
     format!("zk{id}")
 }
 
-/// Three members named zk1 to zk3 that are not running yet. `second` adds an address, which the name lists first.
+/// Creates three members with the host names `zk1` to `zk3`, without starting them. `second` adds another
+/// address to each host, and the name resolves to that address first.
 fn named(
     kinds: [Kind; 3],
     lines: &[&str],
     second: fn(&Network, u64) -> Result<IpAddr, String>,
 ) -> Result<Group, String> {
     let lines = lines.iter().map(|line| (*line).to_owned()).collect();
-    let mut group = Group::new(&Plan { apart: true, lines, ..Plan::of(&kinds) })?;
+    let mut group = Group::new(&Plan { in_namespaces: true, lines, ..Plan::of(&kinds) })?;
     let mut hosts = Vec::new();
     for id in IDS {
         hosts.push((second(group.network(), id)?, name(id)));
@@ -39,7 +40,8 @@ fn start(group: &mut Group) -> Outcome {
     group.wait_all()
 }
 
-/// Kills the leader twice, and waits each time until the others serve and it has joined again.
+/// Kills the leader twice. After each kill, waits until the others have elected a new leader and the killed
+/// member has rejoined.
 fn change_leaders(group: &mut Group) -> Outcome {
     for _ in 0..2 {
         let leader = group.leader(SETTLE)?;
@@ -51,7 +53,7 @@ fn change_leaders(group: &mut Group) -> Outcome {
     Ok(())
 }
 
-/// The numbers of IPv4 and IPv6 sockets that listen on a member's election port.
+/// Returns how many IPv4 and IPv6 sockets listen on a member's election port.
 fn election_listeners(group: &mut Group, id: u64) -> [usize; 2] {
     let member = group.member(id);
     let pid = member.pid().expect("it runs");
@@ -76,7 +78,7 @@ fn run(scenario: impl FnOnce() -> Outcome) {
 
 #[test]
 fn ensemble_members_listen_on_both_ip_versions_unless_ipv4_is_preferred() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: IPv6 in network namespaces", has_ipv6());
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &[], Network::add_ipv6)?;
@@ -90,18 +92,20 @@ fn ensemble_members_listen_on_both_ip_versions_unless_ipv4_is_preferred() {
 
 #[test]
 fn ensemble_java_members_reach_a_member_with_both_ip_versions() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: IPv6 beside Java", has_ipv6().and(java::classpath(Kind::Java396)));
-    // Our member has the smallest id, so every election connection to it is made by Java.
+    // The Oxkeeper member has the smallest id, so all of its election connections are opened by the ZooKeeper
+    // members.
     run(|| start(&mut named([Kind::Oxkeeper, Kind::Java396, Kind::Java396], &[], Network::add_ipv6)?));
 }
 
-/// Limits that outlast the test's patience, so that waiting for a silent address fails it.
+/// Connection timeouts that exceed the test's own deadline, so that the test fails if a member waits for an
+/// unresponsive address.
 const LONG_LIMITS: [&str; 2] = ["connectToLearnerMasterLimit=2000", "cnxTimeout=1000000"];
 
 #[test]
 fn ensemble_a_silent_address_of_a_name_delays_no_election() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: a name with a silent address", Network::new(1).map(drop));
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &LONG_LIMITS, Network::add_silent_address)?;
@@ -114,7 +118,8 @@ fn ensemble_a_silent_address_of_a_name_delays_no_election() {
     });
 }
 
-/// Waits until member 1, which runs alone, has logged why each address of member 2 fails.
+/// Waits until member 1, which is running alone, has logged why it cannot connect to each address of member
+/// 2.
 fn reports_both_addresses(group: &mut Group) -> Outcome {
     let refused = format!("at {} cannot be connected to", group.network().namespace(2).address);
     let deadline = std::time::Instant::now() + SETTLE;
@@ -134,10 +139,10 @@ fn reports_both_addresses(group: &mut Group) -> Outcome {
 
 #[test]
 fn ensemble_a_silent_address_of_a_server_line_delays_no_election() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: multiAddress with a silent address", Network::new(1).map(drop));
     run(|| {
-        let mut group = Group::new(&Plan { apart: true, ..Plan::of(&[Kind::Oxkeeper; 3]) })?;
+        let mut group = Group::new(&Plan { in_namespaces: true, ..Plan::of(&[Kind::Oxkeeper; 3]) })?;
         group.lines.extend(LONG_LIMITS.map(str::to_owned));
         group.lines.push("multiAddress.enabled=true".to_owned());
         for id in IDS {
@@ -154,16 +159,16 @@ fn ensemble_a_silent_address_of_a_server_line_delays_no_election() {
 
 #[test]
 fn ensemble_check_warns_about_a_name_that_is_only_loopback() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: a name for 127.0.1.1", Network::new(1).map(drop));
     run(|| {
         let mut group = named([Kind::Oxkeeper; 3], &[], Network::add_silent_address)?;
         group.network().set_hosts(1, &[(IpAddr::from([127, 0, 1, 1]), name(1))])?;
         group.launch(1)?;
         group.launch(2)?;
-        let checked = group.member(1).checked();
+        let checked = group.member(1).check_output();
         assert!(checked.contains("zk1 resolves only to 127.0.1.1"), "{checked}");
-        assert!(!group.member(2).checked().contains("resolves"));
+        assert!(!group.member(2).check_output().contains("resolves"));
         Ok(())
     });
 }

@@ -1,4 +1,5 @@
-//! The operator's commands on ensembles that accept clients only over TLS and answer only `srvr`.
+//! Tests the operator commands against ensembles that accept clients only over TLS and allow only the
+//! four-letter word `srvr`.
 
 use std::fs;
 use std::time::Instant;
@@ -6,14 +7,14 @@ use std::time::Instant;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::turn;
+use super::run_exclusively;
 use crate::harness::group::SETTLE;
 use crate::harness::site::available;
 use crate::harness::{Group, Plan, Security};
 use crate::need;
 use crate::support::{Kind, java, ox, ports, process};
 
-/// Starts an ensemble in which each member has an address of its own and no `clientPort`.
+/// Starts an ensemble in which each member has its own address and no `clientPort`.
 fn start_tls_only(plan: Plan) -> Group {
     let mut group = Group::new(&Plan { own_addresses: true, ..plan }).expect("an ensemble");
     let servers = group.server_lines();
@@ -40,7 +41,8 @@ fn start_tls_only(plan: Plan) -> Group {
     group
 }
 
-/// Runs `oxkeeper LINE` as on member 1, with `{config}` for its zoo.cfg. Returns the exit status and the output.
+/// Runs `oxkeeper` with the arguments in `line` in the environment of member 1, replacing `{config}` with the
+/// path of its `zoo.cfg`. Returns the exit status and the output.
 fn run(group: &Group, line: &str) -> (i32, String) {
     let member = &group.members[0];
     let line = line.replace("{config}", &member.config().display().to_string());
@@ -50,8 +52,8 @@ fn run(group: &Group, line: &str) -> (i32, String) {
     (status.code().expect("an exit status"), output)
 }
 
-/// Repeats `line` until `accept` likes its exit status and output, which it returns.
-fn until(group: &Group, line: &str, accept: impl Fn(i32, &str) -> bool) -> String {
+/// Repeats a command until `accept` returns true for its exit status and output, and returns that output.
+fn run_until(group: &Group, line: &str, accept: impl Fn(i32, &str) -> bool) -> String {
     let deadline = Instant::now() + SETTLE;
     loop {
         let (status, output) = run(group, line);
@@ -64,7 +66,7 @@ fn until(group: &Group, line: &str, accept: impl Fn(i32, &str) -> bool) -> Strin
 }
 
 fn succeeds(group: &Group, line: &str) -> String {
-    until(group, line, |status, _| status == 0)
+    run_until(group, line, |status, _| status == 0)
 }
 
 fn healthy(group: &Group) -> Value {
@@ -74,7 +76,7 @@ fn healthy(group: &Group) -> Value {
 #[test]
 fn every_command_takes_tls_and_kerberos_from_the_configuration() {
     need!("ensemble: Kerberos", available());
-    let _turn = turn();
+    let _turn = run_exclusively();
     let group = start_tls_only(Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL));
     assert_eq!(healthy(&group)["can_stop"], json!([1, 2, 3]));
     let home = group.members[0].home().display();
@@ -109,7 +111,7 @@ fn every_command_takes_tls_and_kerberos_from_the_configuration() {
 
 #[test]
 fn silent_and_dead_members_forbid_stopping_another() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let plan = Plan {
         observers: vec![Kind::Oxkeeper; 3],
         lines: vec!["secondSite.servers=4,5,6".to_owned()],
@@ -123,11 +125,14 @@ fn silent_and_dead_members_forbid_stopping_another() {
     let silent = if report["leader"] == 3 { 2 } else { 3 };
     group.member(silent).signal(Signal::STOP);
     group.member(6).kill();
-    let output =
-        until(&group, "status --json --timeout 2 --safe-to-stop 1 --config {config}", |status, output| {
+    let output = run_until(
+        &group,
+        "status --json --timeout 2 --safe-to-stop 1 --config {config}",
+        |status, output| {
             assert_eq!(status, 1, "{output}");
             serde_json::from_str::<Value>(output).expect("JSON")["can_stop"] == json!([silent, 6])
-        });
+        },
+    );
     assert!(output.contains("are not a quorum") && output.contains("timed out"), "{output}");
     group.member(silent).signal(Signal::CONT);
 }
@@ -135,7 +140,7 @@ fn silent_and_dead_members_forbid_stopping_another() {
 #[test]
 fn the_ensemble_view_includes_java_members() {
     need!("ensemble: ZooKeeper 3.9", java::classpath(Kind::Java396));
-    let _turn = turn();
+    let _turn = run_exclusively();
     let group =
         start_tls_only(Plan::of(&[Kind::Oxkeeper, Kind::Java396, Kind::Oxkeeper]).secured(Security::TLS));
     assert_eq!(healthy(&group)["members"][1]["version"], "ZooKeeper 3.9.6");

@@ -1,11 +1,11 @@
-//! Servers that die, stand still, have no room, or a slow disk.
+//! Tests ensembles in which a member is killed, is paused, runs out of disk space, or has a slow disk.
 
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::{LoadedGroup, plan, rounds, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::harness::group::SETTLE;
 use crate::harness::history::now;
 use crate::harness::site::available;
@@ -16,29 +16,29 @@ use crate::support::dirs::Dir;
 
 #[test]
 fn ensemble_kills_of_the_leader_lose_nothing() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for round in 0..rounds(5, 50) {
         let id = loaded.leader();
-        loaded.now(format!("kill -9 of leader {id}"));
+        loaded.record_event(format!("kill -9 of leader {id}"));
         loaded.group.member(id).kill();
-        loaded.progress();
+        loaded.wait_for_progress();
         if round % 3 == 2 {
-            // Nobody to lose any more: with the second one gone nothing is acknowledged, with it back all is.
+            // Kill a second member too, so that the quorum is lost. Writes must resume once both are back.
             let other = loaded.leader();
             loaded.group.member(other).kill();
             loaded.join_both(id, other);
         } else {
             loaded.join(id);
         }
-        loaded.progress();
+        loaded.wait_for_progress();
     }
     loaded.finish(0);
 }
 
 impl LoadedGroup {
-    /// Starts two members at once: neither can serve without the other.
+    /// Starts two members before waiting for either of them to serve.
     fn join_both(&mut self, a: u64, b: u64) {
         for id in [a, b] {
             self.group.launch(id).unwrap_or_else(|why| panic!("{why}"));
@@ -48,68 +48,71 @@ impl LoadedGroup {
 }
 
 #[test]
-fn ensemble_members_that_stand_still_are_done_without() {
-    let _turn = turn();
+fn ensemble_keeps_serving_while_a_member_is_paused() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 6) {
         let (leader, follower) = (loaded.leader(), loaded.follower());
         for id in [follower, leader] {
-            loaded.now(format!("SIGSTOP of server {id}"));
+            loaded.record_event(format!("SIGSTOP of server {id}"));
             loaded.group.member(id).signal(Signal::STOP);
-            loaded.progress();
+            loaded.wait_for_progress();
             loaded.group.member(id).signal(Signal::CONT);
             loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-            loaded.progress();
+            loaded.wait_for_progress();
         }
     }
     loaded.finish(0);
 }
 
 #[test]
-fn ensemble_a_full_disk_costs_its_member_only() {
-    let _turn = turn();
+fn ensemble_a_full_disk_affects_only_its_member() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let home = Dir::new("small");
-    let disk = need!("ensemble: a full disk", Small::mount(home.path()));
+    let disk = need!("ensemble: a full disk", SmallDisk::mount(home.path()));
     let plan = Plan { lines: vec!["preAllocSize=64".to_owned()], ..plan() };
     let mut group = crate::harness::Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
-    // The highest number leads at first: the disk that fills is the leader's.
+    // The member with the highest id is the first leader, so this fills the leader's disk.
     group.member(3).put_data_in(&disk.path().join("data"));
     for id in group.ids() {
         group.launch(id).unwrap_or_else(|why| panic!("{why}"));
     }
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-    let load = group.load(crate::harness::load::By::Rust, &super::shape()).unwrap_or_else(|w| panic!("{w}"));
+    let load =
+        group.load(crate::harness::load::LoadDriver::Rust, &super::shape()).unwrap_or_else(|w| panic!("{w}"));
     let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
     for _ in 0..rounds(1, 3) {
         let leader = loaded.leader();
-        loaded.now(format!("disk full of server 3, server {leader} leads"));
+        loaded.record_event(format!("disk full of server 3, server {leader} leads"));
         disk.fill();
-        loaded.progress();
+        loaded.wait_for_progress();
         disk.clear();
-        if !loaded.group.member(3).runs() {
+        if !loaded.group.member(3).is_running() {
             loaded.join(3);
         }
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        loaded.progress();
+        loaded.wait_for_progress();
     }
     loaded.finish(0);
 }
 
 #[test]
-fn ensemble_a_slow_disk_holds_nobody_up() {
-    let _turn = turn();
+fn ensemble_one_slow_disk_does_not_delay_writes() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     need!("ensemble: a slow disk", SlowDisk::possible());
-    // Java's servers in the full run: what is asked of ours is no more than they do.
+    // The full run repeats the test with ZooKeeper, to show that it demands no more of Oxkeeper than
+    // ZooKeeper delivers.
     let java = Plan::of(&[Kind::Java396; 3]).secured(Security::FULL);
     for plan in [plan(), java].iter().take(rounds(1, 2)) {
         slow_disks(plan);
     }
 }
 
-/// Each write needs two disks of three: one that takes its time, the leader's or another, is not waited for.
+/// A write needs only two of the three disks, so it must not wait for one slow disk, whether that is the
+/// leader's or a follower's.
 fn slow_disks(plan: &Plan) {
     let mut loaded = LoadedGroup::start(plan).unwrap_or_else(|why| panic!("{why}"));
     for leads in [true, false] {
@@ -117,7 +120,7 @@ fn slow_disks(plan: &Plan) {
         let pid = loaded.group.member(id).pid().expect("a running server");
         let disk = SlowDisk::of(pid);
         let from = now();
-        std::thread::sleep(SLOWLY * 2);
+        std::thread::sleep(SYNC_DELAY * 2);
         let mut waits = loaded.load.so_far().waits_after(from);
         drop(disk);
         waits.sort_by(f64::total_cmp);
@@ -125,15 +128,15 @@ fn slow_disks(plan: &Plan) {
         let (median, longest) = (waited(waits.len() / 2), waited(waits.len().saturating_sub(1)));
         let said = format!("{} writes, median {median:.0} ms, longest {longest:.0} ms", waits.len());
         println!("server {id}, leader: {leads}, syncs slowly: {said}");
-        assert!(longest * 2.0 < SLOWLY.as_millis() as f64, "writes wait for the slow disk: {said}");
+        assert!(longest * 2.0 < SYNC_DELAY.as_millis() as f64, "writes wait for the slow disk: {said}");
     }
     loaded.finish(0);
 }
 
-/// How long a sync of a slow disk takes.
-const SLOWLY: Duration = Duration::from_secs(2);
+/// How long a sync takes on a slow disk.
+const SYNC_DELAY: Duration = Duration::from_secs(2);
 
-/// Lets every sync of a process take [`SLOWLY`], until dropped.
+/// Uses `strace` to delay the syncs of a process, normally by [`SYNC_DELAY`], until it is dropped.
 pub(super) struct SlowDisk(Child);
 
 impl SlowDisk {
@@ -146,17 +149,18 @@ impl SlowDisk {
     }
 
     pub(super) fn possible() -> Result<(), String> {
-        let tried =
-            SlowDisk::trace(&["true"], "fdatasync", SLOWLY).output().map_err(|e| format!("strace: {e}"))?;
+        let tried = SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)
+            .output()
+            .map_err(|e| format!("strace: {e}"))?;
         let said = || String::from_utf8_lossy(&tried.stderr).trim().to_owned();
         if tried.status.success() { Ok(()) } else { Err(said()) }
     }
 
     fn of(pid: u32) -> SlowDisk {
-        SlowDisk::attach(pid, "fdatasync", SLOWLY)
+        SlowDisk::attach(pid, "fdatasync", SYNC_DELAY)
     }
 
-    /// A disk on which no sync returns, of a file or of a directory.
+    /// Simulates a disk on which syncs of files and directories never return.
     pub(super) fn frozen(pid: u32) -> SlowDisk {
         SlowDisk::attach(pid, "fsync,fdatasync", Duration::from_secs(1000))
     }
@@ -172,7 +176,7 @@ impl SlowDisk {
         };
         let deadline = Instant::now() + SETTLE;
         while !traced() {
-            assert!(Instant::now() < deadline, "strace does not get hold of the server");
+            assert!(Instant::now() < deadline, "strace did not attach to the server");
             std::thread::sleep(Duration::from_millis(10));
         }
         SlowDisk(child)
@@ -181,30 +185,30 @@ impl SlowDisk {
 
 impl Drop for SlowDisk {
     fn drop(&mut self) {
-        // It lets go of the server first.
+        // On SIGTERM, strace detaches from the server before it exits.
         let pid = rustix::process::Pid::from_child(&self.0);
         let _ = rustix::process::kill_process(pid, Signal::TERM);
         let _ = self.0.wait();
     }
 }
 
-/// A file system of a few megabytes in memory.
-struct Small(std::path::PathBuf);
+/// A mounted tmpfs of 48 MiB.
+struct SmallDisk(std::path::PathBuf);
 
-impl Small {
-    fn mount(at: &std::path::Path) -> Result<Small, String> {
+impl SmallDisk {
+    fn mount(at: &std::path::Path) -> Result<SmallDisk, String> {
         let mut command = Command::new("mount");
         command.args(["-t", "tmpfs", "-o", "size=48m", "tmpfs"]).arg(at);
         let output = command.output().map_err(|e| format!("mount: {e}"))?;
         let said = || format!("mount: {}", String::from_utf8_lossy(&output.stderr).trim());
-        if output.status.success() { Ok(Small(at.to_path_buf())) } else { Err(said()) }
+        if output.status.success() { Ok(SmallDisk(at.to_path_buf())) } else { Err(said()) }
     }
 
     fn path(&self) -> &std::path::Path {
         &self.0
     }
 
-    /// Writes until nothing goes in any more.
+    /// Writes to a filler file until the file system is full.
     fn fill(&self) {
         use std::io::Write as _;
         let mut file = std::fs::File::create(self.0.join("filler")).expect("a file");
@@ -216,9 +220,9 @@ impl Small {
     }
 }
 
-impl Drop for Small {
+impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // A server of this test may still end.
+        // Retry, because a server that is still exiting keeps the file system busy.
         for _ in 0..50 {
             let done = Command::new("umount").arg(&self.0).output();
             if done.is_ok_and(|o| o.status.success()) {

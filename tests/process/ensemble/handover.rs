@@ -1,14 +1,14 @@
-//! The leadership goes to another member: by `oxkeeper transfer`, and by SIGTERM.
+//! Tests leadership transfer, both by `oxkeeper transfer` and when the leader receives SIGTERM.
 
 use std::time::Duration;
 
-use super::{LoadedGroup, plan, rounds, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::harness::site::available;
 use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::{ox, process};
 
-/// `oxkeeper transfer` on the machine of a member: its exit code and what it printed.
+/// Runs `oxkeeper transfer` against the rescue socket of member `of`, and returns its exit code and output.
 pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i32>, String) {
     let socket = group.member(of).home().join("rescue.sock").display().to_string();
     let to = to.map(|id| id.to_string());
@@ -19,8 +19,8 @@ pub(super) fn transfer(group: &mut Group, of: u64, to: Option<u64>) -> (Option<i
 }
 
 #[test]
-fn ensemble_the_leadership_goes_where_it_is_sent_and_no_session_ends() {
-    let _turn = turn();
+fn ensemble_leadership_is_transferred_without_losing_sessions() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let lines = vec!["rescue.socket={home}/rescue.sock".to_owned()];
     let mut loaded = LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"));
@@ -30,29 +30,30 @@ fn ensemble_the_leadership_goes_where_it_is_sent_and_no_session_ends() {
         assert_eq!((code, said.contains("does not lead")), (Some(1), true), "{said}");
         let (code, said) = transfer(&mut loaded.group, leader, Some(9));
         assert_eq!((code, said.contains("no follower with a vote")), (Some(1), true), "{said}");
-        loaded.progress();
-        loaded.now(format!("transfer from {leader} to {follower}"));
+        loaded.wait_for_progress();
+        loaded.record_event(format!("transfer from {leader} to {follower}"));
         let (code, said) = transfer(&mut loaded.group, leader, Some(follower));
-        // The election that follows decides: on a busy machine the third member or the old leader may win it.
+        // The transfer triggers an election, which the third member or the old leader may win on a busy
+        // machine.
         let expected = i32::from(said.contains("was elected again"));
         assert_eq!(code, Some(expected), "{said}\n{}", loaded.group.logs());
-        loaded.progress();
+        loaded.wait_for_progress();
         let leads = loaded.leader();
         println!("{leader} handed over to {follower}: {leads} leads");
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        loaded.progress();
+        loaded.wait_for_progress();
     }
-    // Whoever is told to end hands over by itself.
+    // A leader that receives SIGTERM transfers its leadership before it exits.
     let leader = loaded.leader();
-    loaded.now(format!("SIGTERM of leader {leader}"));
+    loaded.record_event(format!("SIGTERM of leader {leader}"));
     let before = loaded.group.member(leader).log().len();
     let status = loaded.group.member(leader).stop();
     let log = loaded.group.member(leader).log();
     assert_eq!(status.and_then(|s| s.code()), Some(0), "{log}");
     let log = log.get(before..).unwrap_or_default();
     assert!(log.contains("the leadership was handed over to"), "{log}");
-    loaded.progress();
+    loaded.wait_for_progress();
     loaded.join(leader);
-    loaded.progress();
+    loaded.wait_for_progress();
     loaded.finish(0);
 }

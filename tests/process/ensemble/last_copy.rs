@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
-use super::{rounds, turn};
+use super::{rounds, run_exclusively};
 use crate::harness::group::SETTLE;
 use crate::harness::member::{Member, Mode};
 use crate::harness::{Group, Plan};
 use crate::support::Kind;
 
-/// A change of an ensemble. The members with the lowest numbers are the ones that are there before and after.
+/// A change to an ensemble. The members with the lowest ids are the ones that exist both before and after it.
 #[derive(Clone, Copy, Debug)]
-enum Way {
-    /// All members are stopped, and started with another list of servers.
+enum Change {
+    /// All members are stopped, and then started with a different server list.
     Restart {
         from: Size,
         to: Size,
@@ -33,7 +33,7 @@ enum Way {
         from: u64,
         to: u64,
     },
-    /// These directories of an ensemble of three are lost.
+    /// In an ensemble of three, the given directories of the given members are lost.
     Replace(&'static [(u64, &'static str)]),
 }
 
@@ -43,29 +43,30 @@ enum Size {
     Voters(u64),
 }
 
-/// The role that a new member has in its own first configuration. ZooKeeper's guide describes both.
+/// The role that a new member has in its own initial configuration. ZooKeeper's reconfiguration guide
+/// describes both options.
 #[derive(Clone, Copy, Debug)]
 enum Joiner {
     Observer,
     Participant,
 }
 
-/// `make test` runs the first [`FEW`].
-const WAYS: [Way; 14] = [
-    Way::Restart { from: Size::Standalone, to: Size::Voters(3) },
-    Way::Restart { from: Size::Voters(1), to: Size::Voters(3) },
-    Way::Restart { from: Size::Voters(3), to: Size::Voters(5) },
-    Way::Replace(&[(2, "data"), (2, "txlog"), (3, "data"), (3, "txlog")]),
-    Way::Replace(&[(3, "txlog")]),
-    Way::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Observer },
-    Way::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Participant },
-    Way::ShrinkByReconfig { from: 3, to: 1 },
-    Way::Restart { from: Size::Voters(5), to: Size::Voters(3) },
-    Way::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Participant },
-    Way::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Observer },
-    Way::ShrinkByReconfig { from: 5, to: 3 },
-    Way::Restart { from: Size::Voters(3), to: Size::Voters(1) },
-    Way::Restart { from: Size::Voters(3), to: Size::Standalone },
+/// The changes to test. `make test` runs only the first [`FEW`].
+const CHANGES: [Change; 14] = [
+    Change::Restart { from: Size::Standalone, to: Size::Voters(3) },
+    Change::Restart { from: Size::Voters(1), to: Size::Voters(3) },
+    Change::Restart { from: Size::Voters(3), to: Size::Voters(5) },
+    Change::Replace(&[(2, "data"), (2, "txlog"), (3, "data"), (3, "txlog")]),
+    Change::Replace(&[(3, "txlog")]),
+    Change::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Observer },
+    Change::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Participant },
+    Change::ShrinkByReconfig { from: 3, to: 1 },
+    Change::Restart { from: Size::Voters(5), to: Size::Voters(3) },
+    Change::GrowByReconfig { from: 1, to: 3, joiner: Joiner::Participant },
+    Change::GrowByReconfig { from: 3, to: 5, joiner: Joiner::Observer },
+    Change::ShrinkByReconfig { from: 5, to: 3 },
+    Change::Restart { from: Size::Voters(3), to: Size::Voters(1) },
+    Change::Restart { from: Size::Voters(3), to: Size::Standalone },
 ];
 const FEW: usize = 9;
 
@@ -78,21 +79,21 @@ impl Size {
     }
 }
 
-/// One change of one ensemble.
+/// One round of the test, which applies one change to a new ensemble.
 struct Round {
     group: Group,
-    /// Selects the start order.
+    /// The number of completed passes through `CHANGES`, which selects the order in which the members start.
     lap: usize,
     acknowledged: Vec<String>,
 }
 
 impl Round {
-    fn run(way: Way, lap: usize) -> Result<usize, String> {
+    fn run(way: Change, lap: usize) -> Result<usize, String> {
         let (members, by_reconfig) = match way {
-            Way::Restart { from, to } => (from.members().max(to.members()), false),
-            Way::GrowByReconfig { to, .. } => (to, true),
-            Way::ShrinkByReconfig { from, .. } => (from, true),
-            Way::Replace(_) => (3, false),
+            Change::Restart { from, to } => (from.members().max(to.members()), false),
+            Change::GrowByReconfig { to, .. } => (to, true),
+            Change::ShrinkByReconfig { from, .. } => (from, true),
+            Change::Replace(_) => (3, false),
         };
         let mut plan = Plan::of(&vec![Kind::Oxkeeper; members as usize]);
         plan.lines = ["preAllocSize=64", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
@@ -101,10 +102,10 @@ impl Round {
         }
         let mut round = Round { group: Group::new(&plan)?, lap, acknowledged: Vec::new() };
         let outcome = match way {
-            Way::Restart { from, to } => round.restart(from, to),
-            Way::GrowByReconfig { from, to, joiner } => round.grow_by_reconfig(from, to, joiner),
-            Way::ShrinkByReconfig { from, to } => round.shrink_by_reconfig(from, to),
-            Way::Replace(lost) => round.replace(lost),
+            Change::Restart { from, to } => round.restart(from, to),
+            Change::GrowByReconfig { from, to, joiner } => round.grow_by_reconfig(from, to, joiner),
+            Change::ShrinkByReconfig { from, to } => round.shrink_by_reconfig(from, to),
+            Change::Replace(lost) => round.replace(lost),
         };
         outcome.map_err(|why| format!("{why}\n{}", round.group.logs()))?;
         Ok(round.acknowledged.len())
@@ -113,7 +114,8 @@ impl Round {
     fn restart(&mut self, from: Size, to: Size) -> Result<(), String> {
         self.begin_with(from)?;
         if to.members() < from.members() {
-            // A write that a bare majority acknowledges is on each of its members, and so is everything before it.
+            // Leave only a bare majority running and write once. That write, and everything before it, is
+            // then on every member that is still running.
             for id in from.members() / 2 + 2..=from.members() {
                 self.group.member(id).stop();
             }
@@ -167,11 +169,12 @@ impl Round {
         self.start_and_verify(to)
     }
 
-    /// Starts the ensemble as it is before the change, and writes to it.
+    /// Starts the ensemble in its configuration before the change, and writes to it.
     fn begin_with(&mut self, size: Size) -> Result<(), String> {
         self.configure(size)?;
         (1..=size.members()).try_for_each(|id| self.launch(id))?;
-        // Every member must have joined: one that is still empty does not vote while another voter is away.
+        // Write through every member to make sure that it has joined. A member that is still empty does not
+        // vote while another voter is down.
         (1..=size.members()).rev().try_for_each(|id| self.write_at(id))
     }
 
@@ -190,7 +193,7 @@ impl Round {
         self.group.members[id as usize - 1].write_config(&self.group.site, servers, &lines).map(drop)
     }
 
-    /// Starts a member on the configuration that it has, which a reconfiguration may have rewritten.
+    /// Starts a member with its existing configuration file, which a reconfiguration may have rewritten.
     fn launch(&mut self, id: u64) -> Result<(), String> {
         let member = &mut self.group.members[id as usize - 1];
         member.launch(&self.group.site, &member.config())
@@ -200,10 +203,11 @@ impl Round {
         self.group.members.iter_mut().for_each(Member::kill);
     }
 
-    /// Starts the first `count` members in the order of this lap, and checks each of them.
+    /// Starts the first `count` members in the order that `lap` selects, and verifies each of them.
     fn start_and_verify(&mut self, count: u64) -> Result<(), String> {
-        // Six laps cover every order of three members, and the next six repeat them without a pause. The stride has
-        // no factor in common with the 120 orders of five, and spreads the laps over them.
+        // Six laps cover every order of three members, and the next six repeat them without a pause. The
+        // stride of 43 is coprime to 120, the number of orders of five members, so it spreads the laps over
+        // those too.
         let order = permutation((1..=count).collect(), 5 + self.lap * 43);
         let pause = Duration::from_millis([600, 0][self.lap / 6 % 2]);
         println!("  started as {order:?}, {pause:?} apart");
@@ -262,7 +266,8 @@ impl Round {
         let names = retry(|| zk.wait(zk.client().children("/", false)))?;
         zk.close();
         let mut present: BTreeSet<String> = names.iter().map(|name| format!("/{name}")).collect();
-        // After a loss the same sequence number is given out again, so each znode accounts for one write only.
+        // If a write is lost, its sequence number is used again. Each znode may therefore account for only
+        // one acknowledged write.
         let lost: Vec<&String> = self.acknowledged.iter().filter(|path| !present.remove(*path)).collect();
         if lost.is_empty() { Ok(()) } else { Err(format!("server {id} has lost {lost:?}")) }
     }
@@ -294,7 +299,7 @@ fn retry<T, E: ToString>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T,
     }
 }
 
-/// The permutation of `ids` with this number.
+/// Returns the permutation of `ids` with index `number`.
 fn permutation(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
     let mut order = Vec::new();
     while !ids.is_empty() {
@@ -305,20 +310,20 @@ fn permutation(mut ids: Vec<u64>, mut number: usize) -> Vec<u64> {
     order
 }
 
-/// `OXKEEPER_ROUNDS=17,31` runs only these rounds.
+/// `OXKEEPER_ROUNDS` selects individual rounds, for example `OXKEEPER_ROUNDS=17,31`.
 #[test]
 fn growing_shrinking_and_repairing_lose_nothing_in_any_start_order() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let numbers: Vec<usize> = match std::env::var("OXKEEPER_ROUNDS") {
         Ok(list) => list.split(',').map(|number| number.parse().expect("a number")).collect(),
         Err(_) => (0..rounds(FEW, 200)).collect(),
     };
     let mut failed = Vec::new();
     for number in numbers {
-        let way = WAYS[number % WAYS.len()];
+        let way = CHANGES[number % CHANGES.len()];
         println!("round {number}: {way:?}");
         let began = Instant::now();
-        match Round::run(way, number / WAYS.len()) {
+        match Round::run(way, number / CHANGES.len()) {
             Ok(writes) => println!("  ok: {writes} acknowledged writes kept, {:.1?}", began.elapsed()),
             Err(why) => {
                 println!("  FAILED: {why}");

@@ -1,11 +1,11 @@
-//! Three real servers with Kerberos and TLS on every port, under load, and what happens to machines.
+//! Tests that inject faults into ensembles of real server processes under load. The default ensemble has
+//! three members, with Kerberos and TLS on every port.
 //!
-//! `make test` runs a few rounds of each; `make process` (`OXKEEPER_PROCESS=full`) runs all of them.
+//! A scenario under load must end with all members serving, the same state in all data directories, and no
+//! acknowledged write lost (see `harness::check`).
 //!
-//! # Invariants
-//! * One ensemble runs at a time.
-//! * Every scenario ends with all members serving, one state in all data directories, and a history in which no
-//!   acknowledged write is lost: see `harness::check`.
+//! `make test` runs a few rounds of each scenario, and `make process` (`OXKEEPER_PROCESS=full`) runs all
+//! rounds.
 
 mod addresses;
 mod command_line;
@@ -27,55 +27,58 @@ use std::time::{Duration, Instant};
 
 use crate::harness::group::SETTLE;
 use crate::harness::history::{History, now};
-use crate::harness::load::{By, Load, Shape};
+use crate::harness::load::{Load, LoadDriver, LoadSpec};
 use crate::harness::{Group, Plan, Security};
 use crate::support::Kind;
 
-/// Rounds of a scenario: a few in `make test`, many in `make process`.
+/// Returns the number of rounds for a scenario: `few` under `make test`, and `many` under `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
     if crate::harness::size::is_full() { many } else { few }
 }
 
-/// Waits for the machine.
-fn turn() -> MutexGuard<'static, ()> {
+/// Takes the lock that lets only one ensemble run at a time.
+fn run_exclusively() -> MutexGuard<'static, ()> {
     static ONE: Mutex<()> = Mutex::new(());
     ONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Three Oxkeepers with everything on. Small segments and many snapshots: a test build on a busy machine reads what
-/// is preallocated slowly, and hours of writes slower.
+/// Returns the plan for three Oxkeeper servers with all security features enabled. Log preallocation is small
+/// and snapshots are frequent, because a test build on a busy machine is slow to read preallocated space, and
+/// slower still to replay a long log.
 fn plan() -> Plan {
     let lines = vec!["preAllocSize=1024".to_owned(), "snapCount=2000".to_owned()];
     Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL) }
 }
 
-/// Four clients whose sessions outlast what a busy machine makes of two kills at once.
-fn shape() -> Shape {
-    Shape { clients: 4, session: Duration::from_secs(60), ..Shape::default() }
+/// Returns a load of four clients. Their session timeout is long enough to survive two simultaneous kills on
+/// a busy machine.
+fn shape() -> LoadSpec {
+    LoadSpec { clients: 4, session: Duration::from_secs(60), ..LoadSpec::default() }
 }
 
 /// An ensemble under load.
 struct LoadedGroup {
     group: Group,
     load: Load,
-    /// Moments after which a write must be acknowledged again, and what happened then.
+    /// The time and description of each injected event. The report shows how long the next write took after
+    /// each.
     moments: Vec<(u64, String)>,
 }
 
 impl LoadedGroup {
     fn start(plan: &Plan) -> Result<LoadedGroup, String> {
         let group = Group::start(plan)?;
-        let load = group.load(By::Rust, &shape())?;
+        let load = group.load(LoadDriver::Rust, &shape())?;
         Ok(LoadedGroup { group, load, moments: Vec::new() })
     }
 
-    /// Notes that something happens now.
-    fn now(&mut self, what: String) {
+    /// Records that an event is happening now.
+    fn record_event(&mut self, what: String) {
         self.moments.push((now(), what));
     }
 
-    /// Waits until a write that was asked from now on is acknowledged.
-    fn progress(&self) {
+    /// Waits until a write that was sent after this call began has been acknowledged.
+    fn wait_for_progress(&self) {
         let (from, deadline) = (now(), Instant::now() + SETTLE);
         while self.load.so_far().gap_after(from).is_none() {
             assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", self.group.logs());
@@ -96,7 +99,8 @@ impl LoadedGroup {
         self.group.join(id).unwrap_or_else(|why| panic!("{why}"));
     }
 
-    /// Ends the load and judges it; `sessions` is how many sessions may have ended by themselves.
+    /// Stops the load, verifies its history, and prints a report. At most `sessions` sessions may have
+    /// expired.
     fn finish(mut self, sessions: usize) -> History {
         let history = self.load.stop().unwrap_or_else(|why| panic!("{why}\n{}", self.group.logs()));
         let (faults, state) = self.group.finish(&history).unwrap_or_else(|why| panic!("{why}"));

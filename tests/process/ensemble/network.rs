@@ -1,80 +1,82 @@
-//! Partitions and slow links, in network namespaces.
+//! Tests an ensemble under network partitions and slow links. Each member runs in its own network namespace.
 
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::harness::member::Mode;
 use crate::harness::network::Network;
 use crate::harness::{Group, Plan, Security};
 use crate::need;
 
-/// How the network is hurt.
+/// A network fault that the test injects.
 #[derive(Clone, Copy, Debug)]
-enum Shape {
-    /// Nobody reaches the leader.
-    LeaderAlone,
-    /// Nobody reaches one follower.
-    FollowerAlone,
-    /// Leader and one follower do not reach each other; both reach the third.
-    LeaderFromFollower,
-    /// One follower's link carries little.
+enum NetworkFault {
+    /// The leader is unreachable for all members and clients.
+    LeaderIsolated,
+    /// One follower is unreachable for all members and clients.
+    FollowerIsolated,
+    /// The leader and one follower cannot reach each other, but both can reach the third member.
+    LeaderCutFromFollower,
+    /// The bandwidth of one follower's link is limited.
     SlowFollower,
-    /// The leader's link carries little.
+    /// The bandwidth of the leader's link is limited.
     SlowLeader,
 }
 
-const SHAPES: [Shape; 5] = [
-    Shape::LeaderAlone,
-    Shape::LeaderFromFollower,
-    Shape::SlowFollower,
-    Shape::FollowerAlone,
-    Shape::SlowLeader,
+const FAULTS: [NetworkFault; 5] = [
+    NetworkFault::LeaderIsolated,
+    NetworkFault::LeaderCutFromFollower,
+    NetworkFault::SlowFollower,
+    NetworkFault::FollowerIsolated,
+    NetworkFault::SlowLeader,
 ];
 
-/// Kilobits a second of a slow link: too little for the load, enough for pings.
-const SLOW: u32 = 200;
+/// Bandwidth of a slow link in kbit/s. It is enough for pings, but not for the load.
+const SLOW_LINK_KBIT: u32 = 200;
 
 #[test]
 fn ensemble_partitions_lose_nothing_and_heal() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: partitions in network namespaces", Network::new(1).map(drop));
-    // The KDC listens on this machine's loopback, which a namespace does not reach: logins without one.
+    // The KDC listens on the host's loopback interface, which is unreachable from a namespace, so this test
+    // uses DIGEST-MD5 instead of Kerberos.
     let security = Security { tls: true, ..Security::DIGEST };
-    let plan = Plan { apart: true, ..plan().secured(security) };
+    let plan = Plan { in_namespaces: true, ..plan().secured(security) };
     let mut loaded = LoadedGroup::start(&plan).unwrap_or_else(|why| panic!("{why}"));
-    for shape in SHAPES.iter().cycle().take(rounds(3, 20)) {
+    for shape in FAULTS.iter().cycle().take(rounds(3, 20)) {
         let (leader, follower) = (loaded.leader(), loaded.follower());
-        loaded.now(format!("{shape:?}: leader {leader}, follower {follower}"));
+        loaded.record_event(format!("{shape:?}: leader {leader}, follower {follower}"));
         let network = loaded.group.network();
         let hurt = match shape {
-            Shape::LeaderAlone => network.isolate(leader),
-            Shape::FollowerAlone => network.isolate(follower),
-            Shape::LeaderFromFollower => network.cut(leader, follower),
-            Shape::SlowFollower => network.slow(follower, SLOW),
-            Shape::SlowLeader => network.slow(leader, SLOW),
+            NetworkFault::LeaderIsolated => network.isolate(leader),
+            NetworkFault::FollowerIsolated => network.isolate(follower),
+            NetworkFault::LeaderCutFromFollower => network.cut(leader, follower),
+            NetworkFault::SlowFollower => network.slow(follower, SLOW_LINK_KBIT),
+            NetworkFault::SlowLeader => network.slow(leader, SLOW_LINK_KBIT),
         };
         hurt.unwrap_or_else(|why| panic!("{why}"));
-        if matches!(shape, Shape::LeaderAlone) {
-            steps_down(&mut loaded.group, leader);
+        if matches!(shape, NetworkFault::LeaderIsolated) {
+            wait_for_new_leader(&mut loaded.group, leader);
         }
-        loaded.progress();
+        loaded.wait_for_progress();
         loaded.group.network().heal().unwrap_or_else(|why| panic!("{why}"));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        loaded.progress();
+        loaded.wait_for_progress();
     }
-    // A client whose server is cut off for longer than its time-out moves on; none waits that long here.
+    // No session may expire: a client whose server is cut off moves to another server, and no outage in this
+    // test lasts as long as the session timeout.
     loaded.finish(0);
 }
 
-/// Waits until another member leads.
-fn steps_down(group: &mut Group, old: u64) {
+/// Waits until a member other than `old` is the leader.
+fn wait_for_new_leader(group: &mut Group, old: u64) {
     let deadline = Instant::now() + super::SETTLE;
     loop {
         let leads = |m: &&crate::harness::member::Member| m.id != old && m.mode() == Some(Mode::Leader);
         if group.members.iter().any(|m| leads(&m)) {
             return;
         }
-        assert!(Instant::now() < deadline, "nobody else leads:\n{}", group.logs());
+        assert!(Instant::now() < deadline, "no other member became the leader:\n{}", group.logs());
         std::thread::sleep(Duration::from_millis(50));
     }
 }

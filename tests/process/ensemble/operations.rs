@@ -1,30 +1,34 @@
-//! What operators do to a living ensemble: restarts, new keys, new certificates, other members.
+//! Tests routine maintenance of a running ensemble: rolling restarts, rotation of keytabs and certificates,
+//! and reconfiguration.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::harness::site::{REALM, USER, available};
 use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::{ox, process};
 
 #[test]
-fn ensemble_rolling_restarts_cost_no_session() {
-    let _turn = turn();
+fn ensemble_rolling_restarts_lose_no_session() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 8) {
         let leader = loaded.leader();
-        // The leader last, as one does.
+        // Restart the leader last, as an operator would.
         let followers = loaded.group.ids().into_iter().filter(|id| *id != leader);
         for id in followers.chain([leader]).collect::<Vec<_>>() {
-            loaded.now(format!("SIGTERM of server {id}{}", if id == leader { ", the leader" } else { "" }));
+            loaded.record_event(format!(
+                "SIGTERM of server {id}{}",
+                if id == leader { ", the leader" } else { "" }
+            ));
             let status = loaded.group.member(id).stop();
             assert_eq!(status.and_then(|s| s.code()), Some(0), "{}", loaded.group.member(id).log_end());
-            loaded.progress();
+            loaded.wait_for_progress();
             loaded.join(id);
-            loaded.progress();
+            loaded.wait_for_progress();
         }
     }
     loaded.finish(0);
@@ -32,44 +36,46 @@ fn ensemble_rolling_restarts_cost_no_session() {
 
 #[test]
 fn ensemble_keys_and_certificates_change_under_load() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 3) {
         loaded.group.site.rotate_keytab("localhost").unwrap_or_else(|why| panic!("{why}"));
         loaded.group.site.issue_certificate("localhost");
-        // Every connection is made anew, to servers that were started before the change.
+        // Restarting each member in turn forces every connection to be established again, with peers that
+        // were started before the rotation.
         for id in loaded.group.ids() {
             loaded.group.member(id).kill();
-            loaded.progress();
+            loaded.wait_for_progress();
             loaded.join(id);
         }
-        loaded.progress();
+        loaded.wait_for_progress();
     }
     loaded.finish(0);
 }
 
-/// Lets `super:admin` reconfigure an ensemble.
+/// zoo.cfg lines that allow the user `super:admin` to reconfigure the ensemble.
 pub(super) const RECONFIGURABLE: [&str; 2] =
     ["reconfigEnabled=true", "DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs="];
 
-/// Three members that an administrator may reconfigure.
-fn reconfigurable() -> LoadedGroup {
+/// Starts three members under load, with reconfiguration enabled.
+fn start_reconfigurable() -> LoadedGroup {
     let lines = RECONFIGURABLE.map(str::to_owned).to_vec();
     LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"))
 }
 
 #[test]
-fn ensemble_ports_move_by_reconfiguration_and_everybody_follows() {
-    let _turn = turn();
+fn ensemble_reconfiguration_moves_ports_and_all_members_use_them() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
-    let mut loaded = reconfigurable();
-    // Always the same member: the load knows only the first ports, and needs one of them while the leader is down.
+    let mut loaded = start_reconfigurable();
+    // Always move the ports of the same member. The load's clients know only the original ports, and at least
+    // one of those must work while the leader is down.
     let id = loaded.follower();
     for _ in 0..rounds(1, 3) {
         if loaded.leader() == id {
             loaded.group.member(id).kill();
-            loaded.progress();
+            loaded.wait_for_progress();
             loaded.join(id);
         }
         let member = loaded.group.member(id);
@@ -77,7 +83,7 @@ fn ensemble_ports_move_by_reconfiguration_and_everybody_follows() {
         member.take_new_ports();
         let line = format!("{};{}", member.server_value(), member.address());
         let client = format!(":{}", member.port());
-        loaded.now(format!("the ports of server {id} move"));
+        loaded.record_event(format!("the ports of server {id} move"));
         reconfig(&loaded.group, &format!("reconfig -add server.{id}={line}"), &|text| text.contains(&client));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
         let deadline = Instant::now() + super::SETTLE;
@@ -85,23 +91,24 @@ fn ensemble_ports_move_by_reconfiguration_and_everybody_follows() {
             assert!(Instant::now() < deadline, "an old port is open:\n{}", loaded.group.logs());
             std::thread::sleep(Duration::from_millis(50));
         }
-        loaded.progress();
-        // Whoever starts now finds it at its new ports, in the election and as the leader's follower.
+        loaded.wait_for_progress();
+        // Restart the leader, to check that a member that starts now uses the new ports, both in the election
+        // and for the connection between leader and follower.
         let leader = loaded.leader();
-        loaded.now(format!("kill -9 of leader {leader}"));
+        loaded.record_event(format!("kill -9 of leader {leader}"));
         loaded.group.member(leader).kill();
-        loaded.progress();
+        loaded.wait_for_progress();
         loaded.join(leader);
-        loaded.progress();
+        loaded.wait_for_progress();
     }
     loaded.finish(0);
 }
 
 #[test]
 fn ensemble_members_leave_and_come_back_by_reconfiguration() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
-    let mut loaded = reconfigurable();
+    let mut loaded = start_reconfigurable();
     for _ in 0..rounds(1, 4) {
         let id = loaded.follower();
         let line = {
@@ -111,17 +118,17 @@ fn ensemble_members_leave_and_come_back_by_reconfiguration() {
         reconfig(&loaded.group, &format!("reconfig -remove {id}"), &|text| {
             !text.contains(&format!("server.{id}="))
         });
-        loaded.progress();
+        loaded.wait_for_progress();
         reconfig(&loaded.group, &format!("reconfig -add server.{id}={line}"), &|text| {
             text.contains(&format!("server.{id}="))
         });
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        loaded.progress();
+        loaded.wait_for_progress();
     }
     loaded.finish(0);
 }
 
-/// Runs a command of the shell as an administrator until the configuration is as wanted.
+/// Repeats a shell command as the super user until the output of `config` satisfies `wanted`.
 pub(super) fn reconfig(group: &Group, command: &str, wanted: &dyn Fn(&str) -> bool) {
     let deadline = Instant::now() + super::SETTLE;
     let mut said = String::new();

@@ -1,52 +1,53 @@
-//! A member whose data are not the ensemble's: it notices, keeps the evidence, and learns everything anew.
+//! Tests that a member whose data has diverged from the ensemble detects this, writes a divergence report,
+//! and synchronizes again from scratch.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::{LoadedGroup, plan, rounds, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively};
 use crate::harness::member::Member;
 use crate::harness::site::available;
 use crate::need;
 
-/// A record of a log file begins with its checksum and its length.
-const HEAD: usize = 8 + 4;
+/// Length of the header of a log record, which consists of a checksum and the length of the body.
+const RECORD_HEADER_LEN: usize = 8 + 4;
 
 #[test]
-fn ensemble_a_member_that_differs_keeps_the_evidence_and_repairs_itself() {
-    let _turn = turn();
+fn ensemble_a_diverged_member_writes_a_report_and_repairs_itself() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 3) {
         let id = loaded.follower();
-        loaded.progress();
+        loaded.wait_for_progress();
         loaded.group.member(id).kill();
-        loaded.progress();
-        let known = evidence(loaded.group.member(id)).len();
-        let what = alter(loaded.group.member(id).data_dir());
-        loaded.now(format!("server {id} starts on an altered log: {what}"));
+        loaded.wait_for_progress();
+        let known = divergence_reports(loaded.group.member(id)).len();
+        let what = alter_last_create(loaded.group.member(id).data_dir());
+        loaded.record_event(format!("server {id} starts on an altered log: {what}"));
         let before = loaded.group.member(id).log().len();
         loaded.join(id);
-        loaded.progress();
+        loaded.wait_for_progress();
         let deadline = Instant::now() + super::SETTLE;
-        while evidence(loaded.group.member(id)).len() == known {
-            assert!(Instant::now() < deadline, "no evidence is kept:\n{}", loaded.group.logs());
+        while divergence_reports(loaded.group.member(id)).len() == known {
+            assert!(Instant::now() < deadline, "no divergence report was written:\n{}", loaded.group.logs());
             std::thread::sleep(Duration::from_millis(50));
         }
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        loaded.progress();
+        loaded.wait_for_progress();
         let log = loaded.group.member(id).log();
         let log = log.get(before..).unwrap_or_default();
         assert!(log.contains("the evidence of the difference is in"), "{log}");
-        let kept = evidence(loaded.group.member(id)).pop().expect("a file");
+        let kept = divergence_reports(loaded.group.member(id)).pop().expect("a file");
         let text = std::fs::read_to_string(&kept).expect("the evidence");
         assert!(text.contains("the digest here is 0x") && text.contains("\ntransaction "), "{text}");
     }
-    // All directories hold one state again, with sound digests: `finish` compares them.
+    // `finish` checks that all data directories hold the same state again and that their digests are correct.
     loaded.finish(0);
 }
 
-/// Files of evidence below a member's data directory.
-fn evidence(member: &Member) -> Vec<PathBuf> {
+/// Returns the divergence reports under a member's data directory, sorted by path.
+fn divergence_reports(member: &Member) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![member.data_dir().to_path_buf()];
     while let Some(folder) = folders.pop() {
@@ -63,9 +64,9 @@ fn evidence(member: &Member) -> Vec<PathBuf> {
     found
 }
 
-/// Alters the data of the last create of the load in the log, under a checksum that fits: nothing but the digests of
-/// transactions can tell. Says what was altered.
-fn alter(data_dir: &Path) -> String {
+/// Changes the data of the load's last create in the transaction log and recomputes the record's checksum, so
+/// that only the transaction digests can reveal the change. Returns the file and offset of the changed byte.
+fn alter_last_create(data_dir: &Path) -> String {
     let folder = data_dir.join("version-2");
     let entries = std::fs::read_dir(&folder).expect("a folder").flatten();
     let mut logs: Vec<PathBuf> = entries
@@ -77,7 +78,7 @@ fn alter(data_dir: &Path) -> String {
         let mut bytes = std::fs::read(path).expect("a log");
         let Some((at, length, data)) = last_create(&bytes) else { continue };
         bytes[data] = b'X';
-        let sum = u64::from(adler32(&bytes[at + HEAD..at + HEAD + length]));
+        let sum = u64::from(adler32(&bytes[at + RECORD_HEADER_LEN..at + RECORD_HEADER_LEN + length]));
         bytes[at..at + 8].copy_from_slice(&sum.to_be_bytes());
         std::fs::write(path, &bytes).expect("written");
         return format!("{} at {data}", path.display());
@@ -85,23 +86,29 @@ fn alter(data_dir: &Path) -> String {
     panic!("no create of the load in {logs:?}");
 }
 
-/// Where the last create of the load is: its record, the record's length, and the one byte of its data.
+/// Finds the load's last create in a log file. Returns the offset of its record, the length of the record's
+/// body, and the offset of its single data byte.
 fn last_create(log: &[u8]) -> Option<(usize, usize, usize)> {
-    // Behind the file's own header.
+    // The first record follows the 16-byte file header.
     let (mut at, mut found) = (16, None);
-    while let Some(head) = log.get(at..at + HEAD) {
+    while let Some(head) = log.get(at..at + RECORD_HEADER_LEN) {
         let length = u32::from_be_bytes(head[8..].try_into().expect("four bytes")) as usize;
-        let Some(body) = log.get(at + HEAD..at + HEAD + length).filter(|_| length > 0) else { break };
+        let Some(body) =
+            log.get(at + RECORD_HEADER_LEN..at + RECORD_HEADER_LEN + length).filter(|_| length > 0)
+        else {
+            break;
+        };
         let path = b"/load/c/";
         if let Some(start) = body.windows(path.len()).position(|window| window == path) {
-            // The path's length stands before it, the data's behind it.
+            // The path is preceded by its length and followed by the length of the data.
             let size = u32::from_be_bytes(body[start - 4..start].try_into().expect("four bytes")) as usize;
             let data = start + size + 4;
             if body.get(data - 4..=data) == Some(b"\0\0\0\x01c".as_slice()) {
-                found = Some((at, length, at + HEAD + data));
+                found = Some((at, length, at + RECORD_HEADER_LEN + data));
             }
         }
-        at += HEAD + length + 1;
+        // Each record ends with a one-byte marker.
+        at += RECORD_HEADER_LEN + length + 1;
     }
     found
 }

@@ -1,8 +1,8 @@
-//! Three members backed up under load, all their disks destroyed, and the whole ensemble restored to a point in time, by
-//! the steps of `docs/backup.md`.
+//! Backs up a three-member ensemble under load, destroys all its disks, and restores it to a point in time by
+//! following the steps in `docs/backup.md`.
 //!
-//! # Invariants
-//! * The oracle is the tree as a client saw it at the point, stats and ACLs included.
+//! The restored tree, including stats and ACLs, must equal the tree that a client read at that point. A
+//! second test covers a snapshot that was put in place by another restore tool.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -11,43 +11,44 @@ use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper::cli::walking::{Walk, WalkOptions};
-use oxkeeper::client::{Blocking, ClientConfig, Op};
+use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 
+use super::run_exclusively;
 use super::second_site::wait_until;
-use super::turn;
 use crate::harness::group::SETTLE;
 use crate::harness::state::State;
 use crate::harness::{Group, Plan};
 use crate::support::dirs::Dir;
 use crate::support::{Kind, fourlw, ox, process};
 
-type Seen = BTreeMap<String, (Option<Vec<u8>>, Vec<Acl>, Stat)>;
+/// The data, ACL and stat of each znode, by path.
+type TreeContents = BTreeMap<String, (Option<Vec<u8>>, Vec<Acl>, Stat)>;
 
-/// Runs the binary, which must end well.
-fn well(args: &[&str]) -> String {
+/// Runs `oxkeeper`, asserts that it succeeds, and returns its output.
+fn run_ok(args: &[&str]) -> String {
     let (status, said) = process::run(ox::command(args), None, Duration::from_secs(120)).expect("it runs");
     assert!(status.success(), "{args:?}: {said}");
     said
 }
 
-fn text(path: &Path) -> &str {
+fn path_str(path: &Path) -> &str {
     path.to_str().expect("UTF-8")
 }
 
 fn connect(address: &str) -> Blocking {
-    // Sessions with ephemeral znodes must outlast the disaster.
+    // Use a long timeout, so that sessions with ephemeral znodes survive until the restore is complete.
     let config = ClientConfig::new(address).expect("an address").timeout(Duration::from_secs(110));
     Blocking::connect(config).expect("a session").0
 }
 
-/// Every znode of a member as a client sees it.
-fn look(address: &str) -> Seen {
+/// Reads every znode outside `/zookeeper` through a client of the member at `address`.
+fn read_tree(address: &str) -> TreeContents {
     let zk = connect(address);
-    zk.wait(zk.client().sync("/")).expect("level with the leader");
+    zk.wait(zk.client().sync("/")).expect("the member is in sync with the leader");
     let mut walk = Walk::new(&zk, "/", WalkOptions { data: true });
-    let mut seen = Seen::new();
+    let mut seen = TreeContents::new();
     while let Some(z) = walk.step().expect("a znode") {
         if !z.path.starts_with("/zookeeper") {
             seen.insert(z.path, (z.data.map(|d| d.to_vec()), z.acl, z.stat));
@@ -57,8 +58,8 @@ fn look(address: &str) -> Seen {
     seen
 }
 
-/// Creates, sets, deletes, ACLs, multis, sequential and ephemeral znodes.
-fn work(zk: &Blocking, range: std::ops::Range<u32>) {
+/// Writes a mix of creates, sets, deletes, ACL changes, multis, and sequential and ephemeral znodes.
+fn write_mixed_load(zk: &Blocking, range: std::ops::Range<u32>) {
     let c = zk.client();
     for i in range {
         let path = format!("/app/n{i}");
@@ -75,8 +76,8 @@ fn work(zk: &Blocking, range: std::ops::Range<u32>) {
                 drop(zk.wait(c.create(&path, None, &[Acl::open()], how)).expect("created"));
             }
             4 => {
-                let set = Op::Set(path.clone(), Some("multi".into()), -1);
-                drop(zk.wait(c.multi(&[set, Op::Delete("/app/last".into(), -1)])).map(drop));
+                let set = MultiOperation::Set(path.clone(), Some("multi".into()), -1);
+                drop(zk.wait(c.multi(&[set, MultiOperation::Delete("/app/last".into(), -1)])).map(drop));
                 drop(zk.wait(c.create("/app/last", None, &[Acl::open()], CreateMode::Persistent)).map(drop));
             }
             _ => {
@@ -87,43 +88,45 @@ fn work(zk: &Blocking, range: std::ops::Range<u32>) {
     }
 }
 
-/// The number behind `words` in what a command said.
-fn number(said: &str, words: &str) -> u32 {
+/// Parses the number that follows `words` in a command's output.
+fn number_after(said: &str, words: &str) -> u32 {
     let rest = said.split_once(words).map(|(_, rest)| rest).unwrap_or_else(|| panic!("{words}: {said}"));
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().unwrap_or_else(|_| panic!("{words}: {said}"))
 }
 
-/// What the story left: the archive, the point in it, the tree at that point, and one member's old directory.
-struct Lost {
+/// The restore point, and what the test recorded about the ensemble before destroying its disks.
+struct LostEnsemble {
     point: String,
-    seen: Seen,
+    tree: TreeContents,
     epoch: i64,
-    /// The last zxid that clients have seen.
-    last: i64,
+    /// The last zxid that clients saw before the disks were destroyed.
+    last_zxid: i64,
 }
 
-/// Loads, backs up online, goes on beyond the point, and loses every disk but a copy of the third.
-fn lose(group: &mut Group, backup: &Path, kept: &Path) -> Lost {
+/// Takes online backups under load, chooses a restore point, and writes more data after it. Then kills all
+/// members, deletes the data directories of members 1 and 2, and moves that of member 3 to `kept`.
+fn back_up_and_destroy(group: &mut Group, backup: &Path, kept: &Path) -> LostEnsemble {
     let source = group.follower().unwrap_or_else(|why| panic!("{why}"));
     let config = group.member(source).config();
-    let take = || well(&["backup", "--config", text(&config), "--to", text(backup)]);
+    let take = || run_ok(&["backup", "--config", path_str(&config), "--to", path_str(backup)]);
     let addresses = group.addresses();
     let zk = connect(&addresses[0]);
     zk.wait(zk.client().create("/app", None, &[Acl::open()], CreateMode::Persistent)).expect("created");
-    work(&zk, 0..60);
+    write_mixed_load(&zk, 0..60);
     take();
     std::thread::scope(|s| {
-        let loading = s.spawn(|| work(&zk, 60..200));
+        let loading = s.spawn(|| write_mixed_load(&zk, 60..200));
         while !loading.is_finished() {
             take();
         }
     });
-    // Looking opens and closes a session: the point is what every member has applied while the look was taken.
-    let seen = look(&addresses[1]);
-    let zxid = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
-    work(&zk, 200..260);
-    let last = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    // Reading the tree opens and closes a session, which logs transactions. The restore point is therefore
+    // the zxid that all members have reached after the read.
+    let seen = read_tree(&addresses[1]);
+    let zxid = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
+    write_mixed_load(&zk, 200..260);
+    let last = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     take();
     for id in group.ids() {
         group.member(id).kill();
@@ -132,34 +135,40 @@ fn lose(group: &mut Group, backup: &Path, kept: &Path) -> Lost {
     for id in [1, 2] {
         std::fs::remove_dir_all(group.member(id).data_dir()).expect("destroyed");
     }
-    Lost { point: format!("0x{zxid:x}"), seen, epoch: zxid >> 32, last }
+    LostEnsemble { point: format!("0x{zxid:x}"), tree: seen, epoch: zxid >> 32, last_zxid: last }
 }
 
-/// Steps 2 to 5 of that page.
-fn restore(group: &mut Group, backup: &Path, lost: &Lost) {
+/// Performs steps 2 to 5 of the restore procedure in `docs/backup.md`.
+fn restore(group: &mut Group, backup: &Path, lost: &LostEnsemble) {
     let mut epoch = None;
     for id in group.ids() {
         let (config, number_of) = (group.member(id).config(), id.to_string());
-        let from = ["restore", "--from", text(backup), "--at", &lost.point, "--config", text(&config)];
+        let from =
+            ["restore", "--from", path_str(backup), "--at", &lost.point, "--config", path_str(&config)];
         let given = epoch.map(|epoch: u32| epoch.to_string());
         let above = given.iter().flat_map(|epoch| ["--epoch", epoch.as_str()]);
         let args: Vec<&str> =
             from.into_iter().chain(["--myid", &number_of, "--force"]).chain(above).collect();
-        let dry = well(&[&args[..], &["--dry-run"]].concat());
+        let dry = run_ok(&[&args[..], &["--dry-run"]].concat());
         assert!(dry.contains(&format!("the point is {}", lost.point)), "{dry}");
         assert!(!group.member(id).data_dir().join("version-2").exists(), "a dry run writes nothing");
-        let said = well(&args);
-        assert_eq!(epoch.unwrap_or(number(&said, "give --epoch ")), number(&said, "give --epoch "), "{said}");
-        epoch = Some(number(&said, "give --epoch "));
+        let said = run_ok(&args);
+        assert_eq!(
+            epoch.unwrap_or(number_after(&said, "give --epoch ")),
+            number_after(&said, "give --epoch "),
+            "{said}"
+        );
+        epoch = Some(number_after(&said, "give --epoch "));
         let data = group.member(id).data_dir().to_path_buf();
         assert_eq!(std::fs::read_to_string(data.join("myid")).expect("myid").trim(), number_of);
-        well(&["fsck", text(&data)]);
+        run_ok(&["fsck", path_str(&data)]);
         assert_eq!(format!("0x{:x}", State::read(&data).expect("readable").zxid), lost.point);
     }
 }
 
-/// Whether a member answers a client that has seen `zxid`. Its session is unknown, so the attempt logs no transaction.
-fn answers(address: &str, zxid: i64) -> bool {
+/// Returns whether a member answers the connect request of a client that has seen `zxid`. The request names
+/// an unknown session, so it logs no transaction.
+fn answers_connect_request(address: &str, zxid: i64) -> bool {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: zxid,
@@ -176,18 +185,20 @@ fn answers(address: &str, zxid: i64) -> bool {
     stream.read_exact(&mut [0; 4]).is_ok()
 }
 
-/// Every member deals with the clients of the history that was given up, and still refuses a zxid that it may yet receive.
+/// Asserts that every member answers clients that saw a zxid of the discarded history, and still refuses
+/// clients that are ahead of it in the current history.
 fn assert_old_clients_get_an_answer(group: &mut Group, seen: i64) {
     let leader = group.leader(SETTLE).unwrap_or_else(|why| panic!("{why}"));
     let ahead = group.member(leader).zxid().expect("a zxid") + 1_000_000;
     for address in group.addresses() {
-        assert!(answers(&address, seen), "{address}");
-        assert!(!answers(&address, ahead), "{address}");
+        assert!(answers_connect_request(&address, seen), "{address}");
+        assert!(!answers_connect_request(&address, ahead), "{address}");
     }
 }
 
-/// What a restore tool for ZooKeeper does to a stopped member.
-fn plant(data: &Path, snapshot: &Path) {
+/// Replaces the contents of a stopped member's `version-2` with one snapshot, as restore tools for ZooKeeper
+/// do.
+fn replace_data_with_snapshot(data: &Path, snapshot: &Path) {
     let folder = data.join("version-2");
     std::fs::remove_dir_all(&folder).expect("removed");
     std::fs::create_dir(&folder).expect("made");
@@ -196,7 +207,7 @@ fn plant(data: &Path, snapshot: &Path) {
 
 #[test]
 fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let lines = vec!["preAllocSize=64".to_owned(), "snapCount=20".to_owned()];
     let mut group =
         Group::start(&Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }).unwrap_or_else(|why| panic!("{why}"));
@@ -208,9 +219,12 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
     let home = Dir::new("planted");
     let snapshot = copy_of_next_snapshot(&mut group, home.path(), &zk);
     create("/given-up");
-    let seen = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let seen = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     let accept = |group: &mut Group, id: u64, more: &[&str]| {
-        well(&[&["restore", "--accept-older", "--config", text(&group.member(id).config())], more].concat())
+        run_ok(
+            &[&["restore", "--accept-older", "--config", path_str(&group.member(id).config())], more]
+                .concat(),
+        )
     };
     for id in group.ids() {
         group.member(id).stop();
@@ -218,7 +232,7 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
             accept(&mut group, id, &[]).contains("nothing was changed"),
             "an intact member is left alone"
         );
-        plant(group.member(id).data_dir(), &snapshot);
+        replace_data_with_snapshot(group.member(id).data_dir(), &snapshot);
         assert!(accept(&mut group, id, &["--dry-run"]).contains("would accept"));
     }
 
@@ -239,15 +253,15 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
     assert_old_clients_get_an_answer(&mut group, seen);
     for address in group.addresses() {
-        assert_eq!(look(&address).into_keys().collect::<Vec<_>>(), ["/", "/kept"], "{address}");
+        assert_eq!(read_tree(&address).into_keys().collect::<Vec<_>>(), ["/", "/kept"], "{address}");
     }
-    let level = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let level = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     assert!(level >> 32 > seen >> 32, "no zxid is used twice: 0x{level:x}");
 }
 
 /// Writes to `/kept` until the first member has a snapshot with that znode, and copies the snapshot into `to`.
 fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::path::PathBuf {
-    let created = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let created = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     let folder = group.member(1).data_dir().join("version-2");
     let newest = || {
         let snapshots = oxkeeper::storage::names::snapshots(&oxkeeper::os::disk::RealDisk::new(), &folder);
@@ -267,44 +281,45 @@ fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::pa
 
 #[test]
 fn ensemble_is_restored_from_a_backup_after_all_disks_were_lost() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let lines = vec!["preAllocSize=64".to_owned(), "snapCount=100".to_owned()];
     let plan = Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) };
     let mut group = Group::start(&plan).unwrap_or_else(|why| panic!("{why}"));
     let home = Dir::new("restored");
     let (backup, kept) = (home.path().join("backup"), home.path().join("kept"));
-    let lost = lose(&mut group, &backup, &kept);
-    well(&["backup", "verify", text(&backup)]);
+    let lost = back_up_and_destroy(&mut group, &backup, &kept);
+    run_ok(&["backup", "verify", path_str(&backup)]);
     restore(&mut group, &backup, &lost);
 
     for id in group.ids() {
         group.launch(id).unwrap_or_else(|why| panic!("{why}"));
     }
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-    assert_old_clients_get_an_answer(&mut group, lost.last);
+    assert_old_clients_get_an_answer(&mut group, lost.last_zxid);
     for address in group.addresses() {
-        assert_eq!(look(&address), lost.seen, "{address}");
+        assert_eq!(read_tree(&address), lost.tree, "{address}");
     }
-    // It is a new history, above every number that clients have seen, and it is written to.
+    // The restored ensemble accepts writes, in an epoch later than any that clients have seen.
     let zk = connect(&group.addresses()[0]);
     zk.wait(zk.client().create("/after", None, &[Acl::open()], CreateMode::Persistent)).expect("created");
-    let level = group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    let level = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     assert!(level >> 32 > lost.epoch, "0x{level:x}");
 
-    // The third comes back with the disk that was thought lost: its history is given up, not brought back.
+    // Member 3 restarts with its original disk, which was presumed lost. It must discard the history on that
+    // disk instead of bringing it back into the ensemble.
     group.member(3).stop();
     let data = group.member(3).data_dir().to_path_buf();
     std::fs::rename(&data, home.path().join("aside")).expect("moved");
     std::fs::rename(&kept, &data).expect("moved");
     group.join(3).unwrap_or_else(|why| panic!("{why}"));
-    let mut wanted = look(&group.addresses()[0]);
-    assert_eq!(look(&group.addresses()[2]), wanted);
+    let mut wanted = read_tree(&group.addresses()[0]);
+    assert_eq!(read_tree(&group.addresses()[2]), wanted);
     assert!(wanted.remove("/after").is_some());
-    assert_eq!(wanted.keys().collect::<Vec<_>>(), lost.seen.keys().collect::<Vec<_>>());
-    // Two live members, znode by znode with all their numbers.
+    assert_eq!(wanted.keys().collect::<Vec<_>>(), lost.tree.keys().collect::<Vec<_>>());
+    // Compare the running members pairwise, znode by znode, including zxids, timestamps and versions.
     let addresses = group.addresses();
     for pair in [[0, 1], [1, 2]].map(|pair| pair.map(|at: usize| addresses[at].as_str())) {
-        well(&["diff", pair[0], pair[1], "--numbers"]);
+        run_ok(&["diff", pair[0], pair[1], "--numbers"]);
     }
     for id in group.ids() {
         let words = group.member(id).ask("mntr").expect("mntr");

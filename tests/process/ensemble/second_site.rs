@@ -1,4 +1,6 @@
-//! Two sites of three with 20 ms between them: `oxkeeper promote`, the way back, and the link between the sites.
+//! Tests an ensemble with two sites of three members each and a one-way delay of 20 ms between them:
+//! promoting the standby site with `oxkeeper promote`, bringing the old site back, and the traffic on the
+//! link between the sites.
 
 use std::io::Write as _;
 use std::ops::RangeInclusive;
@@ -11,29 +13,30 @@ use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::wan::Wan;
-use super::{LoadedGroup, plan, rounds, shape, turn};
+use super::{LoadedGroup, plan, rounds, run_exclusively, shape};
 use crate::harness::group::SETTLE;
 use crate::harness::history::{Act, Op, now};
-use crate::harness::load::{By, Shape};
+use crate::harness::load::{LoadDriver, LoadSpec};
 use crate::harness::site::available;
 use crate::harness::state::State;
 use crate::harness::{Group, Plan, Security};
 use crate::need;
 use crate::support::{Kind, ox, ports, process};
 
-/// The members that vote in a generation.
-pub(super) fn site(generation: usize) -> RangeInclusive<u64> {
+/// Returns the ids of the members that vote in a generation. The sites swap roles with each generation.
+pub(super) fn site_members(generation: usize) -> RangeInclusive<u64> {
     if generation.is_multiple_of(2) { 1..=3 } else { 4..=6 }
 }
 
-/// Two sites whose members are not running yet.
+/// Configures two sites and the simulated WAN between them, without starting the members.
 pub(super) fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
     let mut plan = Plan { observers: vec![Kind::Oxkeeper; 3], own_addresses: true, security, ..plan() };
     let lines = [
         "secondSite.servers=4,5,6",
         "rescue.socket={home}/rescue.sock",
         &format!("observerMasterPort={}", ports::free()),
-        // Calls of the other site come from the address of the relay.
+        // Connections from the other site come from the relay's address, not from the host in the member's
+        // certificate.
         "ssl.quorum.clientHostnameVerification=false",
     ];
     plan.lines.extend(lines.iter().chain(more).map(|line| (*line).to_owned()));
@@ -43,7 +46,8 @@ pub(super) fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
         let [quorum, election] = member.peer_ports().map(|port| wan.relay(&member.host, port));
         let role = if member.observer { "observer" } else { "participant" };
         let line = format!("server.{id}={}:{quorum}:{election}:{role}", member.host);
-        site(usize::from(!member.observer)).for_each(|other| group.member(other).lines.push(line.clone()));
+        site_members(usize::from(!member.observer))
+            .for_each(|other| group.member(other).lines.push(line.clone()));
     }
     (group, wan)
 }
@@ -62,8 +66,8 @@ fn launch(group: &mut Group, mut ids: RangeInclusive<u64>) {
 
 fn start_loaded() -> (LoadedGroup, Wan) {
     let (group, wan) = start(Security::FULL, &[]);
-    let shape = Shape { clients: 6, pause: Duration::from_millis(20), ..shape() };
-    let load = group.load(By::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
+    let shape = LoadSpec { clients: 6, pause: Duration::from_millis(20), ..shape() };
+    let load = group.load(LoadDriver::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
     (LoadedGroup { group, load, moments: Vec::new() }, wan)
 }
 
@@ -86,7 +90,7 @@ pub(super) fn wait_until(group: &mut Group, what: &str, mut holds: impl FnMut(&m
     }
 }
 
-/// Promotes as soon as a dry run has no objection; what the command printed.
+/// Waits until a dry run succeeds, then promotes the site through member `at`. Returns the command's output.
 pub(super) fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) -> String {
     let dry = [flags, &["--dry-run"]].concat();
     wait_until(group, "no objection", |group| promote(group, at, &dry).0 == Some(0));
@@ -95,20 +99,21 @@ pub(super) fn promote_when_possible(group: &mut Group, at: u64, flags: &[&str]) 
     said
 }
 
-/// A figure of `mntr`; those that are zero may be left out there.
-fn figure(group: &mut Group, of: u64, name: &str) -> u64 {
+/// Returns a value from the `mntr` output of member `of`. A missing value counts as zero, because `mntr` may
+/// omit zeros.
+fn mntr_value(group: &mut Group, of: u64, name: &str) -> u64 {
     let answer = group.member(of).ask("mntr").unwrap_or_default();
     answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
 }
 
-fn spread(mut seconds: Vec<f64>) -> String {
+fn median_and_max(mut seconds: Vec<f64>) -> String {
     seconds.sort_by(f64::total_cmp);
     format!("median {:.3} s, at most {:.3} s", seconds[seconds.len() / 2], seconds[seconds.len() - 1])
 }
 
 #[test]
 fn ensemble_a_planned_switch_of_sites_loses_nothing() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (mut loaded, _wan) = start_loaded();
     wait_until(&mut loaded.group, "a refusal", |group| {
@@ -120,15 +125,15 @@ fn ensemble_a_planned_switch_of_sites_loses_nothing() {
     for generation in 1..=rounds(2, 50) {
         let said = promote_when_possible(
             &mut loaded.group,
-            site(generation).start() + generation as u64 % 3,
+            site_members(generation).start() + generation as u64 % 3,
             &["--planned"],
         );
         took.push(word_after(&said, "serves after ").parse().expect("seconds"));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        assert!(site(generation).contains(&loaded.leader()));
-        loaded.progress();
+        assert!(site_members(generation).contains(&loaded.leader()));
+        loaded.wait_for_progress();
     }
-    println!("{} planned switches; until the other site serves: {}", took.len(), spread(took));
+    println!("{} planned switches; until the other site serves: {}", took.len(), median_and_max(took));
     loaded.finish(0);
 }
 
@@ -137,31 +142,35 @@ fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
     word.unwrap_or_else(|| panic!("no {before:?} in {text}"))
 }
 
-/// What the loss of a site cost.
-struct Loss {
-    /// The promoted site had everything up to here.
-    kept: Zxid,
-    /// Seconds of writes that the command said may be missing.
-    told: f64,
-    /// Seconds from the loss until the other site served.
+/// The consequences of losing the active site.
+struct SiteLoss {
+    /// The last zxid that the promoted site had.
+    last_kept_zxid: Zxid,
+    /// How many seconds of writes may be missing, according to `promote`.
+    reported_loss: f64,
+    /// Seconds from the loss until the other site was serving.
     outage: f64,
+    /// When the site was lost, on the clock of the history.
     at: u64,
 }
 
-impl Loss {
-    fn took(&self, op: &Op) -> bool {
-        op.zxid > self.kept.0 && Generation::of(Zxid(op.zxid).epoch()) == Generation::of(self.kept.epoch())
+impl SiteLoss {
+    /// Returns whether the transaction that `op` wrote or read was lost with the site.
+    fn discarded(&self, op: &Op) -> bool {
+        op.zxid > self.last_kept_zxid.0
+            && Generation::of(Zxid(op.zxid).epoch()) == Generation::of(self.last_kept_zxid.epoch())
     }
 }
 
-/// Kills the site of the generation before, promotes the other one, and lets the old one come back.
-fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> Loss {
-    let (old, new, leader) = (site(generation - 1), site(generation), loaded.leader());
+/// Kills the site that was active in the previous generation, promotes the standby site, and restarts the old
+/// site.
+fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> SiteLoss {
+    let (old, new, leader) = (site_members(generation - 1), site_members(generation), loaded.leader());
     let group = &mut loaded.group;
     let caught_up =
         |group: &mut Group| promote(group, *new.start(), &["--planned", "--dry-run"]).0 == Some(0);
     wait_until(group, "the standby site catches up", caught_up);
-    // Each member needs a heartbeat to know its lag.
+    // Give each member time to receive a heartbeat, which it needs to know its lag.
     std::thread::sleep(Duration::from_millis(600));
     let (at, begun) = (now(), Instant::now());
     wan.cut(true);
@@ -170,41 +179,60 @@ fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> Loss {
     let said = promote_when_possible(group, new.start() + generation as u64 % 3, &[]);
     let outage = begun.elapsed().as_secs_f64();
     let kept = Zxid(i64::from_str_radix(word_after(&said, ", up to 0x"), 16).expect("a zxid"));
-    loaded.progress();
+    loaded.wait_for_progress();
 
     let group = &mut loaded.group;
     let data = group.member(leader).data_dir().to_path_buf();
-    let before = State::read_by(&data, &StorageRules::default()).expect("its files").last();
+    let before = State::read_with(&data, &StorageRules::default()).expect("its files").load_znodes();
     wan.cut(false);
     launch(group, old);
     assert!(new.contains(&loaded.leader()));
     if before.values().any(|znode| znode.mzxid > kept.0) {
         let aside = data.join(format!("before-promotion-{generation}"));
-        assert_eq!(State::read_by(&aside, &StorageRules::default()).expect("the old history").last(), before);
+        assert_eq!(
+            State::read_with(&aside, &StorageRules::default()).expect("the old history").load_znodes(),
+            before
+        );
     }
-    Loss { kept, told: word_after(&said, "writes of ").parse().expect("seconds"), outage, at }
+    SiteLoss {
+        last_kept_zxid: kept,
+        reported_loss: word_after(&said, "writes of ").parse().expect("seconds"),
+        outage,
+        at,
+    }
 }
 
 #[test]
 fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (mut loaded, wan) = start_loaded();
-    let losses: Vec<Loss> =
+    let losses: Vec<SiteLoss> =
         (1..=rounds(2, 50)).map(|generation| lose_site(&mut loaded, &wan, generation)).collect();
     let LoadedGroup { mut group, load, .. } = loaded;
     let mut history = load.stop().unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
-    let missing = |loss: &Loss| {
-        let first =
-            history.0.iter().filter(|op| op.act != Act::Get && loss.took(op)).filter_map(|op| op.end).min();
+    let missing = |loss: &SiteLoss| {
+        let first = history
+            .0
+            .iter()
+            .filter(|op| op.act != Act::Get && loss.discarded(op))
+            .filter_map(|op| op.end)
+            .min();
         first.map_or(0.0, |acknowledged| loss.at.saturating_sub(acknowledged) as f64 / 1e9)
     };
-    println!("writes missing: {}", spread(losses.iter().map(missing).collect()));
-    println!("told as missing: {}", spread(losses.iter().map(|loss| loss.told).collect()));
-    println!("until the other site serves: {}", spread(losses.iter().map(|loss| loss.outage).collect()));
-    // All that lies before the points that the command has named must be there, in one order.
+    println!("writes missing: {}", median_and_max(losses.iter().map(missing).collect()));
+    println!(
+        "reported as missing: {}",
+        median_and_max(losses.iter().map(|loss| loss.reported_loss).collect())
+    );
+    println!(
+        "until the other site serves: {}",
+        median_and_max(losses.iter().map(|loss| loss.outage).collect())
+    );
+    // Ignore the operations after the zxids that `promote` printed. All other writes must have survived, in
+    // one consistent order.
     let acknowledged = history.acknowledged();
-    history.0.retain(|op| !losses.iter().any(|loss| loss.took(op)));
+    history.0.retain(|op| !losses.iter().any(|loss| loss.discarded(op)));
     println!(
         "{} sites lost, and {} of {acknowledged} writes",
         losses.len(),
@@ -212,7 +240,7 @@ fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
     );
     let (faults, _) = group.finish(&history).unwrap_or_else(|why| panic!("{why}"));
     assert!(faults.is_empty(), "{}\n{}", faults.join("\n"), group.logs());
-    assert_eq!(history.expired(), 0, "sessions go on");
+    assert_eq!(history.expired(), 0, "no session may expire");
 }
 
 fn session(group: &mut Group, at: u64) -> Blocking {
@@ -227,31 +255,33 @@ fn create(session: &Blocking, path: &str, bytes: usize) {
 }
 
 #[test]
-fn ensemble_the_link_between_sites_is_limited_and_resumes_from_the_log() {
-    let _turn = turn();
+fn ensemble_the_link_between_sites_is_rate_limited_and_resumes_from_the_log() {
+    let _turn = run_exclusively();
     let (mut group, wan) =
         start(Security::PLAIN, &["secondSite.bandwidth=8", "snapshotSizeFactor=1", "snapCount=400"]);
     let writer = session(&mut group, 1);
-    let (carried, begun) = (wan.carried(), Instant::now());
+    let (carried, begun) = (wan.bytes_delivered(), Instant::now());
     (0..30).for_each(|n| create(&writer, &format!("/large{n}"), 100_000));
-    wait_until(&mut group, "a lag", |group| figure(group, 6, "zk_oxkeeper_site_lag_transactions") > 0);
-    group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+    wait_until(&mut group, "a lag", |group| mntr_value(group, 6, "zk_oxkeeper_site_lag_transactions") > 0);
+    group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     assert!(begun.elapsed() > Duration::from_millis(2900), "3 MB at 8 Mbit/s");
-    assert!(wan.carried() - carried < 6_000_000, "each transaction crosses once");
+    assert!(wan.bytes_delivered() - carried < 6_000_000, "each transaction crosses once");
 
-    // More than the leader keeps in memory.
-    site(1).for_each(|id| group.member(id).kill());
+    // While the standby site is down, write more transactions than the leader keeps in memory.
+    site_members(1).for_each(|id| group.member(id).kill());
     (0..700).for_each(|n| create(&writer, &format!("/small{n}"), 10));
-    wait_until(&mut group, "three are away", |group| figure(group, 1, "zk_oxkeeper_site_standby_away") == 3);
-    let carried = wan.carried();
-    launch(&mut group, site(1));
-    group.wait_level().unwrap_or_else(|why| panic!("{why}"));
-    assert!(wan.carried() - carried < 3_000_000, "no snapshot crosses");
+    wait_until(&mut group, "three are away", |group| {
+        mntr_value(group, 1, "zk_oxkeeper_site_standby_away") == 3
+    });
+    let carried = wan.bytes_delivered();
+    launch(&mut group, site_members(1));
+    group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
+    assert!(wan.bytes_delivered() - carried < 3_000_000, "no snapshot crosses");
 }
 
 #[test]
-fn ensemble_a_site_that_was_only_cut_off_keeps_its_writes_for_diff() {
-    let _turn = turn();
+fn ensemble_a_partitioned_site_sets_its_lost_writes_aside_for_diff() {
+    let _turn = run_exclusively();
     let (mut group, wan) = start(Security::PLAIN, &[]);
     create(&session(&mut group, 4), "/both", 1);
     wan.cut(true);
@@ -267,7 +297,7 @@ fn ensemble_a_site_that_was_only_cut_off_keeps_its_writes_for_diff() {
 
 #[test]
 fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "no objection", |group| promote(group, 4, &["--force", "--dry-run"]).0 == Some(0));
     let socket = group.member(4).home().join("rescue.sock");
@@ -291,13 +321,13 @@ fn ensemble_a_frozen_member_drops_the_requests_of_callers_that_gave_up() {
 
 #[test]
 fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "heartbeats show that the standby site has the data", |group| {
         let (_, said) = promote(group, 4, &["--dry-run"]);
         said.matches("(standby site): up to").count() == 3
     });
-    site(0).for_each(|id| group.member(id).signal(Signal::STOP));
+    site_members(0).for_each(|id| group.member(id).signal(Signal::STOP));
     let mut outcome = (None, String::new());
     wait_until(&mut group, "the heartbeats are overdue", |group| {
         outcome = promote(group, 4, &[]);
@@ -306,8 +336,9 @@ fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
         assert!(!is_said_to_answer || said.matches("(active site): does not answer").count() < 3, "{said}");
         !is_said_to_answer
     });
-    site(0).for_each(|id| group.member(id).kill());
-    // On a slow machine the site may time out between two runs, so a `waiting` line cannot be required.
+    site_members(0).for_each(|id| group.member(id).kill());
+    // On a slow machine the active site may time out between two runs of `promote`, so the test cannot
+    // require a `waiting` line in the output.
     let (code, said) = outcome;
     assert!(code == Some(0) && said.contains("this site serves"), "{said}\n{}", group.logs());
     println!("{said}");

@@ -1,6 +1,8 @@
-//! The previous release beside this build: its directories, and its members in one ensemble with ours.
+//! Tests compatibility with the previous release: this build must open its data directories, and must work in
+//! one ensemble with its members.
 //!
-//! `OXKEEPER_PREVIOUS_BINARY` names that release's binary. `make upgrade` builds it and runs these tests.
+//! `OXKEEPER_PREVIOUS_BINARY` is the path of that release's binary. `make upgrade` builds the binary and runs
+//! these tests.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,9 +12,9 @@ use std::time::Duration;
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
-use super::{LoadedGroup, plan, shape, turn};
+use super::{LoadedGroup, plan, run_exclusively, shape};
 use crate::harness::group::SETTLE;
-use crate::harness::load::By;
+use crate::harness::load::LoadDriver;
 use crate::harness::member::Member;
 use crate::harness::site::available;
 use crate::harness::{Group, Plan};
@@ -24,7 +26,7 @@ fn previous_binary() -> Result<PathBuf, String> {
     path.map(PathBuf::from).ok_or_else(|| "make upgrade builds the previous release and runs it".to_owned())
 }
 
-/// Starts all members with `binary`, or with the one under test.
+/// Starts all members with `binary`, or with the binary under test if it is `None`.
 fn launch_all(group: &mut Group, binary: Option<&Path>) {
     for id in group.ids() {
         group.member(id).binary = binary.map(Path::to_path_buf);
@@ -37,27 +39,28 @@ fn launch_all(group: &mut Group, binary: Option<&Path>) {
 
 #[test]
 fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let previous = need!("upgrade: one member at a time", previous_binary());
     need!("upgrade: Kerberos", available());
     let mut group = Group::new(&plan()).unwrap_or_else(|why| panic!("{why}"));
     launch_all(&mut group, Some(&previous));
-    let load = group.load(By::Rust, &shape()).unwrap_or_else(|why| panic!("{why}"));
+    let load = group.load(LoadDriver::Rust, &shape()).unwrap_or_else(|why| panic!("{why}"));
     let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
-    // The manual says to restart the leader last. The third pass begins with it, as an operator might.
+    // The manual says to restart the leader last. The third pass restarts it first, as an operator might do
+    // anyway.
     for (binary, leader_last) in [(None, true), (Some(previous), true), (None, false)] {
         let leader = loaded.leader();
         let mut ids = loaded.group.ids();
         ids.sort_by_key(|id| (*id == leader) == leader_last);
         for id in ids {
             let release = if binary.is_some() { "the previous release" } else { "this build" };
-            loaded.now(format!("server {id} changes to {release}"));
+            loaded.record_event(format!("server {id} changes to {release}"));
             let status = loaded.group.member(id).stop();
             assert_eq!(status.and_then(|s| s.code()), Some(0), "{}", loaded.group.member(id).log_end());
-            loaded.progress();
+            loaded.wait_for_progress();
             loaded.group.member(id).binary.clone_from(&binary);
             loaded.join(id);
-            loaded.progress();
+            loaded.wait_for_progress();
         }
     }
     loaded.group.members.iter().for_each(assert_not_repaired);
@@ -66,7 +69,7 @@ fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
 
 #[test]
 fn directories_of_the_previous_release_open_unchanged() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let previous = need!("upgrade: directories", previous_binary());
     for members in [1, 3] {
         for clean_stop in [true, false] {
@@ -81,14 +84,15 @@ fn reopen(previous: &Path, members: usize, clean_stop: bool) {
     plan.lines = ["preAllocSize=64", "snapCount=40", "dataLogDir={home}/txlog"].map(str::to_owned).to_vec();
     let mut group = Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
     launch_all(&mut group, Some(previous));
-    // This session stays open, so its ephemerals must survive too.
+    // This session stays open, so its ephemeral znodes must survive the upgrade too.
     let owner = connect(&group.members[0]);
     fill(&owner).unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
     let before = read_tree(&owner).expect("the tree");
     if members > 1 {
-        group.wait_level().unwrap_or_else(|why| panic!("{why}"));
+        group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     }
-    // A leader that stops may still log a transaction that is never committed, and the next leader may cut it off.
+    // Read the files before stopping the members. A leader that is shutting down may still log a transaction
+    // that is never committed, and the next leader may truncate it.
     let files: Vec<_> = group.members.iter().flat_map(stored_files).collect();
     assert!(files.len() > 2 * members, "the previous release rolled no log");
     for member in &mut group.members {
@@ -119,7 +123,7 @@ fn connect(member: &Member) -> Blocking {
     zk
 }
 
-/// Writes enough for several snapshots and logs.
+/// Writes enough transactions to produce several snapshots and log files.
 fn fill(zk: &Blocking) -> Result<(), ClientError> {
     let client = zk.client();
     let open = [Acl::open()];
@@ -139,7 +143,8 @@ fn fill(zk: &Blocking) -> Result<(), ClientError> {
     Ok(())
 }
 
-/// Data, stat and ACL of every znode but `/zookeeper/config`, which each member writes at its start.
+/// Returns the data, stat and ACL of every znode except `/zookeeper/config`, which each member rewrites when
+/// it starts.
 fn read_tree(zk: &Blocking) -> Result<BTreeMap<String, String>, ClientError> {
     let client = zk.client();
     let mut tree = BTreeMap::new();
@@ -154,7 +159,8 @@ fn read_tree(zk: &Blocking) -> Result<BTreeMap<String, String>, ClientError> {
     Ok(tree)
 }
 
-/// A member's snapshots and logs, without the zeros at their ends: a log is preallocated.
+/// Returns the paths and contents of a member's snapshots and logs. Trailing zeros are removed because log
+/// files are preallocated.
 fn stored_files(member: &Member) -> Vec<(PathBuf, Vec<u8>)> {
     let folders = ["data", "txlog"].map(|dir| member.home().join(dir).join("version-2"));
     let entries = folders.iter().flat_map(|folder| fs::read_dir(folder).expect("a folder").flatten());
@@ -173,7 +179,8 @@ fn stored_files(member: &Member) -> Vec<(PathBuf, Vec<u8>)> {
         .collect()
 }
 
-/// A member that took its files for damaged or foreign would get the right tree from its leader, and hide the fault.
+/// Asserts that the member has not set any files aside. A member that mistook its files for damaged or
+/// foreign ones would get the correct tree from the leader, which would hide the incompatibility.
 fn assert_not_repaired(member: &Member) {
     for entry in fs::read_dir(member.data_dir()).expect("a folder").flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();

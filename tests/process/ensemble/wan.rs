@@ -1,7 +1,8 @@
-//! A slow network between two sites on loopback: a relay in front of each port that the other site connects to.
+//! Simulates a wide-area network between two sites on loopback, by putting a relay in front of each port that
+//! the other site connects to.
 //!
-//! # Invariants
-//! * Bytes arrive in order, each [`DELAY`] after it was sent. What is on its way when the network is cut is lost.
+//! A relay delivers bytes in order, [`DELAY`] after they were sent. Bytes that are in flight when the network
+//! is cut are lost.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,21 +17,22 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::support::ports;
 
-/// One way.
+/// The one-way delay between the sites.
 const DELAY: Duration = Duration::from_millis(20);
 
-/// Where relayed connections come from. A caller at a member's own address would be called back there, past the relay.
+/// The source address of relayed connections. If a connection came from a member's own address, the peer
+/// would connect back to that address directly and bypass the relay.
 const SOURCE: [u8; 4] = [127, 0, 0, 100];
 
 #[derive(Default)]
-struct State {
+struct LinkState {
     cut: AtomicBool,
     carried: AtomicU64,
 }
 
 pub struct Wan {
     runtime: Runtime,
-    state: Arc<State>,
+    state: Arc<LinkState>,
 }
 
 impl Wan {
@@ -39,7 +41,7 @@ impl Wan {
         Wan { runtime, state: Arc::default() }
     }
 
-    /// Another port of the same host that leads to this one.
+    /// Starts a relay to `host:port`. Returns the port on the same host where the relay listens.
     pub fn relay(&self, host: &str, port: u16) -> u16 {
         let (target, front) = (SocketAddr::new(host.parse().expect("an address"), port), ports::free());
         let listener = self.runtime.block_on(TcpListener::bind((target.ip(), front))).expect("a free port");
@@ -52,30 +54,31 @@ impl Wan {
         front
     }
 
-    /// While it is cut nothing arrives, not even the end of a connection.
+    /// Cuts or restores the network. While it is cut nothing is delivered, not even the closing of a
+    /// connection.
     pub fn cut(&self, cut: bool) {
         self.state.cut.store(cut, Relaxed);
     }
 
-    /// Bytes that have arrived, in both directions.
-    pub fn carried(&self) -> u64 {
+    /// Returns the number of bytes delivered so far, in both directions together.
+    pub fn bytes_delivered(&self) -> u64 {
         self.state.carried.load(Relaxed)
     }
 }
 
-async fn connect(caller: TcpStream, target: SocketAddr, state: Arc<State>) -> std::io::Result<()> {
+async fn connect(caller: TcpStream, target: SocketAddr, state: Arc<LinkState>) -> std::io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((SOURCE, 0).into())?;
     let called = socket.connect(target).await?;
     caller.set_nodelay(true).and(called.set_nodelay(true))?;
     let ((from_caller, to_caller), (from_called, to_called)) = (caller.into_split(), called.into_split());
     tokio::select! {
-        () = carry(from_caller, to_called, &state) => Ok(()),
-        () = carry(from_called, to_caller, &state) => Ok(()),
+        () = forward(from_caller, to_called, &state) => Ok(()),
+        () = forward(from_called, to_caller, &state) => Ok(()),
     }
 }
 
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: &State) {
+async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: &LinkState) {
     let (sent, mut on_the_way) = tokio::sync::mpsc::channel(1024);
     let read = async move {
         let mut buffer = vec![0; 64 << 10];

@@ -1,4 +1,4 @@
-//! Every command of the binary and of its shell, on a terminal.
+//! Runs every command of the binary and of its shell on a terminal, and checks that client text is escaped.
 
 use std::path::Path;
 use std::process::Command;
@@ -44,7 +44,7 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("txnlog {log}", ClientText),
 ];
 
-/// Commands that read nothing but the operator's own files and the state of the members.
+/// Commands that read only the operator's own files and the state of the members.
 const WITHOUT_CLIENT_TEXT: &[&str] = &[
     "doctor client",
     "doctor jaas",
@@ -60,10 +60,11 @@ const WITHOUT_CLIENT_TEXT: &[&str] = &[
     "transfer",
 ];
 
-/// Commands that other tests of this module cover: the shell has its own table, and the output of a server is its log.
+/// Commands that other tests of this module cover. The shell has its own table, and a server's only output is
+/// its log.
 const COVERED_ELSEWHERE: &[&str] = &["container", "serve", "shell"];
 
-/// Each of these runs with and without `--json`.
+/// Shell commands. Each runs with and without `--json`.
 const SHELL_COMMANDS: &[(&str, Shows)] = &[
     ("addWatch {znode}", Other),
     ("config", Other),
@@ -92,7 +93,7 @@ const SHELL_COMMANDS: &[(&str, Shows)] = &[
 const SHELL_WITHOUT_CLIENT_TEXT: &[&str] =
     &["addauth", "close", "connect", "history", "printwatches", "quit", "reconfig", "redo", "version"];
 
-/// Makes a command of a line with placeholders. `@name` is a file in the scene's directory.
+/// Builds a command from a line with placeholders. `@name` stands for a file in the scene's directory.
 fn command(scene: &Scene, line: &str) -> Command {
     let server = scene.server();
     let fill = |word: &str| match word {
@@ -110,7 +111,7 @@ fn command(scene: &Scene, line: &str) -> Command {
     ox::command(&words.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// The logs or the snapshots of a server, oldest first.
+/// Returns the server's data files whose names start with `prefix`, oldest first.
 fn data_files(data_dir: &Path, prefix: &str) -> Vec<String> {
     let files = std::fs::read_dir(data_dir.join("version-2")).unwrap().flatten();
     let mut by_zxid: Vec<_> = files
@@ -127,7 +128,7 @@ fn piped(mut command: Command) -> Vec<u8> {
     command.output().expect("a process").stdout
 }
 
-/// The commands below `parent` that have no sub-commands, according to `--help`.
+/// Returns the leaf commands under `parent`, according to `--help`.
 fn offered_commands(parent: &[&str]) -> Vec<String> {
     let help = String::from_utf8(piped(ox::command(&[&["help"], parent].concat()))).unwrap();
     let names = ox::listed_commands(&help);

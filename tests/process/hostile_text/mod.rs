@@ -1,10 +1,11 @@
-//! Text that clients choose stays text in every output.
+//! Tests that text chosen by clients is escaped in every output.
 //!
-//! A [`Scene`] is a server whose clients have put terminal controls, line breaks and markup wherever the protocol takes a
-//! string. Each test reads one family of outputs and compares its table with what the product offers, so that a new
-//! word, page, layout or command is either covered automatically or fails until it has a row.
+//! A [`Scene`] is a server whose clients have put terminal control sequences, line breaks and markup into
+//! every string field of the protocol. Each test reads one family of outputs and compares its own table of
+//! outputs with the list that the product offers. A new four-letter word, page, layout or command is
+//! therefore either covered automatically or fails the test until it is added to the table.
 //!
-//! Outputs that are known to show clients' text must contain [`MARK`]. That proves that the text reached them.
+//! Outputs that are known to show client text must contain [`MARK`], which proves that the text reached them.
 
 mod commands;
 mod scene;
@@ -19,14 +20,14 @@ use oxkeeper::os::log::LogFormat;
 use crate::support::ox;
 use scene::Scene;
 
-/// The word that follows every control character of the hostile texts.
+/// A marker that follows the line breaks and separators in the hostile texts.
 const MARK: &str = "FORGED";
 
-/// For watched paths, ids and data, which may contain anything.
+/// Hostile text for fields that may contain anything: watched paths, ids and data.
 const HOSTILE: &str =
     "\u{1b}[31m\nFORGED\rFORGED\tFORGED\0\u{7}\u{7f}\u{9b}2J\u{85}\u{2028}FORGED\u{202e}<script>\"";
 
-/// A znode with the worst name that the server accepts.
+/// A znode whose name is as hostile as path validation allows.
 const ZNODE: &str = "/n\u{2028}FORGED\u{202e}<script>\"";
 
 /// Whether an output is expected to contain text of the scene's clients.
@@ -36,12 +37,12 @@ enum Shows {
     Other,
 }
 
-/// Collects faults, so that one run names all outputs that have one.
+/// Collects faults, so that a single run reports every faulty output.
 #[derive(Default)]
 struct Findings(Vec<String>);
 
 impl Findings {
-    /// Checks an output in which lines have a meaning.
+    /// Checks an output in which line breaks and tabs are significant.
     fn check_text(&mut self, name: &str, output: &str, shows: Shows) {
         for separator in ['\n', '\r', '\t'] {
             if output.contains(&format!("{separator}{MARK}")) {
@@ -70,7 +71,7 @@ impl Findings {
         }
     }
 
-    /// Reports whatever the product offers and the table lacks.
+    /// Reports each output that the product offers but the test's table lacks.
     fn check_table(&mut self, offered: impl IntoIterator<Item = String>, is_in_table: impl Fn(&str) -> bool) {
         let offered: BTreeSet<String> = offered.into_iter().collect();
         assert!(offered.len() > 1, "the list of outputs was not found: {offered:?}");
@@ -107,7 +108,7 @@ fn in_four_letter_words_and_metrics() {
     findings.assert_none();
 }
 
-/// The console's pages, with `{znode}` and `{session}` to be filled in.
+/// The pages of the console. `{znode}` and `{session}` are placeholders.
 const PAGES: &[(&str, Shows)] = &[
     ("/", Shows::Other),
     ("/commands/", Shows::Other),
@@ -128,7 +129,8 @@ const PAGES: &[(&str, Shows)] = &[
 fn in_admin_commands_and_pages() {
     let scene = Scene::start(&[], &[]);
     let mut findings = Findings::default();
-    // A snapshot is a binary file, and the commands that take a POST answer with a status.
+    // Skip the snapshot command, which returns a binary file, and the POST commands, which return only a
+    // status.
     for command in Command::ALL.iter().filter(|command| !command.is_post() && **command != Command::Snapshot)
     {
         let shows =
@@ -181,7 +183,8 @@ fn in_every_audit_layout() {
     findings.assert_none();
 }
 
-/// The values of `audit.layout`, from the reference page that is generated from the table of keys.
+/// Reads the allowed values of `audit.layout` from the reference page, which is generated from the table of
+/// configuration keys.
 fn offered_audit_layouts() -> Vec<String> {
     let reference = include_str!("../../../docs/configuration.md");
     let row = reference.lines().find(|line| line.starts_with("| `audit.layout`")).expect("a row");

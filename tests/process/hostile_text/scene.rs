@@ -1,4 +1,4 @@
-//! A server whose clients have put hostile text everywhere.
+//! The test fixture: a server whose clients have put hostile text into every string field of the protocol.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,9 +17,9 @@ use crate::wire::Wire;
 
 const SUPER: &str = "super:secret";
 const EPHEMERAL: i32 = 1;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Data that is not text at all.
+/// Data that is not valid UTF-8.
 pub const BINARY: &[u8] = b"\xff\x9b\0\x1b[2J\r\n";
 
 pub struct Scene {
@@ -32,7 +32,7 @@ pub struct Scene {
 }
 
 impl Scene {
-    /// Starts a server with additional lines of zoo.cfg and flags of `serve`.
+    /// Starts a server with additional zoo.cfg lines and `serve` flags, and sends it the hostile requests.
     pub fn start(lines: &[&str], flags: &[&str]) -> Scene {
         let files = Dir::new("hostile-text");
         let admin_port = ports::free();
@@ -80,14 +80,14 @@ impl Scene {
         self.files.path().join(name).display().to_string()
     }
 
-    /// The answer to a four-letter word.
+    /// Sends a four-letter word and returns the response.
     pub fn ask(&self, word: &str) -> String {
-        when_admitted(|| self.server.ask(word))
+        retry_while_rate_limited(|| self.server.ask(word))
     }
 
-    /// The body of a page of the admin server, as the super user sees it.
+    /// Fetches a page from the admin server as the super user and returns its body.
     pub fn admin(&self, target: &str) -> String {
-        when_admitted(|| get(self.admin_port, target))
+        retry_while_rate_limited(|| get(self.admin_port, target))
     }
 
     pub fn metrics(&self) -> String {
@@ -95,9 +95,9 @@ impl Scene {
     }
 }
 
-/// Repeats a request that the rate limit of expensive commands has turned down.
-fn when_admitted(request: impl Fn() -> String) -> String {
-    let deadline = Instant::now() + PATIENCE;
+/// Retries a request for as long as the rate limit for expensive commands rejects it.
+fn retry_while_rate_limited(request: impl Fn() -> String) -> String {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = request();
         if !answer.contains("asked for too often") {
@@ -110,7 +110,7 @@ fn when_admitted(request: impl Fn() -> String) -> String {
 
 fn get(port: u16, target: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let request =
         format!("GET {target} HTTP/1.0\r\nHost: 127.0.0.1\r\nAuthorization: digest {SUPER}\r\n\r\n");
     stream.write_all(request.as_bytes()).unwrap();
@@ -136,7 +136,8 @@ fn acl() -> Vec<Acl> {
     vec![Acl::open(), all("sasl", HOSTILE), all("auth", "")]
 }
 
-/// Every kind of transaction that carries text, and writes that are refused because of their text.
+/// Sends every kind of transaction that carries text, and some writes that are rejected because of their
+/// path.
 fn write(client: &mut Wire) {
     let data = HOSTILE.as_bytes();
     expect(client, OpCode::Create, &create(ZNODE, data, 0), Code::Ok);
@@ -169,10 +170,11 @@ fn write(client: &mut Wire) {
     );
 }
 
-/// Reads take paths that no znode could have. The last watch exceeds the limit, which is logged with the user's name.
+/// Sends reads, which accept paths that no znode could have. The last watch exceeds the user's watch limit,
+/// which makes the server log the user's name.
 fn read(client: &mut Wire) {
     let missing = format!("/{}", HOSTILE.replace('\0', ""));
-    // The statistics of paths and users are sampled.
+    // Repeat the reads, because the statistics for paths and users are sampled.
     for _ in 0..200 {
         client.get(&missing).unwrap();
         client.get(ZNODE).unwrap();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use nix::fcntl::OFlag;
 use nix::pty::{grantpt, posix_openpt, ptsname_r, unlockpt};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns everything that the command wrote to the terminal.
 pub fn run(mut command: Command) -> String {
@@ -19,7 +19,8 @@ pub fn run(mut command: Command) -> String {
     let name = ptsname_r(&master).expect("the terminal's name");
     let open = || File::options().write(true).custom_flags(OFlag::O_NOCTTY.bits()).open(&name).unwrap();
     let mut child = command.stdin(Stdio::null()).stdout(open()).stderr(open()).spawn().expect("a process");
-    // The command holds copies of the descriptors, and reading ends only when the last one is closed.
+    // `command` holds copies of the terminal's descriptors, and the read below ends only when the last copy
+    // is closed.
     let description = format!("{command:?}");
     drop(command);
 
@@ -30,7 +31,7 @@ pub fn run(mut command: Command) -> String {
         let _ = master.read_to_end(&mut output);
         let _ = sender.send(output);
     });
-    let output = receiver.recv_timeout(PATIENCE);
+    let output = receiver.recv_timeout(TIMEOUT);
     let _ = child.kill();
     child.wait().expect("the end of the process");
     let output = output.unwrap_or_else(|_| panic!("{description} did not end"));

@@ -1,4 +1,5 @@
-//! A standalone server beside Java's: the same families, types, labels and quantiles; the same refusals.
+//! Compares a standalone server's metrics endpoint with ZooKeeper's. Both must expose the same families,
+//! types, labels and quantiles, and reject the same requests.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ fn start(kind: Kind, more: &[&str]) -> Result<(Server, u16), String> {
     Server::start(kind, &spec).map(|server| (server, port))
 }
 
-/// Series without values, but for those of our own and of the Java machine.
+/// Returns the series of an exposition without their values, leaving out those specific to Oxkeeper or to the
+/// JVM.
 fn series(text: &str) -> BTreeSet<String> {
     let name = |line: &str| line.rsplit_once(' ').map_or("", |(name, _)| name).replace(",}", "}");
     let lines = text.lines().filter(|line| !line.starts_with("# HELP"));
@@ -29,7 +31,8 @@ fn a_java_server_exposes_the_same_series_live() {
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     let (theirs, mine) = (get(java.1, "/metrics").expect("Java's"), get(ours.1, "/metrics").expect("ours"));
     let (theirs, mine) = (series(&theirs), series(&mine));
-    // Java names keyed families before their first key, and has one key of its own by its start.
+    // ZooKeeper declares keyed families before they have a key, and already has one key after startup, so
+    // neither is compared.
     let has_samples = |line: &String| match line.strip_prefix("# TYPE ").and_then(|l| l.split_once(' ')) {
         Some((name, _)) => theirs.iter().any(|l| !l.starts_with('#') && l.starts_with(name)),
         None => true,
@@ -43,7 +46,7 @@ fn a_java_server_exposes_the_same_series_live() {
 }
 
 #[test]
-fn refusals_are_those_of_javas_servlet() {
+fn status_codes_match_the_java_servlet() {
     let java = need!("refusals of Java's metrics listener", start(Kind::Java396, &[]));
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     for (method, target) in [
@@ -63,7 +66,7 @@ fn refusals_are_those_of_javas_servlet() {
         let theirs = ask(java.1, method, target, length).expect("Java answers");
         let mine = ask(ours.1, method, target, length).expect("it answers");
         assert_eq!(mine.status, theirs.status, "{method} {target}");
-        let kind = |a: &super::Answer| a.headers.get("content-type").map(|t| t.replace(' ', ""));
+        let kind = |a: &super::HttpResponse| a.headers.get("content-type").map(|t| t.replace(' ', ""));
         if theirs.status == 200 && method != "OPTIONS" {
             assert_eq!(
                 kind(&mine).map(|t| t.to_ascii_lowercase()),
@@ -78,7 +81,7 @@ fn refusals_are_those_of_javas_servlet() {
 }
 
 #[test]
-fn packed_where_asked_and_bounded_always() {
+fn responses_are_gzipped_on_request_and_bad_requests_are_rejected() {
     let (_server, port) =
         start(Kind::Oxkeeper, &["metricsProvider.exportJvmInfo=false", "metricsProvider.jvmAliases=true"])
             .expect("it starts");
@@ -88,7 +91,8 @@ fn packed_where_asked_and_bounded_always() {
     assert!(value(&packed.body, "process_open_fds").is_none(), "exportJvmInfo=false");
     assert!(value(&packed.body, "jvm_memory_bytes_used{area=\"heap\"}").is_some_and(|n| n > 1e6));
     assert!(value(&packed.body, "oxkeeper_serving") == Some(1.0));
-    // Nonsense gets an error or the end of its connection, and harms nobody else.
+    // A malformed or oversized request gets an error or a closed connection, and does not affect other
+    // clients.
     for bad in [
         "GET /../../etc/passwd HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".to_owned(),
         "GET /metrics%00 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".to_owned(),

@@ -1,9 +1,8 @@
-//! Metrics over HTTP: what a server answers, what Java's answers, and what Prometheus makes of three members.
+//! Tests the HTTP metrics endpoint: its responses, how they compare with ZooKeeper's, and a real Prometheus
+//! scraping three members.
 //!
-//! # Invariants
-//!
-//! * Java's server is the control for everything that is called the same here.
-//! * A machine without promtool or Prometheus says so in the list of what was not run.
+//! The Java server is the reference for every metric that has the same name in both. If promtool or
+//! Prometheus is not installed, the tests that need it are recorded as not run.
 
 mod alone;
 mod prometheus;
@@ -16,26 +15,25 @@ use std::time::Duration;
 
 use flate2::read::GzDecoder;
 
-/// The line that switches the listener on.
+/// The zoo.cfg line that enables the metrics endpoint.
 pub const PROVIDER: &str =
     "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
-/// All metrics of ZooKeeper 3.9.5 with their kinds; `jvm` for those of the Java machine.
+/// All metrics of ZooKeeper 3.9.5 with their kinds. Metrics of the JVM have the kind `jvm`.
 pub const NAMES: &str = include_str!("../../data/metrics.txt");
 
-/// An answer over HTTP.
+/// An HTTP response.
 #[derive(Debug)]
-pub struct Answer {
-    /// Status code.
+pub struct HttpResponse {
     pub status: u16,
-    /// Headers, names in lower case.
+    /// The headers, with their names in lower case.
     pub headers: BTreeMap<String, String>,
-    /// Body, unpacked if it was packed.
+    /// The body, decompressed if it was compressed.
     pub body: String,
 }
 
-/// Sends `request` as it is and reads to the end of the connection.
-pub fn raw(port: u16, request: &str) -> Result<Answer, String> {
+/// Sends `request` verbatim and reads the response until the connection is closed.
+pub fn raw(port: u16, request: &str) -> Result<HttpResponse, String> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let limit = Duration::from_secs(20);
     let mut stream = TcpStream::connect_timeout(&address, limit).map_err(|e| e.to_string())?;
@@ -46,18 +44,18 @@ pub fn raw(port: u16, request: &str) -> Result<Answer, String> {
     parse(&bytes)
 }
 
-/// One request without a body, and with these header lines.
-pub fn ask(port: u16, method: &str, target: &str, headers: &str) -> Result<Answer, String> {
+/// Sends a request with the given header lines and no body.
+pub fn ask(port: u16, method: &str, target: &str, headers: &str) -> Result<HttpResponse, String> {
     raw(port, &format!("{method} {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n"))
 }
 
-/// The body of a page.
+/// Fetches a page and returns its body. Any status other than 200 is an error.
 pub fn get(port: u16, target: &str) -> Result<String, String> {
     let answer = ask(port, "GET", target, "")?;
     if answer.status == 200 { Ok(answer.body) } else { Err(format!("{target}: {answer:?}")) }
 }
 
-fn parse(bytes: &[u8]) -> Result<Answer, String> {
+fn parse(bytes: &[u8]) -> Result<HttpResponse, String> {
     let end = bytes.windows(4).position(|w| w == b"\r\n\r\n").ok_or("no head")?;
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
     let mut lines = head.lines();
@@ -69,17 +67,17 @@ fn parse(bytes: &[u8]) -> Result<Answer, String> {
     let headers: BTreeMap<_, _> = lines.filter_map(header).collect();
     let mut body = bytes[end + 4..].to_vec();
     if headers.get("transfer-encoding").is_some_and(|v| v == "chunked") {
-        body = unchunked(&body).ok_or("bad chunks")?;
+        body = decode_chunked(&body).ok_or("bad chunks")?;
     }
     if headers.get("content-encoding").is_some_and(|v| v == "gzip") {
         let mut plain = Vec::new();
         GzDecoder::new(body.as_slice()).read_to_end(&mut plain).map_err(|e| e.to_string())?;
         body = plain;
     }
-    Ok(Answer { status, headers, body: String::from_utf8_lossy(&body).into_owned() })
+    Ok(HttpResponse { status, headers, body: String::from_utf8_lossy(&body).into_owned() })
 }
 
-fn unchunked(mut bytes: &[u8]) -> Option<Vec<u8>> {
+fn decode_chunked(mut bytes: &[u8]) -> Option<Vec<u8>> {
     let mut all = Vec::new();
     loop {
         let end = bytes.windows(2).position(|w| w == b"\r\n")?;
@@ -93,18 +91,19 @@ fn unchunked(mut bytes: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Names of the families of an exposition with their types.
+/// Returns the name and type of each metric family in a Prometheus text exposition.
 pub fn families(text: &str) -> BTreeMap<String, String> {
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect()
 }
 
-/// Value of a sample, by its whole name with labels.
+/// Returns the value of a sample. `series` is its full name, including labels.
 pub fn value(text: &str, series: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.trim().parse().ok())
 }
 
-/// Metrics of ZooKeeper's table that this exposition lacks; `keyed` ones appear with their first key.
+/// Returns the ZooKeeper metrics, other than those of the JVM, that are missing from `families`. A `keyed`
+/// metric appears only once it has a key.
 pub fn missing(families: &BTreeMap<String, String>) -> Vec<&'static str> {
     let rows = NAMES.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '));
     rows.filter(|(name, kind)| *kind != "jvm" && !families.contains_key(*name))

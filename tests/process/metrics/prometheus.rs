@@ -1,4 +1,5 @@
-//! promtool and a real Prometheus: the rules hold what they say, and none asks for what nobody tells.
+//! Tests the packaged alert rules with promtool and a real Prometheus. The rules must fire when they should,
+//! and must query only metrics that the server exports.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::get;
-use super::scraped::Scraped;
+use super::scraped::MetricsEnsemble;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::process::Process;
@@ -40,19 +41,20 @@ fn the_alert_rules_load_and_fire_when_they_should() {
 #[test]
 fn a_real_prometheus_scrapes_three_members_and_no_rule_is_without_data() {
     let prometheus = need!("scrapes by Prometheus", cache::prometheus("prometheus"));
-    let mut scraped = Scraped::start();
-    scraped.work();
+    let mut scraped = MetricsEnsemble::start();
+    scraped.generate_traffic();
     let home = Dir::new("prometheus");
     let ids: Vec<u64> = scraped.ports.keys().copied().collect();
     for id in &ids {
-        let page = home.write(&format!("page{id}"), &scraped.of(*id));
-        // Names are ZooKeeper's, whose counters have no suffix: what its lint says of names is not ours to change.
+        let page = home.write(&format!("page{id}"), &scraped.scrape(*id));
+        // The metric names come from ZooKeeper, whose counters have no `_total` suffix, so lint warnings
+        // about that are ignored.
         let tool = cache::prometheus("promtool").expect("beside prometheus");
         let page = std::fs::File::open(page).expect("written");
         let lint = Command::new(tool).args(["check", "metrics"]).stdin(page).output().expect("it runs");
         let said = String::from_utf8_lossy(&lint.stderr).into_owned();
         assert!(!said.contains("error while linting"), "{said}");
-        let ours: Vec<&str> = said.lines().filter(|line| is_ours_to_mend(line)).collect();
+        let ours: Vec<&str> = said.lines().filter(|line| is_relevant_lint(line)).collect();
         assert_eq!(ours, Vec::<&str>::new(), "promtool check metrics");
     }
     let targets: Vec<String> = scraped.ports.values().map(|port| format!("'127.0.0.1:{port}'")).collect();
@@ -73,8 +75,8 @@ fn a_real_prometheus_scrapes_three_members_and_no_rule_is_without_data() {
         .arg(format!("--web.listen-address=127.0.0.1:{port}"));
     let process = Process::start(command, &home.path().join("log")).expect("it starts");
     let deadline = Instant::now() + Duration::from_secs(90);
-    // Two scrapes of each: rates need them.
-    while number(port, "sum(min_over_time(up[1h]) * (count_over_time(up[1h]) > bool 2))") != Some(3.0) {
+    // Wait for more than two scrapes of each member, because a rate needs at least two samples.
+    while query_value(port, "sum(min_over_time(up[1h]) * (count_over_time(up[1h]) > bool 2))") != Some(3.0) {
         assert!(Instant::now() < deadline, "three members are not scraped:\n{}", process.log());
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -89,18 +91,19 @@ fn a_real_prometheus_scrapes_three_members_and_no_rule_is_without_data() {
     assert_eq!(documented.len(), 11);
     for rule in documented {
         for metric in metrics_of(rule["query"].as_str().unwrap_or_default()) {
-            let have = number(port, &format!("count({metric})"));
+            let have = query_value(port, &format!("count({metric})"));
             assert!(have >= Some(3.0), "{}: {metric} has {have:?} series", rule["name"]);
         }
     }
 }
 
-/// Names of ours, lint that is no matter of ZooKeeper's naming.
-fn is_ours_to_mend(line: &str) -> bool {
+/// Returns whether a lint warning concerns one of Oxkeeper's own metrics and is not caused by following
+/// ZooKeeper's naming.
+fn is_relevant_lint(line: &str) -> bool {
     line.starts_with("oxkeeper_") && !line.contains("_total") && !line.contains("non-counter")
 }
 
-/// The metrics that an expression names.
+/// Returns the metric names that appear in a PromQL expression.
 fn metrics_of(expression: &str) -> BTreeSet<String> {
     let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let words = expression.split(|c| !word(c)).filter(|w| w.contains('_') || *w == "up");
@@ -111,8 +114,8 @@ fn query(port: u16, target: &str) -> Option<Value> {
     serde_json::from_str(&get(port, target).ok()?).ok()
 }
 
-/// The one value of an expression.
-fn number(port: u16, expression: &str) -> Option<f64> {
+/// Evaluates a PromQL expression and returns its single value.
+fn query_value(port: u16, expression: &str) -> Option<f64> {
     let escaped: String = expression.bytes().map(|b| format!("%{b:02x}")).collect();
     let answer = query(port, &format!("/api/v1/query?query={escaped}"))?;
     answer["data"]["result"][0]["value"][1].as_str()?.parse().ok()

@@ -1,4 +1,5 @@
-//! Three members that have worked: every metric is there, and what happened is counted where it happened.
+//! Scrapes three members after some client activity. Every metric must be present, and each event must be
+//! counted on the member where it happened.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,16 +11,15 @@ use crate::support::process::Process;
 use crate::support::{Kind, ox, ports};
 
 /// Three members, each with a metrics port.
-pub struct Scraped {
-    /// The members.
+pub struct MetricsEnsemble {
     pub group: Group,
-    /// Their metrics ports, by number.
+    /// The metrics port of each member, by id.
     pub ports: BTreeMap<u64, u16>,
 }
 
-impl Scraped {
-    /// Starts them.
-    pub fn start() -> Scraped {
+impl MetricsEnsemble {
+    /// Starts the members and waits until they are serving.
+    pub fn start() -> MetricsEnsemble {
         let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3])).expect("three members");
         let ids = group.ids();
         let ports: BTreeMap<u64, u16> = ids.iter().map(|id| (*id, ports::free())).collect();
@@ -35,16 +35,16 @@ impl Scraped {
             group.launch(*id).expect("launched");
         }
         group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-        Scraped { group, ports }
+        MetricsEnsemble { group, ports }
     }
 
-    /// The exposition of a member.
-    pub fn of(&self, id: u64) -> String {
+    /// Returns a member's metrics page.
+    pub fn scrape(&self, id: u64) -> String {
         get(self.ports[&id], "/metrics").unwrap_or_else(|why| panic!("{why}"))
     }
 
-    /// Writes and reads through every member, and closes the session.
-    pub fn work(&mut self) {
+    /// Writes and reads through every member, each time in a new session that is then closed.
+    pub fn generate_traffic(&mut self) {
         for address in self.group.addresses() {
             let script = "create /m-{n} x\nset /m-{n} y\nget /m-{n}\nls /\nsync /\ndelete /m-{n}\nquit\n";
             let script = script.replace("{n}", address.rsplit(':').next().unwrap_or("0"));
@@ -61,8 +61,8 @@ impl Scraped {
     }
 }
 
-/// Counts that must be above zero on a leader that has worked, and on a follower.
-const OF_LEADER: &[&str] = &[
+/// Counters that must be above zero on a leader that has served requests.
+const LEADER_COUNTERS: &[&str] = &[
     "commit_count",
     "proposal_count",
     "diff_count",
@@ -112,7 +112,8 @@ const OF_LEADER: &[&str] = &[
     "oxkeeper_stage_seconds_count{stage=\"apply\"}",
     "oxkeeper_stage_seconds_count{stage=\"reply\"}",
 ];
-const OF_FOLLOWER: &[&str] = &[
+/// Counters that must be above zero on a follower that has served requests.
+const FOLLOWER_COUNTERS: &[&str] = &[
     "learner_proposal_received_count",
     "learner_commit_received_count",
     "proposal_latency_count",
@@ -130,33 +131,33 @@ const OF_FOLLOWER: &[&str] = &[
 ];
 
 #[test]
-fn what_happened_to_three_members_is_counted_and_nothing_is_missing() {
-    let mut scraped = Scraped::start();
-    scraped.work();
+fn an_ensemble_exports_every_metric_and_counts_its_activity() {
+    let mut scraped = MetricsEnsemble::start();
+    scraped.generate_traffic();
     let leader = scraped.group.leader(crate::harness::group::SETTLE).unwrap_or_else(|why| panic!("{why}"));
     let other = scraped.group.follower().unwrap_or_else(|why| panic!("{why}"));
-    let texts = [scraped.of(leader), scraped.of(other)];
+    let texts = [scraped.scrape(leader), scraped.scrape(other)];
     let silent = |text: &str, names: &[&str]| -> Vec<String> {
         let named = names
             .iter()
             .map(|n| n.replace("{me}", &leader.to_string()).replace("{other}", &other.to_string()));
         named.filter(|name| value(text, name).is_none_or(|count| count <= 0.0)).collect()
     };
-    assert_eq!(silent(&texts[0], OF_LEADER), Vec::<String>::new(), "never recorded by the leader");
-    assert_eq!(silent(&texts[1], OF_FOLLOWER), Vec::<String>::new(), "never recorded by a follower");
+    assert_eq!(silent(&texts[0], LEADER_COUNTERS), Vec::<String>::new(), "never recorded by the leader");
+    assert_eq!(silent(&texts[1], FOLLOWER_COUNTERS), Vec::<String>::new(), "never recorded by a follower");
     let mut all = families(&texts[0]);
     all.extend(families(&texts[1]));
-    // These appear with the first quota, and the first refusal by one.
+    // The quota metrics appear only after a quota has been set or has rejected a request.
     let lacking = missing(&all);
     let lacking: Vec<_> = lacking.iter().filter(|name| !name.starts_with("quota_")).collect();
     assert_eq!(lacking, Vec::<&&str>::new(), "metrics of ZooKeeper 3.9.5 that no member has");
-    same_figures(&mut scraped, leader);
+    assert_mntr_matches_scrape(&mut scraped, leader);
 }
 
-/// What mntr prints of a figure that stands still is what a scrape gets.
-fn same_figures(scraped: &mut Scraped, id: u64) {
+/// Asserts that `mntr` and the metrics page agree on every value that is constant on an idle server.
+fn assert_mntr_matches_scrape(scraped: &mut MetricsEnsemble, id: u64) {
     let words = scraped.group.member(id).ask("mntr").expect("mntr");
-    let text = scraped.of(id);
+    let text = scraped.scrape(id);
     let mut compared = 0;
     for line in words.lines().filter_map(|line| line.strip_prefix("zk_")) {
         let Some((key, said)) = line.split_once('\t') else { continue };
@@ -171,5 +172,5 @@ fn same_figures(scraped: &mut Scraped, id: u64) {
             compared += 1;
         }
     }
-    assert!(compared > 60, "only {compared} figures stood still");
+    assert!(compared > 60, "only {compared} values could be compared");
 }

@@ -1,9 +1,10 @@
-//! The commands that the manual prints.
+//! Extracts the shell commands from the pages of the manual.
 
 const PAGES: [&str; 2] =
     [include_str!("../../../docs/tutorial.md"), include_str!("../../../docs/members.md")];
 
-/// The commands of the indented block after the comment `<!-- step: NAME -->`, one for each line.
+/// Returns the commands in the indented block after the comment `<!-- step: NAME -->`. Each line is one
+/// command.
 pub fn step(name: &str) -> Vec<&'static str> {
     let marker = format!("<!-- step: {name} -->\n\n");
     let (_, rest) = PAGES.iter().find_map(|page| page.split_once(&marker)).expect("the manual has the step");

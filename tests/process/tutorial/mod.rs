@@ -1,6 +1,7 @@
-//! Runs the commands of `docs/tutorial.md` and `docs/members.md` on hosts with a real KDC.
+//! Runs the commands of `docs/tutorial.md` and `docs/members.md` on simulated hosts with a real KDC.
 //!
-//! `make test` runs the tutorial. `make process` also operates its ensemble under a client.
+//! `make test` runs the tutorial. `make process` also runs the maintenance procedures on the resulting
+//! ensemble while a client is writing.
 
 mod manual;
 mod operations;
@@ -12,7 +13,8 @@ use crate::need;
 
 const THREE: [&str; 3] = ["zk1", "zk2", "zk3"];
 
-/// Waits until the manual's status command prints a mode with this prefix on each of `members`.
+/// Waits until the manual's status command prints a mode that starts with `mode` on each of `members`.
+/// Returns the outputs.
 fn wait_for_mode(site: &Site, members: &[&str], mode: &str) -> Vec<String> {
     let status = manual::step("status").join("\n");
     members.iter().map(|member| site.wait_for(member, &status, &format!("Mode: {mode}"))).collect()
@@ -70,8 +72,9 @@ fn scripts_leave_existing_keys_and_data_alone(site: &Site) {
     assert_eq!(site.run(ADMIN, key_versions), before);
 }
 
-/// What an MRS cluster has already: its account, and the keytab of the shared principal.
+/// Creates the service account that an MRS cluster already has.
 const MRS_ACCOUNT: &str = "groupadd -f wheel; id omm || useradd --no-log-init -g wheel omm";
+/// Creates the keytab of the shared principal that an MRS cluster already has.
 const MRS_KEYTAB: &str = "kadmin.local addprinc -randkey zookeeper/hadoop.example.com
     kadmin.local ktadd -k zookeeper.keytab zookeeper/hadoop.example.com
     for folder in ensemble/hosts/*; do cp zookeeper.keytab $folder; done";

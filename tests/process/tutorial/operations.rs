@@ -1,4 +1,5 @@
-//! Operates the tutorial's ensemble by the manual, under a client that must keep its session and all its writes.
+//! Runs the manual's maintenance procedures on the tutorial's ensemble while a client is writing. The client
+//! must keep its session and all its writes.
 
 use super::site::{ADMIN, NAMENODE, Site, full_name};
 use super::{THREE, install, manual, wait_for_mode};
@@ -33,14 +34,16 @@ impl Operator {
         Operator { writer, site, method }
     }
 
-    /// Waits until `members` serve as voters, then has the client write some more and check everything it wrote.
+    /// Waits until `members` are serving as voters, then makes the client write more data and verify
+    /// everything that it has written.
     fn verify(&mut self, members: &[&str], task: &str) {
         let config = self.site.wait_for(ADMIN, "sh ensemble/shell.sh config", "version=");
         wait_for_mode(&self.site, members, "");
         let writes = self.writer.ask("verify", "verified");
         if matches!(self.method, Method::Reconfig) {
             assert_eq!(config.matches(":participant").count(), members.len(), "{config}");
-            // The server has rewritten its configuration, and the tools see the result.
+            // Check that the server has rewritten its dynamic configuration file and that tools can read the
+            // result.
             let lines =
                 "grep -c '^server' $(sed -n 's/^dynamicConfigFile=//p' /etc/oxkeeper/zoo.cfg) < /dev/null";
             self.site.wait_for("zk1", lines, &members.len().to_string());
@@ -122,7 +125,8 @@ impl Operator {
 
     fn back_up_and_restore(&mut self) {
         self.site.step(&["zk1"], "backup");
-        // A restore discards the writes after the last backup by design, so the client pauses for that one.
+        // A restore discards the writes after the last backup by design, so the client pauses before that
+        // backup is taken.
         self.writer.ask("pause", "paused");
         self.site.run(ADMIN, "sh ensemble/shell.sh -server zk1.example.com:2281 sync /");
         self.site.step(&["zk1"], "backup");

@@ -33,7 +33,7 @@ const KRB5_CONF: &str = "[libdefaults]
   }
 ";
 
-/// What the tutorial takes for granted: a realm, and a NameNode with a keytab.
+/// Sets up what the tutorial assumes to exist: a Kerberos realm, and a NameNode with a keytab.
 const START_KDC: &str = "mkdir -p /var/lib/krb5kdc /etc/krb5kdc && touch /etc/krb5kdc/kdc.conf
     kdb5_util create -s -P \"$(head -c 18 /dev/urandom | base64)\"
     krb5kdc
@@ -57,7 +57,7 @@ struct Host(Process);
 
 impl Drop for Host {
     fn drop(&mut self) {
-        // `unshare` ignores SIGTERM. Its death ends the PID namespace with all its processes.
+        // `unshare` ignores SIGTERM. Killing it terminates the PID namespace and all processes in it.
         self.0.kill();
     }
 }
@@ -133,7 +133,8 @@ impl Site {
         assert!(status.success(), "{output}");
     }
 
-    /// Starts a host with a freshly installed package. A running host of that name loses its power and its disk.
+    /// Starts a host with a freshly installed package. If a host of that name is running, it is killed and
+    /// its disk is discarded.
     pub fn boot(&mut self, host: &'static str) {
         self.hosts.remove(host);
         let folder = self.folder(host);
@@ -174,7 +175,7 @@ impl Site {
         self.variables.insert(variable, value.to_string());
     }
 
-    /// A root shell on `host` that runs `script` in the home directory.
+    /// Returns a command that runs `script` in a root shell on `host`, in the home directory.
     pub fn shell(&self, host: &str, script: &str) -> Command {
         let namespaces = format!("/proc/{}/ns", self.hosts[host].0.pid());
         let mut command = Command::new("nsenter");
@@ -187,7 +188,7 @@ impl Site {
         command
     }
 
-    /// The output of `script`, as an error if it failed.
+    /// Runs `script` on `host` and returns its output, as an error if the script failed.
     pub fn try_run(&self, host: &str, script: &str) -> Result<String, String> {
         let (status, output) = process::run(self.shell(host, script), None, LIMIT)?;
         self.deliver_copies(host);

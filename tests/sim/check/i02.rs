@@ -1,29 +1,32 @@
-//! I2: what was acknowledged or read is in the history of every later leader.
+//! I2: every transaction that a client has seen, through an acknowledgement or a read, is in the history of
+//! every later leader.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::{self, z};
 use oxkeeper::types::{ServerRole, Zxid};
 
-pub struct AckedForEver;
+pub struct AckedWritesSurvive;
 
-impl Check for AckedForEver {
+impl Check for AckedWritesSurvive {
     fn number(&self) -> u8 {
         2
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
-                // One that stood still may be established when a later epoch has begun: it commits nothing any more.
-                // Its own epoch has transactions already only if members without disks have begun it a second time.
+            Observation::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
+                // Transactions of later epochs are excluded. A leader that was paused can become established
+                // after a later epoch has begun, which is harmless because it can no longer commit anything.
+                // The leader's own epoch is included: it can already have transactions only if members that
+                // lost their disks have started that epoch a second time.
                 let earlier = |e: &&history::Entry| Zxid(e.zxid).epoch() <= change.epoch;
                 let Some(told) = view.history.log.iter().rfind(earlier) else { return Ok(()) };
-                let own = &view.book.pages[*who].log;
+                let own = &view.book.members[*who].log;
                 match history::entry(own, told.zxid) {
                     Some(e) if e.chain == told.chain => Ok(()),
                     _ => Err(format!(
-                        "{} leads epoch {} with a history that ends with {} and lacks the delivered {}",
+                        "{} leads epoch {} with a log that ends at {} and lacks the delivered transaction {}",
                         id(*who),
                         change.epoch,
                         z(history::last(own)),
@@ -31,15 +34,16 @@ impl Check for AckedForEver {
                     )),
                 }
             }
-            // What is read where nobody leads may be forgotten again.
-            Seen::Replied { client, .. } if client.reads_only => Ok(()),
-            Seen::Replied { header, who, .. } if header.zxid.0 > view.history.last() => {
-                // The epoch's own zxid is no transaction: a leader answers with it before its first.
+            // A member in read-only mode may show transactions that are never committed.
+            Observation::Replied { client, .. } if client.reads_only => Ok(()),
+            Observation::Replied { header, who, .. } if header.zxid.0 > view.history.last() => {
+                // A zxid with counter 0 does not belong to a transaction. A leader puts it in replies until
+                // the first transaction of its epoch.
                 if header.zxid.counter() == 0 {
                     return Ok(());
                 }
                 Err(format!(
-                    "{} answers with {}, the history ends with {}",
+                    "{} replies with zxid {}, but the delivered history ends at {}",
                     id(*who),
                     header.zxid,
                     z(view.history.last())

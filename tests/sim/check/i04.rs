@@ -1,12 +1,14 @@
-//! I4: persist before promise. What leaves a member is on its disk, or on those of a quorum.
+//! I4: data is durable before a member relies on it in a message.
 //!
-//! Every promise is held against what the disks reported; now and then (the seed decides, for
-//! the price) also against the crash image of the very instant, by the recovery of production.
+//! A vote or an acknowledgement must be backed by the sender's own disk, and a commit by the disks of a
+//! quorum. Every such message is compared with what the disks have reported as durable. For a sample of the
+//! acknowledgements, the checker also runs production recovery on the disk as a crash at that instant would
+//! leave it. This is too expensive to do for all of them.
 
-use super::{Check, Seen, View};
-use crate::book::{Page, id};
+use super::{Check, Observation, View};
+use crate::book::{MemberRecord, id};
 use crate::history::{self, z};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::peer::PacketKind;
 use oxkeeper::types::ServerRole;
 use oxkeeper::types::Zxid;
@@ -19,32 +21,43 @@ impl Check for PersistFirst {
         4
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Voted { who, note } if note.leader == id(*who) && note.zxid.counter() != 0 => {
-                durable(&view.book.pages[*who], *who, note.zxid, "votes with")
+            Observation::Voted { who, note } if note.leader == id(*who) && note.zxid.counter() != 0 => {
+                check_durable(&view.book.members[*who], *who, note.zxid, "votes with")
             }
-            Seen::Sent { who, packet, disk, .. } => {
-                let page = &view.book.pages[*who];
+            Observation::Sent { who, packet, disk, .. } => {
+                let page = &view.book.members[*who];
                 match packet.kind {
+                    // An ACK with counter 0 acknowledges NEWLEADER.
                     PacketKind::Ack if packet.zxid.counter() == 0 => {
-                        whole_history(page, *who, packet.zxid.epoch())
+                        check_newleader_ack(page, *who, packet.zxid.epoch())
                     }
-                    PacketKind::Ack => durable(page, *who, packet.zxid, "acknowledges"),
+                    PacketKind::Ack => check_durable(page, *who, packet.zxid, "acknowledges"),
                     PacketKind::LeaderInfo if page.accepted < packet.zxid.epoch() => {
                         let (epoch, accepted) = (packet.zxid.epoch(), page.accepted);
-                        return Err(format!("{} tells epoch {epoch}, durable is {accepted}", id(*who)));
+                        return Err(format!(
+                            "{} sends LEADERINFO for epoch {epoch}, but its durable acceptedEpoch is \
+                             {accepted}",
+                            id(*who)
+                        ));
                     }
-                    PacketKind::AckEpoch if page.accepted < page.promised => {
-                        let (epoch, accepted) = (page.promised, page.accepted);
-                        return Err(format!("{} accepts epoch {epoch}, durable is {accepted}", id(*who)));
+                    PacketKind::AckEpoch if page.accepted < page.offered_epoch => {
+                        let (epoch, accepted) = (page.offered_epoch, page.accepted);
+                        return Err(format!(
+                            "{} sends ACKEPOCH for epoch {epoch}, but its durable acceptedEpoch is \
+                             {accepted}",
+                            id(*who)
+                        ));
                     }
-                    PacketKind::AckEpoch => durable(page, *who, packet.zxid, "reports to the leader"),
-                    // Before it is established a leader repeats its own history: not a promise yet.
+                    PacketKind::AckEpoch => check_durable(page, *who, packet.zxid, "sends ACKEPOCH with"),
+                    // Only commits of an established leader's own epoch are checked. The COMMITs that a
+                    // leader sends for its initial history, while it synchronizes learners, do not yet claim
+                    // that a quorum has those transactions.
                     PacketKind::Commit | PacketKind::Inform
                         if page.serving && packet.zxid.epoch() == page.epoch =>
                     {
-                        return committed(view, *who, packet.zxid);
+                        return check_committed(view, *who, packet.zxid);
                     }
                     _ => return Ok(()),
                 }?;
@@ -53,7 +66,8 @@ impl Check for PersistFirst {
                         let last = recover(disk)?;
                         if last < packet.zxid.0 && packet.zxid.counter() != 0 {
                             return Err(format!(
-                                "{} promises {}; a crash at this instant leaves {}",
+                                "{} acknowledges {}, but after a crash at this instant its log would \
+                                 end at {}",
                                 id(*who),
                                 packet.zxid,
                                 z(last)
@@ -64,55 +78,70 @@ impl Check for PersistFirst {
                     _ => Ok(()),
                 }
             }
-            Seen::Recovered { who, last, least, .. }
-                if last.max(&0) < least && !view.book.pages[*who].damaged =>
+            Observation::Recovered { who, last, least, .. }
+                if last.max(&0) < least && !view.book.members[*who].damaged =>
             {
-                Err(format!("{} recovers up to {}, durable was {}", id(*who), z(*last), z(*least)))
+                Err(format!(
+                    "{} recovers only up to {}, although its log was durable up to {}",
+                    id(*who),
+                    z(*last),
+                    z(*least)
+                ))
             }
-            // What is applied may be answered: the first to apply it is the leader.
-            Seen::Delivering { who, upto } if *upto > view.history.last() => {
-                committed(view, *who, Zxid(*upto))
+            // Clients can see a transaction as soon as any member has applied it, so it must be committed by
+            // then.
+            Observation::Delivering { who, upto } if *upto > view.history.last() => {
+                check_committed(view, *who, Zxid(*upto))
             }
             _ => Ok(()),
         }
     }
 }
 
-fn durable(page: &Page, who: Who, zxid: Zxid, says: &str) -> Result<(), String> {
+/// Checks that the member's log is durable up to `zxid`. `says` describes the member's message in the error.
+fn check_durable(page: &MemberRecord, who: MemberIndex, zxid: Zxid, says: &str) -> Result<(), String> {
     if zxid.0 <= 0 || zxid.counter() == 0 || page.durable >= zxid.0 {
         return Ok(());
     }
-    Err(format!("{} {says} {zxid}, durable is {}", id(who), z(page.durable)))
+    Err(format!("{} {says} {zxid}, but its log is durable only up to {}", id(who), z(page.durable)))
 }
 
-/// An ACK of NEWLEADER: all of the leader's history is durable, and the epoch.
-fn whole_history(page: &Page, who: Who, epoch: u32) -> Result<(), String> {
+/// Checks an ACK of NEWLEADER. The new `currentEpoch` and all transactions of earlier epochs must be durable.
+fn check_newleader_ack(page: &MemberRecord, who: MemberIndex, epoch: u32) -> Result<(), String> {
     if page.current < epoch {
         let current = page.current;
-        return Err(format!("{} acknowledges epoch {epoch}, its durable currentEpoch is {current}", id(who)));
+        return Err(format!(
+            "{} acknowledges NEWLEADER for epoch {epoch}, but its durable currentEpoch is {current}",
+            id(who)
+        ));
     }
     let history = page.log.iter().rev().find(|e| Zxid(e.zxid).epoch() < epoch).map_or(0, |e| e.zxid);
-    durable(page, who, Zxid(history), "acknowledges NEWLEADER behind")
+    check_durable(page, who, Zxid(history), "acknowledges NEWLEADER with a history that ends at")
 }
 
-/// What is committed is durable on a quorum, now.
-fn committed(view: &View<'_>, who: Who, zxid: Zxid) -> Result<(), String> {
-    let own = &view.book.pages[who].log;
+/// Checks that a transaction which `who` treats as committed is durable on a quorum at this moment.
+fn check_committed(view: &View<'_>, who: MemberIndex, zxid: Zxid) -> Result<(), String> {
+    let own = &view.book.members[who].log;
     let Some(entry) = history::entry(own, zxid.0).or_else(|| history::entry(&view.history.log, zxid.0))
     else {
         return Ok(());
     };
-    // What was delivered by others long ago may have been wiped with a disk since.
+    // An older transaction was checked when it was first delivered. One of the disks that held it may have
+    // been emptied since.
     if history::entry(&view.history.log, zxid.0).is_some_and(|e| e.chain == entry.chain)
         && view.history.last() > zxid.0
     {
         return Ok(());
     }
     let holders = view.book.holders(zxid.0, entry.chain);
-    // Somebody may have acknowledged it and lost its disk since, or a bit of its log.
-    let lost = view.book.pages.iter().any(|p| p.wiped || p.damaged || p.doubtful.is_some());
+    // A member may have acknowledged the transaction and then lost its disk or part of its log, so the copies
+    // cannot be counted.
+    let lost = view.book.members.iter().any(|p| p.wiped || p.damaged || p.doubtful_since.is_some());
     if lost || view.book.is_quorum(&holders) {
         return Ok(());
     }
-    Err(format!("{} says that {zxid} is committed, durable on {holders:?} alone", id(who)))
+    Err(format!(
+        "{} treats {zxid} as committed, but it is durable only on the members with indexes {holders:?}",
+        id(who)
+    ))
 }

@@ -1,6 +1,7 @@
-//! I5: a durable currentEpoch means that the history of its leader is durable, too.
+//! I5: when a member's `currentEpoch` becomes durable, the initial history of that epoch's leader is already
+//! durable on the member.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::z;
 
@@ -11,21 +12,22 @@ impl Check for EpochAfterHistory {
         5
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
-        let Seen::Epoch { who, accepted: false, epoch } = seen else { return Ok(()) };
-        let Some((zxid, chain)) = view.book.initial.get(epoch) else { return Ok(()) };
-        // What a damaged disk has lost I14 looks after.
-        if view.book.pages[*who].damaged {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
+        let Observation::Epoch { who, accepted: false, epoch } = seen else { return Ok(()) };
+        let Some((zxid, chain)) = view.book.initial_histories.get(epoch) else { return Ok(()) };
+        // Data that is lost from a damaged disk is covered by I14.
+        if view.book.members[*who].damaged {
             return Ok(());
         }
-        if *zxid == 0 || view.book.pages[*who].holds(*zxid, *chain) {
+        if *zxid == 0 || view.book.members[*who].holds(*zxid, *chain) {
             return Ok(());
         }
         Err(format!(
-            "currentEpoch of {} is {epoch}, but the initial history of its leader, up to {}, is not durable there ({})",
+            "currentEpoch of {} is {epoch}, but the leader's initial history ends at {} and the member \
+             does not have it on disk (its log is durable up to {})",
             id(*who),
             z(*zxid),
-            z(view.book.pages[*who].durable)
+            z(view.book.members[*who].durable)
         ))
     }
 }

@@ -1,9 +1,9 @@
-//! I6: logs have no holes, and memory never passes for disk.
+//! I6: logs have no gaps, and a member never reports or applies a transaction that is not in its log.
 
-use super::{Check, Seen, View};
-use crate::book::{Page, id};
+use super::{Check, Observation, View};
+use crate::book::{MemberRecord, id};
 use crate::history::{self, z};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::peer::PacketKind;
 use oxkeeper::types::Zxid;
 
@@ -14,30 +14,30 @@ impl Check for NoHoles {
         6
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Appended { who, before, zxid } => {
+            Observation::Appended { who, before, zxid } => {
                 let (old, new) = (Zxid(*before), Zxid(*zxid));
                 let follows = new.epoch() == old.epoch() && new.counter() == old.counter().wrapping_add(1);
                 let begins = new.epoch() > old.epoch() && new.counter() == 1;
                 if follows || begins {
                     return Ok(());
                 }
-                Err(format!("{} logs {new} behind {old}", id(*who)))
+                Err(format!("{} logs {new} directly after {old}", id(*who)))
             }
-            Seen::Voted { who, note } if note.leader == id(*who) => {
-                claims(&view.book.pages[*who], *who, note.zxid, "votes with")
+            Observation::Voted { who, note } if note.leader == id(*who) => {
+                check_reported_zxid(&view.book.members[*who], *who, note.zxid, "votes with")
             }
-            Seen::Sent { who, packet, .. } if packet.kind == PacketKind::AckEpoch => {
-                claims(&view.book.pages[*who], *who, packet.zxid, "tells the leader")
+            Observation::Sent { who, packet, .. } if packet.kind == PacketKind::AckEpoch => {
+                check_reported_zxid(&view.book.members[*who], *who, packet.zxid, "sends ACKEPOCH with")
             }
-            Seen::Delivering { who, upto } => {
-                let log = &view.book.pages[*who].log;
+            Observation::Delivering { who, upto } => {
+                let log = &view.book.members[*who].log;
                 if *upto <= history::last(log) || Zxid(*upto).counter() == 0 {
                     return Ok(());
                 }
                 Err(format!(
-                    "{} has applied {}, its log ends with {}",
+                    "{} has applied {}, but its log ends at {}",
                     id(*who),
                     z(*upto),
                     z(history::last(log))
@@ -48,16 +48,17 @@ impl Check for NoHoles {
     }
 }
 
-/// What is claimed to be there is the end of an unbroken log, or the beginning of an epoch.
-fn claims(page: &Page, who: Who, zxid: Zxid, says: &str) -> Result<(), String> {
+/// Checks that a zxid which a member reports as its last one is in its log, or marks the start of an epoch.
+/// `says` describes the member's message in the error.
+fn check_reported_zxid(page: &MemberRecord, who: MemberIndex, zxid: Zxid, says: &str) -> Result<(), String> {
     let fine = zxid.0 <= 0 || zxid.counter() == 0 || history::entry(&page.log, zxid.0).is_some();
-    // An installation that is not reported yet: the old log is what is on disk.
-    let before = page.before.as_ref().is_some_and(|log| history::entry(log, zxid.0).is_some());
+    // While a truncation or snapshot installation is in progress, the disk may still have the previous log.
+    let before = page.previous_log.as_ref().is_some_and(|log| history::entry(log, zxid.0).is_some());
     if fine || before {
         return Ok(());
     }
     Err(format!(
-        "{} {says} {zxid}, which its log does not hold: it ends with {}",
+        "{} {says} {zxid}, which is not in its log; the log ends at {}",
         id(who),
         z(history::last(&page.log))
     ))

@@ -1,6 +1,7 @@
-//! I7: what a learner holds after it was brought level is exactly the leader's history.
+//! I7: when a learner starts to serve, its log is a prefix of the leader's log and contains all of the
+//! leader's initial history.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::{self, z};
 use oxkeeper::types::ServerRole;
@@ -12,25 +13,26 @@ impl Check for ExactSync {
         7
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
-        let Seen::Role { who, change } = seen else { return Ok(()) };
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
+        let Observation::Role { who, change } = seen else { return Ok(()) };
         if !change.serving || !matches!(change.role, ServerRole::Follower | ServerRole::Observer) {
             return Ok(());
         }
         let Some(leader) = change.leader.map(crate::book::who) else { return Ok(()) };
-        let (own, its) = (&view.book.pages[*who].log, &view.book.pages[leader].log);
+        let (own, its) = (&view.book.members[*who].log, &view.book.members[leader].log);
         let Some(mine) = own.last() else { return Ok(()) };
         let here = id(*who);
         match history::entry(its, mine.zxid) {
             Some(e) if e.chain == mine.chain => {}
-            // The leader may be deposed, restarted and cut, or its disk emptied, meanwhile: then the
-            // epoch's own history tells.
-            _ if view.book.pages[leader].epoch != change.epoch || view.book.pages[leader].wiped => {
+            // The leader may have been deposed and truncated its log in the meantime, or lost its disk. Its
+            // current log then says nothing about this epoch.
+            _ if view.book.members[leader].epoch != change.epoch || view.book.members[leader].wiped => {
                 return Ok(());
             }
             _ => {
                 return Err(format!(
-                    "{here} serves epoch {} with a log that ends with {} and is no part of the history of its leader {}, which ends with {}",
+                    "{here} serves epoch {} with a log that ends at {} and is not a prefix of the log \
+                     of its leader {}, which ends at {}",
                     change.epoch,
                     z(mine.zxid),
                     id(leader),
@@ -38,10 +40,12 @@ impl Check for ExactSync {
                 ));
             }
         }
-        match view.book.initial.get(&change.epoch) {
-            Some((zxid, _)) if mine.zxid < *zxid => {
-                Err(format!("{here} serves epoch {} and lacks {}", change.epoch, z(*zxid)))
-            }
+        match view.book.initial_histories.get(&change.epoch) {
+            Some((zxid, _)) if mine.zxid < *zxid => Err(format!(
+                "{here} serves epoch {} without transaction {} of the leader's initial history",
+                change.epoch,
+                z(*zxid)
+            )),
             _ => Ok(()),
         }
     }

@@ -1,8 +1,9 @@
-//! I8: what recovery finds is what the recovered history makes, from nothing.
+//! I8: the state that recovery produces equals the state from replaying the member's history, up to the
+//! recovered zxid, on an empty tree.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
-use crate::history::{self, dump, replay, upto, z};
+use crate::history::{self, count_up_to, dump, replay, z};
 
 pub struct RecoveryIsReplay;
 
@@ -11,17 +12,18 @@ impl Check for RecoveryIsReplay {
         8
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
-        let Seen::Recovered { who, last, found, .. } = seen else { return Ok(()) };
-        let page = &view.book.pages[*who];
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
+        let Observation::Recovered { who, last, found, .. } = seen else { return Ok(()) };
+        let page = &view.book.members[*who];
         let state = dump(&found.tree, &found.sessions);
-        // A crash in the middle of a cut or an installation leaves the old log or the new one.
+        // A crash during a truncation or snapshot installation may leave either the old log or the new one,
+        // so both are tried.
         let mut nearest = String::new();
-        for log in page.before.iter().chain([&page.log]) {
+        for log in page.previous_log.iter().chain([&page.log]) {
             if *last > 0 && history::entry(log, *last).is_none() {
                 continue;
             }
-            let (tree, sessions) = replay(&log[..upto(log, *last)], *tree_config(found));
+            let (tree, sessions) = replay(&log[..count_up_to(log, *last)], *tree_config(found));
             let made = dump(&tree, &sessions);
             if made == state {
                 return Ok(());
@@ -29,7 +31,7 @@ impl Check for RecoveryIsReplay {
             nearest = difference(&made, &state);
         }
         Err(format!(
-            "{} recovers up to {}, which is not what its history makes: {nearest}",
+            "{} recovers up to {}, but its state differs from a replay of its history: {nearest}",
             id(*who),
             z(*last)
         ))
@@ -40,8 +42,11 @@ fn tree_config(found: &oxkeeper::replica::RecoveredDatabase) -> &oxkeeper::tree:
     found.tree.config()
 }
 
-/// The first line that differs.
+/// Describes the first line in which two state dumps differ.
 fn difference(made: &str, found: &str) -> String {
     let pair = made.lines().zip(found.lines()).find(|(a, b)| a != b);
-    pair.map_or_else(|| "one has more".to_owned(), |(a, b)| format!("replay {a}, recovery {b}"))
+    pair.map_or_else(
+        || "one dump has more lines than the other".to_owned(),
+        |(a, b)| format!("replay {a}, recovery {b}"),
+    )
 }

@@ -1,6 +1,9 @@
-//! I9: same zxid, same digest, on every member, also on one that runs an old version of ZooKeeper.
+//! I9: all members have the same tree digest at the same zxid.
+//!
+//! This must also hold for members that run an old version of ZooKeeper. The checker therefore rejects a
+//! logged multi that contains a `create2`, which ZooKeeper 3.6 would skip.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use oxkeeper::txn::{decode, kind};
 
@@ -11,9 +14,9 @@ impl Check for SameDigest {
         9
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Delivered { who, tree } => {
+            Observation::Delivered { who, tree } => {
                 let last = tree.last_zxid();
                 match view.history.digest_at(last.0) {
                     Some(digest) if digest != tree.digest() => {
@@ -26,8 +29,8 @@ impl Check for SameDigest {
                     _ => Ok(()),
                 }
             }
-            Seen::Appended { who, zxid, .. } => {
-                let entry = view.book.pages[*who].log.last().filter(|entry| entry.zxid == *zxid);
+            Observation::Appended { who, zxid, .. } => {
+                let entry = view.book.members[*who].log.last().filter(|entry| entry.zxid == *zxid);
                 let record = entry.and_then(|entry| decode(&entry.bytes).ok());
                 match record.filter(|record| !record.txn.parts_of_kind(kind::CREATE2).is_empty()) {
                     Some(record) => {
@@ -36,8 +39,8 @@ impl Check for SameDigest {
                     None => Ok(()),
                 }
             }
-            Seen::Recovered { who, differences, .. } if *differences > 0 => {
-                Err(format!("recovery of {} finds {differences} digests that differ", id(*who)))
+            Observation::Recovered { who, differences, .. } if *differences > 0 => {
+                Err(format!("recovery of {} finds {differences} digest mismatches", id(*who)))
             }
             _ => Ok(()),
         }

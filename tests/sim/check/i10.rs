@@ -1,15 +1,21 @@
-//! I10: ephemerals live exactly as long as their sessions, sessions as long as they are heard of.
+//! I10: ephemerals live exactly as long as their session, and a session does not expire before its timeout.
 //!
-//! The leader is told of sessions in five ways: by its own connections, by touches in answers
-//! to its pings, by forwarded requests for a session, by questions whether a session lives, and by
-//! becoming leader, which gives every session its full time, unless it led the epoch before: then the time
-//! between counts for nobody. (Other forwarded requests say nothing
-//! of it: their learner's next answer to a ping does.)
+//! The leader restarts the timeout of a session in five cases:
+//!
+//! * It receives a frame on the session's own connection.
+//! * A learner lists the session in its reply to a ping.
+//! * A learner forwards the request that creates the session.
+//! * A learner asks it to revalidate the session.
+//! * It has just become the leader. If it also led the previous epoch, the timeouts continue instead of
+//!   restarting, but the time between the two epochs is not counted.
+//!
+//! Other forwarded requests do not restart the timeout. The learner reports that activity in its next reply
+//! to a ping.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use crate::heap::{MS, Time};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::jute::Reader;
 use oxkeeper::peer::{Packet, PacketKind};
 use oxkeeper::proto::OpCode;
@@ -20,16 +26,16 @@ use std::collections::HashMap;
 
 #[derive(Default)]
 pub struct Sessions {
-    /// When a member, as leader, last heard of a session.
-    heard: HashMap<(Who, i64), Time>,
-    /// When a member last became leader.
-    leads: HashMap<Who, Time>,
-    /// The epoch that it leads, or led last, and when that was over.
-    led: HashMap<Who, (u32, Option<Time>)>,
-    /// Sessions that the history opened, with their first timeouts.
+    /// For each member and session, the time of the last activity that the member has seen.
+    heard: HashMap<(MemberIndex, i64), Time>,
+    /// For each member, the time at which it became leader and restarted all session timeouts.
+    leader_since: HashMap<MemberIndex, Time>,
+    /// For each member, the last epoch that it led, and the time at which that role ended, if it has.
+    last_led: HashMap<MemberIndex, (u32, Option<Time>)>,
+    /// The sessions that the history has created so far, with their first timeouts.
     opened: HashMap<i64, i32>,
-    /// Up to here the history was looked at.
-    place: usize,
+    /// The number of transactions of the history that have been examined.
+    examined: usize,
 }
 
 impl Check for Sessions {
@@ -37,32 +43,35 @@ impl Check for Sessions {
         10
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Heard { who, session } => {
+            Observation::Heard { who, session } => {
                 self.heard.insert((*who, *session), view.now);
             }
-            Seen::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
-                self.leads_again(*who, change.epoch, view.now);
+            Observation::Role { who, change } if change.role == ServerRole::Leader && change.serving => {
+                self.became_leader(*who, change.epoch, view.now);
             }
-            Seen::Role { who, change } if change.role != ServerRole::Leader => {
-                if let Some((_, over @ None)) = self.led.get_mut(who) {
+            Observation::Role { who, change } if change.role != ServerRole::Leader => {
+                if let Some((_, over @ None)) = self.last_led.get_mut(who) {
                     *over = Some(view.now);
                 }
             }
-            Seen::Appended { who, zxid, .. } if view.book.pages[*who].role == ServerRole::Leader => {
-                return self.too_early(view, *who, *zxid);
+            Observation::Appended { who, zxid, .. } if view.book.members[*who].role == ServerRole::Leader => {
+                return self.check_expiry(view, *who, *zxid);
             }
-            Seen::Delivered { who, tree } => {
-                self.history(view)?;
-                // Looked at where it is cheap: once a transaction, on whoever is first.
+            Observation::Delivered { who, tree } => {
+                self.check_history(view)?;
+                // These checks run only when a member has applied new transactions, which keeps them cheap.
                 let ghost = tree.ephemeral_sessions().find(|s| view.history.closed.contains_key(s));
                 let at = tree.last_zxid().0;
                 if let Some(ghost) = ghost.filter(|s| view.history.closed[s] <= at) {
                     return Err(format!("{} keeps ephemerals of the closed session {ghost:x}", id(*who)));
                 }
                 if let Some(nobody) = tree.ephemeral_sessions().find(|s| !self.opened.contains_key(s)) {
-                    return Err(format!("{} has ephemerals of {nobody:x}, no session ever", id(*who)));
+                    return Err(format!(
+                        "{} has ephemerals of session {nobody:x}, which was never created",
+                        id(*who)
+                    ));
                 }
             }
             _ => {}
@@ -72,22 +81,27 @@ impl Check for Sessions {
 }
 
 impl Sessions {
-    fn leads_again(&mut self, who: Who, epoch: u32, now: Time) {
-        match self.led.insert(who, (epoch, None)) {
+    /// Records that `who` has become the leader of `epoch`.
+    fn became_leader(&mut self, who: MemberIndex, epoch: u32, now: Time) {
+        match self.last_led.insert(who, (epoch, None)) {
             Some((before, Some(over))) if before + 1 == epoch => {
-                // A client that was held through the election may have been heard after `over`.
+                // The member also led the previous epoch, so its timestamps move forward by the time between
+                // the two epochs. They are capped at `now`, because a client that stayed connected during the
+                // election may have been active after `over`.
                 let of = self.heard.iter_mut().filter(|((at, _), _)| *at == who).map(|(_, heard)| heard);
-                of.chain(self.leads.get_mut(&who)).for_each(|since| *since = (*since + now - over).min(now));
+                of.chain(self.leader_since.get_mut(&who))
+                    .for_each(|since| *since = (*since + now - over).min(now));
             }
-            _ => _ = self.leads.insert(who, now),
+            _ => _ = self.leader_since.insert(who, now),
         }
     }
 
-    /// An expiry that the leader logs: was the session silent for its time?
-    fn too_early(&self, view: &View<'_>, who: Who, zxid: i64) -> Result<(), String> {
-        let Some(entry) = view.book.pages[who].log.last().filter(|e| e.zxid == zxid) else { return Ok(()) };
+    /// If the transaction that the leader has just logged expires a session, checks that the session was
+    /// inactive for its whole timeout.
+    fn check_expiry(&self, view: &View<'_>, who: MemberIndex, zxid: i64) -> Result<(), String> {
+        let Some(entry) = view.book.members[who].log.last().filter(|e| e.zxid == zxid) else { return Ok(()) };
         let Ok(record) = decode(&entry.bytes) else { return Ok(()) };
-        // A client's own close has its xid.
+        // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
         if !matches!(record.txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED_TIMEOUT })
             || record.header.cxid != 0
         {
@@ -96,23 +110,24 @@ impl Sessions {
         let session = record.header.client_id;
         let Some(timeout) = view.history.sessions.get(&session) else { return Ok(()) };
         let heard = self.heard.get(&(who, session)).copied().unwrap_or(0);
-        let since = heard.max(self.leads.get(&who).copied().unwrap_or(0));
+        let since = heard.max(self.leader_since.get(&who).copied().unwrap_or(0));
         let silent = view.now.saturating_sub(since);
-        // Clocks of members drift by up to a twentieth.
+        // Allow a margin of 1/16 of the timeout, because the members' clocks drift by up to 5%.
         if silent + (*timeout as Time) * MS / 16 >= (*timeout as Time) * MS {
             return Ok(());
         }
         Err(format!(
-            "{} ends session {session:x} after {} ms of silence, its time-out is {timeout} ms",
+            "{} expires session {session:x} after {} ms of inactivity, but its timeout is {timeout} ms",
             id(who),
             silent / MS
         ))
     }
 
-    /// What history says of sessions: opened once, silent once closed.
-    fn history(&mut self, view: &View<'_>) -> Result<(), String> {
-        while let Some(known) = view.history.known.get(self.place) {
-            self.place += 1;
+    /// Checks the new transactions of the history. A session must be created only once, must lose its
+    /// ephemerals only in the transaction that closes it, and must not write after that.
+    fn check_history(&mut self, view: &View<'_>) -> Result<(), String> {
+        while let Some(known) = view.history.txns.get(self.examined) {
+            self.examined += 1;
             let header = known.record.header;
             let session = header.client_id;
             if let Txn::CreateSession { timeout } = known.record.txn
@@ -128,10 +143,11 @@ impl Sessions {
             match known.record.txn {
                 Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. } => {}
                 Txn::Multi(ref parts) if parts.iter().any(|p| matches!(p.txn, Txn::Error { .. })) => {}
-                // A client's request has an xid, so this is the leader's own.
+                // A client's request never has xid 0, so the leader generated this transaction itself.
                 Txn::Delete { .. } | Txn::Multi(_) if session != 0 && header.cxid == 0 => {
                     return Err(format!(
-                        "session {session:x} loses ephemerals at {}, apart from its close",
+                        "session {session:x} loses ephemerals at {}, in a transaction separate from its \
+                         close",
                         header.zxid
                     ));
                 }
@@ -147,7 +163,7 @@ impl Sessions {
     }
 }
 
-/// Sessions that a packet tells the leader of.
+/// Returns the sessions whose activity a learner reports to the leader with this packet.
 pub fn sessions_in(packet: &Packet) -> Vec<i64> {
     let Some(data) = &packet.data else { return Vec::new() };
     let mut r = Reader::new(data);

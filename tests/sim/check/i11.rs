@@ -1,12 +1,16 @@
-//! I11: answers come in the order of requests, and a client's zxid never goes back; what a session
-//! asked later is never overtaken by what it asked earlier elsewhere. The requests that a learner forwards become
-//! history in the order in which it sent them. No write becomes history twice, and none that a client has given up is
-//! proposed after that client has resumed its session.
+//! I11: the requests of a client take effect and are answered in order.
+//!
+//! * Replies arrive in the order of the requests, and the zxid that a client sees never decreases.
+//! * The writes of a session are committed in the order in which the client sent them, even if it sent them
+//!   to different members. No write is committed twice.
+//! * The requests that a learner forwards are committed in the order in which it forwarded them.
+//! * A write that a client sent on an earlier connection is never proposed after the client has resumed its
+//!   session on a new one.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::z;
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::error::Code;
 use oxkeeper::peer::{ForwardedRequest, PacketKind};
 use oxkeeper::proto::xid;
@@ -15,15 +19,16 @@ use std::collections::{BTreeMap, HashMap};
 
 #[derive(Default)]
 pub struct ClientOrder {
-    /// The last request of a session that became history.
+    /// For each session, the xid of its last committed request.
     last: HashMap<i64, i32>,
-    /// Up to here the history was looked at.
-    place: usize,
-    /// What each learner has forwarded in its present role.
-    forwarded: BTreeMap<Who, ForwardedRequests>,
-    /// The greatest zxid that any member has logged.
+    /// The number of transactions of the history that have been examined.
+    examined: usize,
+    /// The requests that each learner has forwarded since its last change of role.
+    forwarded: BTreeMap<MemberIndex, ForwardedRequests>,
+    /// The highest zxid that any member has logged.
     proposed: i64,
-    /// For each resumed session: the last xid of its earlier connections, and `proposed` when it was resumed.
+    /// For each resumed session, the last xid that it sent on earlier connections, and the value of
+    /// `proposed` when it was resumed.
     resumed: HashMap<i64, (i32, i64)>,
 }
 
@@ -32,7 +37,7 @@ struct ForwardedRequests {
     /// The position of each request on the link, by session and xid.
     positions: HashMap<(i64, i32), usize>,
     sent: usize,
-    /// The position of the last request that became history.
+    /// The position of the last request that was committed.
     committed: usize,
 }
 
@@ -41,18 +46,18 @@ impl Check for ClientOrder {
         11
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Delivered { .. } => self.history(view),
-            Seen::Appended { zxid, .. } => {
+            Observation::Delivered { .. } => self.check_history(view),
+            Observation::Appended { zxid, .. } => {
                 self.proposed = self.proposed.max(*zxid);
                 Ok(())
             }
-            Seen::Role { who, .. } => {
+            Observation::Role { who, .. } => {
                 self.forwarded.remove(who);
                 Ok(())
             }
-            Seen::Sent { who, packet, .. } if packet.kind == PacketKind::Request => {
+            Observation::Sent { who, packet, .. } if packet.kind == PacketKind::Request => {
                 if let Some(Ok(request)) = packet.data.as_ref().map(ForwardedRequest::decode) {
                     let link = self.forwarded.entry(*who).or_default();
                     link.sent += 1;
@@ -60,33 +65,41 @@ impl Check for ClientOrder {
                 }
                 Ok(())
             }
-            Seen::Replied { client, sent, header, who, .. } => {
+            Observation::Replied { client, sent, header, who, .. } => {
                 if sent.xid != header.xid {
                     let (want, got) = (sent.xid, header.xid);
-                    return Err(format!("{} answers {got} where {want} is next: {:?}", id(*who), sent.ask));
+                    return Err(format!(
+                        "{} replies to xid {got}, but the oldest pending request has xid {want}: {:?}",
+                        id(*who),
+                        sent.ask
+                    ));
                 }
                 let counts = header.xid != xid::PING
                     && !client.reads_only
-                    && !view.history.has_given_up(client.last_zxid);
+                    && !view.history.was_discarded(client.last_zxid);
                 if counts && header.zxid.0 > 0 && header.zxid.0 < client.last_zxid {
                     let (back, from) = (header.zxid, z(client.last_zxid));
                     return Err(format!(
-                        "{} takes client {} back from {from} to {back}",
+                        "{} sends client {} a zxid that goes backwards, from {from} to {back}",
                         id(*who),
                         client.number
                     ));
                 }
                 Ok(())
             }
-            Seen::Connected { client, who, session, last } if *session != 0 && !client.peeking => {
-                // A local session is resumed at the same member, which keeps its requests in order.
-                if view.history.opened(*session) {
+            Observation::Connected { client, who, session, last }
+                if *session != 0 && !client.wants_read_only =>
+            {
+                // Local sessions are excluded. They can be resumed only at the same member, which keeps their
+                // requests in order.
+                if view.history.knows_session(*session) {
                     self.resumed.insert(*session, (client.last_xid(), self.proposed));
                 }
-                // No member will ever reach a zxid that was given up, so its client has to go back.
-                if *last < client.last_zxid && !view.history.has_given_up(client.last_zxid) {
+                // If a promotion has discarded the client's last zxid, no member will ever reach it, so
+                // members have to accept the client anyway.
+                if *last < client.last_zxid && !view.history.was_discarded(client.last_zxid) {
                     return Err(format!(
-                        "{} is at {} and takes client {}, which has seen {}",
+                        "{} is at {} but accepts client {}, which has already seen {}",
                         id(*who),
                         z(*last),
                         client.number,
@@ -101,7 +114,9 @@ impl Check for ClientOrder {
 }
 
 impl ClientOrder {
-    fn link_order(&mut self, header: &TxnHeader) -> Result<(), String> {
+    /// Checks that a committed transaction was not overtaken by a request that the same learner forwarded
+    /// later.
+    fn check_link_order(&mut self, header: &TxnHeader) -> Result<(), String> {
         for (who, link) in &mut self.forwarded {
             if let Some(position) = link.positions.remove(&(header.client_id, header.cxid))
                 && position < std::mem::replace(&mut link.committed, position)
@@ -112,21 +127,23 @@ impl ClientOrder {
         Ok(())
     }
 
-    fn history(&mut self, view: &View<'_>) -> Result<(), String> {
-        while let Some(known) = view.history.known.get(self.place) {
-            self.place += 1;
+    /// Checks the order of the client requests among the new transactions of the history.
+    fn check_history(&mut self, view: &View<'_>) -> Result<(), String> {
+        while let Some(known) = view.history.txns.get(self.examined) {
+            self.examined += 1;
             let header = known.record.header;
             if header.client_id == 0 || header.cxid <= 0 || is_refused(&known.record.txn) {
                 continue;
             }
-            self.link_order(&header)?;
+            self.check_link_order(&header)?;
             if let Some((last_xid, proposed)) = self.resumed.get(&header.client_id)
                 && header.cxid <= *last_xid
                 && header.zxid.0 > *proposed
             {
                 let (session, xid) = (header.client_id, header.cxid);
                 return Err(format!(
-                    "request {xid} of session {session:x} was given up before it was proposed as {}",
+                    "request {xid} of session {session:x} was proposed as {} after its client had moved \
+                     to a new connection",
                     header.zxid
                 ));
             }
@@ -134,7 +151,7 @@ impl ClientOrder {
             if let Some(before) = before.filter(|b| *b >= header.cxid) {
                 let (session, xid) = (header.client_id, header.cxid);
                 return Err(format!(
-                    "request {xid} of session {session:x} comes behind its request {before}: {}",
+                    "request {xid} of session {session:x} is committed after its request {before}, at {}",
                     header.zxid
                 ));
             }
@@ -143,8 +160,9 @@ impl ClientOrder {
     }
 }
 
-/// Was it refused because its session had gone elsewhere, or ended? One that was held up on its way
-/// through a member comes behind the session's end, and changes nothing.
+/// Returns whether the request was rejected because its session had moved or expired. A request that was
+/// delayed at a member can legitimately be logged out of order with such an error, because it changes
+/// nothing.
 fn is_refused(txn: &Txn) -> bool {
     match txn {
         Txn::Error { err } => [Code::SessionMoved, Code::SessionExpired].iter().any(|c| c.number() == *err),

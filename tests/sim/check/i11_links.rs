@@ -1,11 +1,15 @@
-//! I11 between members: a learner gets its answers in the order of its requests.
+//! I11 between members: a learner receives the answers to its forwarded requests in the order in which it
+//! sent them.
 //!
-//! Our own learner keeps a queue for each session and tolerates any order between sessions. ZooKeeper's
-//! `CommitProcessor` is stricter. In 3.4 it waits for the answer to its oldest forwarded request, and treats any other
-//! commit as that of another member's client. It then never answers the request that this commit belonged to. This
-//! checker applies that rule to every connection of a follower or an observer, whether a leader or a follower serves it.
+//! An Oxkeeper learner keeps one queue per session, and tolerates any order between sessions. ZooKeeper's
+//! `CommitProcessor` is stricter. In version 3.4 it waits for the answer to its oldest forwarded request, and
+//! assumes that any other commit belongs to a client of another member. If that commit was in fact for one of
+//! its own later requests, that request is never answered.
+//!
+//! This checker applies ZooKeeper's rule to every connection of a follower or an observer, whether the other
+//! end is a leader or a relaying follower.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
 use oxkeeper::jute::Reader;
 use oxkeeper::peer::{Activation, ForwardedRequest, Packet, PacketKind};
@@ -18,12 +22,12 @@ pub struct LinkOrder {
     links: HashMap<u64, Link>,
 }
 
-/// What a ZooKeeper learner would remember about its connection.
+/// The state that a ZooKeeper learner would keep for its connection.
 #[derive(Default)]
 struct Link {
-    /// Forwarded requests without an answer, oldest first.
+    /// The forwarded requests that have not been answered yet, oldest first.
     pending: VecDeque<ForwardedRequest>,
-    /// Proposals without a commit.
+    /// The proposals that have not been committed yet.
     proposals: BTreeMap<Zxid, Origin>,
 }
 
@@ -44,8 +48,10 @@ impl Origin {
         Origin { session, cxid, kind: header.i32().expect("a type") }
     }
 
+    /// Returns whether this transaction is the result of `request`.
     fn answers(&self, request: &ForwardedRequest) -> bool {
-        // The creation of a session has cxid 0, and so have the leader's own transactions for that session.
+        // A request that creates a session has cxid 0, but so do the transactions that the leader itself
+        // generates for that session. For cxid 0, the type must therefore match too.
         let same_kind = self.kind == request.op || self.kind == kind::ERROR;
         self.session == request.session.0 && self.cxid == request.cxid && (self.cxid != 0 || same_kind)
     }
@@ -56,16 +62,17 @@ impl Check for LinkOrder {
         11
     }
 
-    fn see(&mut self, _: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Sent { pipe, packet, .. } if packet.kind == PacketKind::Request => {
+            Observation::Sent { pipe, packet, .. } if packet.kind == PacketKind::Request => {
                 let request =
                     ForwardedRequest::decode(&packet.data.clone().unwrap_or_default()).expect("a request");
                 self.links.entry(*pipe).or_default().pending.push_back(request);
                 Ok(())
             }
-            Seen::Arrived { who, pipe, packet } => {
-                // A link is tracked from its first request: nothing that arrived earlier can answer one.
+            Observation::Arrived { who, pipe, packet } => {
+                // A link is tracked from its first forwarded request. A packet that arrives before that
+                // cannot be an answer.
                 let Some(link) = self.links.get_mut(pipe) else { return Ok(()) };
                 link.receive(packet).map_err(|what| format!("on the link of {}, {what}", id(*who)))
             }
@@ -99,7 +106,8 @@ impl Link {
         }
     }
 
-    /// Takes the answer to the pending request at this position, which must be the first.
+    /// Records the answer to the pending request at `position`. Fails unless that is the oldest pending
+    /// request.
     fn answered(&mut self, position: usize, answer: &Packet) -> Result<(), String> {
         let ForwardedRequest { session, cxid, op, .. } = self.pending.pop_front().expect("a pending request");
         if position == 0 {

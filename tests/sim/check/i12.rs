@@ -1,11 +1,13 @@
-//! I12: writes are atomic and linearizable; a read is the state of its zxid, and where a quorum
-//! confirms syncs, one behind a sync shows everything that was acknowledged before the sync.
+//! I12: writes are atomic and linearizable, and a read returns the state at the zxid in its reply.
+//!
+//! With `linearizableSync`, a read that follows a sync must also reflect every write that was acknowledged to
+//! any client before the sync was sent.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::id;
-use crate::clients::{Ask, Sent};
+use crate::clients::{PendingRequest, RequestKind};
 use crate::history::{self, NodeState, z};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::error::Code;
 use oxkeeper::jute::Reader;
 use oxkeeper::jute::records::read_stat;
@@ -19,29 +21,34 @@ impl Check for Linearizable {
         12
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Delivered { .. } => match view.history.known.last() {
-                Some(last) if !last.twins => {
-                    Err(format!("a multi is half applied at {}", last.record.header.zxid))
+            Observation::Delivered { .. } => match view.history.txns.last() {
+                Some(last) if !last.twins_consistent => {
+                    Err(format!("a multi is only partially applied at {}", last.record.header.zxid))
                 }
                 _ => Ok(()),
             },
-            Seen::Replied { client, sent, header, body, who } if client.reads_only => {
-                peeked(view, *who, &sent.ask, header, body)
+            Observation::Replied { client, sent, header, body, who } if client.reads_only => {
+                check_read_only_reply(view, *who, &sent.ask, header, body)
             }
-            Seen::Replied { client, sent, header, body, .. } => {
+            Observation::Replied { client, sent, header, body, .. } => {
                 let session = client.session.as_ref().map_or(0, |(id, _)| *id);
                 match &sent.ask {
-                    // A session that only its server knows ends without a transaction.
-                    Ask::Close if !view.history.opened(session) => Ok(()),
-                    Ask::Write { .. } | Ask::Close => write(view, session, sent, header),
+                    // A local session is closed without a transaction.
+                    RequestKind::Close if !view.history.knows_session(session) => Ok(()),
+                    RequestKind::Write { .. } | RequestKind::Close => {
+                        check_write(view, session, sent, header)
+                    }
                     ask => {
-                        if reads(ask) && header.err == 0 && header.zxid.0 < client.synced {
+                        if is_read(ask) && header.err == 0 && header.zxid.0 < client.synced {
                             let (at, synced) = (header.zxid, z(client.synced));
-                            return Err(format!("{ask:?} is answered at {at} behind a sync after {synced}"));
+                            return Err(format!(
+                                "{ask:?} is answered at {at}, although it follows a sync that was sent \
+                                 after {synced} was acknowledged"
+                            ));
                         }
-                        read(view, ask, header, body)
+                        check_read(view, ask, header, body)
                     }
                 }
             }
@@ -50,28 +57,37 @@ impl Check for Linearizable {
     }
 }
 
-/// Errors that are answered without a transaction.
+/// Returns whether a server can reply with this error without logging a transaction.
 fn without_txn(err: i32) -> bool {
     [Code::SessionExpired, Code::ConnectionLoss, Code::SystemError, Code::SessionMoved, Code::ThrottledOp]
         .iter()
         .any(|c| c.number() == err)
 }
 
-/// A write's answer is that of its transaction, and that is younger than every write that was
-/// acknowledged to anybody before it was asked.
-fn write(view: &View<'_>, session: i64, sent: &Sent, header: &ReplyHeader) -> Result<(), String> {
+/// Checks the reply to a write. It must match the transaction with the reply's zxid, and that transaction
+/// must be later than every write that was acknowledged to any client before this one was sent.
+fn check_write(
+    view: &View<'_>,
+    session: i64,
+    sent: &PendingRequest,
+    header: &ReplyHeader,
+) -> Result<(), String> {
     if without_txn(header.err) {
         return Ok(());
     }
     let at = header.zxid;
     let Some(known) = view.history.at(at.0) else {
-        return Err(format!("{:?} is answered with {at}, which is no transaction", sent.ask));
+        return Err(format!(
+            "{:?} is answered with zxid {at}, which is not a delivered transaction",
+            sent.ask
+        ));
     };
     let txn = known.record.header;
     if (txn.client_id, txn.cxid) != (session, sent.xid) {
         let (id, xid) = (txn.client_id, sent.xid);
         return Err(format!(
-            "request {xid} of session {session:x} is answered with {at}, request {} of {id:x}",
+            "request {xid} of session {session:x} is answered with zxid {at}, which belongs to request \
+             {} of session {id:x}",
             txn.cxid
         ));
     }
@@ -82,77 +98,101 @@ fn write(view: &View<'_>, session: i64, sent: &Sent, header: &ReplyHeader) -> Re
     let multi = matches!(known.record.txn, Txn::Multi(_));
     if done != header.err && !multi {
         return Err(format!(
-            "{:?} is answered with {}, its transaction {at} says {done}",
+            "{:?} is answered with error code {}, but its transaction {at} has error code {done}",
             sent.ask, header.err
         ));
     }
     if at.0 <= sent.floor {
-        return Err(format!("{at} was asked for after {} was acknowledged", z(sent.floor)));
+        return Err(format!(
+            "the write with zxid {at} was sent after {} had been acknowledged, so it must have a higher zxid",
+            z(sent.floor)
+        ));
     }
     Ok(())
 }
 
-fn reads(ask: &Ask) -> bool {
-    matches!(ask, Ask::Get { .. } | Ask::Exists { .. } | Ask::Children { .. })
+fn is_read(ask: &RequestKind) -> bool {
+    matches!(ask, RequestKind::Get { .. } | RequestKind::Exists { .. } | RequestKind::Children { .. })
 }
 
-/// A server without a leader shows what its log makes, committed or not, and takes no write.
-fn peeked(view: &View<'_>, who: Who, ask: &Ask, header: &ReplyHeader, body: &[u8]) -> Result<(), String> {
+/// Checks a reply from a member in read-only mode. The member must reject writes. A read must return the
+/// state that results from its log, whether or not that log is committed.
+fn check_read_only_reply(
+    view: &View<'_>,
+    who: MemberIndex,
+    ask: &RequestKind,
+    header: &ReplyHeader,
+    body: &[u8],
+) -> Result<(), String> {
     let refused = header.err == Code::NotReadOnly.number();
     let path = match ask {
-        Ask::Write { .. } if !refused => {
-            return Err(format!("{} answers {ask:?} with {} and has no leader", id(who), header.err));
+        RequestKind::Write { .. } if !refused => {
+            return Err(format!(
+                "{} has no leader, but answers {ask:?} with code {} instead of rejecting it",
+                id(who),
+                header.err
+            ));
         }
-        Ask::Get { path, .. } | Ask::Exists { path, .. } | Ask::Children { path, .. } => path,
+        RequestKind::Get { path, .. }
+        | RequestKind::Exists { path, .. }
+        | RequestKind::Children { path, .. } => path,
         _ => return Ok(()),
     };
-    let own = [&view.book.pages[who].log];
-    let logs = own.into_iter().chain(view.book.pages.iter().map(|p| &p.log)).chain([&view.history.log]);
-    // It may have been cut everywhere meanwhile.
+    let own = [&view.book.members[who].log];
+    let logs = own.into_iter().chain(view.book.members.iter().map(|p| &p.log)).chain([&view.history.log]);
+    // The transaction may have been truncated from every log by now. The reply then cannot be checked.
     let Some(log) = logs.into_iter().find(|log| history::entry(log, header.zxid.0).is_some()) else {
         return Ok(());
     };
-    let end = history::upto(log, header.zxid.0);
+    let end = history::count_up_to(log, header.zxid.0);
     let (tree, _) = history::replay(&log[..end], *view.history.tree.config());
     match history::state(&tree, path) {
         None if header.err == Code::NoNode.number() => Ok(()),
-        Some(state) if header.err == 0 => same(ask, &state, body),
-        state => Err(format!("answered with {}, there is {state:?}", header.err)),
+        Some(state) if header.err == 0 => check_body(ask, &state, body),
+        state => Err(format!("the reply has error code {}, but the expected state is {state:?}", header.err)),
     }
-    .map_err(|what| format!("{path} at {} of {}, which only reads: {what}", header.zxid, id(who)))
+    .map_err(|what| format!("{path} at {} on {}, which is in read-only mode: {what}", header.zxid, id(who)))
 }
 
-fn read(view: &View<'_>, ask: &Ask, header: &ReplyHeader, body: &[u8]) -> Result<(), String> {
+/// Checks the reply to a read against the reference history at the reply's zxid.
+fn check_read(view: &View<'_>, ask: &RequestKind, header: &ReplyHeader, body: &[u8]) -> Result<(), String> {
     if without_txn(header.err) {
         return Ok(());
     }
     let (path, at) = match ask {
-        Ask::Get { path, .. } | Ask::Exists { path, .. } | Ask::Children { path, .. } => (path, header.zxid),
+        RequestKind::Get { path, .. }
+        | RequestKind::Exists { path, .. }
+        | RequestKind::Children { path, .. } => (path, header.zxid),
         _ => return Ok(()),
     };
     let known = view.history.node_at(path, at.0).flatten();
     let missing = header.err == Code::NoNode.number();
     let Some(state) = known else {
+        // The root exists from the start, even if no transaction has affected it yet.
         let fine = missing || path == "/";
-        return if fine { Ok(()) } else { Err(format!("{path} is read at {at}, where it does not exist")) };
+        return if fine {
+            Ok(())
+        } else {
+            Err(format!("{path} is read successfully at {at}, but does not exist at that zxid"))
+        };
     };
     if missing {
-        return Err(format!("{path} is missing at {at}, where it exists"));
+        return Err(format!("{path} is reported as missing at {at}, but exists at that zxid"));
     }
-    same(ask, state, body).map_err(|what| format!("{path} at {at}: {what}"))
+    check_body(ask, state, body).map_err(|what| format!("{path} at {at}: {what}"))
 }
 
-/// Does the answer's body show this state?
-fn same(ask: &Ask, state: &NodeState, body: &[u8]) -> Result<(), String> {
+/// Checks that the body of a reply matches the expected state of the znode.
+fn check_body(ask: &RequestKind, state: &NodeState, body: &[u8]) -> Result<(), String> {
     let mut r = Reader::new(body);
-    let bad = |e| format!("a body that cannot be read: {e}");
-    if let Ask::Get { .. } = ask {
+    let bad = |e| format!("the body of the reply cannot be decoded: {e}");
+    if let RequestKind::Get { .. } = ask {
         let data = r.buffer().map_err(bad)?;
         if data != state.data.as_deref() {
-            return Err(format!("data {data:?}, not {:?}", state.data));
+            return Err(format!("the reply has data {data:?}, expected {:?}", state.data));
         }
     }
-    if let Ask::Children { .. } = ask {
+    if let RequestKind::Children { .. } = ask {
         let count = r.i32().map_err(bad)?;
         let mut names = Vec::new();
         for _ in 0..count {
@@ -160,12 +200,12 @@ fn same(ask: &Ask, state: &NodeState, body: &[u8]) -> Result<(), String> {
         }
         names.sort_unstable();
         if names != state.children {
-            return Err(format!("children {names:?}, not {:?}", state.children));
+            return Err(format!("the reply has children {names:?}, expected {:?}", state.children));
         }
     }
     let stat = read_stat(&mut r).map_err(bad)?;
     if stat != state.stat {
-        return Err(format!("{stat:?}, not {:?}", state.stat));
+        return Err(format!("the reply has {stat:?}, expected {:?}", state.stat));
     }
     Ok(())
 }

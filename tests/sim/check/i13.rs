@@ -1,7 +1,10 @@
-//! I13: a watch fires once, before its owner can read the change, and none is missed.
+//! I13: a client receives exactly the watch events that it should.
+//!
+//! No event is missed, a one-shot watch fires only once, and the event arrives before any reply that could
+//! show the change.
 
-use super::{Check, Seen, View};
-use crate::clients::{Ask, Client, Kind};
+use super::{Check, Observation, View};
+use crate::clients::{Client, RequestKind, WatchKind};
 use crate::history::z;
 use oxkeeper::proto::xid;
 
@@ -12,26 +15,29 @@ impl Check for Watches {
         13
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Replied { client, sent, header, .. } if sent.ask == Ask::SetWatches => {
-                set_again(view, client, header.zxid.0)
+            Observation::Replied { client, sent, header, .. } if sent.ask == RequestKind::SetWatches => {
+                check_set_watches(view, client, header.zxid.0)
             }
-            Seen::Replied { client, header, .. } if header.xid != xid::PING && !client.reads_only => {
-                missed(view, client, header.zxid.0)
+            Observation::Replied { client, header, .. } if header.xid != xid::PING && !client.reads_only => {
+                check_no_missed_event(view, client, header.zxid.0)
             }
-            Seen::Event { client, zxid, kind, path } => {
-                let wanted = client.watches.iter().any(|(w, _)| w.kind.takes(*kind) && w.covers(path));
+            Observation::Event { client, zxid, kind, path } => {
+                let wanted =
+                    client.watches.iter().any(|(w, _)| w.kind.is_triggered_by(*kind) && w.covers(path));
                 if !wanted {
                     return Err(format!(
-                        "client {} is told of {path} ({kind}) without a watch",
+                        "client {} receives an event for {path} (type {kind}), but has no matching watch",
                         client.number
                     ));
                 }
-                let told = if *zxid > 0 { view.history.told_at(path, *zxid) } else { u8::MAX };
-                if told & Kind::told(*kind) == 0 {
+                // An event without a zxid cannot be compared with a transaction, so any type is accepted.
+                let told = if *zxid > 0 { view.history.events_at(path, *zxid) } else { u8::MAX };
+                if told & WatchKind::event_flag(*kind) == 0 {
                     return Err(format!(
-                        "client {} is told of {path} ({kind}) at {}",
+                        "client {} receives an event for {path} (type {kind}), but transaction {} does \
+                         not trigger it",
                         client.number,
                         z(*zxid)
                     ));
@@ -43,17 +49,19 @@ impl Check for Watches {
     }
 }
 
-/// Something younger than a watch and not younger than an answer was not told before it.
-fn missed(view: &View<'_>, client: &Client, at: i64) -> Result<(), String> {
+/// Checks that no event is still outstanding when the client receives a reply with zxid `at`. Every change up
+/// to `at` that triggers one of its watches must have been reported before that reply.
+fn check_no_missed_event(view: &View<'_>, client: &Client, at: i64) -> Result<(), String> {
     for (watch, since) in &client.watches {
-        if watch.kind == Kind::Recursive {
-            continue; // told of every path below: looked at through the events alone
+        if watch.kind == WatchKind::Recursive {
+            // A recursive watch covers a whole subtree, so only the events that do arrive are checked.
+            continue;
         }
-        if let Some(change) = view.history.next_told(&watch.path, *since, watch.kind.tells())
+        if let Some(change) = view.history.next_event(&watch.path, *since, watch.kind.event_mask())
             && change <= at
         {
             return Err(format!(
-                "client {} reads {} and was not told of {} at {} ({:?})",
+                "client {} receives a reply at {}, but no event for the change of {} at {} ({:?} watch)",
                 client.number,
                 z(at),
                 watch.path,
@@ -65,23 +73,25 @@ fn missed(view: &View<'_>, client: &Client, at: i64) -> Result<(), String> {
     Ok(())
 }
 
-/// Behind a setWatches nothing is left to be told of what differs from what the client has seen.
-/// (What came and went again meanwhile is not told, as in ZooKeeper.)
-fn set_again(view: &View<'_>, client: &Client, at: i64) -> Result<(), String> {
+/// Checks the reply to `setWatches`. By then the client must have received an event for every watched znode
+/// that differs from the state it last saw. As in ZooKeeper, no event is due for a znode that was created and
+/// deleted again in the meantime.
+fn check_set_watches(view: &View<'_>, client: &Client, at: i64) -> Result<(), String> {
     for (watch, since) in &client.watches {
         let before = view.history.node_at(&watch.path, *since).flatten();
         let now = view.history.node_at(&watch.path, at).flatten();
         let changed = match (watch.kind, before, now) {
-            (Kind::Data, None, None) | (Kind::Persistent | Kind::Recursive, ..) => false,
-            (Kind::Data, Some(_), Some(n)) => n.stat.mzxid > client.last_zxid,
-            (Kind::Child, Some(_), Some(n)) => n.stat.pzxid > client.last_zxid,
-            (Kind::Child, None, _) => false,
+            (WatchKind::Data, None, None) | (WatchKind::Persistent | WatchKind::Recursive, ..) => false,
+            (WatchKind::Data, Some(_), Some(n)) => n.stat.mzxid > client.last_zxid,
+            (WatchKind::Child, Some(_), Some(n)) => n.stat.pzxid > client.last_zxid,
+            (WatchKind::Child, None, _) => false,
             (_, before, now) => before.is_some() != now.is_some(),
         };
         if changed {
             let (number, path) = (client.number, &watch.path);
             return Err(format!(
-                "client {number} set its watch on {path} again at {} and was not told",
+                "client {number} set its watch on {path} again at {}, but received no event for the \
+                 change that it missed",
                 z(at)
             ));
         }

@@ -1,7 +1,11 @@
-//! I14: after its disk failed a member promises nothing more, and leaves; a damaged disk is refused,
-//! or everything that was on it is there.
+//! I14: members handle disk faults safely.
+//!
+//! * After its disk has failed, a member sends no more acknowledgements and gives up its role.
+//! * Recovery either detects that a disk is damaged, or restores everything that was durable on it.
+//! * A member that has lost its data does not vote until it has synchronized with a leader.
+//! * A member whose log may be incomplete waits for `initLimit` before it votes for itself.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::book::{id, voters};
 use crate::heap::Time;
 use crate::history::z;
@@ -16,22 +20,25 @@ impl Check for DiskFaults {
         14
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Sent { who, packet, .. } if view.book.pages[*who].knows => match packet.kind {
-                PacketKind::Ack | PacketKind::AckEpoch => {
-                    let (kind, zxid) = (packet.kind, packet.zxid);
-                    Err(format!("{} sends {kind:?} {zxid} after its disk failed", id(*who)))
+            Observation::Sent { who, packet, .. } if view.book.members[*who].knows_disk_failed => {
+                match packet.kind {
+                    PacketKind::Ack | PacketKind::AckEpoch => {
+                        let (kind, zxid) = (packet.kind, packet.zxid);
+                        Err(format!("{} sends {kind:?} {zxid} after its disk failed", id(*who)))
+                    }
+                    _ => Ok(()),
                 }
-                _ => Ok(()),
-            },
-            Seen::Tick => {
-                for (who, page) in view.book.pages.iter().enumerate() {
-                    let Some(since) = page.failed.filter(|_| page.up) else { continue };
-                    // Where only the file of a snapshot that was coming failed, the log was not asked: such
-                    // a member has no role, and is on its way to learn that it can have none.
-                    let out =
-                        page.role == ServerRole::Stopped || (page.role == ServerRole::Looking && !page.knows);
+            }
+            Observation::Tick => {
+                for (who, page) in view.book.members.iter().enumerate() {
+                    let Some(since) = page.disk_failed_at.filter(|_| page.up) else { continue };
+                    // If the failure hit only the file of an incoming snapshot, the member has not been
+                    // notified of it yet. It may still be LOOKING, and finds out when it next writes to the
+                    // disk.
+                    let out = page.role == ServerRole::Stopped
+                        || (page.role == ServerRole::Looking && !page.knows_disk_failed);
                     if !out && view.now > since + 2 * view.tick {
                         return Err(format!(
                             "{} is still {:?} two ticks after its disk failed",
@@ -42,40 +49,45 @@ impl Check for DiskFaults {
                 }
                 Ok(())
             }
-            // A torn group commit looks like a damaged one: the last of them alone may be taken for it.
-            Seen::Recovered { who, last, least, doubtful: false, .. }
+            // Damage within the last group commit is indistinguishable from a torn write, so recovery may
+            // drop that group silently. It must not drop anything older.
+            Observation::Recovered { who, last, least, doubtful: false, .. }
                 if last.max(&0) < least
-                    && view.book.pages[*who].damaged
-                    && *last < view.book.pages[*who].group =>
+                    && view.book.members[*who].damaged
+                    && *last < view.book.members[*who].durable_before_last_group =>
             {
                 let (last, least) = (z(*last), z(*least));
                 Err(format!(
-                    "{} takes a damaged disk for one that ends with {last}, it had {least}",
+                    "{} does not notice that its disk is damaged: it recovers up to {last}, but its log \
+                     was durable up to {least}",
                     id(*who)
                 ))
             }
-            // An empty majority may vote for a copy that has everything, because nobody could be elected otherwise.
-            Seen::Voted { who, note }
-                if view.book.pages[*who].in_empty_majority
+            // If a majority of the disks was emptied, those members may vote for a member that has the whole
+            // history. No leader could be elected otherwise.
+            Observation::Voted { who, note }
+                if view.book.members[*who].in_empty_majority
                     && note.leader != id(*who)
                     && note.zxid.0 >= view.history.last() =>
             {
                 Ok(())
             }
-            // Who lost everything learns before it votes. One that looks like a new server may say that it holds nothing.
-            Seen::Voted { who, note }
-                if view.book.pages[*who].wiped
+            // A voter that has lost its data must synchronize with a leader before it votes. If it starts
+            // like a new server, it cannot know about the loss, so it may vote with zxid 0.
+            Observation::Voted { who, note }
+                if view.book.members[*who].wiped
                     && view.book.ensembles.iter().all(|e| voters(e).contains(who))
-                    && note.zxid.0 >= i64::from(view.book.pages[*who].as_new)
+                    && note.zxid.0 >= i64::from(view.book.members[*who].starts_as_new)
                     && (note.state == PeerState::Looking || note.leader == id(*who)) =>
             {
-                Err(format!("{} votes for {} and has lost what it had", id(*who), note.leader))
+                Err(format!("{} votes for {}, although it has lost its data", id(*who), note.leader))
             }
-            Seen::Voted { who, note } if note.zxid.0 >= 0 && note.leader == id(*who) => {
+            Observation::Voted { who, note } if note.zxid.0 >= 0 && note.leader == id(*who) => {
+                // The wait is reduced by 5% to allow for clock drift.
                 let patience = Time::from(INIT_LIMIT) * view.tick * 19 / 20;
-                match view.book.pages[*who].doubtful {
+                match view.book.members[*who].doubtful_since {
                     Some(since) if view.now < since + patience => {
-                        Err(format!("{} votes for itself and doubts its log", id(*who)))
+                        Err(format!("{} votes for itself, although its log may be incomplete", id(*who)))
                     }
                     _ => Ok(()),
                 }

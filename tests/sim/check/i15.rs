@@ -1,17 +1,21 @@
-//! I15: once faults end it comes back: a leader, answers to everything, equal trees.
+//! I15: liveness. After the faults end, the ensemble elects a leader, answers every request, and converges on
+//! the same tree.
+//!
+//! The world tests these conditions itself, mostly in `world/live.rs`. This checker only turns the failures
+//! into violations, so that I15 can be disabled like any other invariant.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 
-pub struct ComesBack;
+pub struct Recovers;
 
-impl Check for ComesBack {
+impl Check for Recovers {
     fn number(&self) -> u8 {
         15
     }
 
-    fn see(&mut self, _: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Stuck { what } => Err((*what).to_owned()),
+            Observation::Stuck { what } => Err((*what).to_owned()),
             _ => Ok(()),
         }
     }

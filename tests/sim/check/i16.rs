@@ -1,19 +1,21 @@
-//! I16: two clients never both have reason to believe that they hold one ephemeral.
+//! I16: two clients never both have reason to believe that they own the same ephemeral.
 //!
-//! A client believes in its session until two thirds of the timeout after the last byte that it received, or until it
-//! sees its connection close. Another client can create an ephemeral as soon as the expiry of its owner is committed.
-//! The checker does not wait for one to do so: a client must not believe at that moment, or at any later one.
+//! A client assumes that its session is alive until two thirds of the timeout have passed since it last
+//! received data, or until it sees its connection close. Another client can create the same ephemeral as soon
+//! as the owner's expiry is committed. The checker does not wait for that to happen. It fails if the owner
+//! still assumes that its session is alive at the time of that commit, or at any later time.
 
-use super::{Check, Seen, View};
+use super::{Check, Observation, View};
 use crate::heap::{MS, Time};
 use oxkeeper::txn::Txn;
 use std::collections::HashMap;
 
 #[derive(Default)]
 pub struct OneHolder {
-    /// For each client that is connected: its session, and until when it believes in it.
+    /// For each connected client, its session and the time until which it assumes that the session is alive.
     beliefs: HashMap<usize, (i64, Time)>,
-    /// Sessions that have expired with ephemerals, each with one of these.
+    /// The sessions that owned ephemerals when they expired, each with the path of one ephemeral for the
+    /// failure message.
     expired: HashMap<i64, String>,
     /// The number of transactions of the history that have been examined.
     examined: usize,
@@ -24,11 +26,13 @@ impl Check for OneHolder {
         16
     }
 
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
-            Seen::Believes { client, belief: Some(belief) } => _ = self.beliefs.insert(*client, *belief),
-            Seen::Believes { client, belief: None } => _ = self.beliefs.remove(client),
-            Seen::Delivered { .. } => self.note_expiries(view),
+            Observation::Believes { client, belief: Some(belief) } => {
+                _ = self.beliefs.insert(*client, *belief)
+            }
+            Observation::Believes { client, belief: None } => _ = self.beliefs.remove(client),
+            Observation::Delivered { .. } => self.note_expiries(view),
             _ => return Ok(()),
         }
         let believers = self.beliefs.iter().filter(|(_, (_, until))| *until > view.now);
@@ -44,9 +48,9 @@ impl Check for OneHolder {
 
 impl OneHolder {
     fn note_expiries(&mut self, view: &View<'_>) {
-        for known in &view.history.known[self.examined..] {
+        for known in &view.history.txns[self.examined..] {
             let header = &known.record.header;
-            // A client's own close has its xid.
+            // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
             if let Txn::CloseSession { paths: Some(paths) } = &known.record.txn
                 && header.cxid == 0
                 && let Some(path) = paths.first()
@@ -54,6 +58,6 @@ impl OneHolder {
                 self.expired.insert(header.client_id, path.clone());
             }
         }
-        self.examined = view.history.known.len();
+        self.examined = view.history.txns.len();
     }
 }

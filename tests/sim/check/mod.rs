@@ -1,10 +1,14 @@
-//! The checkers: one file for each invariant of the reliability design, all always on.
+//! The checkers for the invariants I1 to I16, with one file per invariant.
+//!
+//! The world reports each relevant step to every checker as an [`Observation`]. All checkers are enabled
+//! unless the plan disables some.
 //!
 //! # Invariants
 //!
-//! * A checker sees what crossed a face (disk, link, client) and what the observer wrote down;
-//!   it asks no member what it thinks of itself.
-//! * A violation is an error whose text begins with the invariant's number.
+//! * A checker uses only observations, the simulator's own records and the reference history. It never
+//!   queries a member.
+//! * The message of a violation starts with the invariant's number, as in `I4: ...`. The mutant tests and the
+//!   shrinking of fault schedules rely on this prefix.
 
 mod i01;
 mod i02;
@@ -26,11 +30,11 @@ mod i16;
 
 pub use i10::sessions_in;
 
-use crate::book::Book;
-use crate::clients::{Client, Sent};
+use crate::book::Bookkeeping;
+use crate::clients::{Client, PendingRequest};
 use crate::heap::Time;
 use crate::history::History;
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::peer::{Notification, Packet};
 use oxkeeper::proto::ReplyHeader;
@@ -39,168 +43,164 @@ use oxkeeper::replica::member::RoleChange;
 use oxkeeper::tree::Tree;
 use std::collections::BTreeSet;
 
-/// Something that a checker may want to see.
-pub enum Seen<'a> {
-    /// A member handed a transaction to its log (the page has it already).
+/// Something that has happened in the simulation, as reported to the checkers.
+pub enum Observation<'a> {
+    /// A member has passed a transaction to its log. The member's record already includes the transaction.
     Appended {
-        who: Who,
-        /// What its log ended with before.
+        who: MemberIndex,
+        /// The last zxid in the log before this transaction.
         before: i64,
         zxid: i64,
     },
-    /// A disk reported an epoch durable (the page still has the old one).
+    /// A member's disk has reported an epoch as durable. The member's record still has the old value.
     Epoch {
-        who: Who,
-        /// `acceptedEpoch`, otherwise `currentEpoch`.
+        who: MemberIndex,
+        /// True for `acceptedEpoch`, and false for `currentEpoch`.
         accepted: bool,
         epoch: u32,
     },
-    /// A notification leaves.
-    Voted {
-        who: Who,
-        /// What it says.
-        note: &'a Notification,
-    },
-    /// A packet leaves.
+    /// A member is sending an election notification.
+    Voted { who: MemberIndex, note: &'a Notification },
+    /// A member is sending a packet on a quorum connection.
     Sent {
-        who: Who,
-        /// The connection, by a number that is unique in the run.
+        who: MemberIndex,
+        /// The connection's number, which is unique within the run.
         pipe: u64,
         packet: &'a Packet,
-        /// The disk, to be looked at now and then.
+        /// The sender's disk, from which a checker may take a crash image.
         disk: &'a MemDisk,
     },
-    /// A packet arrives and is about to be handled.
+    /// A packet has arrived at a member, and is about to be handled.
     Arrived {
-        /// At whom.
-        who: Who,
-        /// The connection, by a number that is unique in the run.
+        /// The receiver.
+        who: MemberIndex,
+        /// The connection's number, which is unique within the run.
         pipe: u64,
         packet: &'a Packet,
     },
-    /// A role changed (the page still has the old one).
-    Role {
-        who: Who,
-        /// To what.
-        change: &'a RoleChange,
-    },
-    /// A serving member's tree went on to here (the history still ends where it did).
+    /// A member's role has changed. The member's record still has the old role.
+    Role { who: MemberIndex, change: &'a RoleChange },
+    /// A serving member has applied more transactions to its tree. The history has not been extended with
+    /// them yet.
     Delivering {
-        who: Who,
-        /// Up to here.
+        who: MemberIndex,
+        /// The last zxid that the member has applied.
         upto: i64,
     },
-    /// The history contains what a serving member has applied.
-    Delivered { who: Who, tree: &'a Tree },
-    /// A process is about to start from this.
+    /// The history now includes everything that this serving member has applied.
+    Delivered { who: MemberIndex, tree: &'a Tree },
+    /// A member has loaded its state from disk, either at startup or after a truncation or snapshot
+    /// installation.
     Recovered {
-        who: Who,
-        /// The last zxid that recovery found, -1 for a disk that is not to be trusted.
+        who: MemberIndex,
+        /// The last zxid that recovery found, or -1 if the disk is not to be trusted.
         last: i64,
-        /// What its disk must hold at least.
+        /// The zxid that recovery must reach at least, because it was durable.
         least: i64,
-        /// Does it say itself that there may have been more?
+        /// Whether recovery itself reported that transactions may be missing from the end of the log.
         doubtful: bool,
-        /// Tree and sessions.
+        /// The recovered tree and sessions.
         found: &'a RecoveredDatabase,
-        /// Digests that recovery found to differ.
+        /// The number of digest mismatches that recovery found.
         differences: usize,
     },
-    /// A member hears of a session that it has not yet decided to end: from its client, or as leader from a learner.
-    Heard {
-        /// The member.
-        who: Who,
-        /// Whose session.
-        session: i64,
-    },
-    /// A client asked for its session and was answered.
+    /// A member has seen activity of a session that it has not yet decided to expire. The activity comes from
+    /// the client itself or, at a leader, from a learner.
+    Heard { who: MemberIndex, session: i64 },
+    /// A client has received the response to its connect request.
     Connected {
-        /// The client, as it was before the answer.
+        /// The client's state before it handles the response.
         client: &'a Client,
-        /// The member.
-        who: Who,
-        /// The answer's session, 0 for a refusal.
+        /// The member that responded.
+        who: MemberIndex,
+        /// The session id in the response, or 0 if the session was refused.
         session: i64,
-        /// What the member's tree ended with then.
+        /// The last zxid of the member's tree when it sent the response.
         last: i64,
     },
-    /// A client got an answer.
+    /// A client has received the reply to a request.
     Replied {
-        /// The client, as it was before.
+        /// The client's state before it handles the reply.
         client: &'a Client,
-        /// What it had asked.
-        sent: &'a Sent,
+        /// The oldest pending request, to which the reply should belong.
+        sent: &'a PendingRequest,
         header: &'a ReplyHeader,
         body: &'a [u8],
-        /// Who answered.
-        who: Who,
+        /// The member that replied.
+        who: MemberIndex,
     },
-    /// A client was told of a change.
+    /// A client has received a watch event.
     Event {
-        /// The client, as it was before.
+        /// The client's state before it handles the event.
         client: &'a Client,
-        /// Zxid of the notification, -1 from a server that catches up.
+        /// The zxid in the notification. It is -1 for a missed event that is sent when the client sets its
+        /// watches again.
         zxid: i64,
-        /// Kind of event.
+        /// The event type, as encoded on the wire.
         kind: i32,
-        /// The node.
         path: &'a str,
     },
-    /// A client has received bytes, or has lost its connection.
+    /// A client has received bytes or lost its connection. Either can change how long it assumes that its
+    /// session is alive.
     Believes {
         /// The client's number.
         client: usize,
-        /// Its session, and until when it trusts it.
+        /// The client's session and the time until which it assumes that the session is alive, or `None` if
+        /// it is not connected.
         belief: Option<(i64, Time)>,
     },
-    /// Some time went by.
+    /// One `tickTime` of virtual time has passed.
     Tick,
-    /// All is healed, and not everything has come back in time.
+    /// A liveness requirement was not met, for example because the ensemble did not recover in time after the
+    /// faults ended.
     Stuck {
-        /// What not.
+        /// A description of the failure.
         what: &'a str,
     },
 }
 
-/// What checkers look at.
+/// The state of the simulation that checkers can read.
 pub struct View<'a> {
-    /// Members.
-    pub book: &'a Book,
-    /// What was delivered.
+    /// The simulator's records of the members.
+    pub book: &'a Bookkeeping,
+    /// The delivered transactions.
     pub history: &'a History,
-    /// Virtual time.
+    /// The current virtual time.
     pub now: Time,
-    /// tickTime.
+    /// `tickTime`.
     pub tick: Time,
-    /// Images that may be recovered at this instant: decided by the seed, for their price.
+    /// A function that recovers a crash image. Recovery is expensive, so it is provided only for a sample of
+    /// the acknowledgements (see `Plan::image_every`).
     pub image: Option<&'a Recover<'a>>,
 }
 
-/// Recovers a copy of a disk: where its history ends.
+/// Runs recovery on a copy of a disk that has lost all unsynced writes, and returns the last recovered zxid.
 pub type Recover<'a> = dyn Fn(&MemDisk) -> Result<i64, String> + 'a;
 
-/// One invariant.
+/// The checker for one invariant.
 pub trait Check {
+    /// Returns the invariant's number, for example 4 for I4.
     fn number(&self) -> u8;
-    /// Looks at something.
-    fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String>;
+    /// Processes one observation. Returns a description of the violation, if there is one.
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String>;
 }
 
-/// All of them.
+/// The set of all checkers.
 pub struct Checks {
     list: Vec<Box<dyn Check>>,
-    /// The only one that is on, to prove that it alone finds something.
+    /// If set, only the checker with this number is enabled.
     only: Option<u8>,
-    /// Those that are off.
+    /// The numbers of the disabled checkers.
     off: BTreeSet<u8>,
 }
 
 impl Checks {
-    /// All on; `off` are left out, to prove that none of the others finds something.
+    /// Creates all checkers. `only` and `off` restrict which of them run, for example to prove that no other
+    /// checker detects a mutant.
     pub fn new(only: Option<u8>, off: BTreeSet<u8>) -> Checks {
         let list: Vec<Box<dyn Check>> = vec![
             Box::new(i01::OneHistory),
-            Box::new(i02::AckedForEver),
+            Box::new(i02::AckedWritesSurvive),
             Box::new(i03::Epochs::default()),
             Box::new(i04::PersistFirst),
             Box::new(i05::EpochAfterHistory),
@@ -214,14 +214,15 @@ impl Checks {
             Box::new(i12::Linearizable),
             Box::new(i13::Watches),
             Box::new(i14::DiskFaults),
-            Box::new(i15::ComesBack),
+            Box::new(i15::Recovers),
             Box::new(i16::OneHolder::default()),
         ];
         Checks { list, only, off }
     }
 
-    /// Shows something to every checker; the first violation.
-    pub fn see(&mut self, view: &View<'_>, seen: &Seen<'_>) -> Result<(), String> {
+    /// Passes an observation to every enabled checker. Returns the first violation, prefixed with the
+    /// invariant's number.
+    pub fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         for check in &mut self.list {
             let number = check.number();
             if self.only.is_some_and(|n| n != number) || self.off.contains(&number) {

@@ -1,10 +1,13 @@
-//! A simulated client: what it asked, what it was told, what it may rely on.
+//! A simulated client, with its pending requests, its watches and the state that it has seen.
+//!
+//! The client keeps its session alive as ZooKeeper's clients do. It pings when it has sent nothing for a
+//! quarter of the session timeout, reconnects when it has received nothing for two thirds of the timeout, and
+//! sets its watches again after every reconnect. `world/wires.rs` drives it.
 //!
 //! # Invariants
 //!
-//! * It believes only frames; a lost connection leaves its requests without an answer.
-//! * It keeps a session as ZooKeeper's clients do: pings after a third of the time-out, another
-//!   server after two thirds of silence, its watches set again behind every connect.
+//! * The client learns about the ensemble only from the frames that it receives. When a connection is lost,
+//!   the outcome of its pending requests stays unknown.
 
 mod draw;
 
@@ -12,7 +15,7 @@ pub use draw::Mix;
 
 use crate::heap::{MS, SECOND, Time};
 use crate::history::told;
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::error::Code;
 use oxkeeper::jute::{Reader, Writer};
@@ -20,133 +23,141 @@ use oxkeeper::proto::{ConnectRequest, OpCode, ReplyHeader, Request, SetWatches, 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
-/// What a client asked.
+/// The type of a request, with the arguments that are needed to check its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum RequestKind {
     Write { op: OpCode, path: String },
     Get { path: String, watch: bool },
     Exists { path: String, watch: bool },
     Children { path: String, watch: bool },
-    AddWatch { path: String, kind: Kind },
+    AddWatch { path: String, kind: WatchKind },
     Sync,
     Ping,
     SetWatches,
     Close,
 }
 
-/// Something under way.
+/// A request that has been sent and not yet answered.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub struct PendingRequest {
     pub xid: i32,
-    pub ask: Ask,
-    /// The greatest zxid that was acknowledged to anybody before it was asked.
+    pub ask: RequestKind,
+    /// The highest zxid that had been acknowledged to any client when this request was sent.
     pub floor: i64,
-    /// When.
+    /// The time at which the request was sent.
     pub at: Time,
 }
 
-/// Kinds of watches, by what they are told.
+/// The type of a watch, which determines the events that trigger it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Kind {
-    /// Of a node's data, or of its coming.
+pub enum WatchKind {
+    /// A one-shot watch on the data or the existence of a znode.
     Data,
     Child,
     Persistent,
     Recursive,
 }
 
-impl Kind {
-    /// What it is told of its own path.
-    pub fn tells(self) -> u8 {
+impl WatchKind {
+    /// Returns the events that trigger this type of watch on its own path, as flags from [`told`].
+    pub fn event_mask(self) -> u8 {
         match self {
-            Kind::Data => told::CREATED | told::DELETED | told::CHANGED,
-            Kind::Child => told::CHILDREN | told::DELETED,
-            Kind::Persistent => told::CREATED | told::DELETED | told::CHANGED | told::CHILDREN,
-            Kind::Recursive => told::CREATED | told::DELETED | told::CHANGED,
+            WatchKind::Data => told::CREATED | told::DELETED | told::CHANGED,
+            WatchKind::Child => told::CHILDREN | told::DELETED,
+            WatchKind::Persistent => told::CREATED | told::DELETED | told::CHANGED | told::CHILDREN,
+            WatchKind::Recursive => told::CREATED | told::DELETED | told::CHANGED,
         }
     }
 
-    /// What an event's number tells.
-    pub fn told(event: i32) -> u8 {
+    /// Converts an event type, as encoded on the wire, to its flag from [`told`].
+    pub fn event_flag(event: i32) -> u8 {
         [0, told::CREATED, told::DELETED, told::CHANGED, told::CHILDREN]
             .get(event as usize)
             .copied()
             .unwrap_or(0)
     }
 
-    /// Is an event of this number meant for it?
-    pub fn takes(self, event: i32) -> bool {
-        self.tells() & Kind::told(event) != 0
+    /// Returns whether an event of this wire type triggers this type of watch.
+    pub fn is_triggered_by(self, event: i32) -> bool {
+        self.event_mask() & WatchKind::event_flag(event) != 0
     }
 
-    fn stays(self) -> bool {
-        matches!(self, Kind::Persistent | Kind::Recursive)
+    fn is_persistent(self) -> bool {
+        matches!(self, WatchKind::Persistent | WatchKind::Recursive)
     }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Watch {
     pub path: String,
-    pub kind: Kind,
+    pub kind: WatchKind,
 }
 
 impl Watch {
-    /// Is an event about this path meant for it?
+    /// Returns whether this watch applies to events on `path`.
     pub fn covers(&self, path: &str) -> bool {
         let below =
             || path.strip_prefix(&self.path).is_some_and(|rest| rest.starts_with('/') || self.path == "/");
-        self.path == path || (self.kind == Kind::Recursive && below())
+        self.path == path || (self.kind == WatchKind::Recursive && below())
     }
 }
 
-/// How far a client is.
+/// The state of a client's connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
-    /// No connection; it dials when its time comes.
-    Away,
-    /// Asked for a session.
+    /// The client has no connection. It connects the next time that it runs.
+    Disconnected,
+    /// The client has sent a connect request and is waiting for the response.
     Connecting,
-    /// Holds a session.
-    There,
+    /// The client is connected and has a session.
+    Connected,
 }
 
 pub struct Client {
     pub number: usize,
     pub phase: Phase,
-    /// Number of its connection in the world.
+    /// The number of the client's current connection, or 0 if it has none.
     pub wire: u64,
-    /// The member it is connected to, or was last.
-    pub at: Who,
-    /// Session and password, once it has one.
+    /// The member to which the client is connected, or was last connected.
+    pub at: MemberIndex,
+    /// The session id and password, once the client has a session.
     pub session: Option<(i64, Vec<u8>)>,
     pub timeout: i32,
     timeout_grows: bool,
     pub last_zxid: i64,
-    pub sent: VecDeque<Sent>,
-    /// Watches, and the zxid up to which nothing was to be told.
+    pub sent: VecDeque<PendingRequest>,
+    /// The active watches, each with the zxid up to which no event is outstanding for it.
     pub watches: BTreeMap<Watch, i64>,
-    /// When it last heard of its server, and when it last sent.
-    pub heard: Time,
-    pub spoke: Time,
-    /// When it asks next.
-    pub asks_at: Time,
+    /// The time at which the client last received a frame.
+    pub last_received: Time,
+    /// The time at which the client last sent a frame.
+    pub last_sent: Time,
+    /// The time at which the client sends its next request.
+    pub next_request_at: Time,
     next_xid: i32,
+    /// The last version that the client has read of each znode that it believes to exist.
     versions: BTreeMap<String, i32>,
+    /// The sequential znodes that the client has created and not yet tried to delete.
     owned: Vec<String>,
-    made: u32,
+    /// The number of writes that the client has drawn. This makes each written value unique.
+    writes_drawn: u32,
     pub rng: SplitMix64,
-    /// Does it now and then look for a server that only reads?
-    pub peeks: bool,
-    /// It looks for one with this connection, as another handle beside its session.
-    pub peeking: bool,
-    /// It found one, and stays until then.
+    /// Whether the client sometimes looks for a member in read-only mode.
+    pub tries_read_only: bool,
+    /// Whether the current connection is such an attempt. It acts as a separate handle, and does not use the
+    /// client's session.
+    pub wants_read_only: bool,
+    /// Whether the client is connected to a member in read-only mode.
     pub reads_only: bool,
-    pub peek_until: Time,
-    /// Does a sync answer for everything that was acknowledged before it?
-    pub linear: bool,
-    /// What was acknowledged to anybody before the last sync of this connection was asked.
+    /// The time at which the client leaves the read-only member again.
+    pub read_only_until: Time,
+    /// Whether a sync guarantees that later reads see every write that was acknowledged before the sync was
+    /// sent.
+    pub linearizable_sync: bool,
+    /// The highest zxid that had been acknowledged to any client when the last successful sync on this
+    /// connection was sent.
     pub synced: i64,
-    /// Writes that were acknowledged to it.
+    /// The number of writes that have been acknowledged to this client.
     pub acknowledged: u64,
 }
 
@@ -154,7 +165,7 @@ impl Client {
     pub fn new(number: usize, seed: u64, timeout: i32) -> Client {
         Client {
             number,
-            phase: Phase::Away,
+            phase: Phase::Disconnected,
             wire: 0,
             at: 0,
             session: None,
@@ -163,19 +174,19 @@ impl Client {
             last_zxid: 0,
             sent: VecDeque::new(),
             watches: BTreeMap::new(),
-            heard: 0,
-            spoke: 0,
-            asks_at: 0,
+            last_received: 0,
+            last_sent: 0,
+            next_request_at: 0,
             next_xid: 0,
             versions: BTreeMap::new(),
             owned: Vec::new(),
-            made: 0,
+            writes_drawn: 0,
             rng: SplitMix64::new(seed),
-            peeks: false,
-            peeking: false,
+            tries_read_only: false,
+            wants_read_only: false,
             reads_only: false,
-            peek_until: 0,
-            linear: false,
+            read_only_until: 0,
+            linearizable_sync: false,
             synced: 0,
             acknowledged: 0,
         }
@@ -186,115 +197,129 @@ impl Client {
         Client { timeout_grows, ..self }
     }
 
-    /// The first frame of a connection, without its length.
-    pub fn connect(&mut self, at: Who, wire: u64, now: Time) -> Vec<u8> {
-        (self.at, self.wire, self.heard, self.spoke) = (at, wire, now, now);
+    /// Starts connecting to the member `at`. Returns the connect request, without its length prefix.
+    pub fn connect(&mut self, at: MemberIndex, wire: u64, now: Time) -> Vec<u8> {
+        (self.at, self.wire, self.last_received, self.last_sent) = (at, wire, now, now);
         self.phase = Phase::Connecting;
-        self.peeking = self.peeks && self.rng.below(3) == 0;
-        let held = self.session.clone().filter(|_| !self.peeking);
+        self.wants_read_only = self.tries_read_only && self.rng.below(3) == 0;
+        let held = self.session.clone().filter(|_| !self.wants_read_only);
         if self.timeout_grows {
             self.timeout = if held.is_some() { 20_000 } else { 2000 };
         }
         let (session_id, password) = held.unwrap_or((0, vec![0; 16]));
         let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: if self.peeking { 0 } else { self.last_zxid },
+            last_zxid_seen: if self.wants_read_only { 0 } else { self.last_zxid },
             timeout: self.timeout,
             session_id,
             password,
-            read_only: Some(self.peeking),
+            read_only: Some(self.wants_read_only),
         };
         let mut frame = Vec::new();
         request.encode(&mut frame);
         frame.split_off(4)
     }
 
-    /// The xid of its latest request.
+    /// Returns the xid of the most recent request.
     pub fn last_xid(&self) -> i32 {
         self.next_xid
     }
 
-    /// The connection is gone; the session is not.
+    /// Discards the state that belongs to the connection. The session and its watches are kept.
     pub fn lose_connection(&mut self) {
-        self.phase = Phase::Away;
+        self.phase = Phase::Disconnected;
         self.wire = 0;
         self.sent.clear();
-        (self.peeking, self.reads_only, self.synced) = (false, false, 0);
+        (self.wants_read_only, self.reads_only, self.synced) = (false, false, 0);
     }
 
-    /// The session is gone, and all that belonged to it.
+    /// Discards the session and all state that belongs to it.
     pub fn lose_session(&mut self) {
         self.session = None;
         self.watches.clear();
         self.owned.clear();
     }
 
-    /// The server only reads: what is found there says nothing about what its session may rely on.
-    pub fn welcomed_to_read(&mut self, now: Time) {
-        (self.phase, self.reads_only, self.heard) = (Phase::There, true, now);
-        self.peek_until = now + (1 + self.rng.below(4)) * SECOND;
+    /// Handles a connect response from a member in read-only mode. The client stays for a few seconds. That
+    /// member may show uncommitted data, so its replies do not update the state of the client's real session.
+    pub fn handle_read_only_connect(&mut self, now: Time) {
+        (self.phase, self.reads_only, self.last_received) = (Phase::Connected, true, now);
+        self.read_only_until = now + (1 + self.rng.below(4)) * SECOND;
     }
 
-    /// Its session stands; the frame that sets its watches again, if it has some.
-    pub fn welcomed(&mut self, session: i64, password: &[u8], now: Time) -> Option<Vec<u8>> {
+    /// Handles a successful connect response. Returns the request that sets the client's watches again, if it
+    /// has any.
+    pub fn handle_connect(&mut self, session: i64, password: &[u8], now: Time) -> Option<Vec<u8>> {
         self.session = Some((session, password.to_vec()));
-        self.phase = Phase::There;
-        self.heard = now;
+        self.phase = Phase::Connected;
+        self.last_received = now;
         if self.watches.is_empty() {
             return None;
         }
-        let of = |kind: Kind| -> Vec<Cow<'static, str>> {
+        let of = |kind: WatchKind| -> Vec<Cow<'static, str>> {
             let these = self.watches.keys().filter(|w| w.kind == kind);
             these.map(|w| Cow::Owned(w.path.clone())).collect()
         };
-        // A watch on what was not there is an exist watch; which one it is the versions tell.
-        let (data, exist) = of(Kind::Data).into_iter().partition(|p| self.versions.contains_key(p.as_ref()));
+        // A data watch on a znode that did not exist must be sent as an exist watch. `versions` has an entry
+        // only for znodes that existed.
+        let (data, exist) =
+            of(WatchKind::Data).into_iter().partition(|p| self.versions.contains_key(p.as_ref()));
         let request = Request::SetWatches(SetWatches {
             relative_zxid: self.last_zxid,
             data,
             exist,
-            child: of(Kind::Child),
-            persistent: of(Kind::Persistent),
-            recursive: of(Kind::Recursive),
+            child: of(WatchKind::Child),
+            persistent: of(WatchKind::Persistent),
+            recursive: of(WatchKind::Recursive),
         });
-        Some(self.frame(OpCode::SetWatches2, &request, Ask::SetWatches, 0, now))
+        Some(self.frame(OpCode::SetWatches2, &request, RequestKind::SetWatches, 0, now))
     }
 
     pub fn ping(&mut self, now: Time) -> Vec<u8> {
-        self.frame(OpCode::Ping, &Request::Ping, Ask::Ping, 0, now)
+        self.frame(OpCode::Ping, &Request::Ping, RequestKind::Ping, 0, now)
     }
 
-    /// Was its server silent for too long?
-    pub fn is_left_alone(&self, now: Time) -> bool {
+    /// Returns whether the client has received nothing for so long that it must give up the connection.
+    pub fn is_timed_out(&self, now: Time) -> bool {
         now > self.gives_up_at()
     }
 
     fn gives_up_at(&self) -> Time {
-        self.heard + Time::from(self.timeout.unsigned_abs()) * MS * 2 / 3
+        self.last_received + Time::from(self.timeout.unsigned_abs()) * MS * 2 / 3
     }
 
-    /// The session that it has reason to trust, and until when.
+    /// Returns the client's session and the time until which the client may assume that it is alive. Returns
+    /// `None` if the client is not connected with that session.
     pub fn belief(&self) -> Option<(i64, Time)> {
-        let (session, _) = self.session.as_ref().filter(|_| self.phase == Phase::There && !self.peeking)?;
+        let (session, _) =
+            self.session.as_ref().filter(|_| self.phase == Phase::Connected && !self.wants_read_only)?;
         Some((*session, self.gives_up_at()))
     }
 
-    /// Has it been silent itself for so long that a ping is due?
-    pub fn is_quiet(&self, now: Time) -> bool {
-        now > self.spoke + Time::from(self.timeout.unsigned_abs()) * MS / 4
+    /// Returns whether the client has sent nothing for so long that it must ping.
+    pub fn is_ping_due(&self, now: Time) -> bool {
+        now > self.last_sent + Time::from(self.timeout.unsigned_abs()) * MS / 4
     }
 
-    fn frame(&mut self, op: OpCode, request: &Request<'_>, ask: Ask, floor: i64, now: Time) -> Vec<u8> {
+    /// Assigns an xid to a request, records it as pending, and returns its frame without the length prefix.
+    fn frame(
+        &mut self,
+        op: OpCode,
+        request: &Request<'_>,
+        ask: RequestKind,
+        floor: i64,
+        now: Time,
+    ) -> Vec<u8> {
         let number = match ask {
-            Ask::Ping => xid::PING,
-            Ask::SetWatches => xid::SET_WATCHES,
+            RequestKind::Ping => xid::PING,
+            RequestKind::SetWatches => xid::SET_WATCHES,
             _ => {
                 self.next_xid += 1;
                 self.next_xid
             }
         };
-        self.spoke = now;
-        self.sent.push_back(Sent { xid: number, ask, floor, at: now });
+        self.last_sent = now;
+        self.sent.push_back(PendingRequest { xid: number, ask, floor, at: now });
         let mut body = Vec::new();
         let mut w = Writer::new(&mut body);
         w.i32(number);
@@ -303,9 +328,9 @@ impl Client {
         body
     }
 
-    /// The oldest request is answered: what it may rely on from now on. True for a write that
-    /// was acknowledged.
-    pub fn answered(&mut self, sent: &Sent, header: &ReplyHeader, body: &[u8]) -> bool {
+    /// Updates the client's state with the reply to `sent`. Returns true if the reply acknowledges a
+    /// successful write.
+    pub fn handle_reply(&mut self, sent: &PendingRequest, header: &ReplyHeader, body: &[u8]) -> bool {
         let at = header.zxid.0;
         if self.reads_only {
             return false;
@@ -316,21 +341,22 @@ impl Client {
         let ok = header.err == 0;
         let missing = header.err == Code::NoNode.number();
         match &sent.ask {
-            Ask::Get { path, watch } | Ask::Exists { path, watch } => {
-                let exists = matches!(sent.ask, Ask::Exists { .. });
+            RequestKind::Get { path, watch } | RequestKind::Exists { path, watch } => {
+                let exists = matches!(sent.ask, RequestKind::Exists { .. });
                 match ok {
-                    true => self.saw(path, body, exists),
+                    true => self.record_version(path, body, exists),
                     false => drop(self.versions.remove(path)),
                 }
+                // `exists` also sets a watch if the znode is missing, but `getData` does not.
                 if *watch && (ok || (exists && missing)) {
-                    self.watch(path, Kind::Data, at);
+                    self.watch(path, WatchKind::Data, at);
                 }
             }
-            Ask::Children { path, watch: true } if ok => self.watch(path, Kind::Child, at),
-            Ask::AddWatch { path, kind } if ok => self.watch(path, *kind, at),
-            Ask::Sync if ok && self.linear => self.synced = self.synced.max(sent.floor),
-            Ask::SetWatches => self.watches.values_mut().for_each(|since| *since = at.max(*since)),
-            Ask::Write { op, path } if ok => {
+            RequestKind::Children { path, watch: true } if ok => self.watch(path, WatchKind::Child, at),
+            RequestKind::AddWatch { path, kind } if ok => self.watch(path, *kind, at),
+            RequestKind::Sync if ok && self.linearizable_sync => self.synced = self.synced.max(sent.floor),
+            RequestKind::SetWatches => self.watches.values_mut().for_each(|since| *since = at.max(*since)),
+            RequestKind::Write { op, path } if ok => {
                 if matches!(op, OpCode::Create | OpCode::Create2) && path.starts_with("/q/") {
                     let name = Reader::new(body).string().ok().flatten();
                     self.owned.extend(name.map(Cow::into_owned));
@@ -343,12 +369,12 @@ impl Client {
         false
     }
 
-    fn watch(&mut self, path: &str, kind: Kind, since: i64) {
+    fn watch(&mut self, path: &str, kind: WatchKind, since: i64) {
         self.watches.entry(Watch { path: path.to_owned(), kind }).or_insert(since);
     }
 
-    /// Remembers a version for conditional writes.
-    fn saw(&mut self, path: &str, body: &[u8], stat_only: bool) {
+    /// Records the version from the reply to a read, for use in later conditional writes.
+    fn record_version(&mut self, path: &str, body: &[u8], stat_only: bool) {
         let mut r = Reader::new(body);
         if !stat_only {
             let _data = r.buffer();
@@ -358,17 +384,18 @@ impl Client {
         }
     }
 
-    /// It is told of a change: one-shot watches are used up.
-    pub fn told(&mut self, zxid: i64, event: i32, path: &str) {
+    /// Handles a watch event, and removes the one-shot watches that it triggers.
+    pub fn handle_event(&mut self, zxid: i64, event: i32, path: &str) {
+        // Event type 2 is `NodeDeleted`.
         if event == 2 {
             self.versions.remove(path);
         }
         self.watches.retain(|w, since| {
-            if !w.kind.takes(event) || !w.covers(path) {
+            if !w.kind.is_triggered_by(event) || !w.covers(path) {
                 return true;
             }
             *since = zxid.max(*since);
-            w.kind.stays()
+            w.kind.is_persistent()
         });
     }
 }

@@ -1,9 +1,12 @@
-//! Faults: a schedule that is drawn before the run, so that it can be shortened afterwards.
+//! The faults that the simulator can inject.
+//!
+//! The whole fault schedule is drawn before a run starts. After a failure, faults can then be removed from
+//! the schedule to find the ones that matter. `world/injected.rs` applies the faults.
 //!
 //! # Invariants
 //!
-//! * The schedule depends on nothing but its seed and the shape of the world; the run depends on
-//!   it only through the faults, so that a shorter schedule replays as exactly.
+//! * A random schedule depends only on the seed and the shape. It has its own random generator, so a run with
+//!   a shortened schedule is just as reproducible as the original.
 //! * Every fault ends before the liveness phase.
 
 mod draw;
@@ -13,83 +16,92 @@ pub use draw::draw;
 pub use shrink::shrink;
 
 use crate::heap::{SECOND, Time};
-use crate::net::{Port, Who};
+use crate::net::{MemberIndex, Port};
 use std::fmt;
 
-/// A fault, when it comes, and for how long.
+/// One entry of a fault schedule.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Fault {
-    /// When.
+    /// The time at which the fault begins.
     pub at: Time,
-    /// For how long, where it has a length.
+    /// The duration of the fault. For a crash, this is the time until the restart. Some faults have no
+    /// duration.
     pub lasts: Time,
-    pub what: What,
+    pub what: FaultKind,
 }
 
-/// What goes wrong.
+/// The type of a fault, and its parameters.
 #[derive(Clone, PartialEq, Debug)]
-pub enum What {
-    /// A process dies, at once or in the middle of the n-th disk operation from then on.
-    Crash { who: Who, op: Option<u64> },
-    /// The same, and of all images that its disk may then hold it holds this one: see [`crate::images`].
-    Image { who: Who, op: u64, number: usize },
-    /// A process dies, and this one of all ways to damage a file happens to its disk before it starts again.
-    Damage { who: Who, number: usize },
-    /// Whoever leads then dies.
+pub enum FaultKind {
+    /// A process crashes, either immediately or, if `op` is set, during its `op`-th disk operation from now.
+    Crash { who: MemberIndex, op: Option<u64> },
+    /// A machine loses power during its `op`-th disk operation from now. `number` selects which of the
+    /// possible crash images is left on the disk. See [`crate::images`].
+    Image { who: MemberIndex, op: u64, number: usize },
+    /// A process crashes, and one of its files is damaged before it restarts. `number` selects the file and
+    /// the kind of damage.
+    Damage { who: MemberIndex, number: usize },
+    /// The current leader crashes.
     CrashLeader,
-    /// All processes die at one instant.
+    /// All machines lose power at the same instant.
     PowerCut,
-    /// A process stands still.
-    Pause { who: Who },
-    /// Whoever leads then stands still.
+    /// A process is paused.
+    Pause { who: MemberIndex },
+    /// The current leader is paused.
     PauseLeader,
-    /// Directions are cut, on one port or on both.
-    Cut { directions: Vec<(Who, Who)>, port: Option<Port> },
-    /// The connections of a member end, a prefix delivered.
-    Reset { who: Who },
-    /// A direction is slow.
-    Slow { from: Who, to: Who, extra: Time },
-    /// The wall clock jumps, ms.
-    Wall { who: Who, ms: i64 },
-    /// The disk has no room.
-    Full { who: Who },
-    /// The disk fails from its n-th operation on; an operator replaces nothing but starts it again.
-    DiskFails { who: Who, op: u64 },
-    /// Every disk operation takes longer.
-    Stall { who: Who, extra: Time },
-    /// The disk completes no write until the fault ends.
-    Freeze { who: Who },
-    /// The process dies and its disk is emptied.
-    Wipe { who: Who },
-    /// All processes die, and all disks but one with the whole history are emptied. The members start in any order, and
-    /// the one with the data is not heard for the length of the fault.
+    /// Traffic is blocked in the given directions, each written as (sender, receiver). If `port` is `None`,
+    /// both ports are affected.
+    Cut { directions: Vec<(MemberIndex, MemberIndex)>, port: Option<Port> },
+    /// The quorum connections of a member are reset. Data that is still in transit may be lost.
+    Reset { who: MemberIndex },
+    /// Messages in one direction are delayed by `extra`.
+    Slow { from: MemberIndex, to: MemberIndex, extra: Time },
+    /// A member's wall clock jumps by `ms` milliseconds.
+    ClockJump { who: MemberIndex, ms: i64 },
+    /// A member's disk runs out of space.
+    DiskFull { who: MemberIndex },
+    /// A member's disk fails, starting with its `op`-th operation from now. When the fault ends, the disk
+    /// works again and an operator restarts the member with the same data.
+    DiskFails { who: MemberIndex, op: u64 },
+    /// Every disk operation of a member is delayed by `extra`.
+    Stall { who: MemberIndex, extra: Time },
+    /// A member's disk completes no write until the fault ends.
+    Freeze { who: MemberIndex },
+    /// A process crashes and its disk is emptied.
+    Wipe { who: MemberIndex },
+    /// All processes crash, and all disks are emptied except one that has the whole history. The members
+    /// restart in random order. Until the fault ends, messages from the member with the data do not reach the
+    /// others.
     WipeMajority,
-    /// All processes die, perhaps with their machines' `power`, and all disks but one are emptied. The member with the
-    /// data starts at once, and the others at the end of the fault.
+    /// All processes crash, and all disks but one are emptied. If `power` is set, the machines also lose
+    /// power. The member with the data restarts immediately, and the others restart when the fault ends.
     LastCopyStartsFirst { power: bool },
-    /// The same, but the empty members start at once. The fault lasts for longer than they wait for the other one.
+    /// Like `LastCopyStartsFirst`, but the empty members restart immediately and the member with the data
+    /// restarts when the fault ends. That is later than the empty members are willing to wait for it.
     LastCopyStartsLate,
-    /// The process dies and its `dataLogDir` is emptied.
-    LoseLogDisk { who: Who },
-    /// The process dies, and a bit flips in a record that was logged long ago.
-    FlipOldRecord { who: Who },
-    /// A bit of a file of the log, or of a snapshot, flips; the process dies with it, or lives on.
-    Flip { who: Who, log: bool, dies: bool },
-    /// Clients lose their connections.
+    /// A process crashes and its `dataLogDir` is emptied.
+    LoseLogDisk { who: MemberIndex },
+    /// A process crashes, and a bit flips in a record that was logged long ago.
+    FlipOldRecord { who: MemberIndex },
+    /// A bit flips in a log file or, if `log` is false, in a snapshot. If `dies` is set, the process crashes
+    /// at the same time. Otherwise it keeps running, and is restarted when the fault ends.
+    Flip { who: MemberIndex, log: bool, dies: bool },
+    /// All clients lose their connections.
     Disconnect,
-    /// The leader is asked to hand over.
-    Transfer { to: Option<Who> },
-    /// An operator asks the standby site for a planned switch, until it serves.
+    /// The leader is asked to transfer leadership, either to `to` or to a follower of its own choice.
+    Transfer { to: Option<MemberIndex> },
+    /// An operator requests a planned switch to the standby site, and repeats the request until that site is
+    /// serving.
     SwitchSites,
-    /// The active site loses its connection to the other one, then its power. An operator promotes the other one. Then the
-    /// old site starts again, and stays cut off for the length of the fault.
+    /// The active site loses its connection to the standby site, and then its power. An operator promotes the
+    /// standby site. The old site then restarts, and stays cut off for the duration of the fault.
     LoseSite,
-    /// The same, but one follower of the old site keeps running.
+    /// Like `LoseSite`, but one follower of the old site keeps running.
     LoseSiteButOne,
-    /// An operator asks this member for a promotion that must fail, and gives up.
-    FailPromotion { who: Who },
-    /// A member leaves the ensemble, or joins it, by a client's request.
-    Reconfigure { joins: Option<Who>, leaves: Option<Who>, observer: bool },
+    /// An operator asks this member for a promotion that is expected to fail, and does not try again.
+    FailPromotion { who: MemberIndex },
+    /// A client sends a `reconfig` request that adds or removes a member.
+    Reconfigure { joins: Option<MemberIndex>, leaves: Option<MemberIndex>, observer: bool },
 }
 
 impl fmt::Display for Fault {

@@ -1,16 +1,17 @@
-//! Shortens the schedule of a failing run: fewer faults, the same violation.
+//! Shortens the fault schedule of a failing run, while keeping the same violation.
 //!
-//! # Invariants
-//!
-//! * Every shorter schedule that is kept was run and failed with the same invariant.
-//! * The number of runs is bounded.
+//! A shorter schedule is accepted only after it has been run and has failed with the same invariant. The
+//! number of runs is limited, so the result is not always minimal.
 
 use super::Fault;
 
-/// Runs that a minimisation may take.
-const RUNS: usize = 60;
+/// The maximum number of runs for shrinking one schedule.
+const MAX_RUNS: usize = 60;
 
-/// The shortest schedule found for which `fails` still holds (delta debugging).
+/// Returns the shortest schedule found for which `fails` is still true.
+///
+/// This is delta debugging: it tries to remove consecutive chunks of faults, and halves the chunk size after
+/// each pass.
 pub fn shrink(all: &[Fault], mut fails: impl FnMut(&[Fault]) -> bool) -> Vec<Fault> {
     let mut kept = all.to_vec();
     let mut runs = 0;
@@ -18,7 +19,7 @@ pub fn shrink(all: &[Fault], mut fails: impl FnMut(&[Fault]) -> bool) -> Vec<Fau
     loop {
         let mut at = 0;
         let mut shorter = false;
-        while at < kept.len() && runs < RUNS {
+        while at < kept.len() && runs < MAX_RUNS {
             let mut less = kept.clone();
             less.drain(at..(at + piece).min(kept.len()));
             runs += 1;
@@ -27,7 +28,7 @@ pub fn shrink(all: &[Fault], mut fails: impl FnMut(&[Fault]) -> bool) -> Vec<Fau
                 false => at += piece,
             }
         }
-        if runs >= RUNS || (piece == 1 && !shorter) || kept.is_empty() {
+        if runs >= MAX_RUNS || (piece == 1 && !shorter) || kept.is_empty() {
             return kept;
         }
         piece = (piece / 2).max(1);
@@ -35,9 +36,9 @@ pub fn shrink(all: &[Fault], mut fails: impl FnMut(&[Fault]) -> bool) -> Vec<Fau
 }
 
 #[test]
-fn what_does_not_matter_is_left_out() {
-    use super::What;
-    let fault = |at| Fault { at, lasts: 0, what: What::Disconnect };
+fn shrinking_removes_irrelevant_faults() {
+    use super::FaultKind;
+    let fault = |at| Fault { at, lasts: 0, what: FaultKind::Disconnect };
     let all: Vec<Fault> = (0..20).map(fault).collect();
     let needed = |some: &[Fault]| some.iter().any(|f| f.at == 3) && some.iter().any(|f| f.at == 17);
     let left: Vec<_> = shrink(&all, needed).iter().map(|f| f.at).collect();

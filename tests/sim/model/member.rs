@@ -1,9 +1,8 @@
-//! One member: the real machines, a disk that answers when it is told to, and nothing else.
+//! One member in the model: the production state machines, and an in-memory disk whose operations complete
+//! when the checker chooses.
 //!
-//! # Invariants
-//!
-//! * What is not durable is lost in a crash; what is durable is never lost.
-//! * Whatever leaves is checked against the disk at that instant.
+//! A crash discards all pending disk operations and keeps all completed ones. Whenever the member sends
+//! LEADERINFO, ACKEPOCH or ACK, the packet is checked against what is durable at that instant.
 
 use oxkeeper::config::quorum::Ensemble as Configuration;
 use oxkeeper::disk::{Durable, Synced};
@@ -19,12 +18,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time stands still.
+/// The time that is passed to the state machines. The clock does not advance in the model.
 pub const NOW: Instant = Instant(0);
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// What a disk is asked to do, in order.
+/// A disk operation. Operations complete in the order in which they were requested.
 #[derive(Clone, Debug)]
 pub enum Op {
     Append(Proposal),
@@ -36,34 +35,36 @@ pub enum Op {
         link: LinkId,
         zxid: Zxid,
     },
-    /// The end of a role: everything before is done.
+    /// A barrier at the end of a role. The member starts the next election when it completes.
     Settle,
 }
 
-/// What travels on a link.
+/// A message on a link between a leader and a learner.
 #[derive(Clone, Debug)]
 pub enum Frame {
     Packet(Packet),
-    /// The body of a snapshot: the history behind it.
+    /// The body of a snapshot, represented by the transactions that it contains.
     Body(Zxid, Vec<Proposal>),
     Closed,
 }
 
-/// What a member wants of the world.
+/// An action or a result that a member reports to the world.
 #[derive(Clone, Debug)]
 pub enum Output {
     Notify(ServerId, Notification),
-    /// To the other end of a link.
+    /// Sends a frame to the other end of a link.
     Send(LinkId, Frame),
     Established(u32),
     Committed(Vec<Proposal>),
+    /// The member has caused this safety violation.
     Broken(&'static str),
 }
 
+/// The current state of a member.
 #[derive(Clone, Debug)]
-pub enum Part {
+pub enum Role {
     Down,
-    /// The disk completes what the last role left.
+    /// The previous role has ended, and the member is waiting for its pending disk operations.
     Settling,
     Looking,
     Leading(Box<Leader>),
@@ -77,18 +78,20 @@ pub enum Part {
 #[derive(Clone, Debug)]
 pub struct Member {
     pub id: ServerId,
-    pub part: Part,
+    pub role: Role,
+    /// The durable log.
     pub log: Vec<Proposal>,
     pub accepted: u32,
     pub current: u32,
     pub ops: VecDeque<Op>,
     election: Election,
     vote: Option<Vote>,
+    /// The transactions of a snapshot that has been received and not yet installed.
     staged: Vec<Proposal>,
-    /// A leader's word: everything up to here is committed.
-    told: Zxid,
-    /// Logged or on its way to the log, in order.
-    handed: Vec<Proposal>,
+    /// The zxid up to which this member, as leader, has reported transactions as committed.
+    reported_commit: Zxid,
+    /// The transactions that are durable or queued for the log, in order.
+    appended: Vec<Proposal>,
     pub outputs: VecDeque<Output>,
 }
 
@@ -107,7 +110,7 @@ impl Member {
         let id = ServerId(id);
         Member {
             id,
-            part: Part::Down,
+            role: Role::Down,
             log: Vec::new(),
             accepted: 0,
             current: 0,
@@ -115,14 +118,14 @@ impl Member {
             election: Election::new(ElectionConfig::new(id), quorums(3)),
             vote: None,
             staged: Vec::new(),
-            told: Zxid::ZERO,
-            handed: Vec::new(),
+            reported_commit: Zxid::ZERO,
+            appended: Vec::new(),
             outputs: VecDeque::new(),
         }
     }
 
     pub fn is_up(&self) -> bool {
-        !matches!(self.part, Part::Down)
+        !matches!(self.role, Role::Down)
     }
 
     pub fn end(&self) -> Zxid {
@@ -143,57 +146,59 @@ impl Member {
 
     pub fn start(&mut self) {
         self.election = Election::new(ElectionConfig::new(self.id), quorums(3));
-        self.look();
+        self.start_election();
     }
 
     pub fn crash(&mut self) {
-        self.part = Part::Down;
+        self.role = Role::Down;
         self.ops.clear();
         self.outputs.clear();
         self.staged.clear();
         self.vote = None;
-        self.told = Zxid::ZERO;
-        self.handed.clone_from(&self.log);
+        self.reported_commit = Zxid::ZERO;
+        self.appended.clone_from(&self.log);
     }
 
-    fn look(&mut self) {
-        self.part = Part::Looking;
-        self.handed.clone_from(&self.log);
-        self.told = Zxid::ZERO;
+    fn start_election(&mut self) {
+        self.role = Role::Looking;
+        self.appended.clone_from(&self.log);
+        self.reported_commit = Zxid::ZERO;
         self.election.start_round(self.promises(), NOW);
-        self.work();
+        self.drain_outputs();
     }
 
-    /// The role ends.
+    /// Ends the current role.
     pub fn give_up(&mut self) {
-        self.part = Part::Settling;
+        self.role = Role::Settling;
         self.ops.push_back(Op::Settle);
     }
 
     pub fn note(&mut self, from: ServerId, note: &Notification) {
         self.election.handle(from, note, NOW);
-        self.work();
+        self.drain_outputs();
     }
 
     pub fn lost(&mut self, peer: ServerId) {
         self.election.lost(peer, NOW);
-        self.work();
+        self.drain_outputs();
     }
 
-    /// Does the election only wait for something better?
+    /// Returns whether a quorum agrees on a leader, so that the election is only waiting for a possible
+    /// better vote.
     pub fn may_conclude(&self) -> bool {
-        matches!(self.part, Part::Looking) && self.election.is_concluding()
+        matches!(self.role, Role::Looking) && self.election.is_concluding()
     }
 
+    /// Fires the election's timer, which ends the wait for a better vote.
     pub fn conclude(&mut self) {
         let at = self.election.poll_timeout().unwrap_or(NOW);
         self.election.timeout(at);
-        self.work();
+        self.drain_outputs();
     }
 
     fn elected(&mut self, state: PeerState, vote: Vote) {
         self.vote = Some(vote);
-        self.part = match state {
+        self.role = match state {
             PeerState::Leading => {
                 let config = LeaderConfig {
                     me: self.id,
@@ -211,7 +216,7 @@ impl Member {
                     max_epoch_wait: None,
                 };
                 let leader = Leader::new(config, quorums(3), self.promises(), self.window(), NOW);
-                Part::Leading(Box::new(leader))
+                Role::Leading(Box::new(leader))
             }
             _ => {
                 let config = LearnerConfig {
@@ -227,33 +232,33 @@ impl Member {
                     relay: None,
                 };
                 let learner = Learner::new(config, self.promises(), self.window(), NOW);
-                Part::Following { learner: Box::new(learner), leader: vote.leader, link: None }
+                Role::Following { learner: Box::new(learner), leader: vote.leader, link: None }
             }
         };
     }
 
     pub fn leader_input(&mut self, input: LeaderInput) {
-        if let Part::Leading(leader) = &mut self.part {
+        if let Role::Leading(leader) = &mut self.role {
             leader.handle(input, NOW);
         }
-        self.work();
+        self.drain_outputs();
     }
 
     pub fn learner_input(&mut self, input: LearnerInput) {
-        if let Part::Following { learner, .. } = &mut self.part {
+        if let Role::Following { learner, .. } = &mut self.role {
             learner.handle(input, NOW);
         }
-        self.work();
+        self.drain_outputs();
     }
 
-    /// Something came over a link.
+    /// Handles a frame that has arrived on a link.
     pub fn receive(&mut self, link: LinkId, frame: Frame) {
-        match (&self.part, frame) {
-            (Part::Leading(_), Frame::Packet(packet)) => {
+        match (&self.role, frame) {
+            (Role::Leading(_), Frame::Packet(packet)) => {
                 self.leader_input(LeaderInput::Packet { link, packet });
             }
-            (Part::Leading(_), Frame::Closed) => self.leader_input(LeaderInput::LinkLost { link }),
-            (Part::Following { link: Some(own), .. }, frame) if *own == link => match frame {
+            (Role::Leading(_), Frame::Closed) => self.leader_input(LeaderInput::LinkLost { link }),
+            (Role::Following { link: Some(own), .. }, frame) if *own == link => match frame {
                 Frame::Packet(packet) => self.learner_input(LearnerInput::Packet(packet)),
                 Frame::Body(zxid, history) => {
                     self.staged = history;
@@ -266,17 +271,17 @@ impl Member {
     }
 
     pub fn propose(&mut self, proposal: Proposal) {
-        if let Part::Leading(leader) = &mut self.part
+        if let Role::Leading(leader) = &mut self.role
             && leader.propose(&proposal, NOW)
         {
-            self.handed.push(proposal.clone());
+            self.appended.push(proposal.clone());
             self.ops.push_back(Op::Append(proposal));
         }
-        self.work();
+        self.drain_outputs();
     }
 
-    /// The disk does the next thing.
-    pub fn disk(&mut self) {
+    /// Completes the oldest pending disk operation.
+    pub fn complete_disk_op(&mut self) {
         let Some(op) = self.ops.pop_front() else { return };
         match op {
             Op::Append(proposal) => {
@@ -286,13 +291,13 @@ impl Member {
                 self.learner_input(LearnerInput::Logged(upto));
             }
             Op::Accepted(epoch) => {
-                self.check(epoch >= self.accepted, super::NEVER[3]);
+                self.check(epoch >= self.accepted, super::VIOLATIONS[3]);
                 self.accepted = epoch;
                 self.leader_input(LeaderInput::Accepted(durable(epoch)));
                 self.learner_input(LearnerInput::Accepted(durable(epoch)));
             }
             Op::Current(epoch) => {
-                self.check(epoch >= self.current && epoch <= self.accepted, super::NEVER[3]);
+                self.check(epoch >= self.current && epoch <= self.accepted, super::VIOLATIONS[3]);
                 self.current = epoch;
                 self.leader_input(LeaderInput::Current(durable(epoch)));
                 self.learner_input(LearnerInput::Current(durable(epoch)));
@@ -311,12 +316,12 @@ impl Member {
                 let view = LogView { floor: floor.or(Some(Zxid::ZERO)), next, affordable: true };
                 self.leader_input(LeaderInput::LogSearched { link, view });
             }
-            Op::Settle => self.look(),
+            Op::Settle => self.start_election(),
         }
     }
 
     fn reloaded(&mut self) {
-        self.handed.clone_from(&self.log);
+        self.appended.clone_from(&self.log);
         let (last, window) = (durable(self.end()), self.log.clone());
         self.learner_input(LearnerInput::Reloaded { last, window });
     }
@@ -327,8 +332,8 @@ impl Member {
         }
     }
 
-    /// Carries out whatever the machines want.
-    fn work(&mut self) {
+    /// Processes the outputs of the state machines until there are none left.
+    fn drain_outputs(&mut self) {
         loop {
             if let Some(output) = self.election.poll_output() {
                 match output {
@@ -338,10 +343,10 @@ impl Member {
                 }
                 continue;
             }
-            let wanted = match &mut self.part {
-                Part::Leading(leader) => leader.poll_output().map(|output| self.leader_wants(output)),
-                Part::Following { learner, .. } => {
-                    learner.poll_output().map(|output| self.learner_wants(output))
+            let wanted = match &mut self.role {
+                Role::Leading(leader) => leader.poll_output().map(|output| self.handle_leader_output(output)),
+                Role::Following { learner, .. } => {
+                    learner.poll_output().map(|output| self.handle_learner_output(output))
                 }
                 _ => None,
             };
@@ -351,9 +356,9 @@ impl Member {
         }
     }
 
-    fn leader_wants(&mut self, output: LeaderOutput) {
+    fn handle_leader_output(&mut self, output: LeaderOutput) {
         match output {
-            LeaderOutput::Send { link, item } => self.tell_learner(link, item),
+            LeaderOutput::Send { link, item } => self.send_to_learner(link, item),
             LeaderOutput::Hangup { link, .. } => self.outputs.push_back(Output::Send(link, Frame::Closed)),
             LeaderOutput::PersistAccepted(epoch) => self.ops.push_back(Op::Accepted(epoch)),
             LeaderOutput::PersistCurrent(epoch) => self.ops.push_back(Op::Current(epoch)),
@@ -369,7 +374,7 @@ impl Member {
         }
     }
 
-    fn tell_learner(&mut self, link: LinkId, item: ToLearner) {
+    fn send_to_learner(&mut self, link: LinkId, item: ToLearner) {
         let stream = !matches!(item, ToLearner::Packet(_));
         let frames = match item {
             ToLearner::Packet(packet) => vec![Frame::Packet(packet)],
@@ -382,26 +387,26 @@ impl Member {
                 entries.flat_map(pair).map(Frame::Packet).collect()
             }
             ToLearner::Snapshot { zxid } => {
-                let history = self.handed.iter().filter(|p| p.zxid <= zxid).cloned().collect();
+                let history = self.appended.iter().filter(|p| p.zxid <= zxid).cloned().collect();
                 vec![Frame::Packet(Packet::bare(PacketKind::Snap, zxid)), Frame::Body(zxid, history)]
             }
         };
         if let Some(Frame::Packet(Packet { kind: PacketKind::LeaderInfo, zxid, .. })) = frames.first() {
-            self.check(self.accepted >= zxid.epoch(), super::NEVER[2]);
+            self.check(self.accepted >= zxid.epoch(), super::VIOLATIONS[2]);
         }
         self.outputs.extend(frames.into_iter().map(|frame| Output::Send(link, frame)));
-        if let (Part::Leading(leader), true) = (&mut self.part, stream) {
+        if let (Role::Leading(leader), true) = (&mut self.role, stream) {
             leader.handle(LeaderInput::Sent { link }, NOW);
         }
     }
 
-    fn learner_wants(&mut self, output: LearnerOutput) {
+    fn handle_learner_output(&mut self, output: LearnerOutput) {
         match output {
-            LearnerOutput::Send(packet) => self.tell_leader(packet),
+            LearnerOutput::Send(packet) => self.send_to_leader(packet),
             LearnerOutput::PersistAccepted(epoch) => self.ops.push_back(Op::Accepted(epoch)),
             LearnerOutput::PersistCurrent(epoch) => self.ops.push_back(Op::Current(epoch)),
             LearnerOutput::Append(proposal) => {
-                self.handed.push(proposal.clone());
+                self.appended.push(proposal.clone());
                 self.ops.push_back(Op::Append(proposal));
             }
             LearnerOutput::Truncate(zxid) => self.ops.push_back(Op::Truncate(zxid)),
@@ -411,7 +416,7 @@ impl Member {
             }
             LearnerOutput::Serve { epoch } => self.settle(PeerState::Following, epoch),
             LearnerOutput::Leave(_) | LearnerOutput::MasterSilent => {
-                if let Part::Following { link: Some(link), .. } = self.part {
+                if let Role::Following { link: Some(link), .. } = self.role {
                     self.outputs.push_back(Output::Send(link, Frame::Closed));
                 }
                 self.give_up();
@@ -420,18 +425,18 @@ impl Member {
         }
     }
 
-    fn tell_leader(&mut self, packet: Packet) {
+    fn send_to_leader(&mut self, packet: Packet) {
         let holds = match packet.kind {
             PacketKind::Ack if packet.zxid.counter() == 0 => self.current >= packet.zxid.epoch(),
             PacketKind::Ack => self.end() >= packet.zxid,
             PacketKind::AckEpoch => {
-                let Part::Following { learner, .. } = &self.part else { return };
+                let Role::Following { learner, .. } = &self.role else { return };
                 self.accepted >= learner.epoch() && self.end() >= packet.zxid
             }
             _ => true,
         };
-        self.check(holds, super::NEVER[2]);
-        if let Part::Following { link: Some(link), .. } = self.part {
+        self.check(holds, super::VIOLATIONS[2]);
+        if let Role::Following { link: Some(link), .. } = self.role {
             self.outputs.push_back(Output::Send(link, Frame::Packet(packet)));
         }
     }
@@ -442,11 +447,12 @@ impl Member {
         }
     }
 
-    /// The leader's word that everything up to here is committed: clients are answered by it.
+    /// Reports to the world that this leader has committed all transactions up to `upto`. From this point on,
+    /// clients could have seen them.
     fn committed(&mut self, upto: Zxid) {
-        let told = self.told;
-        let new = self.handed.iter().filter(|p| p.zxid > told && p.zxid <= upto).cloned().collect();
-        self.told = told.max(upto);
+        let told = self.reported_commit;
+        let new = self.appended.iter().filter(|p| p.zxid > told && p.zxid <= upto).cloned().collect();
+        self.reported_commit = told.max(upto);
         self.outputs.push_back(Output::Committed(new));
     }
 }

@@ -1,16 +1,16 @@
-//! A bounded model check of the real zab machines: election, leader and learner of three members,
-//! one transaction, one crash with restart, every order of deliveries and of the disks' answers.
+//! A bounded model check of the production ZAB state machines.
 //!
-//! Nothing of the protocol is written again here: `member` drives `zab::{Election, Leader, Learner}`
-//! as the server's Member does, over links and disks that the checker delays as it likes. Time
-//! stands still; a time-out is a step that may happen whenever what it waits for cannot come.
+//! The model has three members, one transaction, and one crash with a restart. The checker explores the
+//! possible orders of message deliveries and disk completions.
 //!
-//! `OXKEEPER_MODEL_STATES` sets how many states are looked at (100,000 by default).
+//! The protocol is not reimplemented here. The `member` module drives `zab::{Election, Leader, Learner}` in
+//! the same way as the server's `Member`, over links and disks that the checker can delay arbitrarily. The
+//! clock does not advance. Instead, a timeout is a step that is enabled whenever the event that the member is
+//! waiting for cannot happen. Each step is atomic, and does one thing, such as a delivery, a disk completion,
+//! a timeout or a crash.
 //!
-//! # Invariants
-//!
-//! * A step is one delivery, one answer of a disk, one time-out, one crash: nothing happens beside it.
-//! * The checker tells how deep and how many states it went: what lies beyond is not claimed.
+//! The search is not exhaustive. It stops after `OXKEEPER_MODEL_STATES` states (100,000 by default), and
+//! prints the number of states and the depth that it reached.
 
 mod member;
 mod world;
@@ -18,8 +18,8 @@ mod world;
 use stateright::{Checker, Model, Property};
 use world::{Ensemble, Start, Step, World};
 
-/// What must never be seen; `World::broken` names one of them.
-const NEVER: [&str; 5] = [
+/// The safety violations that the checker looks for. `World::broken` is set to one of them when it occurs.
+const VIOLATIONS: [&str; 5] = [
     "two members lead one epoch",
     "a leader lacks a committed transaction",
     "a promise is not durable",
@@ -40,7 +40,7 @@ impl Model for Ensemble {
     }
 
     fn next_state(&self, world: &World, step: Step) -> Option<World> {
-        switch(self.mutant);
+        set_mutant(self.mutant);
         let mut next = world.clone();
         next.take(step);
         Some(next)
@@ -48,18 +48,18 @@ impl Model for Ensemble {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(NEVER[0], |_, w: &World| w.broken != Some(NEVER[0])),
-            Property::always(NEVER[1], |_, w: &World| w.broken != Some(NEVER[1])),
-            Property::always(NEVER[2], |_, w: &World| w.broken != Some(NEVER[2])),
-            Property::always(NEVER[3], |_, w: &World| w.broken != Some(NEVER[3])),
-            Property::always(NEVER[4], |_, w: &World| w.broken != Some(NEVER[4])),
+            Property::always(VIOLATIONS[0], |_, w: &World| w.broken != Some(VIOLATIONS[0])),
+            Property::always(VIOLATIONS[1], |_, w: &World| w.broken != Some(VIOLATIONS[1])),
+            Property::always(VIOLATIONS[2], |_, w: &World| w.broken != Some(VIOLATIONS[2])),
+            Property::always(VIOLATIONS[3], |_, w: &World| w.broken != Some(VIOLATIONS[3])),
+            Property::always(VIOLATIONS[4], |_, w: &World| w.broken != Some(VIOLATIONS[4])),
             Property::sometimes("the transaction is committed", |_, w: &World| w.is_committed()),
         ]
     }
 }
 
-/// Switches the defect on for this thread of the checker.
-fn switch(mutant: Option<&'static str>) {
+/// Enables `mutant` in the current thread of the checker, or disables mutants if it is `None`.
+fn set_mutant(mutant: Option<&'static str>) {
     #[cfg(feature = "mutants")]
     oxkeeper::types::mutant::here(mutant);
     assert!(cfg!(feature = "mutants") || mutant.is_none());
@@ -71,7 +71,8 @@ fn states() -> usize {
 
 fn check(name: &str, ensemble: Ensemble) {
     let wanted = states();
-    // Depth first reaches ends of stories that no bounded breadth would: both, half of it each.
+    // A bounded breadth-first search covers only short executions, while a depth-first search also reaches
+    // the end of long ones. Each gets half of the states.
     let breadth = ensemble.clone().checker().threads(2).target_state_count(wanted / 2).spawn_bfs().join();
     report(name, "breadth first", &breadth);
     let depth = ensemble.checker().threads(2).target_state_count(wanted / 2).spawn_dfs().join();
@@ -90,7 +91,7 @@ fn report(name: &str, order: &str, checker: &impl Checker<Ensemble>) {
         checker.unique_state_count(),
         checker.max_depth()
     );
-    for never in NEVER {
+    for never in VIOLATIONS {
         if let Some(path) = checker.discovery(never) {
             let steps: Vec<String> = path.into_actions().iter().map(|step| format!("{step:?}")).collect();
             panic!("{name}: {never}, after\n{}", steps.join("\n"));
@@ -99,7 +100,7 @@ fn report(name: &str, order: &str, checker: &impl Checker<Ensemble>) {
 }
 
 #[test]
-fn from_the_first_start_no_order_breaks_a_promise() {
+fn from_a_cold_start_no_interleaving_violates_safety() {
     check("from the first start", Ensemble::new(Start::Cold, 1));
 }
 
@@ -108,19 +109,19 @@ fn from_an_established_leader_no_crash_loses_the_transaction() {
     check("from an established leader", Ensemble::new(Start::Serving, 1));
 }
 
-/// The model is no use if a member could tell a lie in it.
+/// Checks that the model is able to detect a member that reports data as durable too early.
 #[cfg(feature = "mutants")]
 #[test]
 fn every_mutant_of_the_model_is_found() {
     for (mutant, start, never) in [
-        ("ack-before-sync", Start::Serving, NEVER[2]),
-        ("epoch-told-unwritten", Start::Cold, NEVER[2]),
-        ("epoch-acked-unwritten", Start::Cold, NEVER[2]),
+        ("ack-before-sync", Start::Serving, VIOLATIONS[2]),
+        ("epoch-told-unwritten", Start::Cold, VIOLATIONS[2]),
+        ("epoch-acked-unwritten", Start::Cold, VIOLATIONS[2]),
     ] {
         let ensemble = Ensemble { mutant: Some(mutant), ..Ensemble::new(start, 1) };
         let checker = ensemble.checker().threads(2).target_state_count(states()).spawn_bfs().join();
         println!("{mutant}: {} states, depth {}", checker.state_count(), checker.max_depth());
         assert!(checker.discovery(never).is_some(), "{mutant} was not found");
     }
-    switch(None);
+    set_mutant(None);
 }

@@ -1,12 +1,14 @@
-//! Three members, the links between them, and every step that may come next.
+//! The state of the model: three members and the links between them. This module also lists and applies the
+//! steps that are possible in a state.
 //!
 //! # Invariants
 //!
-//! * A link keeps the order of what was sent; what was sent before a crash may still arrive.
-//! * Of notifications between two members only the newest is on its way, as a connection keeps it.
+//! * A link delivers frames in order. Frames that were sent before a crash may still arrive.
+//! * At most one notification is in transit from one member to another. A newer notification replaces it, as
+//!   it does in the queue of a real election connection.
 
-use super::NEVER;
-use super::member::{Frame, Member, Output, Part};
+use super::VIOLATIONS;
+use super::member::{Frame, Member, Output, Role};
 use oxkeeper::peer::Notification;
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::{LinkId, ServerId, Zxid};
@@ -17,21 +19,22 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Where a check begins.
+/// The initial state of a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
-    /// Three empty members begin to look.
+    /// Three empty members start their first election.
     Cold,
-    /// Member 3 leads epoch 1, both others follow and serve.
+    /// Member 3 leads epoch 1, and both other members are serving as followers.
     Serving,
 }
 
-/// The ensemble that is checked.
+/// The parameters of a check.
 #[derive(Clone, Debug)]
 pub struct Ensemble {
     pub start: Start,
+    /// The maximum number of crashes in one execution.
     pub crashes: u32,
-    /// A defect that is switched on in every thread of the checker.
+    /// The mutant that is enabled in every thread of the checker.
     pub mutant: Option<&'static str>,
 }
 
@@ -43,18 +46,19 @@ impl Ensemble {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// A notification arrives.
+    /// The notification from the first member arrives at the second.
     Notify(ServerId, ServerId),
-    /// The next frame of a link arrives at its leader, or at its learner.
+    /// The next frame of a link arrives at the leader.
     ToLeader(LinkId),
+    /// The next frame of a link arrives at the learner.
     ToLearner(LinkId),
-    /// A disk does the next thing.
+    /// A member's disk completes its oldest pending operation.
     Disk(ServerId),
-    /// Nothing better came: an election ends.
+    /// A member stops waiting for a better vote, and its election ends.
     Conclude(ServerId),
-    /// A follower reaches its leader.
+    /// A follower connects to its leader.
     Dial(ServerId),
-    /// A member whose others cannot come gives its role up.
+    /// A member times out and gives up its role, because the peers that it is waiting for cannot connect.
     GiveUp(ServerId),
     Propose(ServerId),
     Crash(ServerId),
@@ -77,26 +81,29 @@ pub struct World {
     dialled: u64,
     proposed: bool,
     crashes: u32,
-    /// Who established which epoch, and what was committed.
+    /// The member that established each epoch.
     led: BTreeMap<u32, ServerId>,
+    /// The transactions that a leader has reported as committed.
     committed: BTreeMap<Zxid, Proposal>,
+    /// The first safety violation, if one has occurred.
     pub broken: Option<&'static str>,
-    mark: u64,
+    /// A hash of the state. The checker uses it to recognize states that it has already visited.
+    fingerprint: u64,
 }
 
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.mark.hash(state);
+        self.fingerprint.hash(state);
     }
 }
 
 impl PartialEq for World {
     fn eq(&self, other: &World) -> bool {
-        self.mark == other.mark
+        self.fingerprint == other.fingerprint
     }
 }
 
-/// Feeds text to a hash as it is written.
+/// An adapter that feeds formatted text into a hasher, without building a string.
 struct Hashed(DefaultHasher);
 
 impl Write for Hashed {
@@ -125,27 +132,28 @@ impl World {
             led: BTreeMap::new(),
             committed: BTreeMap::new(),
             broken: None,
-            mark: 0,
+            fingerprint: 0,
         };
         for id in (1..=3).map(ServerId) {
             world.with(id, Member::start);
         }
         if ensemble.start == Start::Serving {
-            world.serve();
+            world.run_until_serving();
         }
-        world.remember();
+        world.update_fingerprint();
         world
     }
 
-    /// The one story of a start without trouble.
-    fn serve(&mut self) {
+    /// Runs one fixed, fault-free execution until the leader is established and no steps are left.
+    fn run_until_serving(&mut self) {
         let quiet = Ensemble::new(Start::Cold, 0);
         let mut steps = Vec::new();
         loop {
             steps.clear();
             self.steps(&quiet, &mut steps);
             steps.retain(|step| !matches!(step, Step::Propose(_) | Step::Crash(_) | Step::GiveUp(_)));
-            // Notifications first: nobody concludes before everybody was heard.
+            // `Conclude` has the lowest priority, so that no election ends before all notifications have
+            // arrived.
             let Some(step) = steps.iter().copied().min_by_key(|step| matches!(step, Step::Conclude(_)))
             else {
                 break;
@@ -159,7 +167,7 @@ impl World {
         !self.committed.is_empty()
     }
 
-    /// Every step that may come next.
+    /// Appends all steps that are possible in this state to `steps`.
     pub fn steps(&self, _: &Ensemble, steps: &mut Vec<Step>) {
         if self.broken.is_some() {
             return;
@@ -174,7 +182,7 @@ impl World {
             steps.extend(member.may_conclude().then_some(Step::Conclude(id)));
             steps.extend(self.may_dial(member).then_some(Step::Dial(id)));
             steps.extend(self.may_give_up(member).then_some(Step::GiveUp(id)));
-            if let Part::Leading(leader) = &member.part
+            if let Role::Leading(leader) = &member.role
                 && leader.is_serving()
                 && !self.proposed
             {
@@ -189,24 +197,26 @@ impl World {
     }
 
     fn may_dial(&self, member: &Member) -> bool {
-        let Part::Following { leader, link: None, .. } = &member.part else { return false };
-        self.members.get(leader).is_some_and(|m| matches!(m.part, Part::Leading(_)))
+        let Role::Following { leader, link: None, .. } = &member.role else { return false };
+        self.members.get(leader).is_some_and(|m| matches!(m.role, Role::Leading(_)))
     }
 
-    /// Is what the member waits for not to come?
+    /// Returns whether the member is waiting for something that cannot happen in this state: a follower for a
+    /// leader that is down or follows another member, or a leader that no member follows.
     fn may_give_up(&self, member: &Member) -> bool {
         let follows =
-            |other: &Member, id| matches!(&other.part, Part::Following { leader, .. } if *leader == id);
-        match &member.part {
-            Part::Following { leader, link: None, .. } => {
+            |other: &Member, id| matches!(&other.role, Role::Following { leader, .. } if *leader == id);
+        match &member.role {
+            Role::Following { leader, link: None, .. } => {
                 let leader = self.members.get(leader);
-                leader.is_none_or(|m| matches!(m.part, Part::Down | Part::Following { .. }))
+                leader.is_none_or(|m| matches!(m.role, Role::Down | Role::Following { .. }))
             }
-            Part::Leading(_) => self.members.values().all(|other| !follows(other, member.id)),
+            Role::Leading(_) => self.members.values().all(|other| !follows(other, member.id)),
             _ => false,
         }
     }
 
+    /// Applies one step to the state.
     pub fn take(&mut self, step: Step) {
         match step {
             Step::Notify(from, to) => {
@@ -216,7 +226,7 @@ impl World {
             }
             Step::ToLeader(id) => self.arrive(id, true),
             Step::ToLearner(id) => self.arrive(id, false),
-            Step::Disk(id) => self.with(id, Member::disk),
+            Step::Disk(id) => self.with(id, Member::complete_disk_op),
             Step::Conclude(id) => self.with(id, Member::conclude),
             Step::Dial(id) => self.dial(id),
             Step::GiveUp(id) => {
@@ -227,25 +237,26 @@ impl World {
             Step::Crash(id) => self.crash(id),
             Step::Restart(id) => self.with(id, Member::start),
         }
-        self.remember();
+        self.update_fingerprint();
     }
 
+    /// Runs `act` on a member, and then processes the outputs that it has produced.
     fn with(&mut self, id: ServerId, act: impl FnOnce(&mut Member)) {
         let Some(member) = self.members.get_mut(&id).filter(|m| m.is_up() || m.ops.is_empty()) else {
             return;
         };
         act(member);
-        let over = matches!(member.part, Part::Settling);
+        let over = matches!(member.role, Role::Settling);
         let outputs = std::mem::take(&mut member.outputs);
         for output in outputs {
-            self.carry(id, output);
+            self.handle_output(id, output);
         }
         if over {
             self.close_all(id);
         }
     }
 
-    fn carry(&mut self, id: ServerId, output: Output) {
+    fn handle_output(&mut self, id: ServerId, output: Output) {
         match output {
             Output::Notify(to, note) => {
                 if self.members.get(&to).is_some_and(Member::is_up) {
@@ -263,7 +274,7 @@ impl World {
                 for proposal in new {
                     let before = self.committed.insert(proposal.zxid, proposal.clone());
                     if before.is_some_and(|before| before != proposal) {
-                        self.broken = self.broken.or(Some(NEVER[4]));
+                        self.broken = self.broken.or(Some(VIOLATIONS[4]));
                     }
                 }
             }
@@ -273,11 +284,11 @@ impl World {
 
     fn established(&mut self, id: ServerId, epoch: u32) {
         if *self.led.entry(epoch).or_insert(id) != id {
-            self.broken = self.broken.or(Some(NEVER[0]));
+            self.broken = self.broken.or(Some(VIOLATIONS[0]));
         }
         let log = &self.members[&id].log;
         if self.committed.values().any(|proposal| !log.contains(proposal)) {
-            self.broken = self.broken.or(Some(NEVER[1]));
+            self.broken = self.broken.or(Some(VIOLATIONS[1]));
         }
     }
 
@@ -285,7 +296,7 @@ impl World {
         self.dialled += 1;
         let number = LinkId(self.dialled);
         let Some(member) = self.members.get_mut(&id) else { return };
-        let Part::Following { leader, link, .. } = &mut member.part else { return };
+        let Role::Following { leader, link, .. } = &mut member.role else { return };
         *link = Some(number);
         let leader = *leader;
         let (to_leader, to_learner) = Default::default();
@@ -307,7 +318,8 @@ impl World {
         self.with(to, |member| member.receive(id, frame));
     }
 
-    /// The member's ends of its links are gone: the others will notice.
+    /// Closes the member's end of all its links. The peers notice this after they have received the frames
+    /// that were already sent.
     fn close_all(&mut self, id: ServerId) {
         for link in self.links.values_mut() {
             let (own, other) = match (link.leader == id, link.learner == id) {
@@ -324,8 +336,8 @@ impl World {
 
     fn propose(&mut self, id: ServerId) {
         self.proposed = true;
-        let epoch = match &self.members[&id].part {
-            Part::Leading(leader) => leader.epoch(),
+        let epoch = match &self.members[&id].role {
+            Role::Leading(leader) => leader.epoch(),
             _ => return,
         };
         let proposal = transaction(Zxid::new(epoch, 1));
@@ -349,11 +361,12 @@ impl World {
         }
     }
 
-    fn remember(&mut self) {
+    /// Recomputes `fingerprint` from the `Debug` output of the state.
+    fn update_fingerprint(&mut self) {
         let mut hash = Hashed(DefaultHasher::new());
         let World { members, notes, links, proposed, crashes, led, committed, broken, .. } = self;
         let _ =
             write!(hash, "{members:?}{notes:?}{links:?}{proposed}{crashes}{led:?}{committed:?}{broken:?}");
-        self.mark = hash.0.finish();
+        self.fingerprint = hash.0.finish();
     }
 }

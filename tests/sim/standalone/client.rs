@@ -1,8 +1,7 @@
-//! A simulated client: what it asked, what it was told, what it may rely on.
+//! A simulated client of the standalone server, with its pending requests and its watches.
 //!
-//! # Invariants
-//!
-//! * It believes only frames; a lost connection leaves its requests without an answer.
+//! The client learns about the server only from the frames that it receives. When a connection is lost, the
+//! outcome of its pending requests stays unknown.
 
 use oxkeeper::driver::SplitMix64;
 use oxkeeper::jute::{Reader, Writer};
@@ -12,9 +11,9 @@ use oxkeeper::types::Acl;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-/// What a client has under way.
+/// A request that has been sent and not yet answered.
 #[derive(Clone, Debug)]
-pub enum Sent {
+pub enum PendingRequest {
     Get { path: String, watch: bool },
     Write { op: OpCode },
     Children { path: String },
@@ -25,21 +24,21 @@ pub enum Sent {
 #[derive(Default)]
 pub struct Client {
     pub conn: Option<Arc<Conn>>,
-    /// Connect request sent, no answer yet.
+    /// Whether the client is waiting for the response to its connect request.
     pub connecting: bool,
-    /// Session and password, once it has one.
+    /// The session id and password, once the client has a session.
     pub session: Option<(i64, Vec<u8>)>,
     pub last_zxid: i64,
     pub next_xid: i32,
-    pub sent: VecDeque<(i32, Sent)>,
-    /// One-shot data watches: path, and mzxid when it was set.
+    pub sent: VecDeque<(i32, PendingRequest)>,
+    /// The active one-shot data watches, each with the `mzxid` that the znode had when the watch was set.
     pub watches: HashMap<String, i64>,
 }
 
 const PATHS: [&str; 7] = ["/a", "/b", "/a/x", "/a/y", "/b/z", "/a/x/1", "/c"];
 
 impl Client {
-    /// Everything that belonged to the connection is gone.
+    /// Discards the state that belongs to the connection.
     pub fn lose_connection(&mut self) {
         self.conn = None;
         self.connecting = false;
@@ -47,8 +46,8 @@ impl Client {
         self.watches.clear();
     }
 
-    /// Draws a request; its frame body.
-    pub fn ask(&mut self, rng: &mut SplitMix64) -> Vec<u8> {
+    /// Draws a request and returns its frame, without the length prefix.
+    pub fn draw_request(&mut self, rng: &mut SplitMix64) -> Vec<u8> {
         let path = PATHS[rng.below(PATHS.len() as u64) as usize].to_owned();
         let (op, request, sent) = match rng.below(100) {
             0..=24 => {
@@ -56,7 +55,7 @@ impl Client {
                 (
                     OpCode::GetData,
                     Request::GetData { path: path.clone().into(), watch },
-                    Sent::Get { path, watch },
+                    PendingRequest::Get { path, watch },
                 )
             }
             25..=44 => write(OpCode::Create, create(&path, [0, 0, 1, 2, 3][rng.below(5) as usize], rng)),
@@ -69,14 +68,14 @@ impl Client {
             65..=76 => write(OpCode::Delete, Request::Delete { path: path.into(), version: -1 }),
             77..=84 => multi(&path, rng),
             85..=90 => {
-                let sent = Sent::Children { path: path.clone() };
+                let sent = PendingRequest::Children { path: path.clone() };
                 (
                     OpCode::GetChildren,
                     Request::GetChildren { path: path.into(), watch: false, with_stat: false },
                     sent,
                 )
             }
-            91..=93 => (OpCode::Sync, Request::Sync { path: path.into() }, Sent::Other),
+            91..=93 => (OpCode::Sync, Request::Sync { path: path.into() }, PendingRequest::Other),
             94..=95 => {
                 let request = Request::SetAcl {
                     path: path.into(),
@@ -85,18 +84,18 @@ impl Client {
                 };
                 write(OpCode::SetAcl, request)
             }
-            96..=98 => (OpCode::Ping, Request::Ping, Sent::Other),
-            _ => (OpCode::CloseSession, Request::CloseSession, Sent::Close),
+            96..=98 => (OpCode::Ping, Request::Ping, PendingRequest::Other),
+            _ => (OpCode::CloseSession, Request::CloseSession, PendingRequest::Close),
         };
         self.frame(op, &request, sent)
     }
 
-    /// A ping, which keeps the session alive.
+    /// Returns a ping request, which keeps the session alive.
     pub fn ping(&mut self) -> Vec<u8> {
-        self.frame(OpCode::Ping, &Request::Ping, Sent::Other)
+        self.frame(OpCode::Ping, &Request::Ping, PendingRequest::Other)
     }
 
-    fn frame(&mut self, op: OpCode, request: &Request<'_>, sent: Sent) -> Vec<u8> {
+    fn frame(&mut self, op: OpCode, request: &Request<'_>, sent: PendingRequest) -> Vec<u8> {
         self.next_xid += 1;
         let xid = if op == OpCode::Ping { -2 } else { self.next_xid };
         self.sent.push_back((xid, sent));
@@ -108,7 +107,8 @@ impl Client {
         body
     }
 
-    /// Takes the frames that wait for it.
+    /// Takes the frames that the server has queued for this client. Also returns whether the server closes
+    /// the connection after them.
     pub fn frames(&mut self) -> (Vec<Vec<u8>>, bool) {
         let Some(conn) = &self.conn else { return (Vec::new(), false) };
         let mut bytes = Vec::new();
@@ -121,18 +121,18 @@ impl Client {
         (frames, out.close_after)
     }
 
-    /// The next answer belongs to the oldest request (I11).
-    pub fn answered(&mut self, header: &ReplyHeader) -> Sent {
-        let (xid, sent) = self.sent.pop_front().expect("I11: an answer nobody asked for");
+    /// Removes and returns the oldest pending request, after checking that the reply belongs to it (I11).
+    pub fn answered(&mut self, header: &ReplyHeader) -> PendingRequest {
+        let (xid, sent) = self.sent.pop_front().expect("I11: a reply arrived, but no request is pending");
         assert_eq!(xid, header.xid, "I11: answers out of order");
-        assert!(header.zxid.0 >= self.last_zxid, "I11: zxid went back");
+        assert!(header.zxid.0 >= self.last_zxid, "I11: the zxid in a reply went backwards");
         self.last_zxid = header.zxid.0;
         sent
     }
 }
 
-fn write(op: OpCode, request: Request<'static>) -> (OpCode, Request<'static>, Sent) {
-    (op, request, Sent::Write { op })
+fn write(op: OpCode, request: Request<'static>) -> (OpCode, Request<'static>, PendingRequest) {
+    (op, request, PendingRequest::Write { op })
 }
 
 fn create(path: &str, flags: i32, rng: &mut SplitMix64) -> Request<'static> {
@@ -141,8 +141,8 @@ fn create(path: &str, flags: i32, rng: &mut SplitMix64) -> Request<'static> {
     Request::Create { kind: CreateKind::Create, path: path.to_owned().into(), data: Some(data), acl, flags }
 }
 
-/// Two nodes that exist together or not at all (I12).
-fn multi(path: &str, rng: &mut SplitMix64) -> (OpCode, Request<'static>, Sent) {
+/// Returns a multi that creates or deletes both `/left` and `/right`, to test atomicity (I12).
+fn multi(path: &str, rng: &mut SplitMix64) -> (OpCode, Request<'static>, PendingRequest) {
     let mut ops = Vec::new();
     let twins = ["/left", "/right"];
     for twin in twins {

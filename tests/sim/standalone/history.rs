@@ -1,15 +1,17 @@
-//! What was logged, and what the state must be after each transaction of it.
+//! The reference history of a standalone server: the logged transactions, and the expected state after each
+//! of them.
 //!
 //! # Invariants
 //!
-//! * The reference is built from the very bytes that went to the log, one by one.
+//! * The reference tree is built by applying the exact bytes that the server passed to its log, one
+//!   transaction at a time.
 
 use oxkeeper::tree::{Changes, Tree, TreeConfig};
 use oxkeeper::txn::{self, Record, Txn};
 use oxkeeper::types::Zxid;
 use std::collections::{BTreeMap, HashMap};
 
-/// Every transaction since the beginning, and a tree that follows it.
+/// All transactions since the start of the run, and a reference tree to which they are applied on demand.
 pub struct History {
     config: TreeConfig,
     records: BTreeMap<i64, Record>,
@@ -22,10 +24,13 @@ impl History {
         History { config, records: BTreeMap::new(), tree: Tree::new(config), sessions: HashMap::new() }
     }
 
-    /// The log was given these bytes. I6: without holes.
+    /// Records a transaction that the server has passed to its log, and checks that it leaves no gap (I6).
     pub fn appended(&mut self, zxid: Zxid, bytes: &[u8]) {
-        let record = txn::decode(bytes).expect("I6: what is logged can be decoded");
-        assert_eq!(record.header.zxid, zxid, "I6: an entry under a foreign zxid");
+        let record = txn::decode(bytes).expect("I6: every logged transaction can be decoded");
+        assert_eq!(
+            record.header.zxid, zxid,
+            "I6: the zxid of a log entry differs from the zxid in its header"
+        );
         let last = self.records.keys().next_back().copied().unwrap_or(0);
         assert_eq!(zxid.0, last + 1, "I6: a hole in the log");
         self.records.insert(zxid.0, record);
@@ -35,19 +40,19 @@ impl History {
         self.records.get(&zxid)
     }
 
-    /// The reference right after `zxid`. Only forward.
+    /// Advances the reference tree to `zxid` and returns it. Panics if the tree is already past that zxid.
     pub fn tree_at(&mut self, zxid: i64) -> &Tree {
-        assert!(zxid >= self.tree.last_zxid().0, "I11: an answer from before an earlier one");
+        assert!(zxid >= self.tree.last_zxid().0, "I11: a reply has a lower zxid than an earlier reply");
         while self.tree.last_zxid().0 < zxid {
             let next = self.tree.last_zxid().0 + 1;
-            let record = self.records.get(&next).expect("I2: an answer from after the log's end");
+            let record = self.records.get(&next).expect("I2: a reply has a zxid beyond the end of the log");
             apply(&mut self.tree, &mut self.sessions, record);
         }
         &self.tree
     }
 
-    /// A crash left everything up to `last`: the rest never happened. Rebuilds the reference
-    /// from the very beginning (I8).
+    /// Discards the transactions after `last`, which a crash has lost. Then rebuilds the reference state from
+    /// the first transaction and returns it, for comparison with the recovered state (I8).
     pub fn crashed(&mut self, last: Zxid) -> (&mut Tree, &mut HashMap<i64, i32>) {
         self.records.split_off(&(last.0 + 1));
         (self.tree, self.sessions) = (Tree::new(self.config), HashMap::new());
@@ -74,7 +79,7 @@ fn apply(tree: &mut Tree, sessions: &mut HashMap<i64, i32>, record: &Record) {
     }
 }
 
-/// All znodes and ACLs, encoded: equal bytes, equal state.
+/// Encodes the sessions and all znodes in a canonical form, so that two states can be compared byte by byte.
 pub fn dump(tree: &mut Tree, sessions: &HashMap<i64, i32>) -> Vec<u8> {
     let mut cursor = tree.begin_snapshot();
     let mut sessions: Vec<(i64, i32)> = sessions.iter().map(|(a, b)| (*a, *b)).collect();
@@ -89,7 +94,8 @@ pub fn dump(tree: &mut Tree, sessions: &HashMap<i64, i32>) -> Vec<u8> {
     out
 }
 
-/// The order of siblings, and the numbers of ACLs, depend on history; the state does not.
+/// Renders the znodes of a snapshot sorted by path, and without their ACL ids. The order of siblings and the
+/// ACL ids depend on how the tree was built, so they can differ between equal trees.
 fn by_path(nodes: &[u8]) -> Vec<u8> {
     let mut r = oxkeeper::jute::Reader::new(nodes);
     let mut lines = Vec::new();

@@ -1,30 +1,31 @@
-//! One standalone server: the production node, driver, storage and codecs on virtual time.
+//! A smaller simulator for one standalone server. It runs the production node, driver, storage and codecs on
+//! virtual time.
 //!
-//! One seed decides everything: what clients ask, when the log is synced, when the process
-//! crashes and what its disk looks like afterwards. After every crash the same recovery as
-//! in production runs, and the checkers of [`check`] hold the outcome against the history.
+//! A single seed determines the client requests, when the log is synced, when the process crashes, and what
+//! is left on its disk. After every crash, the production recovery code runs and its result is compared with
+//! the reference history. The checks in [`check`] do the same for every reply. A failing run prints its seed
+//! and the command that replays it.
 //!
 //! # Invariants
 //!
-//! * Same seed, same trace, byte for byte.
-//! * A failure prints the seed and the one line that replays it.
+//! * The same seed produces the same trace, byte for byte.
 
 mod check;
 mod client;
 mod history;
 mod world;
 
-use crate::outcome::{number, text};
+use crate::outcome::{env_number, panic_message};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Plan, World};
 
-/// Runs one plan; a violation names the seed and how to replay it.
+/// Runs one plan. On a violation, panics with the seed and the replay command.
 fn run(plan: Plan) -> world::Summary {
     let outcome = catch_unwind(AssertUnwindSafe(|| World::new(plan).run()));
     match outcome {
         Ok(summary) => summary,
         Err(cause) => {
-            let what = text(&*cause);
+            let what = panic_message(&*cause);
             let commit = option_env!("OXKEEPER_COMMIT").unwrap_or("this checkout");
             let crash = plan.crash_at.map_or(-1, |c| c as i64);
             let Plan { seed, events, crashes, faults, .. } = plan;
@@ -63,7 +64,7 @@ fn the_same_seed_gives_the_same_trace() {
     }
 }
 
-/// A crash at every single event of a run, for several runs.
+/// For several seeds, crashes the server after each event of the run in turn.
 #[test]
 fn a_crash_at_every_event_loses_nothing_that_was_answered() {
     let mut images = 0;
@@ -76,20 +77,23 @@ fn a_crash_at_every_event_loses_nothing_that_was_answered() {
     assert!(images >= 12 * 150);
 }
 
-/// Long runs with every fault drawn by the seed, then a liveness phase.
+/// Runs long simulations with random crashes and faults, each followed by a liveness phase.
 #[test]
 fn swarms_of_faults_break_no_invariant() {
-    let seeds = number("OXKEEPER_SIM_SEEDS").unwrap_or(300) as u64;
+    let seeds = env_number("OXKEEPER_SIM_SEEDS").unwrap_or(300) as u64;
     let mut total = world::Summary::default();
     for seed in 1000..1000 + seeds {
         total.add(&run(Plan { seed, events: 1500, crashes: true, faults: true, ..Plan::default() }));
     }
     println!("{seeds} seeds: {total:?}");
-    assert!(total.acknowledged > seeds * 100, "too little was done to mean anything: {total:?}");
+    assert!(
+        total.acknowledged > seeds * 100,
+        "too few writes were acknowledged for a meaningful test: {total:?}"
+    );
     assert!(total.crashes > seeds && total.snapshots > seeds && total.expired > 0 && total.full > 0);
 }
 
-/// Each defect that touches order, durability, sessions or watches is noticed by a checker.
+/// Each mutant that affects ordering, durability, sessions or watches must be detected by the expected check.
 #[cfg(feature = "mutants")]
 #[test]
 fn every_mutant_is_caught() {
@@ -113,7 +117,7 @@ fn every_mutant_is_caught() {
             let outcome = catch_unwind(AssertUnwindSafe(|| World::new(plan).run()));
             mutant::here(None);
             let cause = outcome.err()?;
-            Some((seed, text(&*cause)))
+            Some((seed, panic_message(&*cause)))
         });
         let (seed, what) = found.unwrap_or_else(|| panic!("{name} is not noticed"));
         println!("{name}: seed {seed}: {}", what.lines().next().unwrap_or_default());

@@ -1,9 +1,11 @@
-//! One run: clients, node, storage and a disk, driven by one random stream.
+//! One run of the standalone simulator: the clients, the node, its storage and a disk, all driven by one
+//! random generator.
 //!
 //! # Invariants
 //!
-//! * Nothing but the seed decides; time moves only when the world says so.
-//! * Entries handed to the log complete later or never: a crash may come in between.
+//! * Only the plan and its seed determine a run. The clock advances only when the world advances it.
+//! * Passing transactions to the log, writing them, and reporting them as durable are separate steps. A crash
+//!   can occur between any two of them.
 
 use super::check::{self, Answer};
 use super::client::Client;
@@ -27,22 +29,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What a run shall be.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Plan {
     pub seed: u64,
-    /// Events before the liveness phase.
+    /// The number of events before the liveness phase.
     pub events: usize,
-    /// Crash right after this event.
+    /// If set, the server crashes right after the event with this index.
     pub crash_at: Option<usize>,
-    /// Crash at random.
+    /// Whether the server also crashes at random times.
     pub crashes: bool,
-    /// Full disks, pauses, clock jumps.
+    /// Whether to inject full disks, process pauses and clock jumps.
     pub faults: bool,
     pub print: bool,
 }
 
-/// What came of it.
+/// The statistics of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Summary {
     pub acknowledged: u64,
@@ -52,7 +54,7 @@ pub struct Summary {
     pub expired: u64,
     pub full: u64,
     pub simulated_ms: u64,
-    /// Hash over everything that left the node.
+    /// A hash of all frames that the node sent to clients.
     pub trace: u64,
 }
 
@@ -90,13 +92,14 @@ impl Observe for Watcher {
     }
 }
 
-/// What is on its way between node and disk.
+/// The simulated log thread, and the work that is in progress between it and the node.
 struct Log {
     worker: LogWorker<MemDisk>,
-    /// With the worker, not yet written.
-    handed: Option<Vec<Proposal>>,
-    /// Written; the proof is on its way.
-    proven: Option<(Option<Durable<Zxid>>, StorageState, bool)>,
+    /// A batch that the log thread has taken and not yet written.
+    unwritten: Option<Vec<Proposal>>,
+    /// A result that has not been reported to the node yet: the durable zxid, the state of the storage, and
+    /// whether a snapshot is due.
+    completion: Option<(Option<Durable<Zxid>>, StorageState, bool)>,
 }
 
 pub struct World {
@@ -117,8 +120,8 @@ pub struct World {
     watcher: Arc<Watcher>,
     now: Now,
     next_conn: u64,
-    /// I2: the largest zxid that any client was told.
-    told: i64,
+    /// The highest zxid that any client has seen in a reply. Recovery must reach at least this zxid (I2).
+    highest_replied: i64,
     full: bool,
     hash: DefaultHasher,
     summary: Summary,
@@ -153,11 +156,11 @@ impl World {
             shared: node.shared(),
             history: History::new(config.tree),
             clients: (0..4).map(|_| Client::default()).collect(),
-            log: Log { worker, handed: None, proven: None },
+            log: Log { worker, unwritten: None, completion: None },
             job: None,
             appends: Vec::new(),
             next_conn: 0,
-            told: 0,
+            highest_replied: 0,
             full: false,
             hash: DefaultHasher::new(),
             summary: Summary::default(),
@@ -181,7 +184,7 @@ impl World {
                 self.crash();
             }
         }
-        self.live();
+        self.run_liveness_phase();
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);
         self.summary.transactions = self.node.last_proposed().0 as u64;
         self.summary.simulated_ms = self.now.mono.millis() - 10_000;
@@ -189,12 +192,12 @@ impl World {
         self.summary
     }
 
-    /// One thing happens.
+    /// Performs one random action, and then checks the frames that the node has sent.
     fn event(&mut self) {
         match self.rng.below(100) {
             0..=54 => self.client_acts(),
-            55..=69 => self.hand_over(),
-            70..=84 => self.prove(),
+            55..=69 => self.take_batch(),
+            70..=84 => self.report_completion(),
             85..=90 => self.snapshot_step(),
             91..=96 => self.time_passes(),
             97 => self.connection_breaks(),
@@ -204,7 +207,7 @@ impl World {
         self.collect();
     }
 
-    fn say(&self, what: impl FnOnce() -> String) {
+    fn trace(&self, what: impl FnOnce() -> String) {
         if self.plan.print {
             println!("{:>8} ms {}", self.now.mono.millis(), what());
         }
@@ -215,8 +218,8 @@ impl World {
         if self.clients[i].conn.is_none() {
             self.dial(i);
         } else if !self.clients[i].connecting && self.clients[i].session.is_some() {
-            let body = self.clients[i].ask(&mut self.rng);
-            self.say(|| format!("client {i}: {:?}", self.clients[i].sent.back()));
+            let body = self.clients[i].draw_request(&mut self.rng);
+            self.trace(|| format!("client {i}: {:?}", self.clients[i].sent.back()));
             self.feed(i, &body);
         }
     }
@@ -263,30 +266,31 @@ impl World {
         }
     }
 
-    /// The log thread takes what piled up.
-    fn hand_over(&mut self) {
-        if self.log.handed.is_none() && self.log.proven.is_none() && !self.appends.is_empty() {
-            self.log.handed = Some(std::mem::take(&mut self.appends));
+    /// The log thread takes the queued transactions, if it is idle.
+    fn take_batch(&mut self) {
+        if self.log.unwritten.is_none() && self.log.completion.is_none() && !self.appends.is_empty() {
+            self.log.unwritten = Some(std::mem::take(&mut self.appends));
         }
-        // Writing and telling are two moments: a crash may come in between.
+        // The batch is sometimes written now and reported later, so that a crash can occur in between.
         if self.rng.below(2) == 0 {
             self.write();
         }
     }
 
     fn write(&mut self) {
-        if let Some(mut batch) = self.log.handed.take() {
+        if let Some(mut batch) = self.log.unwritten.take() {
             let done = self.log.worker.append(&mut batch);
-            self.log.proven = Some((done.durable, done.state, done.snapshot_due));
+            self.log.completion = Some((done.durable, done.state, done.snapshot_due));
         }
     }
 
-    fn prove(&mut self) {
+    /// Writes the current batch, if necessary, and reports the result to the node.
+    fn report_completion(&mut self) {
         self.write();
-        let Some((durable, state, due)) = self.log.proven.take() else { return };
+        let Some((durable, state, due)) = self.log.completion.take() else { return };
         self.node.handle_storage(state);
         if let Some(proof) = durable {
-            self.say(|| format!("durable up to {}", proof.get()));
+            self.trace(|| format!("durable up to {}", proof.get()));
             self.node.handle_durable(&proof, self.now);
         }
         if due && self.job.is_none() {
@@ -305,7 +309,7 @@ impl World {
             Ok(false) => {
                 if let Ok(done) = job.finish() {
                     self.summary.snapshots += 1;
-                    self.say(|| format!("snapshot {}", done.get().zxid));
+                    self.trace(|| format!("snapshot {}", done.get().zxid));
                     if self.rng.below(3) == 0 {
                         let _ = self.log.worker.purge(3);
                     }
@@ -319,7 +323,7 @@ impl World {
         let ms = 1 + self.rng.below(700);
         self.now.mono = self.now.mono + Duration::from_millis(ms);
         self.now.wall_ms += ms as i64;
-        // Some clients ping in time, some do not.
+        // Each client pings only some of the time, so that sessions occasionally expire.
         for i in 0..self.clients.len() {
             if self.rng.below(3) != 0 && !self.clients[i].connecting && self.clients[i].conn.is_some() {
                 let body = self.clients[i].ping();
@@ -333,12 +337,12 @@ impl World {
         self.check_disk();
     }
 
-    /// The log thread looks after the disk when it has nothing else to do.
+    /// The log thread checks the free disk space, if it is idle.
     fn check_disk(&mut self) {
-        if self.log.handed.is_none() && self.log.proven.is_none() {
+        if self.log.unwritten.is_none() && self.log.completion.is_none() {
             let done = self.log.worker.check_space();
             self.full = done.state == StorageState::Full;
-            self.log.proven = Some((done.durable, done.state, done.snapshot_due));
+            self.log.completion = Some((done.durable, done.state, done.snapshot_due));
         }
     }
 
@@ -359,7 +363,7 @@ impl World {
         match self.rng.below(4) {
             0 => self.now.wall_ms += self.rng.below(7_200_000) as i64 - 3_600_000,
             1 => {
-                // The process stood still: no session may expire for it.
+                // Simulate a long pause of the process, which must not make any session expire.
                 let expired = self.watcher.expired.load(Ordering::Relaxed);
                 self.now.mono = self.now.mono + Duration::from_secs(100);
                 self.node.handle_timeout(self.now);
@@ -380,7 +384,7 @@ impl World {
         }
     }
 
-    /// Takes and checks everything that left the node.
+    /// Takes all frames that the node has sent to clients, and checks them.
     fn collect(&mut self) {
         let mut answers = Vec::new();
         let mut closed = Vec::new();
@@ -400,14 +404,15 @@ impl World {
                 closed.push(i);
             }
         }
+        // The reference tree can only move forward, so the replies of all clients are checked in zxid order.
         answers.sort_by_key(|a| a.header.zxid);
         for a in &answers {
-            self.told = self.told.max(a.header.zxid.0);
+            self.highest_replied = self.highest_replied.max(a.header.zxid.0);
             if check::answer(&mut self.clients[a.client], &mut self.history, a) {
                 self.summary.acknowledged += 1;
             }
         }
-        self.check_promise(!answers.is_empty());
+        self.check_crash_image(!answers.is_empty());
         for i in closed {
             self.closed(i);
         }
@@ -415,12 +420,12 @@ impl World {
 
     fn connected(&mut self, i: usize, frame: &[u8]) {
         let response = ConnectResponse::decode(frame).expect("a connect response");
-        self.say(|| format!("client {i}: session 0x{:x}", response.session_id));
+        self.trace(|| format!("client {i}: session 0x{:x}", response.session_id));
         let c = &mut self.clients[i];
         c.session = (response.session_id != 0).then(|| (response.session_id, response.password.to_vec()));
     }
 
-    /// The server closed the connection: after a close, an expiry, or a refusal.
+    /// Handles a connection that the server has closed, because its session was closed, expired or refused.
     fn closed(&mut self, i: usize) {
         let over = {
             let session = self.clients[i].session.as_ref().map_or(0, |(id, _)| *id);
@@ -432,33 +437,43 @@ impl World {
         }
     }
 
-    /// I4: at the instant an answer is out, the disk that a crash would leave now recovers to a
-    /// state that contains it.
-    fn check_promise(&mut self, answered: bool) {
+    /// Checks, for a sample of the replies, that a crash at this instant would lose nothing that a client has
+    /// seen (I4).
+    fn check_crash_image(&mut self, answered: bool) {
         if !answered || self.rng.below(16) != 0 {
             return;
         }
         let image = self.disk.crash_losing_all();
         let found = start(&image, &self.dirs, &self.rules, self.config.tree).expect("I4: the image recovers");
-        assert!(found.last.0 >= self.told, "I4: told {:#x}, durable {}", self.told, found.last);
+        assert!(
+            found.last.0 >= self.highest_replied,
+            "I4: a client has seen zxid {:#x}, but the log is durable only up to {}",
+            self.highest_replied,
+            found.last
+        );
     }
 
     fn crash(&mut self) {
         self.summary.crashes += 1;
-        self.say(|| "crash".into());
+        self.trace(|| "crash".into());
         self.job = None;
         let rng = &mut self.rng;
         let disk = self.disk.crash(&mut |n| rng.below(n as u64) as usize);
         self.disk = disk;
         let found = start(&self.disk, &self.dirs, &self.rules, self.config.tree)
-            .unwrap_or_else(|e| panic!("I14: recovery refuses after a mere crash: {e}"));
-        assert!(found.last.0 >= self.told, "I2: told {:#x}, recovered {}", self.told, found.last);
+            .unwrap_or_else(|e| panic!("I14: recovery fails after a crash without disk damage: {e}"));
+        assert!(
+            found.last.0 >= self.highest_replied,
+            "I2: a client has seen zxid {:#x}, but recovery reaches only {}",
+            self.highest_replied,
+            found.last
+        );
         assert!(found.differences.is_empty(), "I9: {:?}", found.differences);
         self.now.mono = self.now.mono + Duration::from_millis(500);
         self.now.wall_ms += 500;
         let node = Node::new(self.config.clone(), found.recovered, self.now, self.watcher.clone());
         let policy = SnapshotPolicy::new(&self.settings.storage, self.rng.below(u64::MAX));
-        self.log = Log { worker: LogWorker::new(found.storage, policy), handed: None, proven: None };
+        self.log = Log { worker: LogWorker::new(found.storage, policy), unwritten: None, completion: None };
         self.appends.clear();
         self.shared = node.shared();
         self.node = node;
@@ -466,7 +481,10 @@ impl World {
         {
             let mut store = self.shared.store_mut();
             let held = store.sessions.clone();
-            assert!(dump(&mut store.tree, &held) == dump(tree, sessions), "I8: recovery is not replay");
+            assert!(
+                dump(&mut store.tree, &held) == dump(tree, sessions),
+                "I8: the recovered state differs from a replay of the log"
+            );
         }
         for c in &mut self.clients {
             c.lose_connection();
@@ -474,20 +492,20 @@ impl World {
         self.full = false;
     }
 
-    /// I15: without faults everything under way is answered.
-    fn live(&mut self) {
+    /// The liveness phase: once the faults have ended, every pending request must be answered (I15).
+    fn run_liveness_phase(&mut self) {
         self.disk.set_capacity(None);
         for _ in 0..200 {
-            self.hand_over();
-            self.prove();
+            self.take_batch();
+            self.report_completion();
             self.check_disk();
-            self.prove();
+            self.report_completion();
             self.snapshot_step();
             self.collect();
         }
         for (i, c) in self.clients.iter().enumerate() {
             let open = c.conn.as_ref().is_some_and(|conn| conn.in_flight() > 0);
-            assert!(!open && !c.connecting, "I15: client {i} waits for ever: {:?}", c.sent);
+            assert!(!open && !c.connecting, "I15: client {i} never receives a reply: {:?}", c.sent);
         }
         assert_eq!(self.shared.outstanding(), 0, "I15");
     }

@@ -1,30 +1,35 @@
-//! Elections: what one member hears, and what it does about it.
+//! The harness for election transcripts, which drive the `Election` of one member.
 //!
-//! * `ensemble voters 1 2 3 observers 4 groups 1:2 3 weights 3=0 version 5`: the configuration
-//! * `pending ...`: a newer one that is proposed
-//! * `me 1 log 1:7 epoch 1 [observer] [reconfig]`: the member; `log -1` is not to be trusted
-//! * `@100 look`, `@100 timer`, `@100 2 lost`
-//! * `@100 2 says looking 2 1:7 round 1 epoch 1 [old | version 6 voters ... | garbled]`
-//! * `@100 settle following 2 1:7 round 1 epoch 2`
+//! In the inputs below, `@100` is the time in milliseconds, `1:7` is a zxid, and square brackets mark
+//! optional words.
 //!
-//! # Invariants
+//! * `ensemble voters 1 2 3 observers 4 groups 1:2 3 weights 3=0 version 5` sets the configuration.
+//! * `pending ...` sets a newer configuration that has been proposed, in the same syntax.
+//! * `me 1 log 1:7 epoch 1 [observer] [reconfig]` describes the member. `log -1` means that its log is not to
+//!   be trusted.
+//! * `@100 look` starts an election, `@100 timer` fires the timer, and `@100 2 lost` reports that the
+//!   connection to member 2 is lost.
+//! * `@100 2 says looking 2 1:7 round 1 epoch 1 [old | version 6 voters ... | garbled]` delivers a
+//!   notification from member 2. The optional part gives it no configuration, a different one, or an invalid
+//!   one.
+//! * `@100 settle following 2 1:7 round 1 epoch 2` calls `Election::settle` with this state and vote.
 //!
-//! * A timer that changed is told: the member says by itself when it wants to be woken.
+//! The output also has a line for every change of the election's timer.
 
-use super::words::{Words, configuration, durable, number, shown, zxid};
+use super::words::{Words, configuration, durable, format_zxid, number, zxid};
 use oxkeeper::peer::{Notification, PeerState};
 use oxkeeper::types::{Instant, ServerId};
 use oxkeeper::zab::{DurableState, Election, ElectionConfig, ElectionOutput, Quorum, Quorums, Vote};
 use std::fmt::Write;
 use std::sync::Arc;
 
-/// Defects that a transcript of an election shows.
+/// The mutants that the election transcripts must detect.
 #[cfg(feature = "mutants")]
 pub const MUTANTS: &[&str] = &["vote-by-number", "settled-unheard", "settled-silent"];
 
-/// One member that elects.
+/// Drives the election of one member.
 #[derive(Default)]
-pub struct Elects {
+pub struct ElectionHarness {
     ensemble: Option<Arc<Quorum>>,
     pending: Option<Arc<Quorum>>,
     election: Option<Election>,
@@ -50,7 +55,7 @@ fn state(word: &str) -> PeerState {
     }
 }
 
-/// `1 1:7 round 1 epoch 1`.
+/// Parses a vote such as `1 1:7 round 1 epoch 1`.
 fn vote(words: &mut Words<'_>) -> Vote {
     let leader = member(words.next().expect("a candidate"));
     let zxid = zxid(words.next().expect("a zxid"));
@@ -62,12 +67,12 @@ fn vote(words: &mut Words<'_>) -> Vote {
     Vote { leader, zxid, peer_epoch, election_epoch }
 }
 
-fn voted(vote: &Vote) -> String {
+fn format_vote(vote: &Vote) -> String {
     let epoch = if vote.peer_epoch == i64::MIN { "none".to_owned() } else { vote.peer_epoch.to_string() };
-    format!("{} {} round {} epoch {epoch}", named(vote.leader), shown(vote.zxid), vote.election_epoch)
+    format!("{} {} round {} epoch {epoch}", named(vote.leader), format_zxid(vote.zxid), vote.election_epoch)
 }
 
-impl Elects {
+impl ElectionHarness {
     fn me(&mut self, words: &mut Words<'_>) {
         let mut config = ElectionConfig::new(ServerId(number(words.next())));
         assert_eq!(words.next(), Some("log"));
@@ -136,10 +141,15 @@ impl Elects {
                     let (zxid, peer_epoch) = (note.zxid, note.peer_epoch);
                     let vote =
                         Vote { leader: note.leader, zxid, peer_epoch, election_epoch: note.election_epoch };
-                    format!("to {}: {} {}", to.0, format!("{:?}", note.state).to_lowercase(), voted(&vote))
+                    format!(
+                        "to {}: {} {}",
+                        to.0,
+                        format!("{:?}", note.state).to_lowercase(),
+                        format_vote(&vote)
+                    )
                 }
                 ElectionOutput::Elected { state, vote } => {
-                    format!("elected: {} {}", format!("{state:?}").to_lowercase(), voted(&vote))
+                    format!("elected: {} {}", format!("{state:?}").to_lowercase(), format_vote(&vote))
                 }
                 ElectionOutput::NewerConfig(ensemble) => {
                     format!("newer configuration {:x}", ensemble.version)
@@ -158,7 +168,7 @@ impl Elects {
     }
 }
 
-impl super::Stage for Elects {
+impl super::Harness for ElectionHarness {
     fn line(&mut self, line: &str, out: &mut String) {
         let mut words = line.split_whitespace().peekable();
         match words.next() {

@@ -1,24 +1,30 @@
-//! A leader: discovery, streams to learners, broadcast.
+//! The harness for leader transcripts, which cover discovery, the synchronization of learners, and broadcast.
 //!
-//! * `ensemble voters 1 2 3 observers 9`: the configuration (`words::configuration`)
+//! In the inputs below, `@0` is the time in milliseconds, `3:1` is a zxid, and square brackets mark optional
+//! words. A link is opened by the first `link` line that mentions it.
+//!
+//! * `ensemble voters 1 2 3 observers 9` sets the configuration (see `words::configuration`).
 //! * `me 1 log 3:1 3:2 epoch 3 accepted 4 [force-snapshot] [without-log] [reconfig] [diffs 1] [snaps 1]`
-//! * `@0 begin`; `@500 timer`
-//! * `@0 link 2 follower 2 accepted 4 [version 7]`, `... observer 9 ...`: who it says it is
-//! * `@0 link 2 accepts 3 at 3:2`: ACKEPOCH, with its current epoch (-1: not counted) and the end of its log
-//! * `@0 link 2 acks 5:1`, `@0 link 2 pings 2` (sessions), `@0 link 2 sends UpToDate 5:0`, `@0 link 2 lost`
-//! * `@0 link 2 sent`: a snapshot or a stretch of the log has left
-//! * `@0 accepted 5`, `@0 current 5`, `@0 logged 5:1`: the disk
-//! * `@0 found 2 floor 2:7 next 3:1 [dear]`: what the log holds around a learner's end
-//! * `@0 propose 5:1 [voters ...]`: the next transaction, or one with a configuration
-//! * `@0 sync 2 5:1`: a learner's sync is to be answered after this transaction
-//!
-//! # Invariants
-//!
-//! * Links are connections: the first line of a link makes it.
+//!   describes the leader's log, epochs and settings.
+//! * `@0 begin` creates the leader, and `@500 timer` fires its timer.
+//! * `@0 link 2 follower 2 accepted 4 [version 7]` delivers FOLLOWERINFO. With `observer` instead of
+//!   `follower`, it delivers OBSERVERINFO.
+//! * `@0 link 2 accepts 3 at 3:2` delivers ACKEPOCH with the learner's current epoch and last zxid. An epoch
+//!   of -1 does not count towards the quorum.
+//! * `@0 link 2 acks 5:1` delivers an ACK, `@0 link 2 pings 2` a PING that lists two sessions, and
+//!   `@0 link 2 sends UpToDate 5:0` a packet of any type.
+//! * `@0 link 2 sent` reports that a snapshot or a range of the log has been sent, and `@0 link 2 lost` that
+//!   the link is closed.
+//! * `@0 accepted 5`, `@0 current 5` and `@0 logged 5:1` report that an epoch or the log is durable.
+//! * `@0 found 2 floor 2:7 next 3:1 [dear]` reports the zxids in the log on either side of the last zxid of
+//!   the learner on link 2. `dear` means that the rest of the log is too large to send instead of a snapshot.
+//! * `@0 propose 5:1 [voters ...]` proposes a transaction, which is a reconfiguration if a configuration
+//!   follows.
+//! * `@0 sync 2 5:1` submits a sync from link 2, which is to be answered after transaction 5:1.
 
 use super::words::{
-    Words, configuration, durable, entry, next, next_zxid, number, reconfiguration, server, shown, time,
-    zxids,
+    Words, configuration, durable, entry, format_zxid, next, next_zxid, number, reconfiguration, server,
+    time, zxids,
 };
 use oxkeeper::peer::payload::encode_number;
 use oxkeeper::peer::{LearnerInfo, Packet, PacketKind, Touch};
@@ -30,7 +36,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Defects that a transcript of a leader shows.
+/// The mutants that the leader transcripts must detect.
 #[cfg(feature = "mutants")]
 pub const MUTANTS: &[&str] = &[
     "epoch-told-unwritten",
@@ -46,16 +52,16 @@ pub const MUTANTS: &[&str] = &[
     "leads-without-quorum",
 ];
 
-/// One member that leads.
+/// Drives one leader.
 #[derive(Default)]
-pub struct Leads {
+pub struct LeaderHarness {
     ensemble: Option<Arc<Quorum>>,
     started: Option<(LeaderConfig, DurableState, CommitWindow)>,
     leader: Option<Leader>,
     links: BTreeSet<LinkId>,
 }
 
-impl Leads {
+impl LeaderHarness {
     fn me(&mut self, words: &mut Words<'_>) {
         let me = server(words);
         assert_eq!(words.next(), Some("log"));
@@ -109,10 +115,10 @@ impl Leads {
         if first == "link" {
             let link = LinkId(next(words));
             if self.links.insert(link) {
-                self.tell(LeaderInput::Linked { link }, now);
+                self.send_input(LeaderInput::Linked { link }, now);
             }
-            let input = self.of_link(link, words);
-            return self.tell(input, now);
+            let input = self.parse_link_input(link, words);
+            return self.send_input(input, now);
         }
         let leader = self.leader.as_mut().expect("a leader");
         match first {
@@ -146,11 +152,11 @@ impl Leads {
         }
     }
 
-    fn tell(&mut self, input: LeaderInput, now: Instant) {
+    fn send_input(&mut self, input: LeaderInput, now: Instant) {
         self.leader.as_mut().expect("a leader").handle(input, now);
     }
 
-    fn of_link(&mut self, link: LinkId, words: &mut Words<'_>) -> LeaderInput {
+    fn parse_link_input(&mut self, link: LinkId, words: &mut Words<'_>) -> LeaderInput {
         let packet = match words.next().expect("what the learner does") {
             "lost" => {
                 self.links.remove(&link);
@@ -200,19 +206,21 @@ fn show(output: LeaderOutput) -> String {
         LeaderOutput::Send { link, item } => match item {
             ToLearner::Packet(p) => {
                 let bytes = p.data.as_ref().map_or(0, |d| d.len());
-                format!("to {}: {:?} {}, {bytes} bytes", link.0, p.kind, shown(p.zxid))
+                format!("to {}: {:?} {}, {bytes} bytes", link.0, p.kind, format_zxid(p.zxid))
             }
             ToLearner::Log { after, upto } => {
-                format!("to {}: the log behind {} up to {}", link.0, shown(after), shown(upto))
+                format!("to {}: the log behind {} up to {}", link.0, format_zxid(after), format_zxid(upto))
             }
-            ToLearner::Snapshot { zxid } => format!("to {}: a snapshot of {}", link.0, shown(zxid)),
+            ToLearner::Snapshot { zxid } => format!("to {}: a snapshot of {}", link.0, format_zxid(zxid)),
         },
         LeaderOutput::Hangup { link, why } => format!("closes {}: {why}", link.0),
         LeaderOutput::PersistAccepted(e) => format!("disk: accepted epoch {e}"),
         LeaderOutput::PersistCurrent(e) => format!("disk: current epoch {e}"),
-        LeaderOutput::FindInLog { link, zxid } => format!("disk: look for {} of {}", shown(zxid), link.0),
+        LeaderOutput::FindInLog { link, zxid } => {
+            format!("disk: look for {} of {}", format_zxid(zxid), link.0)
+        }
         LeaderOutput::Established { epoch } => format!("leads epoch {epoch}"),
-        LeaderOutput::Commit(z) => format!("applies up to {}", shown(z)),
+        LeaderOutput::Commit(z) => format!("applies up to {}", format_zxid(z)),
         LeaderOutput::Request { link, request, .. } => format!("{} asks {}", link.0, request.cxid),
         LeaderOutput::Revalidate { link, touch, .. } => format!("{} asks about {}", link.0, touch.session),
         LeaderOutput::Touched { server, touches } => format!("{server} heard of {} sessions", touches.len()),
@@ -227,7 +235,7 @@ fn show(output: LeaderOutput) -> String {
     }
 }
 
-impl super::Stage for Leads {
+impl super::Harness for LeaderHarness {
     fn line(&mut self, line: &str, out: &mut String) {
         let mut words = line.split_whitespace().peekable();
         match words.next() {

@@ -1,18 +1,26 @@
-//! A learner: discovery, what it is brought level with, broadcast.
+//! The harness for learner transcripts, which cover discovery, synchronization with the leader, and
+//! broadcast.
 //!
-//! * `me 2 [observer] [relearn] log 3:1 3:2 epoch 3 accepted 4`: the member
-//! * `@0 linked`: the connection stands; `@500 timer`; `@500 progress` of a snapshot
-//! * `@0 leaderinfo 5`, `@0 diff 3:4`, `@0 trunc 3:1`, `@0 snap 4:2`, `@0 newleader 5`, `@0 uptodate`
-//! * `@0 proposal 5:1 [carrying 5:9]`, `@0 commit 5:1`, `@0 inform 5:1`, `@0 ping 5:1`, `@0 syncs`
-//! * `@0 received 4:2`: the snapshot is here
-//! * `@0 accepted 5`, `@0 current 5`, `@0 logged 5:1`, `@0 reloaded 3:1 3:2` (log): the disk
-//! * `@0 uncut`: the log could not be cut
+//! In the inputs below, `@0` is the time in milliseconds, `3:1` is a zxid, and square brackets mark optional
+//! words.
 //!
-//! # Invariants
+//! * `me 2 [observer] [relearn] log 3:1 3:2 epoch 3 accepted 4` describes the learner's settings, log and
+//!   epochs.
+//! * `@0 linked` reports that the connection to the leader is established, and `@500 timer` fires the timer.
+//! * `@0 leaderinfo 5`, `@0 diff 3:4`, `@0 trunc 3:1`, `@0 snap 4:2`, `@0 newleader 5` and `@0 uptodate`
+//!   deliver the packets of discovery and synchronization.
+//! * `@0 proposal 5:1 [carrying 5:9]`, `@0 commit 5:1`, `@0 inform 5:1`, `@0 ping 5:1` and `@0 syncs` deliver
+//!   the packets of the broadcast phase. `carrying` gives the transaction a different zxid than its packet.
+//! * `@500 progress` reports that part of a snapshot has arrived, and `@0 received 4:2` that the snapshot is
+//!   complete.
+//! * `@0 accepted 5`, `@0 current 5` and `@0 logged 5:1` report that an epoch or the log is durable.
+//! * `@0 reloaded 3:1 3:2` reports the content of the log after a truncation or a snapshot installation.
+//! * `@0 uncut` reports that the log could not be truncated.
 //!
-//! * What is sent is told with the number that it carries, where it carries one.
+//! The output shows each packet that the learner sends with its zxid. For ACKEPOCH, it also shows the epoch
+//! in the payload.
 
-use super::words::{Words, durable, entry, next, next_zxid, server, shown, time, zxid, zxids};
+use super::words::{Words, durable, entry, format_zxid, next, next_zxid, server, time, zxid, zxids};
 use oxkeeper::peer::payload::{PROTOCOL, decode_number, encode_number};
 use oxkeeper::peer::{Packet, PacketKind};
 use oxkeeper::types::{Instant, Zxid};
@@ -21,7 +29,7 @@ use oxkeeper::zab::{CommitWindow, DurableState};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// Defects that a transcript of a learner shows.
+/// The mutants that the learner transcripts must detect.
 #[cfg(feature = "mutants")]
 pub const MUTANTS: &[&str] = &[
     "ack-before-sync",
@@ -37,14 +45,14 @@ pub const MUTANTS: &[&str] = &[
     "serves-before-synced",
 ];
 
-/// One member that learns.
+/// Drives one learner.
 #[derive(Default)]
-pub struct Learns {
+pub struct LearnerHarness {
     started: Option<(LearnerConfig, DurableState, CommitWindow)>,
     learner: Option<Learner>,
 }
 
-impl Learns {
+impl LearnerHarness {
     fn me(&mut self, words: &mut Words<'_>) {
         let mut config = LearnerConfig {
             me: server(words),
@@ -133,20 +141,20 @@ fn show(output: LearnerOutput) -> String {
     match output {
         LearnerOutput::Send(p) if p.kind == PacketKind::AckEpoch => {
             let number = decode_number(p.data.as_deref().unwrap_or_default());
-            format!("sends AckEpoch {}, current epoch {}", shown(p.zxid), number.unwrap_or(i32::MIN))
+            format!("sends AckEpoch {}, current epoch {}", format_zxid(p.zxid), number.unwrap_or(i32::MIN))
         }
-        LearnerOutput::Send(p) => format!("sends {:?} {}", p.kind, shown(p.zxid)),
+        LearnerOutput::Send(p) => format!("sends {:?} {}", p.kind, format_zxid(p.zxid)),
         LearnerOutput::PersistAccepted(e) => format!("disk: accepted epoch {e}"),
         LearnerOutput::PersistCurrent(e) => format!("disk: current epoch {e}"),
-        LearnerOutput::Append(p) => format!("disk: append {}", shown(p.zxid)),
-        LearnerOutput::Truncate(z) => format!("disk: cut behind {}", shown(z)),
-        LearnerOutput::Install(z) => format!("disk: install the snapshot of {}", shown(z)),
-        LearnerOutput::Commit(z) => format!("applies up to {}", shown(z)),
+        LearnerOutput::Append(p) => format!("disk: append {}", format_zxid(p.zxid)),
+        LearnerOutput::Truncate(z) => format!("disk: cut behind {}", format_zxid(z)),
+        LearnerOutput::Install(z) => format!("disk: install the snapshot of {}", format_zxid(z)),
+        LearnerOutput::Commit(z) => format!("applies up to {}", format_zxid(z)),
         LearnerOutput::Serve { epoch } => format!("serves in epoch {epoch}"),
         LearnerOutput::Revalidated(r) => format!("session {} lives: {}", r.session, r.valid),
         LearnerOutput::Synced => "answers a sync".to_owned(),
         LearnerOutput::MasterSilent => "leaves a silent leader".to_owned(),
-        LearnerOutput::WantTouches { zxid } => format!("is asked for its sessions at {}", shown(zxid)),
+        LearnerOutput::WantTouches { zxid } => format!("is asked for its sessions at {}", format_zxid(zxid)),
         LearnerOutput::ConfigSeen(e) => format!("configuration {:x} is proposed", e.version),
         LearnerOutput::ConfigActive { ensemble, .. } => {
             format!("configuration {:x} is in force", ensemble.version)
@@ -158,7 +166,7 @@ fn show(output: LearnerOutput) -> String {
     }
 }
 
-impl super::Stage for Learns {
+impl super::Harness for LearnerHarness {
     fn line(&mut self, line: &str, out: &mut String) {
         let mut words = line.split_whitespace().peekable();
         match words.next() {

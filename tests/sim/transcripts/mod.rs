@@ -1,13 +1,18 @@
-//! The protocol as transcripts: what one machine of `zab` is told, and what it does about it.
+//! Transcript tests for the ZAB state machines. A transcript lists the inputs of one state machine and the
+//! outputs that are expected in response.
 //!
-//! A file of a folder here holds scenarios. A line at the margin is an order to the machine or a
-//! word that reaches it; the indented lines below it are what follows, and are compared. With
-//! `OXKEEPER_WRITE_TRANSCRIPTS=1` they are written anew, for a reader to judge. `== title` begins a
-//! scenario; what else is understood stands in the module of the folder's name.
+//! The folders `election`, `leader` and `learner` contain the transcript files. In a file:
+//!
+//! * `== title` starts a new scenario with a fresh state machine, and `#` starts a comment.
+//! * Any other unindented line is an input. The module with the same name as the folder describes the syntax.
+//! * The indented lines below an input are the expected outputs.
+//!
+//! With `OXKEEPER_WRITE_TRANSCRIPTS=1`, the tests rewrite the files with the actual outputs instead of
+//! comparing them, so that the changes can be reviewed.
 //!
 //! # Invariants
 //!
-//! * A transcript is all that a machine does: every output is a line.
+//! * A transcript is complete: every output of the state machine appears as a line.
 
 mod election;
 mod leader;
@@ -16,13 +21,14 @@ mod words;
 
 use std::path::{Path, PathBuf};
 
-/// A machine that can be told lines.
-trait Stage: Default {
-    /// Takes a line, and writes what follows.
+/// Drives one state machine with the input lines of a transcript.
+trait Harness: Default {
+    /// Executes one input line, and appends the resulting output lines to `out`.
     fn line(&mut self, line: &str, out: &mut String);
 }
 
-fn play<S: Stage>(text: &str) -> String {
+/// Executes the inputs of a transcript, and returns the transcript with the actual outputs.
+fn play<S: Harness>(text: &str) -> String {
     let (mut stage, mut out) = (S::default(), String::new());
     for line in text.lines().filter(|line| !line.starts_with(' ')) {
         out += line;
@@ -36,7 +42,7 @@ fn play<S: Stage>(text: &str) -> String {
     out
 }
 
-/// The files of a folder and their texts.
+/// Returns the path and the content of each transcript in a folder, sorted by path.
 fn files(folder: &str) -> Vec<(PathBuf, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/transcripts").join(folder);
     let entries = std::fs::read_dir(&folder).expect("transcripts");
@@ -45,8 +51,8 @@ fn files(folder: &str) -> Vec<(PathBuf, String)> {
     paths.into_iter().map(|p| (p.clone(), std::fs::read_to_string(p).expect("a transcript"))).collect()
 }
 
-/// Plays a folder; the number of its scenarios.
-fn check<S: Stage>(folder: &str) -> usize {
+/// Checks all transcripts in a folder, and returns the number of scenarios.
+fn check<S: Harness>(folder: &str) -> usize {
     let mut scenarios = 0;
     for (path, text) in files(folder) {
         let played = play::<S>(&text);
@@ -61,21 +67,22 @@ fn check<S: Stage>(folder: &str) -> usize {
 }
 
 #[test]
-fn elections_go_as_their_transcripts_say() {
-    assert!(check::<election::Elects>("election") >= 25);
+fn elections_match_their_transcripts() {
+    assert!(check::<election::ElectionHarness>("election") >= 25);
 }
 
 #[test]
-fn leaders_do_as_their_transcripts_say() {
-    assert!(check::<leader::Leads>("leader") >= 12);
+fn leaders_match_their_transcripts() {
+    assert!(check::<leader::LeaderHarness>("leader") >= 12);
 }
 
 #[test]
-fn learners_do_as_their_transcripts_say() {
-    assert!(check::<learner::Learns>("learner") >= 12);
+fn learners_match_their_transcripts() {
+    assert!(check::<learner::LearnerHarness>("learner") >= 12);
 }
 
-/// A defect of the protocol changes a transcript of the machine that has it, or makes it stop.
+/// Every mutant of a state machine must change the output of at least one of its transcripts, or cause a
+/// panic.
 #[cfg(feature = "mutants")]
 #[test]
 fn every_mutant_of_the_protocol_changes_a_transcript() {
@@ -84,12 +91,12 @@ fn every_mutant_of_the_protocol_changes_a_transcript() {
         let same = |text: &str| catch_unwind(AssertUnwindSafe(|| play(text))).is_ok_and(|p| p == text);
         files(folder).iter().any(|(_, text)| !same(text))
     };
-    /// A machine, what plays its transcripts, and their texts.
+    /// A transcript folder, the function that plays its transcripts, and the mutants that they must detect.
     type Table<'t> = (&'t str, fn(&str) -> String, &'t [&'t str]);
     let tables: [Table<'_>; 3] = [
-        ("election", play::<election::Elects>, election::MUTANTS),
-        ("leader", play::<leader::Leads>, leader::MUTANTS),
-        ("learner", play::<learner::Learns>, learner::MUTANTS),
+        ("election", play::<election::ElectionHarness>, election::MUTANTS),
+        ("leader", play::<leader::LeaderHarness>, leader::MUTANTS),
+        ("learner", play::<learner::LearnerHarness>, learner::MUTANTS),
     ];
     let mut missed = Vec::new();
     for (folder, play, mutants) in tables {

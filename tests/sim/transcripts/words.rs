@@ -1,8 +1,5 @@
-//! Words that all transcripts share.
-//!
-//! # Invariants
-//!
-//! * A word that is not understood stops the transcript.
+//! Parsing and formatting helpers that all transcript harnesses share. The parsers panic on invalid input,
+//! which fails the test.
 
 use bytes::Bytes;
 use oxkeeper::config::quorum::Ensemble;
@@ -12,30 +9,30 @@ use oxkeeper::types::{Instant, ServerId, Zxid};
 use oxkeeper::zab::{Proposal, Quorum};
 use std::fmt::Write;
 
-/// The rest of a line.
+/// The words of an input line that have not been parsed yet.
 pub type Words<'a> = std::iter::Peekable<std::str::SplitWhitespace<'a>>;
 
-/// A proof, as the disk of a transcript gives it.
+/// Marks a value as durable, as a disk would after a sync.
 pub fn durable<T>(value: T) -> Durable<T> {
     Durable::new(value, &Synced::by_disk())
 }
 
 pub fn number<T: std::str::FromStr>(word: Option<&str>) -> T {
     let word = word.expect("a number");
-    word.parse().ok().unwrap_or_else(|| panic!("{word} is no number"))
+    word.parse().ok().unwrap_or_else(|| panic!("{word} is not a number"))
 }
 
-/// The next word as a number.
+/// Parses the next word as a number.
 pub fn next<T: std::str::FromStr>(words: &mut Words<'_>) -> T {
     number(words.next())
 }
 
-/// The next word as a server.
+/// Parses the next word as a server id.
 pub fn server(words: &mut Words<'_>) -> ServerId {
     ServerId(next(words))
 }
 
-/// `1:7`, `none`, or a bare number such as `-1`.
+/// Parses a zxid that is written as `epoch:counter`, as `none`, or as a plain number such as `-1`.
 pub fn zxid(word: &str) -> Zxid {
     match word.split_once(':') {
         Some((epoch, counter)) => Zxid::new(number(Some(epoch)), number(Some(counter))),
@@ -44,12 +41,12 @@ pub fn zxid(word: &str) -> Zxid {
     }
 }
 
-/// The next word as a zxid.
+/// Parses the next word as a zxid.
 pub fn next_zxid(words: &mut Words<'_>) -> Zxid {
     zxid(words.next().expect("a zxid"))
 }
 
-/// The words up to the next one that is no zxid.
+/// Parses zxids up to the first word that is not one.
 pub fn zxids(words: &mut Words<'_>) -> Vec<Zxid> {
     let mut all = Vec::new();
     while let Some(word) = words.peek().filter(|w| w.contains(':') || w.parse::<i64>().is_ok()) {
@@ -59,8 +56,8 @@ pub fn zxids(words: &mut Words<'_>) -> Vec<Zxid> {
     all
 }
 
-/// As [`zxid`] reads it.
-pub fn shown(zxid: Zxid) -> String {
+/// Formats a zxid in the syntax that [`zxid`] parses.
+pub fn format_zxid(zxid: Zxid) -> String {
     match zxid.0 {
         i64::MIN => "none".to_owned(),
         -1 => "-1".to_owned(),
@@ -68,13 +65,13 @@ pub fn shown(zxid: Zxid) -> String {
     }
 }
 
-/// `@1500`: the time of a line, ms.
+/// Parses the time at the start of a line, such as `@1500`, in milliseconds.
 pub fn time(word: &str) -> Instant {
-    let ms = word.strip_prefix('@').unwrap_or_else(|| panic!("{word} is no time"));
+    let ms = word.strip_prefix('@').unwrap_or_else(|| panic!("{word} is not a time"));
     Instant::from_millis(number(Some(ms)))
 }
 
-/// `voters 1 2 3 observers 4 groups 1:2 3 weights 3=0 version 5`.
+/// Parses a configuration such as `voters 1 2 3 observers 4 groups 1:2 3 weights 3=0 version 5`.
 pub fn configuration(words: &mut Words<'_>) -> Quorum {
     let (mut text, mut version, mut group) = (String::new(), "0", 0);
     let mut part = "";
@@ -101,14 +98,14 @@ pub fn configuration(words: &mut Words<'_>) -> Quorum {
     Quorum::new(&Ensemble::parse(&text, false).expect("a configuration"))
 }
 
-/// A transaction that changes nothing.
+/// Returns a proposal for a transaction that has no effect.
 pub fn entry(zxid: Zxid) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 0, kind: kind::ERROR };
     let record = Record { header, txn: Txn::Error { err: -1 }, digest: None };
     Proposal { zxid, bytes: record.to_bytes().into() }
 }
 
-/// A transaction that proposes a configuration.
+/// Returns a proposal for a reconfiguration to `quorum`.
 pub fn reconfiguration(zxid: Zxid, quorum: &Quorum) -> Proposal {
     let header = TxnHeader { client_id: 1, cxid: 1, zxid, time: 0, kind: kind::RECONFIG };
     let data = Some(Bytes::copy_from_slice(quorum.text().as_bytes()));

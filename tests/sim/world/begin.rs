@@ -1,8 +1,9 @@
-//! Worlds that begin with a history: some or all disks hold the same snapshot.
+//! Prepares runs that start with existing data. Some or all disks then hold the same snapshot.
 //!
 //! # Invariants
 //!
-//! * The history's first entry stands for the snapshot: it has its zxid, and makes its tree from an empty one.
+//! * The first entry of the history represents that snapshot. It has the snapshot's zxid, and applying it to
+//!   an empty tree produces the snapshot's tree.
 
 use super::World;
 use crate::history;
@@ -13,13 +14,13 @@ use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::Zxid;
 
 impl World {
-    /// The first `members` begin with an empty tree after `zxid`.
+    /// Gives the first `members` members a snapshot of an empty tree at `zxid`.
     pub(super) fn begin_at(&mut self, zxid: Zxid, members: usize) {
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, kind: kind::ERROR };
         self.begin_with(Record { header, txn: Txn::Error { err: 0 }, digest: None }, members);
     }
 
-    /// The first `members` begin with the tree that this one transaction makes.
+    /// Gives the first `members` members a snapshot of the tree that results from this one transaction.
     pub(super) fn begin_with(&mut self, record: Record, members: usize) {
         let zxid = record.header.zxid;
         let bytes = Bytes::from(record.to_bytes());
@@ -30,7 +31,7 @@ impl World {
         }
         for who in 0..members {
             self.write_snapshot(who, zxid);
-            let page = &mut self.book.pages[who];
+            let page = &mut self.book.members[who];
             (page.log, page.durable) = (log.clone(), zxid.0);
         }
     }

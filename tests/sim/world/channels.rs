@@ -1,31 +1,32 @@
-//! Election connections that production's [`Channel`] makes, in runs with [`Shape::dials`](crate::plan::Shape::dials).
+//! Election connections that are managed by the production [`Channel`], in runs with
+//! [`Shape::dials`](crate::plan::Shape::dials).
 //!
-//! This is the counterpart of `net::election`, without TLS and SASL.
+//! This is the simulator's counterpart of `net::election`, without TLS and SASL.
 //!
 //! # Invariants
 //!
-//! * Segments from one member to another arrive in order. A cut holds them back, until it heals or the sender's
-//!   connection times out.
-//! * Each end learns by itself that a connection is gone, so a connection can be half open.
+//! * Segments from one member to another arrive in order. A cut holds them back until it heals or the
+//!   sender's connection times out.
+//! * Each end detects the loss of a connection independently, so a connection can be half open.
 
 use super::dials::Purpose;
 use super::{Event, World};
 use crate::book::id;
 use crate::heap::MS;
-use crate::net::{Payload, Port, Segment, Who};
+use crate::net::{MemberIndex, Payload, Port, Segment};
 use oxkeeper::limits::{ELECTION_REDIAL_MS, ELECTION_WRITE_MS};
 use oxkeeper::zab::dialling::{Channel, DialStep, Incoming};
 use std::time::Duration;
 
-/// What a process has for one other member.
+/// The state that a process keeps for its election connection to one other member.
 pub struct Peer {
     channel: Channel,
-    /// The number of the connection in use.
+    /// The number of the current connection, if there is one.
     connection: Option<u64>,
 }
 
 impl World {
-    fn peer(&mut self, who: Who, other: Who) -> Option<&mut Peer> {
+    fn peer(&mut self, who: MemberIndex, other: MemberIndex) -> Option<&mut Peer> {
         let peers = &mut self.machines[who].process.as_mut()?.peers;
         Some(peers.entry(other).or_insert_with(|| Peer {
             channel: Channel::new(id(who), id(other), Duration::from_millis(ELECTION_REDIAL_MS)),
@@ -33,16 +34,16 @@ impl World {
         }))
     }
 
-    /// Lets `post` queue a message in the channel from one member to another.
-    pub(super) fn post(&mut self, from: Who, to: Who, post: impl FnOnce(&mut Channel)) {
+    /// Calls `post` to queue a message in the channel from `from` to `to`, and then runs that channel.
+    pub(super) fn post(&mut self, from: MemberIndex, to: MemberIndex, post: impl FnOnce(&mut Channel)) {
         if let Some(peer) = self.peer(from, to) {
             post(&mut peer.channel);
             self.run_channel(from, to);
         }
     }
 
-    /// Sends what the channel has to send, and dials as it directs.
-    pub(super) fn run_channel(&mut self, who: Who, to: Who) {
+    /// Sends the channel's queued frames, and starts or cancels dials as the channel directs.
+    pub(super) fn run_channel(&mut self, who: MemberIndex, to: MemberIndex) {
         while let Some(Peer { channel, connection: Some(connection) }) = self.peer(who, to)
             && let Some(frame) = channel.next_frame()
         {
@@ -67,11 +68,11 @@ impl World {
         }
     }
 
-    fn cancel_election_dials(&mut self, who: Who, to: Who) {
+    fn cancel_election_dials(&mut self, who: MemberIndex, to: MemberIndex) {
         self.cancel_dials(who, |dial| dial.to == to && dial.purpose == Purpose::Election);
     }
 
-    pub(super) fn election_dial_ended(&mut self, who: Who, to: Who, is_connected: bool) {
+    pub(super) fn election_dial_ended(&mut self, who: MemberIndex, to: MemberIndex, is_connected: bool) {
         self.cancel_election_dials(who, to);
         let now = self.now(who).mono;
         let Some(peer) = self.peer(who, to) else { return };
@@ -83,7 +84,9 @@ impl World {
         self.run_channel(who, to);
     }
 
-    fn greet(&mut self, who: Who, to: Who) {
+    /// Sends the greeting on a connection that `who` has just dialled. Only the member with the higher id
+    /// keeps such a connection. From the lower id, the greeting is a request for a call-back.
+    fn greet(&mut self, who: MemberIndex, to: MemberIndex) {
         let connection = self.net.next_number();
         self.transmit(who, to, connection, Payload::Hello);
         if self.peer(who, to).is_some_and(|peer| peer.channel.keeps_dialled()) {
@@ -94,8 +97,8 @@ impl World {
         }
     }
 
-    /// Closes the connection in use, and uses `new` from now on.
-    fn replace_connection(&mut self, who: Who, other: Who, new: Option<u64>) {
+    /// Closes the current connection to `other`, if there is one, and replaces it with `new`.
+    fn replace_connection(&mut self, who: MemberIndex, other: MemberIndex, new: Option<u64>) {
         let Some(peer) = self.peer(who, other) else { return };
         if new.is_some() {
             peer.channel.connected();
@@ -105,15 +108,15 @@ impl World {
         }
     }
 
-    fn transmit(&mut self, from: Who, to: Who, connection: u64, payload: Payload) {
+    fn transmit(&mut self, from: MemberIndex, to: MemberIndex, connection: u64, payload: Payload) {
         self.net.unsent.entry((from, to)).or_default().push(Segment { connection, payload });
         if !self.flush_segments(from, to) {
             self.heap.after(ELECTION_WRITE_MS * MS, Event::Unacknowledged { who: from, to, connection });
         }
     }
 
-    /// Lets the segments of one direction leave. Returns false if a cut holds them back.
-    pub(super) fn flush_segments(&mut self, from: Who, to: Who) -> bool {
+    /// Sends the queued segments of one direction. Returns false if a cut is holding them back.
+    pub(super) fn flush_segments(&mut self, from: MemberIndex, to: MemberIndex) -> bool {
         if !self.net.connects(from, to, Port::Election) {
             return false;
         }
@@ -124,15 +127,16 @@ impl World {
         true
     }
 
-    /// `TCP_USER_TIMEOUT` ends a connection whose segments are still held back. The other end is not informed.
-    pub(super) fn time_out_connection(&mut self, who: Who, to: Who, connection: u64) {
+    /// Simulates `TCP_USER_TIMEOUT`: drops the connection if any of its segments are still held back. The
+    /// other end is not notified.
+    pub(super) fn time_out_connection(&mut self, who: MemberIndex, to: MemberIndex, connection: u64) {
         let Some(unsent) = self.net.unsent.get_mut(&(who, to)) else { return };
         if unsent.extract_if(.., |segment| segment.connection == connection).count() > 0 {
             self.connection_ended(who, to, connection);
         }
     }
 
-    pub(super) fn segment_arrives(&mut self, from: Who, to: Who, segment: Segment) {
+    pub(super) fn segment_arrives(&mut self, from: MemberIndex, to: MemberIndex, segment: Segment) {
         let Segment { connection, payload } = segment;
         match (payload, self.peer(to, from)) {
             (Payload::Close, _) => self.connection_ended(to, from, connection),
@@ -142,25 +146,30 @@ impl World {
                 self.run_channel(to, from);
             }
             (Payload::Frame(frame), Some(peer)) if peer.connection == Some(connection) => {
-                self.note(from, to, &frame);
+                self.receive_note(from, to, &frame);
             }
-            // The kernel resets a connection that it does not know.
+            // The receiver has no such connection, so its kernel responds with a reset.
             _ => self.transmit(to, from, connection, Payload::Close),
         }
     }
 
-    fn connection_ended(&mut self, who: Who, other: Who, connection: u64) {
+    fn connection_ended(&mut self, who: MemberIndex, other: MemberIndex, connection: u64) {
         let Some(peer) = self.peer(who, other).filter(|peer| peer.connection == Some(connection)) else {
             return;
         };
         peer.connection = None;
         peer.channel.disconnected();
-        self.say(|| format!("{} loses its election connection to {}", id(who), id(other)));
+        self.trace(|| format!("{} loses its election connection to {}", id(who), id(other)));
         self.peer_lost(who, other);
     }
 
-    /// Closes the connections of a process that has died. What a cut was holding back is lost.
-    pub(super) fn close_channels(&mut self, who: Who, peers: impl IntoIterator<Item = (Who, Peer)>) {
+    /// Closes the election connections of a process that has crashed. Its segments that a cut was holding
+    /// back are lost.
+    pub(super) fn close_channels(
+        &mut self,
+        who: MemberIndex,
+        peers: impl IntoIterator<Item = (MemberIndex, Peer)>,
+    ) {
         self.net.unsent.retain(|(from, _), _| *from != who);
         for (other, peer) in peers {
             if let Some(connection) = peer.connection {

@@ -1,9 +1,9 @@
-//! A crowd: many sessions with ephemerals and watches, of one member's clients, that fall silent at once.
+//! The *crowd*: a large group of additional sessions on one member, which create ephemerals and watches and
+//! then all disappear at the same time.
 //!
-//! # Invariants
-//!
-//! * It speaks to the member by frames, as clients do, and reads no answers.
-//! * When all is over, none of its sessions is left.
+//! The crowd passes its frames directly to the member, without the simulated network, and never reads the
+//! replies. Options in the plan's shape make it create larger amounts of data. All its sessions must have
+//! ended by the end of the run.
 
 use super::World;
 use crate::heap::{SECOND, Time};
@@ -15,27 +15,30 @@ use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept, prepare};
 use oxkeeper::types::{Acl, ConnId, Id};
 use std::sync::Arc;
 
-/// When it connects.
+/// The time at which the crowd connects.
 pub const BEGINS: Time = 20 * SECOND;
 
-/// Ephemerals of each of its sessions.
+/// The number of ephemerals that each session creates.
 const EPHEMERALS: usize = 5;
 
-/// Requests for more that its first session may send.
+/// The number of additional multis that the first session sends with `Shape::large_session`.
 const REQUESTS_OF_FIRST: usize = 9;
-/// Ephemerals of each of them.
+/// The number of ephemerals that each of those multis creates.
 const EPHEMERALS_OF_FIRST: usize = 500;
 
-/// Entries of each large table, and how many of them one request makes.
+/// The number of watches and of containers that are created with `Shape::large_tables`. This is also the
+/// length of the multi of `Shape::long_multi`.
 const TABLE: usize = 10_000;
+/// The number of containers that one request creates.
 const TABLE_AT_ONCE: usize = 200;
+/// The `CreateMode` flag for a container.
 const CONTAINER: i32 = 4;
 
-/// Its connections, and how far it is.
+/// The connections of the crowd, and its current stage.
 #[derive(Default)]
 pub struct Crowd {
     who: usize,
-    /// The process that has its connections.
+    /// The incarnation of the process to which the crowd is connected.
     life: u32,
     conns: Vec<Arc<Conn>>,
     step: u32,
@@ -47,10 +50,12 @@ impl Wake for NoWake {
 }
 
 impl World {
-    /// It connects, makes its ephemerals, and is gone without a word.
-    pub(super) fn crowd(&mut self) {
+    /// Runs the next of the crowd's three stages, which are one second apart: it connects, creates its
+    /// znodes, and then disconnects without closing its sessions.
+    pub(super) fn run_crowd(&mut self) {
         let who = if self.crowd.step == 0 { self.member_of_crowd() } else { Some(self.crowd.who) };
-        if let Some(until) = who.map(|who| self.machines[who].paused).filter(|until| *until > self.heap.now())
+        if let Some(until) =
+            who.map(|who| self.machines[who].paused_until).filter(|until| *until > self.heap.now())
         {
             return self.heap.at(until, Event::Crowd);
         }
@@ -66,12 +71,15 @@ impl World {
         self.heap.after(SECOND, Event::Crowd);
     }
 
+    /// Returns the member to which the crowd connects. This is the leader, or the member with the next index
+    /// if the scenario needs a learner.
     fn member_of_crowd(&self) -> Option<usize> {
         let behind_leader = usize::from(self.plan.shape.large_tables || self.closes_at_a_learner());
         self.book.leader().map(|leader| (leader + behind_leader) % self.machines.len())
     }
 
-    /// Whether the close of the large session is forwarded, with another session's write after it on the same link.
+    /// Returns whether the large session is closed through a learner, which then forwards another session's
+    /// write on the same link.
     fn closes_at_a_learner(&self) -> bool {
         self.plan.shape.large_session && self.plan.seed % 4 == 2
     }
@@ -85,7 +93,7 @@ impl World {
         }
     }
 
-    /// Asks a member for a new session, without the simulated network.
+    /// Opens a connection to a member and requests a new session, bypassing the simulated network.
     pub(super) fn connect_directly(&mut self, who: usize, number: usize, timeout: i32) -> Arc<Conn> {
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
@@ -156,7 +164,8 @@ impl World {
         }
     }
 
-    /// It lists and counts the children, and the member is asked for its metrics.
+    /// Lists and counts the children of the large znode, and reads the tree's ACL metric. None of this may
+    /// scan a whole table in one step.
     fn crowd_reads_tables(&mut self) {
         let Some(conn) = self.owner_of_tables() else { return };
         let list = Request::GetChildren { path: "/table".into(), watch: false, with_stat: false };
@@ -180,7 +189,7 @@ impl World {
             self.crowd_sends(&second, &creates(100, "/after-the-close", 1));
         }
         for conn in std::mem::take(&mut self.crowd.conns) {
-            self.tell(self.crowd.who, MemberInput::Client(Input::Disconnected { conn }));
+            self.send_input(self.crowd.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 
@@ -188,26 +197,29 @@ impl World {
         self.send_directly(self.crowd.who, conn, body);
     }
 
+    /// Passes a frame to a member, bypassing the simulated network.
     pub(super) fn send_directly(&mut self, who: usize, conn: &Arc<Conn>, body: &[u8]) {
         let now = self.now(who);
         let Some(shared) = self.machines[who].process.as_ref().map(|p| p.shared.clone()) else { return };
+        // A long list of children is built in pieces. Each piece counts as a separate step.
         while !prepare(&shared, conn, body) {
             self.drain(who);
         }
         if let Accepted::ToCore(input) = accept(&shared, conn, body, now.mono, now, false) {
-            self.tell(who, MemberInput::Client(input));
+            self.send_input(who, MemberInput::Client(input));
         }
     }
 
-    /// Sessions that nobody keeps any more, if there are some.
-    pub(super) fn left_of_crowd(&self) -> Option<String> {
+    /// Returns a failure message if too many sessions are still open, which means that those of the crowd
+    /// have not expired.
+    pub(super) fn leftover_crowd_sessions(&self) -> Option<String> {
         let (sessions, clients) = (self.history.sessions.len(), self.clients.len());
         let left = self.plan.shape.crowd > 0 && sessions > 4 * clients;
-        left.then(|| format!("{sessions} sessions of {clients} clients are left"))
+        left.then(|| format!("{sessions} sessions are still open, but there are only {clients} clients"))
     }
 }
 
-/// A request for so many ephemerals whose paths begin so.
+/// Returns a multi that creates `count` ephemerals, named `<path>-0`, `<path>-1` and so on.
 pub fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
     let create = |i: usize| {
         let request = Request::Create {
@@ -222,7 +234,7 @@ pub fn creates(xid: i32, path: &str, count: usize) -> Vec<u8> {
     frame(xid, OpCode::Multi, &Request::Multi((0..count).map(create).collect()))
 }
 
-/// A request for containers, each with an ACL of its own.
+/// Returns a multi that creates a container at each path, each with a different ACL.
 pub fn containers(xid: i32, paths: impl IntoIterator<Item = String>) -> Vec<u8> {
     let create = |path: String| {
         let own = Acl { id: Id::new("digest", format!("{path}:x")), ..Acl::open() };

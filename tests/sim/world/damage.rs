@@ -1,27 +1,27 @@
-//! What becomes of a disk: the image that a loss of power leaves, and damage to its files.
+//! Faults that change the content of a disk: the crash image that a power loss leaves, damaged files, and
+//! lost disks.
 //!
-//! # Invariants
-//!
-//! * What is chosen by number is counted: who asks for number 0 learns how many there are.
+//! A fault that selects a crash image or a kind of damage by number also stores the number of choices in
+//! `Summary::choices`. A test can therefore run choice 0 to find out how many others there are.
 
 use super::injected::ports;
 use super::{Event, World};
 use crate::book::id;
 use crate::fates::fates;
 use crate::heap::{MS, SECOND, Time};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::SECTOR;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::replica::member::LastCopyWarning;
 use std::path::PathBuf;
 
-/// Edits a file; what it held is so many bytes long.
+/// Damages the content of a file. The second argument is the length of the file without its trailing zeros.
 type Edit = fn(&mut Vec<u8>, usize);
 
-/// Ways to damage a file. No bit turns a digit into another: the epoch files have
-/// no checksum.
-const WAYS: [(&str, Edit); 6] = [
+/// The ways in which a file can be damaged. The flipped bits are chosen so that a digit never becomes another
+/// digit, which could not be detected because the epoch files have no checksum.
+const DAMAGE_KINDS: [(&str, Edit); 6] = [
     ("its first bit flips", |bytes, _| bytes[0] ^= 0x80),
     ("a bit flips in its middle", |bytes, written| bytes[written / 2] ^= 0x40),
     ("its last bit flips", |bytes, written| bytes[written - 1] ^= 0x40),
@@ -34,8 +34,8 @@ const WAYS: [(&str, Edit); 6] = [
 ];
 
 impl World {
-    /// The disk of a machine without power: what was not synced may be lost.
-    pub(super) fn lose_power(&mut self, who: Who) {
+    /// Replaces a member's disk with a crash image, in which unsynced operations may be lost.
+    pub(super) fn lose_power(&mut self, who: MemberIndex) {
         let machine = &mut self.machines[who];
         let rng = &mut machine.rng;
         machine.disk = match machine.image.take() {
@@ -48,19 +48,19 @@ impl World {
         };
     }
 
-    /// See [`What::WipeMajority`](crate::faults::What::WipeMajority).
+    /// See [`FaultKind::WipeMajority`](crate::faults::FaultKind::WipeMajority).
     pub(super) fn wipe_majority(&mut self, unheard_for: Time) {
         let last = self.history.log.last().expect("a history");
-        let holders: Vec<Who> = self.book.holders(last.zxid, last.chain).into_iter().collect();
+        let holders: Vec<MemberIndex> = self.book.holders(last.zxid, last.chain).into_iter().collect();
         let survivor = holders[self.rng.below(holders.len() as u64) as usize];
         for who in 0..self.machines.len() {
-            self.die(who, true);
+            self.kill(who, true);
         }
         for who in 0..self.machines.len() {
             if who != survivor {
-                self.empty(who);
-                self.book.pages[who].as_new = true;
-                self.book.pages[who].in_empty_majority = true;
+                self.empty_disk(who);
+                self.book.members[who].starts_as_new = true;
+                self.book.members[who].in_empty_majority = true;
                 ports(None).for_each(|port| self.net.cut(survivor, who, port));
             }
             let wait = self.rng.below(unheard_for.min(2 * SECOND));
@@ -68,21 +68,22 @@ impl World {
         }
     }
 
-    pub(super) fn lose_log_disk(&mut self, who: Who, lasts: Time) {
-        self.die(who, true);
+    pub(super) fn lose_log_disk(&mut self, who: MemberIndex, lasts: Time) {
+        self.kill(who, true);
         let state = self.machines[who].disk.state();
         let disk = MemDisk::with(state.clone());
         for path in state.names.keys().filter(|path| path.starts_with(self.dirs.data_log())) {
             disk.remove(path).expect("a file");
         }
         self.machines[who].disk = MemDisk::with(disk.state());
-        self.book.pages[who].damaged = true;
+        self.book.members[who].damaged = true;
         self.heap.after(lasts + MS, Event::Start { who });
     }
 
-    /// The member must recognize this as damage, and not as an interrupted write.
-    pub(super) fn flip_old_record(&mut self, who: Who) {
-        self.die(who, false);
+    /// Flips a bit in the middle of the newest log file, and restarts the member. The member must recognize
+    /// this as damage, and not mistake it for an interrupted write.
+    pub(super) fn flip_old_record(&mut self, who: MemberIndex) {
+        self.kill(who, false);
         let disk = MemDisk::with(self.machines[who].disk.state());
         let logs = oxkeeper::storage::names::logs(&disk, &self.dirs.log()).expect("a disk in memory");
         let newest = logs.last().expect("a log");
@@ -91,32 +92,39 @@ impl World {
             bytes[written / 2] ^= 0x40;
         });
         self.machines[who].disk = disk;
-        self.book.pages[who].damaged = true;
+        self.book.members[who].damaged = true;
         let repaired = self.summary.repaired;
         self.start(who);
-        assert!(self.summary.repaired > repaired, "I14: {} cuts acknowledged records off its log", id(who));
+        assert!(
+            self.summary.repaired > repaired,
+            "I14: {} truncates acknowledged records from its damaged log instead of repairing itself",
+            id(who)
+        );
     }
 
-    /// A member has a reason to refuse its leader only if the others have abandoned the history.
-    pub(super) fn warned(&mut self, who: Who, warning: &LastCopyWarning) {
-        self.say(|| format!("{} warns: {warning}", id(who)));
+    /// Handles a warning from a member. A member may refuse its leader only if it has the last copy of a
+    /// history that the others have abandoned.
+    pub(super) fn handle_warning(&mut self, who: MemberIndex, warning: &LastCopyWarning) {
+        self.trace(|| format!("{} warns: {warning}", id(who)));
         if matches!(warning, LastCopyWarning::Refused(_)) && !self.note_refusal(who) {
-            self.must(Some(format!("{} refuses its leader: {warning}", id(who))));
+            self.report_stuck(Some(format!("{} refuses its leader: {warning}", id(who))));
         }
     }
 
-    /// A file of a member that is down is damaged, or gone. Others hold everything by now.
-    pub(super) fn damage(&mut self, who: Who, number: usize) {
-        assert!(self.can_spare(who), "the others are behind");
+    /// Damages or deletes one file of a stopped member. `number` selects the file and the kind of damage. The
+    /// other members must already have the whole history.
+    pub(super) fn damage(&mut self, who: MemberIndex, number: usize) {
+        assert!(self.can_spare(who), "the other members do not have the whole history yet");
         let state = self.machines[who].disk.state();
-        // By now the system has written everything to the medium.
+        // Assume that the operating system has flushed all pending writes by now.
         let disk = MemDisk::with(state.clone());
         let written = |path: &PathBuf| state.read(path)?.iter().rposition(|b| *b != 0).map(|last| last + 1);
         let files: Vec<(&PathBuf, usize)> =
             state.names.keys().filter_map(|path| Some((path, written(path)?))).collect();
-        self.summary.choices = (files.len() * (WAYS.len() + 1)) as u64;
-        let (path, written) = files[number / (WAYS.len() + 1)];
-        let what = match WAYS.get(number % (WAYS.len() + 1)) {
+        // The extra choice for each file is to delete it.
+        self.summary.choices = (files.len() * (DAMAGE_KINDS.len() + 1)) as u64;
+        let (path, written) = files[number / (DAMAGE_KINDS.len() + 1)];
+        let what = match DAMAGE_KINDS.get(number % (DAMAGE_KINDS.len() + 1)) {
             Some((what, edit)) => {
                 disk.damage(path, |bytes| edit(bytes, written));
                 what
@@ -127,7 +135,7 @@ impl World {
             }
         };
         self.machines[who].disk = disk;
-        self.book.pages[who].damaged = true;
-        self.say(|| format!("{}: {}: {what}", id(who), path.display()));
+        self.book.members[who].damaged = true;
+        self.trace(|| format!("{}: {}: {what}", id(who), path.display()));
     }
 }

@@ -1,19 +1,21 @@
-//! TCP connection attempts at either port, scheduled by production's [`AddressRace`].
+//! TCP connection attempts to the election port or the quorum port, scheduled by the production
+//! [`AddressRace`].
 //!
-//! An attempt is answered if the network carries it both ways, the machine has power and the address is not silent.
-//! Otherwise its SYN is retransmitted as Linux does, after 1, 2, 4 and more seconds.
+//! An attempt gets an answer if the network works in both directions, the target machine has power, and the
+//! address is not the silent one. Otherwise the SYN is retransmitted as on Linux, after 1 s, 2 s, 4 s and so
+//! on.
 
 use super::{Event, INIT_LIMIT, TICK, World};
 use crate::book::id;
 use crate::heap::{SECOND, Time};
-use crate::net::{Port, Who};
+use crate::net::{MemberIndex, Port};
 use oxkeeper::zab::dialling::{AddressRace, RaceStep, leader_pauses};
 use std::time::Duration;
 
-/// The position of an address in a member's list.
+/// The index of an address in a member's list of addresses.
 type Address = usize;
 
-/// What a dial is for.
+/// The type of connection that a dial is trying to open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
     Election,
@@ -26,24 +28,24 @@ pub enum Purpose {
 
 /// A dial in progress.
 pub struct Dial {
-    pub to: Who,
+    pub to: MemberIndex,
     pub purpose: Purpose,
     race: AddressRace<Address>,
 }
 
-/// What happens to a dial.
+/// An event in the progress of a dial.
 pub enum DialEvent {
-    /// The time that the race asked for has come.
+    /// The time until which the race asked to wait has been reached.
     Due,
-    /// An unanswered SYN is sent again, and `next` later once more.
+    /// An unanswered SYN is sent again. `next` is the delay before the retransmission after this one.
     Retransmit { address: Address, next: Time },
-    /// The other host accepts or refuses.
+    /// The target host accepts or refuses the connection.
     Answer { address: Address },
 }
 
 impl World {
-    /// Starts a dial with the limits that a server has by default.
-    pub(super) fn begin_dial(&mut self, who: Who, to: Who, purpose: Purpose) {
+    /// Starts a dial, with the default timeouts of a real server.
+    pub(super) fn begin_dial(&mut self, who: MemberIndex, to: MemberIndex, purpose: Purpose) {
         let now = self.now(who).mono;
         let quorum = &self.settings.quorum;
         let mut race = match purpose {
@@ -63,17 +65,17 @@ impl World {
         self.run_race(who, number);
     }
 
-    pub(super) fn cancel_dials(&mut self, who: Who, is_cancelled: impl Fn(&Dial) -> bool) {
+    pub(super) fn cancel_dials(&mut self, who: MemberIndex, is_cancelled: impl Fn(&Dial) -> bool) {
         if let Some(process) = &mut self.machines[who].process {
             process.dials.retain(|_, dial| !is_cancelled(dial));
         }
     }
 
-    fn dial_mut(&mut self, who: Who, number: u64) -> Option<&mut Dial> {
+    fn dial_mut(&mut self, who: MemberIndex, number: u64) -> Option<&mut Dial> {
         self.machines[who].process.as_mut()?.dials.get_mut(&number)
     }
 
-    fn run_race(&mut self, who: Who, number: u64) {
+    fn run_race(&mut self, who: MemberIndex, number: u64) {
         let now = self.now(who).mono;
         while let Some(dial) = self.dial_mut(who, number) {
             match dial.race.poll(now) {
@@ -87,22 +89,22 @@ impl World {
         }
     }
 
-    fn send_syn(&mut self, who: Who, number: u64, address: Address, patience: Time) {
+    fn send_syn(&mut self, who: MemberIndex, number: u64, address: Address, patience: Time) {
         let Some(&mut Dial { to, purpose, .. }) = self.dial_mut(who, number) else { return };
         let port = if purpose == Purpose::Election { Port::Election } else { Port::Quorum };
         let is_answered = self.net.connects(who, to, port)
             && !self.machines[to].is_off
             && self.plan.shape.silent_address != Some(address);
         let (wait, event) = if is_answered {
-            (self.net.way(who, to) + self.net.way(to, who), DialEvent::Answer { address })
+            (self.net.draw_delay(who, to) + self.net.draw_delay(to, who), DialEvent::Answer { address })
         } else {
             (patience, DialEvent::Retransmit { address, next: 2 * patience })
         };
         self.heap.after(wait, Event::Dial { who, number, event });
     }
 
-    /// Does nothing if the dial has ended meanwhile.
-    pub(super) fn dial_event(&mut self, who: Who, number: u64, event: DialEvent) {
+    /// Handles an event for a dial. Does nothing if the dial has ended in the meantime.
+    pub(super) fn dial_event(&mut self, who: MemberIndex, number: u64, event: DialEvent) {
         let Some(&mut Dial { to, purpose, .. }) = self.dial_mut(who, number) else { return };
         match event {
             DialEvent::Due => self.run_race(who, number),
@@ -118,19 +120,21 @@ impl World {
         }
     }
 
-    fn listens(&self, who: Who, purpose: Purpose) -> bool {
+    fn listens(&self, who: MemberIndex, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Election => self.machines[who].process.is_some(),
             Purpose::Link { relay, .. } => self.accepts_links(who, relay),
         }
     }
 
-    fn end_dial(&mut self, who: Who, number: u64, is_connected: bool) {
+    fn end_dial(&mut self, who: MemberIndex, number: u64, is_connected: bool) {
         let machine = &mut self.machines[who];
         let life = machine.life;
         let dial = machine.process.as_mut().and_then(|process| process.dials.remove(&number));
         let Some(Dial { to, purpose, .. }) = dial else { return };
-        self.say(|| format!("{} has dialled {} for {purpose:?}, connected {is_connected}", id(who), id(to)));
+        self.trace(|| {
+            format!("{} has dialled {} for {purpose:?}, connected {is_connected}", id(who), id(to))
+        });
         match purpose {
             Purpose::Election => self.election_dial_ended(who, to, is_connected),
             Purpose::Link { link, relay } if is_connected => {

@@ -1,60 +1,62 @@
-//! Disks: the log thread and the snapshot thread of production, at virtual times.
+//! Simulates a member's disk thread and snapshot thread, by running the production code at virtual times.
 //!
 //! # Invariants
 //!
-//! * Handing over, carrying out and telling are three moments: a crash may come between any two.
-//! * The page of a member follows its disk at the moment at which something was carried out.
+//! * Queueing an operation, executing it, and reporting its completion are three separate events. A crash can
+//!   occur between any two of them.
+//! * The durable state in a member's record is updated when an operation is executed, which is before the
+//!   member learns of it.
 
 use super::{Event, TICK, World};
 use crate::book::id;
-use crate::check::Seen;
+use crate::check::Observation;
 use crate::heap::MS;
-use crate::history::{self, upto};
-use crate::net::{Who, exponential};
+use crate::history::{self, count_up_to};
+use crate::net::{MemberIndex, exponential};
 use oxkeeper::driver::SnapshotJob;
 use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{DiskDone, DiskOp};
 use oxkeeper::types::{ServerRole, Zxid};
 use std::hash::Hash;
 
-/// Bytes of a snapshot that are written at a time.
+/// The number of bytes of a snapshot that are written in one step.
 const CHUNK: usize = 8 << 10;
 
-/// Bytes that the search for a learner's place may read.
+/// The maximum number of bytes that a leader may read to find a learner's position in its log (I15).
 const LONGEST_SEARCH: u64 = 4 << 20;
 
 impl World {
-    /// A disk operation goes to the log thread.
-    pub(super) fn hand_over(&mut self, who: Who, op: DiskOp) {
+    /// Queues an operation for the disk thread, and updates the log in the member's record.
+    pub(super) fn queue_disk_op(&mut self, who: MemberIndex, op: DiskOp) {
         self.guard_last_copy(who, &op);
-        let page = &mut self.book.pages[who];
+        let page = &mut self.book.members[who];
         match &op {
             DiskOp::Append(p) => {
                 let before = history::last(&page.log);
                 let zxid = p.zxid.0;
                 history::push(&mut page.log, zxid, p.bytes.clone());
                 (who, zxid, &p.bytes[..]).hash(&mut self.hash);
-                self.see(&Seen::Appended { who, before, zxid });
+                self.see(&Observation::Appended { who, before, zxid });
             }
             DiskOp::Truncate(to) => {
-                let end = upto(&page.log, to.0);
+                let end = count_up_to(&page.log, to.0);
                 let log = page.log.clone();
-                page.before.get_or_insert(log);
+                page.previous_log.get_or_insert(log);
                 page.log.truncate(end);
-                self.say(|| format!("{} cuts its log behind {to}", id(who)));
+                self.trace(|| format!("{} truncates its log after {to}", id(who)));
             }
             DiskOp::Install { link } => {
                 let log = page.log.clone();
-                page.before.get_or_insert(log);
+                page.previous_log.get_or_insert(log);
                 let pipe =
                     self.machines[who].process.as_ref().and_then(|p| p.links.get(&link.0)).map(|l| l.pipe);
                 let sent = pipe.and_then(|p| self.net.pipes.get(&p)).and_then(|p| p.snapshot.clone());
-                self.book.pages[who].log = sent.unwrap_or_default();
-                self.say(|| {
+                self.book.members[who].log = sent.unwrap_or_default();
+                self.trace(|| {
                     format!(
                         "{} installs a snapshot up to {}",
                         id(who),
-                        history::z(history::last(&self.book.pages[who].log))
+                        history::z(history::last(&self.book.members[who].log))
                     )
                 });
             }
@@ -64,40 +66,44 @@ impl World {
         p.queue.push(op);
         if !p.busy {
             p.busy = true;
-            self.ask_for_work(who);
+            self.schedule_disk_work(who);
         }
     }
 
-    fn ask_for_work(&mut self, who: Who) {
-        let mean = self.plan.shape.sync;
+    fn schedule_disk_work(&mut self, who: MemberIndex) {
+        let mean = self.plan.shape.sync_time;
         let machine = &mut self.machines[who];
         let wait = MS / 20 + exponential(&mut machine.rng, mean) + machine.stall;
         let life = machine.life;
-        self.heap.after(wait, Event::Work { who, life });
+        self.heap.after(wait, Event::DiskWork { who, life });
     }
 
-    /// The log thread carries out what was handed over.
-    pub(super) fn work(&mut self, who: Who) {
+    /// Executes the queued disk operations.
+    pub(super) fn execute_disk_ops(&mut self, who: MemberIndex) {
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return };
-        // Like a real disk thread, this one notices a frozen device only when it has something to write.
+        // Like a real disk thread, this one blocks on a frozen device only if it has something to write.
         let writes = p.queue.iter().any(|op| !matches!(op, DiskOp::Settle | DiskOp::Committed(_)));
         if writes && self.heap.now() < machine.frozen_until {
-            return self.heap.at(machine.frozen_until, Event::Work { who, life: machine.life });
+            return self.heap.at(machine.frozen_until, Event::DiskWork { who, life: machine.life });
         }
         let mut ops = std::mem::take(&mut p.queue);
         let searches = ops.iter().filter(|op| matches!(op, DiskOp::Find { .. })).count() as u64;
         let before = machine.disk.bytes_read();
         let done = p.worker.handle(&mut ops);
         let read = (machine.disk.bytes_read() - before).checked_div(searches).unwrap_or(0);
-        assert!(read <= LONGEST_SEARCH, "I15: {} reads {read} bytes for a learner's place", id(who));
-        self.carried_out(who, done);
+        assert!(
+            read <= LONGEST_SEARCH,
+            "I15: {} reads {read} bytes to find a learner's position in the log",
+            id(who)
+        );
+        self.finish_disk_ops(who, done);
     }
 
-    /// The log thread looks after the disk, when it has nothing else to do.
-    pub(super) fn look(&mut self, who: Who) {
+    /// Runs the periodic disk check, unless the disk thread is busy, and schedules the next one.
+    pub(super) fn check_disk(&mut self, who: MemberIndex) {
         let life = self.machines[who].life;
-        self.heap.after(TICK, Event::Look { who, life });
+        self.heap.after(TICK, Event::DiskCheck { who, life });
         let Some(p) = &mut self.machines[who].process else { return };
         if p.busy {
             return;
@@ -110,89 +116,94 @@ impl World {
             if let Some(p) = &mut self.machines[who].process {
                 p.busy = true;
             }
-            self.carried_out(who, done);
+            self.finish_disk_ops(who, done);
         }
     }
 
-    fn carried_out(&mut self, who: Who, done: Vec<DiskDone>) {
-        if self.dies_with_its_disk(who) {
+    /// Records the results of executed disk operations, and schedules their report to the member.
+    fn finish_disk_ops(&mut self, who: MemberIndex, done: Vec<DiskDone>) {
+        if self.crash_if_due(who) {
             return;
         }
         let machine = &self.machines[who];
         if machine.fails_at.is_some_and(|at| machine.disk.ops() >= at) {
-            self.book.pages[who].failed.get_or_insert(self.heap.now());
+            self.book.members[who].disk_failed_at.get_or_insert(self.heap.now());
         }
         for d in &done {
-            self.book_disk(who, d);
+            self.record_completion(who, d);
         }
         let life = self.machines[who].life;
         if let Some(p) = &mut self.machines[who].process {
             p.done.extend(done);
         }
-        self.heap.after(MS / 20, Event::Done { who, life });
+        self.heap.after(MS / 20, Event::DiskCompletion { who, life });
     }
 
-    /// Was the disk operation reached with which this process dies?
-    fn dies_with_its_disk(&mut self, who: Who) -> bool {
+    /// Crashes the member if its disk has reached the operation at which a crash was scheduled. Returns
+    /// whether it crashed.
+    fn crash_if_due(&mut self, who: MemberIndex) -> bool {
         let machine = &self.machines[who];
         let dies = machine.dies_at.is_some_and(|at| machine.disk.ops() >= at);
         if dies {
-            self.die(who, true);
+            self.kill(who, true);
         }
         dies
     }
 
-    /// Writes down what a disk holds from now on.
-    fn book_disk(&mut self, who: Who, done: &DiskDone) {
+    /// Updates the member's record with the result of a disk operation, and reports new epochs and reloaded
+    /// state to the checkers.
+    fn record_completion(&mut self, who: MemberIndex, done: &DiskDone) {
         match done {
             DiskDone::Logged { durable: Some(d), .. } => {
-                let page = &mut self.book.pages[who];
-                page.group = page.durable;
+                let page = &mut self.book.members[who];
+                page.durable_before_last_group = page.durable;
                 page.durable = page.durable.max(d.get().0);
                 (who, page.durable).hash(&mut self.hash);
             }
             DiskDone::AcceptedEpochSet(e) => {
-                self.see(&Seen::Epoch { who, accepted: true, epoch: *e.get() });
-                self.book.pages[who].accepted = *e.get();
+                self.see(&Observation::Epoch { who, accepted: true, epoch: *e.get() });
+                self.book.members[who].accepted = *e.get();
             }
             DiskDone::CurrentEpochSet(e) => {
-                self.see(&Seen::Epoch { who, accepted: false, epoch: *e.get() });
-                let page = &mut self.book.pages[who];
-                (page.current, page.wiped, page.emptied, page.doubtful) = (*e.get(), false, false, None);
+                self.see(&Observation::Epoch { who, accepted: false, epoch: *e.get() });
+                let page = &mut self.book.members[who];
+                (page.current, page.wiped, page.emptied, page.doubtful_since) =
+                    (*e.get(), false, false, None);
             }
             DiskDone::Reloaded { last, recovered, .. } => {
-                let page = &mut self.book.pages[who];
-                page.before = None;
+                let page = &mut self.book.members[who];
+                page.previous_log = None;
                 page.durable = last.get().0;
                 page.delivered = 0;
                 let (last, least) = (last.get().0, history::last(&page.log));
-                // Its own log, read anew, is trusted; a leader's snapshot is not all of what the leader has.
-                page.doubtful = page.doubtful.filter(|_| page.role != ServerRole::Looking);
+                // A LOOKING member has reloaded its own log, and trusts it from now on. A learner remains in
+                // doubt, because a snapshot may not include the leader's whole history.
+                page.doubtful_since = page.doubtful_since.filter(|_| page.role != ServerRole::Looking);
                 let (found, doubtful) = (recovered, false);
-                self.see(&Seen::Recovered { who, last, least, doubtful, found, differences: 0 });
+                self.see(&Observation::Recovered { who, last, least, doubtful, found, differences: 0 });
             }
             DiskDone::Settled { last } => {
-                let page = &mut self.book.pages[who];
-                let end = upto(&page.log, last.get().0);
+                let page = &mut self.book.members[who];
+                let end = count_up_to(&page.log, last.get().0);
                 page.log.truncate(end);
             }
             _ => {}
         }
     }
 
-    /// The log thread tells what it did.
-    pub(super) fn done(&mut self, who: Who) {
+    /// Reports the completed disk operations to the member, and schedules the next batch if more are queued.
+    pub(super) fn report_completions(&mut self, who: MemberIndex) {
         let life = self.machines[who].life;
         let Some(p) = &mut self.machines[who].process else { return };
         for done in std::mem::take(&mut p.done) {
             let reloaded = matches!(done, DiskDone::Reloaded { .. });
             if let DiskDone::Failed(why) = &done {
-                self.say(|| format!("{}: disk failed: {why}", id(who)));
-                self.book.pages[who].failed.get_or_insert(self.heap.now());
-                self.book.pages[who].knows = true;
+                self.trace(|| format!("{}: disk failed: {why}", id(who)));
+                self.book.members[who].disk_failed_at.get_or_insert(self.heap.now());
+                self.book.members[who].knows_disk_failed = true;
             }
             let due = matches!(done, DiskDone::Logged { snapshot_due: true, .. });
-            self.tell(who, MemberInput::Disk(done));
+            self.send_input(who, MemberInput::Disk(done));
             if !self.alive(who, life) {
                 return;
             }
@@ -206,11 +217,11 @@ impl World {
         let Some(p) = &mut self.machines[who].process else { return };
         match p.queue.is_empty() {
             true => p.busy = false,
-            false => self.ask_for_work(who),
+            false => self.schedule_disk_work(who),
         }
     }
 
-    fn begin_snapshot(&mut self, who: Who) {
+    fn begin_snapshot(&mut self, who: MemberIndex) {
         let (dir, life) = (self.dirs.snap(), self.machines[who].life);
         let disk = self.machines[who].disk.clone();
         let Some(p) = &mut self.machines[who].process else { return };
@@ -218,19 +229,19 @@ impl World {
             p.job = SnapshotJob::begin(&p.shared, &disk, &dir, &self.rules, &p.worker.history_lock())
                 .ok()
                 .flatten();
-            self.heap.after(MS, Event::Step { who, life });
+            self.heap.after(MS, Event::SnapshotStep { who, life });
         }
     }
 
-    /// The snapshot thread writes a piece.
-    pub(super) fn step(&mut self, who: Who) {
+    /// Writes the next chunk of the snapshot that is in progress.
+    pub(super) fn write_snapshot_chunk(&mut self, who: MemberIndex) {
         let life = self.machines[who].life;
         let Some(p) = &mut self.machines[who].process else { return };
         let Some(mut job) = p.job.take() else { return };
         match job.step(CHUNK) {
             Ok(true) => {
                 p.job = Some(job);
-                self.heap.after(MS, Event::Step { who, life });
+                self.heap.after(MS, Event::SnapshotStep { who, life });
             }
             Ok(false) => {
                 let zxid = job.zxid();
@@ -239,11 +250,11 @@ impl World {
             }
             Err(_) => {}
         }
-        self.dies_with_its_disk(who);
+        self.crash_if_due(who);
     }
 
-    fn snapshot_made(&mut self, who: Who, zxid: Zxid, made: bool) {
-        self.say(|| format!("{}: snapshot {zxid}, made {made}", id(who)));
+    fn snapshot_made(&mut self, who: MemberIndex, zxid: Zxid, made: bool) {
+        self.trace(|| format!("{}: snapshot {zxid}, made {made}", id(who)));
         let machine = &mut self.machines[who];
         if made
             && machine.rng.below(2) == 0

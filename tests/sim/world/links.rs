@@ -1,18 +1,17 @@
-//! Connections between members: notifications, and the streams of learners and leaders.
+//! The traffic between members: election notifications, and the quorum connections between leaders and
+//! learners.
 //!
-//! # Invariants
-//!
-//! * What arrives are bytes; the codecs of production make packets of them.
-//! * A notification that cannot leave is replaced by a newer one, as in a queue of length one.
+//! Messages travel as bytes, and are encoded and decoded by the production codecs. A notification that cannot
+//! be sent is kept until a newer one replaces it, as in a queue of length one.
 
 use super::dials::Purpose;
 use super::members::{Link, Process};
 use super::{Event, World};
 use crate::book::id;
-use crate::check::{Seen, sessions_in};
+use crate::check::{Observation, sessions_in};
 use crate::heap::{MS, SECOND};
-use crate::history::upto;
-use crate::net::{Port, Who};
+use crate::history::count_up_to;
+use crate::net::{MemberIndex, Port};
 use bytes::BytesMut;
 use oxkeeper::driver::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
 use oxkeeper::peer::codec::write_packet;
@@ -21,15 +20,15 @@ use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
 use oxkeeper::types::{LinkId, ServerRole, Zxid};
 use std::hash::Hash;
 
-/// Largest payload of a packet.
+/// The maximum size of a packet's payload.
 const PACKET_BYTES: usize = 4 << 20;
-/// Bytes of a snapshot that travel as one.
+/// The number of bytes of a snapshot that are sent in one piece.
 const CHUNK: usize = 16 << 10;
 
 impl World {
-    /// A notification leaves.
-    pub(super) fn notify(&mut self, from: Who, to: Who, note: &Notification) {
-        self.see(&Seen::Voted { who: from, note });
+    /// Sends an election notification.
+    pub(super) fn notify(&mut self, from: MemberIndex, to: MemberIndex, note: &Notification) {
+        self.see(&Observation::Voted { who: from, note });
         let mut bytes = Vec::new();
         note.encode(&mut bytes);
         bytes.hash(&mut self.hash);
@@ -45,8 +44,8 @@ impl World {
         }
     }
 
-    /// A heartbeat leaves. One that cannot is dropped: the next one follows soon.
-    pub(super) fn heartbeat(&mut self, from: Who, to: Who, heartbeat: &Heartbeat) {
+    /// Sends a heartbeat. A heartbeat that cannot be sent is dropped, because the next one follows soon.
+    pub(super) fn heartbeat(&mut self, from: MemberIndex, to: MemberIndex, heartbeat: &Heartbeat) {
         let mut bytes = Vec::new();
         heartbeat.encode(&mut bytes);
         if self.plan.shape.dials {
@@ -56,10 +55,11 @@ impl World {
         }
     }
 
-    /// Carries a message in a run without dials, in which any two running members are connected.
-    fn carry_note(&mut self, from: Who, to: Who, bytes: Vec<u8>) {
+    /// Sends a message to an election port in a run that does not simulate dialling. In such a run, any two
+    /// running members are connected.
+    fn carry_note(&mut self, from: MemberIndex, to: MemberIndex, bytes: Vec<u8>) {
         if self.machines[to].process.is_none() {
-            let wait = 2 * self.net.way(from, to);
+            let wait = 2 * self.net.draw_delay(from, to);
             let life = self.machines[from].life;
             self.heap.after(wait, Event::PeerLost { at: from, peer: to, life });
             return;
@@ -69,50 +69,52 @@ impl World {
         self.heap.at(at, Event::Note { from, to, life, bytes });
     }
 
-    /// A notification arrives.
-    pub(super) fn note(&mut self, from: Who, to: Who, bytes: &[u8]) {
+    /// Delivers a notification or heartbeat that has arrived at an election port.
+    pub(super) fn receive_note(&mut self, from: MemberIndex, to: MemberIndex, bytes: &[u8]) {
         if let Some(heartbeat) = Heartbeat::decode(bytes) {
-            return self.tell(to, MemberInput::Heartbeat { from: id(from), heartbeat });
+            return self.send_input(to, MemberInput::Heartbeat { from: id(from), heartbeat });
         }
         match Notification::decode(bytes) {
             Ok(Some(note)) => {
-                self.say(|| format!("{} hears {}: {note:?}", id(to), id(from)));
-                self.tell(to, MemberInput::Notification { from: id(from), note });
+                self.trace(|| format!("{} hears {}: {note:?}", id(to), id(from)));
+                self.send_input(to, MemberInput::Notification { from: id(from), note });
             }
             other => panic!("a notification of our own does not decode: {other:?}"),
         }
     }
 
-    pub(super) fn peer_lost(&mut self, at: Who, peer: Who) {
-        self.tell(at, MemberInput::PeerLost(id(peer)));
+    pub(super) fn peer_lost(&mut self, at: MemberIndex, peer: MemberIndex) {
+        self.send_input(at, MemberInput::PeerLost(id(peer)));
     }
 
-    /// A member dials a quorum port, or the port of a `relay`.
-    pub(super) fn dial(&mut self, from: Who, link: u64, to: Who, relay: bool) {
+    /// Starts connecting to the quorum port of `to` or, if `relay` is set, to the port on which `to` serves
+    /// observers.
+    pub(super) fn dial(&mut self, from: MemberIndex, link: u64, to: MemberIndex, relay: bool) {
         if self.plan.shape.dials {
             return self.begin_dial(from, to, Purpose::Link { link, relay });
         }
-        let (wait, life) = (2 * self.net.way(from, to), self.machines[from].life);
+        let (wait, life) = (2 * self.net.draw_delay(from, to), self.machines[from].life);
         match self.net.connects(from, to, Port::Quorum) {
             true => self.heap.after(wait, Event::Dialled { from, to, link, life, relay }),
-            // Nobody answers: cnxTimeout.
+            // The attempt gets no answer, and fails after `cnxTimeout`.
             false => self.heap.after(5 * SECOND, Event::Refused { who: from, link, life }),
         }
     }
 
-    /// Whether a member's quorum port is open, or the port at which it is a `relay`.
-    pub(super) fn accepts_links(&self, who: Who, relay: bool) -> bool {
-        let leads = self.book.pages[who].role == oxkeeper::types::ServerRole::Leader;
+    /// Returns whether a member is listening on its quorum port or, if `relay` is set, on its port for
+    /// observers.
+    pub(super) fn accepts_links(&self, who: MemberIndex, relay: bool) -> bool {
+        let leads = self.book.members[who].role == oxkeeper::types::ServerRole::Leader;
         let listens = |host: &Process| if relay { host.member.status().serves_observers } else { leads };
         self.machines[who].process.as_ref().is_some_and(listens)
     }
 
-    /// A connection request arrives.
-    pub(super) fn dialled(&mut self, from: Who, to: Who, link: u64, relay: bool) {
+    /// Handles a connection request that has arrived at `to`, which accepts it if it is listening.
+    pub(super) fn dialled(&mut self, from: MemberIndex, to: MemberIndex, link: u64, relay: bool) {
         let life = self.machines[from].life;
         let listens = self.accepts_links(to, relay);
         let Some(host) = self.machines[to].process.as_mut().filter(|_| listens) else {
-            let wait = self.net.way(to, from);
+            let wait = self.net.draw_delay(to, from);
             self.heap.after(wait, Event::Refused { who: from, link, life });
             return;
         };
@@ -122,17 +124,17 @@ impl World {
         let pipe = self.net.connect((from, link), (to, number), lives);
         self.add_link(to, number, pipe, from, false);
         self.add_link(from, link, pipe, to, true);
-        self.tell(from, MemberInput::LinkUp { link: LinkId(link) });
+        self.send_input(from, MemberInput::LinkUp { link: LinkId(link) });
     }
 
-    fn add_link(&mut self, who: Who, number: u64, pipe: u64, peer: Who, known: bool) {
+    fn add_link(&mut self, who: MemberIndex, number: u64, pipe: u64, peer: MemberIndex, known: bool) {
         if let Some(p) = &mut self.machines[who].process {
             p.links.insert(number, Link { pipe, peer, inbox: BytesMut::new(), receiver: None, known });
         }
     }
 
-    /// A member sends something over a connection.
-    pub(super) fn send(&mut self, who: Who, link: u64, item: LinkItem) {
+    /// Sends packets, a range of the log or a snapshot over a quorum connection.
+    pub(super) fn send(&mut self, who: MemberIndex, link: u64, item: LinkItem) {
         let Some((pipe, peer)) =
             self.machines[who].process.as_ref().and_then(|p| p.links.get(&link)).map(|l| (l.pipe, l.peer))
         else {
@@ -140,86 +142,89 @@ impl World {
         };
         match item {
             LinkItem::Bytes(bytes) => {
-                self.show(who, peer, pipe, &bytes);
-                self.put(pipe, who, Some(bytes.to_vec()));
+                self.observe_sent(who, peer, pipe, &bytes);
+                self.write_to_pipe(pipe, who, Some(bytes.to_vec()));
             }
             LinkItem::Log { after, upto } => {
                 self.send_log(who, pipe, after, upto);
-                self.sent(who, link, pipe);
+                self.schedule_sent(who, link, pipe);
             }
             LinkItem::Snapshot(snapshot) => {
                 self.send_snapshot(who, pipe, snapshot);
-                self.sent(who, link, pipe);
+                self.schedule_sent(who, link, pipe);
             }
         }
     }
 
-    /// A stream has left when its last bytes arrive: what is written meanwhile is to be caught up with.
-    fn sent(&mut self, who: Who, link: u64, pipe: u64) {
+    /// Schedules the report that a snapshot or a range of the log has been sent. The report comes only when
+    /// the last byte has arrived, so the learner still has to catch up on the transactions that are written
+    /// in the meantime.
+    fn schedule_sent(&mut self, who: MemberIndex, link: u64, pipe: u64) {
         let Some(p) = self.net.pipes.get(&pipe) else { return };
-        let (at, life) = (p.last[p.end(who)].max(self.heap.now()), self.machines[who].life);
+        let (at, life) = (p.last_arrival[p.end(who)].max(self.heap.now()), self.machines[who].life);
         self.heap.at(at, Event::Sent { who, link, life });
     }
 
-    /// Shows the packets that leave to the checkers.
-    fn show(&mut self, who: Who, to: Who, pipe: u64, bytes: &[u8]) {
+    /// Decodes outgoing packets and passes them to the checkers.
+    fn observe_sent(&mut self, who: MemberIndex, to: MemberIndex, pipe: u64, bytes: &[u8]) {
         let mut rest = BytesMut::from(bytes);
         while let Ok(Some(packet)) = Packet::decode(&mut rest, PACKET_BYTES) {
             if packet.kind == PacketKind::NewLeader {
                 self.note_initial(who, packet.zxid);
             }
-            self.say(|| format!("{} -> {}: {:?} {}", id(who), id(to), packet.kind, packet.zxid));
+            self.trace(|| format!("{} -> {}: {:?} {}", id(who), id(to), packet.kind, packet.zxid));
             let disk = self.machines[who].disk.clone();
-            let seen = Seen::Sent { who, pipe, packet: &packet, disk: &disk };
+            let seen = Observation::Sent { who, pipe, packet: &packet, disk: &disk };
             match matches!(packet.kind, PacketKind::Ack | PacketKind::AckEpoch) {
-                true => self.see_promise(&seen),
+                true => self.see_ack(&seen),
                 false => self.see(&seen),
             }
         }
     }
 
-    /// The first NEWLEADER of an epoch: everything of earlier epochs is its initial history.
-    fn note_initial(&mut self, who: Who, epoch: Zxid) {
-        let log = &self.book.pages[who].log;
+    /// Records the initial history of an epoch when its first NEWLEADER is sent. That history consists of all
+    /// transactions from earlier epochs in the leader's log.
+    fn note_initial(&mut self, who: MemberIndex, epoch: Zxid) {
+        let log = &self.book.members[who].log;
         let last = log.iter().rev().find(|e| e.zxid < epoch.0);
         let initial = last.map_or((0, 0), |e| (e.zxid, e.chain));
-        self.book.initial.entry(epoch.epoch()).or_insert(initial);
+        self.book.initial_histories.entry(epoch.epoch()).or_insert(initial);
     }
 
-    fn send_log(&mut self, who: Who, pipe: u64, after: Zxid, to: Zxid) {
+    fn send_log(&mut self, who: MemberIndex, pipe: u64, after: Zxid, to: Zxid) {
         let Some(p) = &self.machines[who].process else { return };
         let mut out = Vec::new();
         let records = p.worker.storage().read_after(after);
-        let Ok(mut records) = records else { return self.end(pipe, who) };
+        let Ok(mut records) = records else { return self.close_pipe_end(pipe, who) };
         loop {
-            let Ok(next) = records.next_entry() else { return self.end(pipe, who) };
+            let Ok(next) = records.next_entry() else { return self.close_pipe_end(pipe, who) };
             let Some((zxid, bytes)) = next.filter(|(zxid, _)| *zxid <= to) else { break };
             write_packet(PacketKind::Proposal, zxid, Some(&bytes), &mut out);
             write_packet(PacketKind::Commit, zxid, None, &mut out);
         }
-        self.put(pipe, who, Some(out));
+        self.write_to_pipe(pipe, who, Some(out));
     }
 
-    fn send_snapshot(&mut self, who: Who, pipe: u64, snapshot: OpenSnapshot) {
-        let Some((shared, task)) = snapshot.into_parts() else { return self.end(pipe, who) };
+    fn send_snapshot(&mut self, who: MemberIndex, pipe: u64, snapshot: OpenSnapshot) {
+        let Some((shared, task)) = snapshot.into_parts() else { return self.close_pipe_end(pipe, who) };
         let mut sender = SnapshotSender::new(shared, task);
-        let log = &self.book.pages[who].log;
-        let history = log[..upto(log, sender.zxid().0)].to_vec();
+        let log = &self.book.members[who].log;
+        let history = log[..count_up_to(log, sender.zxid().0)].to_vec();
         if let Some(p) = self.net.pipes.get_mut(&pipe) {
             p.snapshot = Some(history);
         }
         loop {
             let mut chunk = Vec::new();
-            let Ok(more) = sender.chunk(CHUNK, &mut chunk) else { return self.end(pipe, who) };
-            self.put(pipe, who, Some(chunk));
+            let Ok(more) = sender.chunk(CHUNK, &mut chunk) else { return self.close_pipe_end(pipe, who) };
+            self.write_to_pipe(pipe, who, Some(chunk));
             if !more {
                 return;
             }
         }
     }
 
-    /// Puts bytes, or the end, into a direction of a connection.
-    pub(super) fn put(&mut self, pipe: u64, from: Who, bytes: Option<Vec<u8>>) {
+    /// Sends bytes from one end of a quorum connection. `None` sends the end of the stream.
+    pub(super) fn write_to_pipe(&mut self, pipe: u64, from: MemberIndex, bytes: Option<Vec<u8>>) {
         bytes.hash(&mut self.hash);
         let Some(p) = self.net.pipes.get(&pipe) else { return };
         let end = p.end(from);
@@ -230,15 +235,15 @@ impl World {
             }
             return;
         }
-        let at = self.heap.now() + self.net.way(from, to);
+        let at = self.heap.now() + self.net.draw_delay(from, to);
         let Some(p) = self.net.pipes.get_mut(&pipe) else { return };
-        p.last[end] = at.max(p.last[end]);
-        let at = p.last[end];
+        p.last_arrival[end] = at.max(p.last_arrival[end]);
+        let at = p.last_arrival[end];
         self.heap.at(at, Event::Bytes { pipe, end: 1 - end, bytes });
     }
 
-    /// A cut healed: what it held back goes on.
-    pub(super) fn release(&mut self, from: Who, to: Who) {
+    /// Sends the data that a cut was holding back from `from` to `to`, after that cut has healed.
+    pub(super) fn release(&mut self, from: MemberIndex, to: MemberIndex) {
         for pipe in self.net.pipes_at(from) {
             let Some(p) = self.net.pipes.get_mut(&pipe) else { continue };
             let end = p.end(from);
@@ -246,7 +251,7 @@ impl World {
                 continue;
             }
             for bytes in std::mem::take(&mut p.held[end]) {
-                self.put(pipe, from, bytes);
+                self.write_to_pipe(pipe, from, bytes);
             }
         }
         self.flush_segments(from, to);
@@ -257,7 +262,7 @@ impl World {
         }
     }
 
-    /// Bytes arrive at an end.
+    /// Handles bytes, or the end of the stream, that have arrived at one end of a quorum connection.
     pub(super) fn arrive(&mut self, pipe: u64, end: usize, bytes: Option<Vec<u8>>) {
         let Some(p) = self.net.pipes.get(&pipe).filter(|p| p.open[end]) else { return };
         let (who, link) = p.at(end);
@@ -273,12 +278,12 @@ impl World {
         self.read(who, link);
     }
 
-    fn link(&mut self, who: Who, link: u64) -> Option<&mut Link> {
+    fn link(&mut self, who: MemberIndex, link: u64) -> Option<&mut Link> {
         self.machines[who].process.as_mut()?.links.get_mut(&link)
     }
 
-    /// Takes whole packets, and snapshots, out of what has arrived.
-    fn read(&mut self, who: Who, link: u64) {
+    /// Decodes the complete packets and the snapshot data in a link's inbox, and passes them to the member.
+    fn read(&mut self, who: MemberIndex, link: u64) {
         let (life, batches) = (self.machines[who].life, self.plan.shape.commit_batches);
         loop {
             let Some(l) = self.link(who, link) else { return };
@@ -297,24 +302,25 @@ impl World {
             let is_commit = |packet: &Packet| packet.kind == PacketKind::Commit;
             let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
             let one_of_many = batches && is_commit(&packet) && next().as_ref().is_some_and(is_commit);
+            // The accepting member learns about a connection only when the first packet arrives.
             if !std::mem::replace(&mut l.known, true) {
                 let from = format!("{}", id(l.peer));
-                self.tell(who, MemberInput::LinkAccepted { link: LinkId(link), from });
+                self.send_input(who, MemberInput::LinkAccepted { link: LinkId(link), from });
             }
             if packet.kind == PacketKind::Snap {
                 self.begin_receiving(who, link, packet.zxid);
             }
             if packet.kind == PacketKind::LeaderInfo {
-                self.book.pages[who].promised = packet.zxid.epoch();
+                self.book.members[who].offered_epoch = packet.zxid.epoch();
             }
-            self.see(&Seen::Arrived { who, pipe, packet: &packet });
-            if self.book.pages[who].role == ServerRole::Leader {
+            self.see(&Observation::Arrived { who, pipe, packet: &packet });
+            if self.book.members[who].role == ServerRole::Leader {
                 sessions_in(&packet).into_iter().for_each(|session| self.hear_session(who, session));
             }
             let now = self.now(who);
             match &mut self.machines[who].process {
                 Some(p) if one_of_many => p.member.handle_batched_commit(LinkId(link), packet, now),
-                _ => self.tell(who, MemberInput::Packet { link: LinkId(link), packet }),
+                _ => self.send_input(who, MemberInput::Packet { link: LinkId(link), packet }),
             }
             if !self.alive(who, life) {
                 return;
@@ -322,7 +328,7 @@ impl World {
         }
     }
 
-    fn begin_receiving(&mut self, who: Who, link: u64, zxid: Zxid) {
+    fn begin_receiving(&mut self, who: MemberIndex, link: u64, zxid: Zxid) {
         let (dir, disk, tree) = (self.dirs.snap(), self.machines[who].disk.clone(), self.replica.tree);
         let receiver = SnapshotReceiver::begin(&disk, &dir, &self.rules, tree, LinkId(link), zxid);
         match (receiver, self.link(who, link)) {
@@ -332,14 +338,15 @@ impl World {
         }
     }
 
-    /// Feeds a snapshot; true when it is complete and packets follow.
-    fn receive(&mut self, who: Who, link: u64) -> bool {
+    /// Feeds the received bytes to the snapshot receiver. Returns true if the snapshot is complete, so that
+    /// packets follow again.
+    fn receive(&mut self, who: MemberIndex, link: u64) -> bool {
         let Some(l) = self.link(who, link) else { return false };
         let Some(mut receiver) = l.receiver.take() else { return true };
         match receiver.feed(&mut l.inbox) {
             Ok(false) => {
                 l.receiver = Some(receiver);
-                self.tell(who, MemberInput::Progress { link: LinkId(link) });
+                self.send_input(who, MemberInput::Progress { link: LinkId(link) });
                 false
             }
             Ok(true) => {
@@ -348,7 +355,7 @@ impl World {
                 if let Some(p) = &mut self.machines[who].process {
                     p.worker.stage(LinkId(link), staged);
                 }
-                self.tell(who, MemberInput::SnapshotReceived { link: LinkId(link), zxid });
+                self.send_input(who, MemberInput::SnapshotReceived { link: LinkId(link), zxid });
                 true
             }
             Err(e) => {
@@ -358,8 +365,9 @@ impl World {
         }
     }
 
-    /// As the server does: the disk thread is told what the disk did not take.
-    fn not_received(&mut self, who: Who, link: u64, e: SnapshotReceiveError) {
+    /// Handles a snapshot that could not be received, and closes the link. As in the real server, a disk
+    /// error is also reported to the disk thread.
+    fn not_received(&mut self, who: MemberIndex, link: u64, e: SnapshotReceiveError) {
         let why = e.to_string();
         if let (SnapshotReceiveError::Disk(e), Some(p)) = (e, &mut self.machines[who].process) {
             p.worker.snapshot_write_failed(e);
@@ -367,45 +375,47 @@ impl World {
         self.break_link(who, link, &why);
     }
 
-    /// This end gives up: the member is told, the other end sees the stream end.
-    fn break_link(&mut self, who: Who, link: u64, why: &str) {
+    /// Closes a link because of a local error. The member is notified, and the other end sees the stream end.
+    fn break_link(&mut self, who: MemberIndex, link: u64, why: &str) {
         self.hang_up(who, link);
-        self.tell(who, MemberInput::LinkDown { link: LinkId(link), why: why.to_owned() });
+        self.send_input(who, MemberInput::LinkDown { link: LinkId(link), why: why.to_owned() });
     }
 
-    /// The member closes an end, behind what it sent.
-    pub(super) fn hang_up(&mut self, who: Who, link: u64) {
+    /// Closes the member's end of a link, or cancels its dial. Data that was already sent still arrives.
+    pub(super) fn hang_up(&mut self, who: MemberIndex, link: u64) {
         self.cancel_dials(who, |dial| matches!(dial.purpose, Purpose::Link { link: own, .. } if own == link));
         let removed = self.machines[who].process.as_mut().and_then(|p| p.links.remove(&link));
         if let Some(l) = removed {
-            self.end(l.pipe, who);
+            self.close_pipe_end(l.pipe, who);
         }
     }
 
-    /// Closes an end of a connection.
-    fn end(&mut self, pipe: u64, who: Who) {
+    /// Closes the end of a connection that belongs to `who`.
+    fn close_pipe_end(&mut self, pipe: u64, who: MemberIndex) {
         let Some(p) = self.net.pipes.get_mut(&pipe) else { return };
         let end = p.end(who);
         p.open[end] = false;
-        self.put(pipe, who, None);
+        self.write_to_pipe(pipe, who, None);
     }
 
-    /// An end sees that the connection is gone.
-    pub(super) fn link_down(&mut self, who: Who, link: u64, why: &str) {
+    /// Closes a link that has failed or that the other end has closed, and notifies the member.
+    pub(super) fn link_down(&mut self, who: MemberIndex, link: u64, why: &str) {
         self.hang_up(who, link);
-        self.say(|| format!("{}: {} is down: {why}", id(who), LinkId(link)));
-        self.tell(who, MemberInput::LinkDown { link: LinkId(link), why: why.to_owned() });
+        self.trace(|| format!("{}: {} is down: {why}", id(who), LinkId(link)));
+        self.send_input(who, MemberInput::LinkDown { link: LinkId(link), why: why.to_owned() });
     }
 
-    /// A process died: its connections end, for the other side after what was under way.
-    pub(super) fn break_pipes(&mut self, who: Who) {
+    /// Closes the quorum connections of a process that has crashed. Each peer notices this after it has
+    /// received the data that was in transit.
+    pub(super) fn break_pipes(&mut self, who: MemberIndex) {
         for pipe in self.net.pipes_at(who) {
-            self.end(pipe, who);
+            self.close_pipe_end(pipe, who);
         }
     }
 
-    /// The connections of a member are reset: both ends see it, a prefix was delivered.
-    pub(super) fn reset(&mut self, who: Who) {
+    /// Resets all quorum connections of a member. Both ends notice this within 2 ms, and data that is still
+    /// in transit by then is lost.
+    pub(super) fn reset(&mut self, who: MemberIndex) {
         for pipe in self.net.pipes_at(who) {
             let Some(p) = self.net.pipes.get(&pipe) else { continue };
             for end in 0..2 {
@@ -416,6 +426,6 @@ impl World {
                 }
             }
         }
-        self.say(|| format!("connections of {} are reset", id(who)));
+        self.trace(|| format!("connections of {} are reset", id(who)));
     }
 }

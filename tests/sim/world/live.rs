@@ -1,83 +1,91 @@
-//! The liveness phase: faults have ended, everything has to come back in time.
+//! The liveness phase, in which all faults have ended and the ensemble must recover (I15).
 //!
-//! # Invariants
+//! Every member of the configuration must return to service, and every request must be answered. Each of
+//! these has a deadline of three times the sum of `initLimit` and a slow election. Finally, all trees must
+//! equal the reference tree.
 //!
-//! * The limit is three times initLimit and a long election.
-//! * At its end every request is answered, every member of the configuration serves, and all
-//!   trees are equal.
+//! This module also checks the liveness requirements that scripted scenarios have during their fault phase.
 
 use super::{INIT_LIMIT, TICK, World};
 use crate::book::id;
-use crate::check::Seen;
+use crate::check::Observation;
 use crate::clients::Phase;
 use crate::heap::{SECOND, Time};
 use crate::history::dump;
-use crate::net::Who;
+use crate::net::MemberIndex;
 use crate::plan::Expect;
 use oxkeeper::types::ServerRole;
 
-/// An election with its back-off.
+/// The time allowed for one election, including its back-off.
 const ELECTION: Time = 4 * SECOND;
 
 impl World {
-    /// Heals everything and waits for it.
-    pub(super) fn live(&mut self) {
+    /// Ends all faults, and checks that the ensemble recovers.
+    pub(super) fn run_liveness_phase(&mut self) {
         self.heal();
         let limit = self.heap.now() + 3 * (Time::from(INIT_LIMIT) * TICK + ELECTION);
         let mut what = self.unsettled();
         while what.is_some() && self.heap.now() < limit {
-            self.until(self.heap.now() + SECOND / 2);
+            self.run_until(self.heap.now() + SECOND / 2);
             what = self.unsettled();
         }
-        self.must(what);
-        // Traffic as it should be, then silence: what is under way ends.
+        self.report_stuck(what);
+        // Run normal traffic until enough writes have been acknowledged. Then stop sending requests, and wait
+        // for the pending ones to be answered.
         let limit = self.heap.now() + 60 * SECOND;
-        self.until(self.heap.now() + 2 * SECOND);
-        while self.acknowledged() < self.plan.writes && self.heap.now() < limit {
-            self.until(self.heap.now() + SECOND);
+        self.run_until(self.heap.now() + 2 * SECOND);
+        while self.acknowledged() < self.plan.min_writes && self.heap.now() < limit {
+            self.run_until(self.heap.now() + SECOND);
         }
-        self.asking = false;
+        self.clients_active = false;
         let limit = self.heap.now() + 3 * (Time::from(INIT_LIMIT) * TICK + ELECTION);
         let mut what = self.open_requests();
         while what.is_some() && self.heap.now() < limit {
-            self.until(self.heap.now() + SECOND / 2);
+            self.run_until(self.heap.now() + SECOND / 2);
             what = self.open_requests();
         }
-        self.must(what);
-        self.until(self.heap.now() + 2 * TICK);
+        self.report_stuck(what);
+        self.run_until(self.heap.now() + 2 * TICK);
         let differs = self.differences();
-        self.must(differs);
+        self.report_stuck(differs);
     }
 
-    pub(super) fn must(&mut self, what: Option<String>) {
+    /// Reports `what`, if it is set, as a violation of I15.
+    pub(super) fn report_stuck(&mut self, what: Option<String>) {
         if let Some(what) = what {
-            self.see(&Seen::Stuck { what: &what });
+            self.see(&Observation::Stuck { what: &what });
         }
     }
 
-    /// Holds every running member to [`Plan::longest_outage`](crate::plan::Plan::longest_outage), to within a tick.
+    /// Checks that no running member has been out of service for longer than
+    /// [`Plan::longest_outage`](crate::plan::Plan::longest_outage). The check runs once per tick, which
+    /// limits its precision.
     pub(super) fn check_outages(&mut self) {
         let Some(limit) = self.plan.longest_outage else { return };
         let now = self.heap.now();
         for who in 0..self.machines.len() {
-            let page = &self.book.pages[who];
+            let page = &self.book.members[who];
             let since = &mut self.machines[who].outage_since;
             *since = (page.up && !page.serving).then(|| since.unwrap_or(now));
             if since.is_some_and(|since| now - since > limit) {
-                self.must(Some(format!("{} has not served for more than {} s", id(who), limit / SECOND)));
+                self.report_stuck(Some(format!(
+                    "{} has not served for more than {} s",
+                    id(who),
+                    limit / SECOND
+                )));
             }
         }
     }
 
-    /// Runs up to each of the plan's expectations in turn, and checks it.
+    /// Runs the simulation up to the time of each of the plan's expectations, and checks that expectation.
     pub(super) fn check_expectations(&mut self) {
         for (at, expected) in self.plan.expectations.clone() {
-            self.until(at);
+            self.run_until(at);
             let committed = self.history.last();
             if matches!(expected, Expect::Writes) {
-                self.until(at + 2 * SECOND);
+                self.run_until(at + 2 * SECOND);
             }
-            let pages = &self.book.pages;
+            let pages = &self.book.members;
             let leaders = &self.book.leaders;
             let is_met = match expected {
                 Expect::Leaders(count) => {
@@ -88,25 +96,25 @@ impl World {
                 }
                 Expect::Writes => self.history.last() > committed,
                 Expect::Serves(who) => pages[who].serving,
-                Expect::Away(who) => !pages[who].serving,
+                Expect::NotServing(who) => !pages[who].serving,
             };
             let failure = (!is_met).then(|| format!("{expected:?} is not met; the leaders were {leaders:?}"));
-            self.must(failure);
+            self.report_stuck(failure);
         }
     }
 
-    /// Members of the configuration in force.
-    fn core(&self) -> Vec<Who> {
+    /// Returns the members of the current configuration.
+    fn configured_members(&self) -> Vec<MemberIndex> {
         let e = self.book.leader().map_or(&self.machines[0].ensemble, |w| &self.machines[w].ensemble);
-        e.members.keys().map(|id| *id as Who - 1).collect()
+        e.members.keys().map(|id| *id as MemberIndex - 1).collect()
     }
 
-    /// What has not come back yet.
+    /// Describes a member or client that has not recovered yet. Returns `None` if all have recovered.
     fn unsettled(&self) -> Option<String> {
         let Some(leader) = self.book.leader() else { return Some("no leader serves".to_owned()) };
-        let epoch = self.book.pages[leader].epoch;
-        for who in self.core() {
-            let p = &self.book.pages[who];
+        let epoch = self.book.members[leader].epoch;
+        for who in self.configured_members() {
+            let p = &self.book.members[who];
             if !p.serving || p.epoch != epoch {
                 return Some(format!(
                     "{} is {:?} in epoch {}, the leader's is {epoch}",
@@ -115,38 +123,42 @@ impl World {
                     p.epoch
                 ));
             }
-            // The leader's files do not say who votes after a promotion, or if they could not be written.
+            // Ask the leader itself who votes. Its configuration file is out of date after a promotion, or if
+            // it could not be written.
             let process = self.machines[leader].process.as_ref();
             let votes = process.is_some_and(|leader| leader.member.membership().active().is_voter(id(who)));
             if votes && p.role == ServerRole::Observer {
-                return Some(format!("{} is a voter, and observes", id(who)));
+                return Some(format!("{} is a voter, but runs as an observer", id(who)));
             }
         }
-        let away = self.clients.iter().find(|c| c.phase != Phase::There || c.peeking);
+        let away = self.clients.iter().find(|c| c.phase != Phase::Connected || c.wants_read_only);
         away.map(|c| format!("client {} has no session", c.number))
     }
 
+    /// Describes a client that is still waiting, or sessions that should have expired. Returns `None` if
+    /// there are none.
     fn open_requests(&self) -> Option<String> {
-        if let Some(left) = self.left_of_crowd() {
+        if let Some(left) = self.leftover_crowd_sessions() {
             return Some(left);
         }
-        let waits = self.clients.iter().find(|c| !c.sent.is_empty() || c.phase != Phase::There);
+        let waits = self.clients.iter().find(|c| !c.sent.is_empty() || c.phase != Phase::Connected);
         waits.map(|c| format!("client {} waits for {:?}", c.number, c.sent.front()))
     }
 
-    /// Members whose state is not that of the history.
+    /// Describes a member that is not running, or whose state differs from the reference state. Returns
+    /// `None` if all members match.
     fn differences(&self) -> Option<String> {
         let wanted = dump(&self.history.tree, &self.history.sessions);
-        for who in self.core() {
+        for who in self.configured_members() {
             let Some(p) = &self.machines[who].process else { return Some(format!("{} is down", id(who))) };
-            if self.book.pages[who].role == ServerRole::Stopped {
-                return Some(format!("{} is out", id(who)));
+            if self.book.members[who].role == ServerRole::Stopped {
+                return Some(format!("{} has stopped", id(who)));
             }
             let store = p.shared.store();
             if dump(&store.tree, &store.sessions) != wanted {
                 let (own, all) = (store.tree.last_zxid(), self.history.last());
                 return Some(format!(
-                    "the state of {} after {own} is not that of the history, {all:x}",
+                    "the state of {} at {own} differs from the reference state at {all:x}",
                     id(who)
                 ));
             }

@@ -1,7 +1,9 @@
-//! Clients with long requests ([`Load`]), and the checks that everything else makes progress in bounded memory.
+//! Clients that send long requests (see [`Load`]), and the checks that other work still makes progress and
+//! that memory use stays bounded.
 //!
-//! Like the crowd, they hand their frames directly to one member. They connect, prepare their znodes a second later,
-//! and act after another second.
+//! Like the crowd in `crowd.rs`, these clients pass their frames directly to one member. One of them, the
+//! *owner*, creates ephemerals, and the *workers* generate the load. They connect, create their znodes a
+//! second later, and start the workload after another second.
 
 use super::crowd::{BEGINS, containers, creates, frame};
 use super::{Event, World};
@@ -14,17 +16,20 @@ use oxkeeper::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
 use oxkeeper::types::{Acl, Id, Zxid};
 use std::sync::Arc;
 
-/// When the closed loop ends. That leaves time for the owner's timeout of 2 s, and for two scans for containers.
+/// The time at which the closed loop ends. This leaves enough time for the owner's session timeout of 2 s,
+/// and for two scans for empty containers.
 const ENDS: Time = BEGINS + 10 * SECOND;
 
 const WORKERS: usize = 4;
 
-/// Parts of a long multi, and ephemerals of the owner. In these worlds each of them is a step.
+/// The number of parts in a long multi, and the number of the owner's ephemerals. In these runs, each part or
+/// ephemeral takes one step.
 const PARTS: usize = 20;
 
-/// The change records that a member may hold: for each worker, those of one multi in flight and of one that is applied,
-/// plus an allowance for the close and the ordinary clients.
-const MOST_CHANGES: usize = 2 * WORKERS * PARTS + 100;
+/// The maximum number of outstanding change records that a member may hold. Each worker accounts for one
+/// multi that is in flight and one that has been applied. The rest is an allowance for the session close and
+/// the ordinary clients.
+const MAX_CHANGES: usize = 2 * WORKERS * PARTS + 100;
 
 const SEQUENTIAL: i32 = 2;
 
@@ -37,7 +42,7 @@ enum Stage {
     Leave,
 }
 
-/// The connections of the owner of many ephemerals and of the workers.
+/// The connections of the owner and the workers, and their current stage.
 #[derive(Default)]
 pub struct LoadClients {
     stage: Stage,
@@ -49,11 +54,12 @@ pub struct LoadClients {
 }
 
 impl World {
-    pub(super) fn load(&mut self) {
+    /// Runs the current stage of the load clients, and schedules the next one.
+    pub(super) fn run_load(&mut self) {
         let Some(load) = self.plan.shape.load else { return };
         let who = self.load.who;
-        if self.machines[who].paused > self.heap.now() {
-            return self.heap.at(self.machines[who].paused, Event::Load);
+        if self.machines[who].paused_until > self.heap.now() {
+            return self.heap.at(self.machines[who].paused_until, Event::Load);
         }
         let (next, wait) = match self.load.stage {
             Stage::Connect => {
@@ -93,7 +99,7 @@ impl World {
         let owner = self.load.owner.clone().expect("it has connected");
         self.load_sends(&owner, |xid| creates(xid, "/owned", PARTS));
         self.load_sends(&owner, |xid| containers(xid, ["/container".to_owned()]));
-        // The container becomes empty when the session expires, so it too has to be deleted under load.
+        // The container becomes empty when the owner's session expires, so it too must be deleted under load.
         self.load_sends(&owner, |xid| creates(xid, "/container/child", 1));
         let mut acl = Vec::new();
         if load == Load::LongAcl {
@@ -113,8 +119,10 @@ impl World {
                 for (n, worker) in self.load.workers.clone().iter().enumerate() {
                     if worker.in_flight() == 0 {
                         worker.take_outgoing(&mut Vec::new());
-                        // The failing multis keep the leader's admission busy. They cost the followers nothing, which would
-                        // otherwise be the bottleneck here: they take two steps for each part, to decode and to apply it.
+                        // Half of the workers send multis that fail. These keep the leader's admission busy,
+                        // but cost the followers almost nothing. Otherwise the followers would be the
+                        // bottleneck, because they need two steps for each part: one to decode it and one to
+                        // apply it.
                         self.load_sends(worker, |xid| sets(xid, n % 2 == 1));
                     }
                 }
@@ -145,7 +153,9 @@ impl World {
     fn check_memory(&mut self) {
         let Some(process) = &self.machines[self.load.who].process else { return };
         let changes = process.member.node().outstanding_changes();
-        self.must((changes > MOST_CHANGES).then(|| format!("the leader holds {changes} change records")));
+        self.report_stuck(
+            (changes > MAX_CHANGES).then(|| format!("the leader holds {changes} change records")),
+        );
     }
 
     fn load_leaves(&mut self, load: Load) {
@@ -154,15 +164,15 @@ impl World {
             Load::ClosedLoop if exists("/owned-0") => {
                 Some("the expired session keeps its ephemerals under load")
             }
-            Load::ClosedLoop if exists("/container") => Some("the empty container stays under load"),
+            Load::ClosedLoop if exists("/container") => Some("the empty container is not deleted under load"),
             Load::SequenceOverflow if !exists("/queue/n-2147483647") => {
                 Some("the multi that crosses the overflow of the sequence counter has not succeeded")
             }
             _ => (!exists("/load")).then_some("the load's znodes were not created"),
         };
-        self.must(missing.map(str::to_owned));
+        self.report_stuck(missing.map(str::to_owned));
         for conn in std::mem::take(&mut self.load.workers).into_iter().chain(self.load.owner.take()) {
-            self.tell(self.load.who, MemberInput::Client(Input::Disconnected { conn }));
+            self.send_input(self.load.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 
@@ -172,7 +182,8 @@ impl World {
     }
 }
 
-/// A long multi of `setData`. One that `fails` ends with a read, so it is undone and logged as a single error.
+/// Returns a long multi of `setData` requests. If `fails` is set, the multi ends with a read, which is
+/// invalid there. The leader then rolls it back and logs a single error.
 fn sets(xid: i32, fails: bool) -> Vec<u8> {
     let request = Request::SetData { path: "/load".into(), data: None, version: -1 };
     let mut parts = vec![MultiOp { op: OpCode::SetData, request }; PARTS];
@@ -187,7 +198,8 @@ fn multi(xid: i32, op: OpCode, request: Request<'_>, count: usize) -> Vec<u8> {
     frame(xid, OpCode::Multi, &Request::Multi(vec![MultiOp { op, request }; count]))
 }
 
-/// A first transaction, after which the sequence counter of `/queue` has two positive numbers left.
+/// Returns an initial transaction that creates `/queue` with a sequence counter that has only two positive
+/// values left.
 pub fn nearly_used_up_counter() -> Record {
     let create = |path: &str, parent_cversion| {
         let body = CreateTxn {

@@ -1,19 +1,19 @@
-//! Members as processes on machines: start, death, what they want.
+//! Members as processes on simulated machines: starting, crashing, clocks, and the handling of their outputs.
 //!
 //! # Invariants
 //!
-//! * A process that died leaves its disk and its configuration files, nothing else; a configuration
-//!   file lies on the same disk, and is not written while that fails.
-//! * Outputs are carried out in the order in which they are polled.
+//! * Only the disk and the configuration files survive the crash of a process. The configuration files are on
+//!   the same disk, so they cannot be written while that disk is failing.
+//! * A member's outputs are processed in the order in which they are polled.
 
 use super::channels::Peer;
 use super::dials::Dial;
 use super::{Event, INIT_LIMIT, SYNC_LIMIT, TICK, World};
 use crate::book::{id, who as who_of};
-use crate::check::Seen;
+use crate::check::Observation;
 use crate::heap::{MS, Time};
 use crate::history;
-use crate::net::{Port, Who};
+use crate::net::{MemberIndex, Port};
 use crate::plan::Disruption;
 use bytes::BytesMut;
 use oxkeeper::config::quorum::Ensemble;
@@ -31,73 +31,74 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A machine: what outlives a process.
+/// The machine on which a member runs. It holds the state that survives a restart of the process.
 pub struct Machine {
     pub disk: MemDisk,
-    /// Number of the current, or of the last, process.
+    /// The incarnation number of the current or most recent process. It is incremented at every start.
     pub life: u32,
     pub process: Option<Process>,
-    /// The machine has lost power, and answers nothing until its process starts again.
+    /// Whether the machine has lost power. It then does not respond at all until its process starts again.
     pub is_off: bool,
-    /// The first tick at which its process was seen running without serving.
+    /// The first tick of the current period in which the process has been running without serving.
     pub outage_since: Option<Time>,
-    /// The dynamic configuration file, and the one of the next configuration.
+    /// The content of the dynamic configuration file.
     pub ensemble: Ensemble,
+    /// The content of the file with the next configuration, which has been proposed and is not active yet.
     pub next: Option<Ensemble>,
-    /// Until then the process stands still.
-    pub paused: Time,
-    /// Its wall clock against the world's, ms.
+    /// The time until which the process is paused, either by a fault or because it is busy with a long step.
+    pub paused_until: Time,
+    /// The offset of the machine's wall clock, in milliseconds.
     pub wall: i64,
-    /// How much faster its monotonic clock goes than the world's, millionths.
+    /// How much faster than virtual time the machine's monotonic clock runs, in parts per million.
     pub drift: i64,
-    /// What every disk operation takes more.
+    /// The extra delay of every disk operation.
     pub stall: Time,
-    /// Until then its disk completes no write.
+    /// The time until which the disk completes no write.
     pub frozen_until: Time,
-    /// The process dies with the disk operation of this number.
+    /// The number of the disk operation during which the process will crash.
     pub dies_at: Option<u64>,
-    /// Which image of its disk the next loss of power leaves; `None` draws one.
+    /// The index of the crash image that the next power loss leaves. If `None`, the image is random.
     pub image: Option<usize>,
-    /// The disk fails from the operation of this number on.
+    /// The number of the disk operation from which on the disk fails.
     pub fails_at: Option<u64>,
-    /// Disk latencies, seeds of policies.
+    /// The random generator for disk latencies, crash images and the seeds of the member's own generators.
     pub rng: SplitMix64,
 }
 
-/// What dies with a process.
+/// The state of a running member, which is lost in a crash.
 pub struct Process {
     pub member: Member,
     pub shared: Arc<Shared>,
     pub worker: MemberWorker<MemDisk>,
     pub job: Option<SnapshotJob<MemDisk>>,
-    /// Handed over, not yet with the log thread.
+    /// Disk operations that are queued and have not been executed yet.
     pub queue: Vec<DiskOp>,
-    /// Carried out, not yet told.
+    /// The results of executed disk operations that have not been reported to the member yet.
     pub done: Vec<DiskDone>,
-    /// Is the log thread busy?
+    /// Whether the disk thread is busy.
     pub busy: bool,
     pub links: BTreeMap<u64, Link>,
     pub next_link: u64,
-    /// Its election channels.
-    pub peers: BTreeMap<Who, Peer>,
+    /// The election channels to the other members.
+    pub peers: BTreeMap<MemberIndex, Peer>,
     pub dials: BTreeMap<u64, Dial>,
-    /// When the earliest timer event fires.
+    /// The time of the earliest scheduled timer event, or `Time::MAX` if there is none.
     pub timer: Time,
-    /// Units of its work that have taken their time.
-    pub work: u64,
-    /// Units up to the end of its last step.
-    pub stepped: u64,
-    /// Entries of tables that it has gone through.
+    /// The units of work that have already been accounted for in virtual time.
+    pub work_charged: u64,
+    /// The total units of work at the end of the member's previous step.
+    pub work_at_last_step: u64,
+    /// The total number of tree and watch table entries that the member has visited.
     visited: u64,
 }
 
-/// An end of a connection between members.
+/// One member's end of a quorum connection.
 pub struct Link {
     pub pipe: u64,
-    pub peer: Who,
+    pub peer: MemberIndex,
     pub inbox: BytesMut,
     pub receiver: Option<SnapshotReceiver<MemDisk>>,
-    /// Was the member told of it?
+    /// Whether the member has been notified of this connection.
     pub known: bool,
 }
 
@@ -111,7 +112,7 @@ impl Machine {
             outage_since: None,
             ensemble,
             next: None,
-            paused: 0,
+            paused_until: 0,
             wall: 0,
             drift: 0,
             stall: 0,
@@ -123,13 +124,13 @@ impl Machine {
         }
     }
 
-    /// Does an injected fault explain that the disk fails?
+    /// Returns whether an injected fault explains an error from the disk.
     fn disk_is_meant_to_fail(&self) -> bool {
         let reached = |at: Option<u64>| at.is_some_and(|at| self.disk.ops() >= at);
         reached(self.dies_at) || reached(self.fails_at)
     }
 
-    /// No fault of the disk any more.
+    /// Clears the disk's injected errors and its capacity limit.
     pub fn heal_disk(&mut self) {
         (self.dies_at, self.fails_at, self.image) = (None, None, None);
         self.disk.heal();
@@ -137,97 +138,110 @@ impl Machine {
     }
 }
 
-/// Monotonic clocks of members start at this.
+/// The value of every member's monotonic clock at the start of a run.
 const MONO: Time = 10_000 * MS;
-/// Wall time at the beginning of the world, ms since 1970.
+/// The wall time at the start of a run, in milliseconds since 1970.
 const WALL: i64 = 1_700_000_000_000;
 
-/// What a unit of a member's work takes: a slow machine.
+/// The virtual time that one unit of work takes. This corresponds to a slow machine.
 const UNIT: Time = MS / 100;
 
-/// Units of the longest step that an input may cause: its own, and the one transaction that reaches the bound.
+/// The maximum units of work in one step (I15). This is well above `STEP_WORK`, because a step also handles
+/// its input and finishes the transaction that exhausts the budget.
 const LONGEST_STEP: u64 = 8 * STEP_WORK;
 
-/// Time between two small steps, so that messages and faults come in between.
+/// The pause between two steps in runs with `Shape::small_steps`, which lets messages and faults occur in
+/// between.
 const SMALL_STEP: Time = 2 * MS;
 
-/// Entries of tables that one step may go through, and how many of them cost a unit.
-const MOST_VISITED: u64 = 8192;
-const VISITS_A_UNIT: u64 = 10;
+/// The maximum number of table entries that one step may visit (I15).
+const MAX_VISITED: u64 = 8192;
+/// The number of visited entries that count as one unit of work.
+const VISITS_PER_UNIT: u64 = 10;
 
-/// The longest step that the ways of messages hide.
-const STEP_FELT: Time = 10 * MS;
+/// Steps up to this duration take no virtual time, because they are negligible next to message delays.
+const NEGLIGIBLE_STEP: Time = 10 * MS;
 
-/// What a clock shows at a moment of the world, if it is `drift` millionths faster.
+/// Returns the reading of a clock at the virtual time `now`, if the clock runs `drift` parts per million
+/// fast.
 fn drifted(now: Time, drift: i64) -> Time {
     (i128::from(now) * i128::from(1_000_000 + drift) / 1_000_000) as Time
 }
 
-/// The first moment of the world at which that clock shows `shown`.
+/// The inverse of [`drifted`]: returns the earliest virtual time at which such a clock has reached `shown`.
 fn reached(shown: Time, drift: i64) -> Time {
     let rate = i128::from(1_000_000 + drift);
     Time::try_from((i128::from(shown) * 1_000_000 + rate - 1) / rate).unwrap_or(Time::MAX)
 }
 
 impl World {
-    /// The clocks of a member.
-    pub(super) fn now(&self, who: Who) -> Now {
+    /// Returns the current readings of a member's clocks.
+    pub(super) fn now(&self, who: MemberIndex) -> Now {
         let now = self.heap.now();
         let Machine { wall, drift, .. } = self.machines[who];
         let wall_ms = WALL + (now / MS) as i64 + wall;
         Now { mono: Instant(MONO + drifted(now, drift)), wall_ms }
     }
 
-    /// The first moment of the world at which a member's monotonic clock shows `shown`.
-    pub(super) fn time_at(&self, who: Who, shown: Instant) -> Time {
+    /// Returns the earliest virtual time at which a member's monotonic clock has reached `shown`.
+    pub(super) fn time_at(&self, who: MemberIndex, shown: Instant) -> Time {
         reached(shown.0.saturating_sub(MONO), self.machines[who].drift)
     }
 
-    /// A process starts: recovery of production, then a member.
-    pub(super) fn start(&mut self, who: Who) {
+    /// Starts a member's process: runs the production recovery on its disk, checks the result, and creates
+    /// the member. Does nothing if the process is already running, or if its site has no power.
+    pub(super) fn start(&mut self, who: MemberIndex) {
         if self.machines[who].process.is_some() || self.is_lost(who) {
             return;
         }
-        let page = &self.book.pages[who];
+        let page = &self.book.members[who];
         let mut rules = self.rules.clone();
-        // A disk that was emptied is not to be trusted before it has learned: it is told so, or has to hear it from others.
-        // One whose damaged files were set aside knows by itself.
-        rules.db_autocreate = !page.emptied || page.as_new;
+        // A member with an emptied disk must not trust its empty database until it has synchronized with a
+        // leader. It finds that out either because autocreation is turned off, or from the other members. A
+        // member that has set damaged files aside knows it without help.
+        rules.db_autocreate = !page.emptied || page.starts_as_new;
         let disk = self.machines[who].disk.clone();
         let window = self.plan.shape.window;
         let found = start_member(&disk, &self.dirs, &rules, self.replica.tree, window);
         let found = match found {
             Ok(found) => found,
-            Err(_) if self.machines[who].disk_is_meant_to_fail() => return self.dies_again(who),
-            Err(e) => panic!("I14: {} does not start after a mere crash: {e}", id(who)),
+            Err(_) if self.machines[who].disk_is_meant_to_fail() => return self.handle_failed_start(who),
+            Err(e) => {
+                panic!("I14: {} fails to start, although no injected disk error explains it: {e}", id(who))
+            }
         };
         if let Some(damage) = &found.damage {
-            assert!(page.damaged || page.wiped, "I14: {} finds damage after a mere crash: {damage}", id(who));
-            self.say(|| format!("{} repairs itself: {damage}", id(who)));
+            assert!(
+                page.damaged || page.wiped,
+                "I14: {} reports damage, although its files were not damaged: {damage}",
+                id(who)
+            );
+            self.trace(|| format!("{} repairs itself: {damage}", id(who)));
             self.summary.repaired += 1;
-            self.book.pages[who].forget();
+            self.book.members[who].record_data_loss();
         }
-        let page = &self.book.pages[who];
+        let page = &self.book.members[who];
         let last = found.start.last.0;
         let differences = found.start.differences.len();
-        let least = if page.before.is_none() { page.durable } else { 0 };
-        self.say(|| format!("{} starts with {}", id(who), found.start.last));
+        let least = if page.previous_log.is_none() { page.durable } else { 0 };
+        self.trace(|| format!("{} starts with {}", id(who), found.start.last));
         let doubtful = found.start.doubtful;
         let recovered = &found.start.recovered;
-        self.see(&Seen::Recovered { who, last, least, doubtful, found: recovered, differences });
+        self.see(&Observation::Recovered { who, last, least, doubtful, found: recovered, differences });
         let promises = found.promises;
-        self.settle_page(who, last);
+        self.record_recovery(who, last);
         let (accepted, current) = (*promises.accepted_epoch.get(), *promises.current_epoch.get());
-        self.see(&Seen::Epoch { who, accepted: true, epoch: accepted });
-        self.book.pages[who].accepted = accepted;
-        self.see(&Seen::Epoch { who, accepted: false, epoch: current });
-        let page = &mut self.book.pages[who];
-        (page.current, page.promised, page.reads) = (current, 0, false);
-        (page.up, page.failed, page.role, page.serving) = (true, None, ServerRole::Looking, false);
-        page.doubtful = doubtful.then(|| self.heap.now());
-        // It may have died before it could tell that it had adopted an epoch, hence everything behind it.
+        self.see(&Observation::Epoch { who, accepted: true, epoch: accepted });
+        self.book.members[who].accepted = accepted;
+        self.see(&Observation::Epoch { who, accepted: false, epoch: current });
+        let page = &mut self.book.members[who];
+        (page.current, page.offered_epoch, page.serves_read_only) = (current, 0, false);
+        (page.up, page.disk_failed_at, page.role, page.serving) = (true, None, ServerRole::Looking, false);
+        page.doubtful_since = doubtful.then(|| self.heap.now());
+        // The member may have crashed after it wrote `currentEpoch`, but before that was recorded here. A
+        // nonzero epoch shows that it has synchronized with a leader, and so has its data back.
         (page.wiped, page.emptied) = (page.wiped && current == 0, page.emptied && current == 0);
-        page.knows = false;
+        page.knows_disk_failed = false;
         page.epoch = page.current;
         let config = self.member_config(who);
         let policy = SnapshotPolicy::new(&self.settings.storage, self.machines[who].rng.below(u64::MAX));
@@ -259,33 +273,34 @@ impl World {
             peers: BTreeMap::new(),
             dials: BTreeMap::new(),
             timer: Time::MAX,
-            work: 0,
-            stepped: 0,
+            work_charged: 0,
+            work_at_last_step: 0,
             visited: 0,
         });
         let life = machine.life;
-        self.heap.after(TICK, Event::Look { who, life });
+        self.heap.after(TICK, Event::DiskCheck { who, life });
         self.drain(who);
     }
 
-    /// The disk failed while the member was starting: it dies once more, or waits for its operator.
-    fn dies_again(&mut self, who: Who) {
+    /// Handles an injected disk error during startup. If the error belongs to a scheduled crash, the machine
+    /// loses power and restarts a tick later. Otherwise the member stays down until the fault ends.
+    fn handle_failed_start(&mut self, who: MemberIndex) {
         if self.machines[who].dies_at.take().is_some() {
             self.lose_power(who);
             self.heap.after(TICK, Event::Start { who });
         } else {
-            self.book.pages[who].failed = Some(self.heap.now());
+            self.book.members[who].disk_failed_at = Some(self.heap.now());
         }
     }
 
-    fn member_config(&mut self, who: Who) -> MemberConfig {
+    fn member_config(&mut self, who: MemberIndex) -> MemberConfig {
         let machine = &mut self.machines[who];
         let seed = machine.rng.below(u64::MAX);
         let mut replica = self.replica.clone();
         replica.server_id = who as u8 + 1;
         let mut config = MemberConfig::new(id(who), machine.ensemble.clone(), replica, seed);
         config.last_seen = machine.next.clone();
-        // As in a server, the member's own line decides `peerType`.
+        // As in a real server, the member's own `server.N` entry determines `peerType`.
         config.observer = machine.ensemble.observers().any(|number| number == who as u64 + 1);
         config.tick = Duration::from_nanos(TICK);
         (config.init_limit, config.sync_limit) = (INIT_LIMIT, SYNC_LIMIT);
@@ -297,7 +312,9 @@ impl World {
             config.record_commits = true;
         }
         config.pace = self.plan.pace;
-        if self.plan.seed % 13 == 12 && self.plan.clients_notice > Disruption::Nothing {
+        // In every 13th seed, members close their client connections during an election instead of holding
+        // them, if the plan allows that.
+        if self.plan.seed % 13 == 12 && self.plan.allowed_disruption > Disruption::Nothing {
             config.election_hold = Duration::ZERO;
         }
         config.relays = self.plan.shape.relays;
@@ -308,24 +325,25 @@ impl World {
         config
     }
 
-    /// What is on a disk is known again: after a start, a cut, an installation.
-    pub(super) fn settle_page(&mut self, who: Who, last: i64) {
-        let page = &mut self.book.pages[who];
-        // A crash in the middle of a cut or an installation may have left the old log.
-        if let Some(before) = page.before.take()
+    /// Updates a member's record to match what recovery found on the disk. `last` is the last recovered zxid.
+    pub(super) fn record_recovery(&mut self, who: MemberIndex, last: i64) {
+        let page = &mut self.book.members[who];
+        // A crash during a truncation or snapshot installation may have left the old log on disk.
+        if let Some(before) = page.previous_log.take()
             && history::entry(&page.log, last).is_none()
             && history::entry(&before, last).is_some()
         {
             page.log = before;
         }
-        let end = history::upto(&page.log, last);
+        let end = history::count_up_to(&page.log, last);
         page.log.truncate(end);
         page.durable = last.max(0);
         page.delivered = page.delivered.min(last);
     }
 
-    /// A process dies. `image`: the machine loses power, too.
-    pub(super) fn die(&mut self, who: Who, power: bool) {
+    /// Kills a member's process. If `power` is set, the machine also loses power, and with it any unsynced
+    /// writes.
+    pub(super) fn kill(&mut self, who: MemberIndex, power: bool) {
         let Some(mut process) = self.machines[who].process.take() else { return };
         let peers = std::mem::take(&mut process.peers);
         self.machines[who].is_off = power;
@@ -334,9 +352,10 @@ impl World {
         }
         self.machines[who].heal_disk();
         drop(process);
-        let page = &mut self.book.pages[who];
-        (page.up, page.serving, page.role, page.reads) = (false, false, ServerRole::Looking, false);
-        self.say(|| format!("{} dies", id(who)));
+        let page = &mut self.book.members[who];
+        (page.up, page.serving, page.role, page.serves_read_only) =
+            (false, false, ServerRole::Looking, false);
+        self.trace(|| format!("{} dies", id(who)));
         self.break_pipes(who);
         self.break_wires(who, power);
         if self.plan.shape.dials {
@@ -344,17 +363,18 @@ impl World {
         }
         for peer in 0..self.machines.len() {
             if peer != who && self.net.reaches(who, peer, Port::Election) {
-                let (wait, life) = (self.net.way(who, peer), self.machines[peer].life);
+                let (wait, life) = (self.net.draw_delay(who, peer), self.machines[peer].life);
                 self.heap.after(wait, Event::PeerLost { at: peer, peer: who, life });
             }
         }
     }
 
-    pub(super) fn timer(&mut self, who: Who) {
+    pub(super) fn timer(&mut self, who: MemberIndex) {
         let now = self.now(who);
         let Some(p) = &mut self.machines[who].process else { return };
-        // A superseded timer must not set a new one, or the events in the heap would multiply. It would also add a step
-        // that takes no time, so that a member under load would never be busy.
+        // Ignore a timer event that has been superseded. If it scheduled a new one, the timer events in the
+        // queue would multiply. It would also add a step that takes no time, so a member under load would
+        // never appear busy.
         if self.heap.now() < p.timer {
             return;
         }
@@ -365,8 +385,8 @@ impl World {
         self.drain(who);
     }
 
-    /// Tells a member something and carries out what it wants.
-    pub(super) fn tell(&mut self, who: Who, input: MemberInput) {
+    /// Passes an input to a member, and processes the resulting outputs.
+    pub(super) fn send_input(&mut self, who: MemberIndex, input: MemberInput) {
         let now = self.now(who);
         if let Some(p) = &mut self.machines[who].process {
             p.member.handle(input, now);
@@ -374,36 +394,42 @@ impl World {
         }
     }
 
-    /// A member's work takes time: what it wants leaves afterwards, and until then it takes nothing. A step
-    /// of [`STEP_FELT`] or less is not felt. What is done while it stands still already takes its time behind that:
-    /// a pause that grew would let what comes later overtake what waits for its end.
-    fn works(&mut self, who: Who) -> bool {
+    /// Charges virtual time for the work that a member has done, and checks that its last step stayed within
+    /// the limits (I15).
+    ///
+    /// Returns true if the work takes longer than [`NEGLIGIBLE_STEP`]. The member is then paused for that
+    /// time, and its outputs are processed afterwards.
+    ///
+    /// If the member is already paused, a long step is charged after that pause ends. Extending the pause
+    /// instead would let later events overtake those that are waiting for its end.
+    fn charge_work(&mut self, who: MemberIndex) -> bool {
         let (now, life) = (self.heap.now(), self.machines[who].life);
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return false };
         let visited = p.shared.take_visited();
-        assert!(visited <= MOST_VISITED, "I15: {} goes through {visited} entries in one step", id(who));
+        assert!(visited <= MAX_VISITED, "I15: {} visits {visited} table entries in one step", id(who));
         p.visited += visited;
-        let done = p.member.node().work_done() + p.visited / VISITS_A_UNIT;
-        let step = done - std::mem::replace(&mut p.stepped, done);
-        assert!(step <= LONGEST_STEP, "I15: {} works {step} units in one step", id(who));
-        let spent = (done - p.work) * UNIT;
-        let felt = spent > STEP_FELT;
-        if !felt || machine.paused <= now {
-            p.work = done;
+        let done = p.member.node().work_done() + p.visited / VISITS_PER_UNIT;
+        let step = done - std::mem::replace(&mut p.work_at_last_step, done);
+        assert!(step <= LONGEST_STEP, "I15: {} does {step} units of work in one step", id(who));
+        let spent = (done - p.work_charged) * UNIT;
+        let felt = spent > NEGLIGIBLE_STEP;
+        if !felt || machine.paused_until <= now {
+            p.work_charged = done;
         }
         if felt {
-            if machine.paused <= now {
-                machine.paused = now + spent;
+            if machine.paused_until <= now {
+                machine.paused_until = now + spent;
             }
-            self.heap.at(machine.paused, Event::Worked { who, life });
+            self.heap.at(machine.paused_until, Event::LongStepEnded { who, life });
         }
         felt
     }
 
-    /// Carries out everything that a member wants.
-    pub(super) fn drain(&mut self, who: Who) {
-        if self.works(who) {
+    /// Processes all pending outputs of a member, sends its replies to clients, and sets its timer. If the
+    /// member's last step takes virtual time, all of this is postponed until that time has elapsed.
+    pub(super) fn drain(&mut self, who: MemberIndex) {
+        if self.charge_work(who) {
             return;
         }
         loop {
@@ -416,24 +442,24 @@ impl World {
                 MemberOutput::Dial { link, to, relay } => self.dial(who, link.0, who_of(to), relay),
                 MemberOutput::Send { link, item } => self.send(who, link.0, item),
                 MemberOutput::Hangup { link, why } => {
-                    self.say(|| format!("{} hangs up {link}: {why}", id(who)));
+                    self.trace(|| format!("{} hangs up {link}: {why}", id(who)));
                     self.hang_up(who, link.0);
                 }
-                MemberOutput::Disk(op) => self.hand_over(who, op),
-                MemberOutput::Warning(warning) => self.warned(who, &warning),
-                MemberOutput::Role(change) => self.role(who, &change),
+                MemberOutput::Disk(op) => self.queue_disk_op(who, op),
+                MemberOutput::Warning(warning) => self.handle_warning(who, &warning),
+                MemberOutput::Role(change) => self.handle_role_change(who, &change),
                 MemberOutput::NewConfig { ensemble, active } => self.new_config(who, ensemble, active),
                 MemberOutput::Transferred(result) => {
-                    self.say(|| format!("{} hands over: {result:?}", id(who)));
+                    self.trace(|| format!("{} hands over: {result:?}", id(who)));
                 }
             }
         }
         self.deliver(who);
-        self.collect(who);
+        self.flush_client_output(who);
         self.set_timer(who);
     }
 
-    fn set_timer(&mut self, who: Who) {
+    fn set_timer(&mut self, who: MemberIndex) {
         let (now, life) = (self.heap.now(), self.machines[who].life);
         let drift = self.machines[who].drift;
         let pause = if self.plan.shape.small_steps && self.plan.shape.crowd == 0 { SMALL_STEP } else { 0 };
@@ -445,29 +471,30 @@ impl World {
         }
     }
 
-    fn role(&mut self, who: Who, change: &RoleChange) {
-        self.say(|| {
+    fn handle_role_change(&mut self, who: MemberIndex, change: &RoleChange) {
+        self.trace(|| {
             let RoleChange { role, leader, epoch, serving, why } = change;
             format!("{} is {role:?} of {leader:?} in epoch {epoch}, serving {serving}: {why}", id(who))
         });
-        // What it applied before its role ended it served.
+        // Clients may have seen what the member applied in its old role, so add that to the history before
+        // the role is updated.
         self.deliver(who);
         if change.role == ServerRole::Leader && change.serving {
-            self.site_leads(who, change.epoch);
+            self.handle_site_leader(who, change.epoch);
         }
-        self.see(&Seen::Role { who, change });
-        let page = &mut self.book.pages[who];
+        self.see(&Observation::Role { who, change });
+        let page = &mut self.book.members[who];
         (page.role, page.epoch) = (change.role, change.epoch);
         page.serving = change.serving && change.role != ServerRole::Looking;
-        page.reads = change.serving && change.role == ServerRole::Looking;
+        page.serves_read_only = change.serving && change.role == ServerRole::Looking;
         page.leader = change.leader.map(who_of);
         if change.role == ServerRole::Leader && change.serving {
             self.book.leaders.insert(change.epoch, who);
         }
     }
 
-    fn new_config(&mut self, who: Who, ensemble: Ensemble, active: bool) {
-        self.say(|| format!("{}: configuration {:x}, active {active}", id(who), ensemble.version));
+    fn new_config(&mut self, who: MemberIndex, ensemble: Ensemble, active: bool) {
+        self.trace(|| format!("{}: configuration {:x}, active {active}", id(who), ensemble.version));
         if self.plan.shape.second_site {
             // A promotion writes no configuration file.
             if !self.book.ensembles.contains(&ensemble) {
@@ -482,11 +509,12 @@ impl World {
             self.summary.reconfigurations += 1;
         }
         let machine = &mut self.machines[who];
-        // A file that cannot be written is no reason to stop: its member starts with the older one.
+        // A member keeps running if it cannot write the file. It then uses the older configuration at its
+        // next start.
         let folder = Path::new("/conf");
         let written = machine.disk.create_dir_all(folder);
         if let Err(e) = written.and_then(|()| machine.disk.replace(&folder.join("dynamic"), b"").map(drop)) {
-            return self.say(|| format!("{} cannot write its configuration: {e}", id(who)));
+            return self.trace(|| format!("{} cannot write its configuration: {e}", id(who)));
         }
         match active {
             true => (machine.ensemble, machine.next) = (ensemble, None),
@@ -504,5 +532,5 @@ fn a_timer_fires_when_its_clock_has_reached_it_and_not_before() {
             assert!(at == 0 || drifted(at - 1, drift) < shown, "{shown} {drift}");
         }
     }
-    assert_eq!(reached(u64::MAX - 1, -50_000), Time::MAX, "never is never");
+    assert_eq!(reached(u64::MAX - 1, -50_000), Time::MAX, "a deadline that is out of range must saturate");
 }

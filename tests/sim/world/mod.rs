@@ -1,10 +1,14 @@
-//! The world: members, disks, network, clients and faults on one heap of events.
+//! The simulated world: members, disks, network, clients and faults, all driven by one event queue.
+//!
+//! [`World::run`] first runs the fault phase of the plan. It then ends all faults and runs the liveness
+//! phase, in which the ensemble must recover. The submodules implement the handlers for the events. A
+//! violation of an invariant is a panic, which [`crate::runs::run`] catches.
 //!
 //! # Invariants
 //!
-//! * Nothing but the plan decides; time moves only from event to event.
-//! * Members are driven through the face that production drives, and nothing else.
-//! * Whatever leaves a member was seen by the checkers before it arrives anywhere.
+//! * Only the plan determines a run. Time advances only from one event to the next.
+//! * Members are driven only through the interface that the production server uses.
+//! * The checkers see every packet and vote when it is sent, before it arrives anywhere.
 
 mod begin;
 mod channels;
@@ -21,13 +25,13 @@ mod replaced_disks;
 mod sites;
 mod wires;
 
-use crate::book::Book;
-use crate::check::{Checks, Seen, View};
+use crate::book::Bookkeeping;
+use crate::check::{Checks, Observation, View};
 use crate::clients::Client;
-use crate::faults::{Fault, What};
-use crate::heap::{Heap, MS, SECOND, Time};
-use crate::history::{Delivered, Entry, History};
-use crate::net::{Net, Segment, Who};
+use crate::faults::{Fault, FaultKind};
+use crate::heap::{EventQueue, MS, SECOND, Time};
+use crate::history::{DeliveredTxn, Entry, History};
+use crate::net::{MemberIndex, Net, Segment};
 use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
 use members::Machine;
@@ -46,82 +50,89 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use wires::Wire;
+use wires::ClientConnection;
 
-/// tickTime of all members.
+/// The `tickTime` of all members.
 pub const TICK: Time = SECOND;
-/// initLimit, ticks.
+/// `initLimit`, in ticks.
 pub const INIT_LIMIT: u32 = 10;
-/// syncLimit, ticks.
+/// `syncLimit`, in ticks.
 pub const SYNC_LIMIT: u32 = 5;
 
-/// Something to come.
+/// An event that is scheduled for a point in virtual time.
+///
+/// A `life` field names the incarnation of the process that the event is for (see `Machine::life`). The event
+/// is dropped if that process has crashed in the meantime.
 pub enum Event {
-    /// A process starts.
-    Start { who: Who },
-    /// A member's timer.
-    Timer { who: Who, life: u32 },
-    /// A notification arrives.
-    Note { from: Who, to: Who, life: u32, bytes: Vec<u8> },
-    /// An election connection is gone.
-    PeerLost { at: Who, peer: Who, life: u32 },
-    /// Something happens to a dial. Its number is unique in the run.
-    Dial { who: Who, number: u64, event: dials::DialEvent },
-    /// The pause between two dials of an election port is over.
-    Redial { who: Who, to: Who },
-    /// A segment of an election connection arrives.
-    Segment { from: Who, to: Who, segment: Segment },
-    /// An election connection times out, unless the cut that held it up has healed.
-    Unacknowledged { who: Who, to: Who, connection: u64 },
-    /// A connection to a quorum port is made, or not.
-    Dialled { from: Who, to: Who, link: u64, life: u32, relay: bool },
-    /// Bytes arrive at an end of a connection; `None`: it ended.
+    /// A member's process starts.
+    Start { who: MemberIndex },
+    /// A member's timer fires.
+    Timer { who: MemberIndex, life: u32 },
+    /// An election notification or a heartbeat arrives, in a run that does not simulate dialling.
+    Note { from: MemberIndex, to: MemberIndex, life: u32, bytes: Vec<u8> },
+    /// The member `at` notices that it has no election connection to `peer`.
+    PeerLost { at: MemberIndex, peer: MemberIndex, life: u32 },
+    /// An event for the dial with this number, which is unique within the run.
+    Dial { who: MemberIndex, number: u64, event: dials::DialEvent },
+    /// The back-off between two dials of an election port has elapsed.
+    Redial { who: MemberIndex, to: MemberIndex },
+    /// A segment arrives on an election connection.
+    Segment { from: MemberIndex, to: MemberIndex, segment: Segment },
+    /// An election connection times out, unless the cut that was holding back its segments has healed.
+    Unacknowledged { who: MemberIndex, to: MemberIndex, connection: u64 },
+    /// A request for a quorum connection arrives at `to`, which accepts or refuses it.
+    Dialled { from: MemberIndex, to: MemberIndex, link: u64, life: u32, relay: bool },
+    /// Bytes arrive at one end of a quorum connection. `None` means that the other end has closed it.
     Bytes { pipe: u64, end: usize, bytes: Option<Vec<u8>> },
-    /// A connection could not be made.
-    Refused { who: Who, link: u64, life: u32 },
-    /// A snapshot or a stretch of the log has left.
-    Sent { who: Who, link: u64, life: u32 },
-    /// The log thread takes what piled up.
-    Work { who: Who, life: u32 },
-    /// The log thread tells what it did.
-    Done { who: Who, life: u32 },
-    /// The log thread looks after the disk.
-    Look { who: Who, life: u32 },
-    /// The snapshot thread goes on.
-    Step { who: Who, life: u32 },
-    /// The time for which a member has worked is over: what it wants leaves.
-    Worked { who: Who, life: u32 },
-    /// A client looks what it has to do.
+    /// A quorum connection could not be established, or was reset.
+    Refused { who: MemberIndex, link: u64, life: u32 },
+    /// A member has finished sending a snapshot or a range of its log.
+    Sent { who: MemberIndex, link: u64, life: u32 },
+    /// The disk thread executes the queued operations.
+    DiskWork { who: MemberIndex, life: u32 },
+    /// The disk thread reports the completed operations to its member.
+    DiskCompletion { who: MemberIndex, life: u32 },
+    /// The disk thread performs its periodic check of the disk.
+    DiskCheck { who: MemberIndex, life: u32 },
+    /// The snapshot thread writes the next chunk.
+    SnapshotStep { who: MemberIndex, life: u32 },
+    /// The virtual time for a member's long step has elapsed, so its outputs can now be processed.
+    LongStepEnded { who: MemberIndex, life: u32 },
+    /// A client wakes up to connect, send a request, ping or time out.
     Client { number: usize },
-    /// The crowd does its next thing.
+    /// The crowd (see `crowd.rs`) performs its next stage.
     Crowd,
-    /// The clients with long requests do their next thing.
+    /// The clients with long requests (see `load.rs`) perform their next stage.
     Load,
-    /// A client's frame arrives; `None`: its connection ended.
+    /// A frame from a client arrives at its member. `None` means that the client has closed the connection.
     Frame { wire: u64, body: Option<Vec<u8>> },
-    /// A server's frames arrive. `last`: where its tree ended.
+    /// Frames from a member arrive at a client. `last` is the last zxid of the member's tree when it sent
+    /// them.
     Frames { wire: u64, bytes: Vec<u8>, close: bool, last: i64 },
-    /// The operator of a promotion does the next thing.
+    /// The operator performs the next step of a site promotion.
     Operator,
-    /// A fault begins.
+    /// The fault with this index in the schedule begins.
     Fault(usize),
-    /// A fault ends.
-    Over(usize),
-    /// Checkers look at the whole.
+    /// The fault with this index in the schedule ends.
+    FaultEnds(usize),
+    /// The periodic checks run. This happens once per tick.
     Tick,
 }
 
-/// What members tell about themselves, as far as the world needs it.
+/// Receives the events that members report about themselves, to count expired sessions and to catch digest
+/// mismatches.
 pub struct Watcher {
     expired: AtomicU64,
-    /// Is a member's own word on its digest a violation?
+    /// Whether a digest mismatch that a member reports fails the run. This is false if I9 is disabled.
     digests: bool,
 }
 
 impl Observe for Watcher {
     fn note(&self, event: &Told<'_>) {
         match event {
-            Told::DigestMismatch { .. } if self.digests => panic!("I9: a member says so itself: {event:?}"),
+            Told::DigestMismatch { .. } if self.digests => {
+                panic!("I9: a member reports a digest mismatch: {event:?}")
+            }
             Told::Session { event: SessionEvent::Expired, .. } => {
                 self.expired.fetch_add(1, Ordering::Relaxed);
             }
@@ -133,21 +144,23 @@ impl Observe for Watcher {
 pub struct World {
     plan: Plan,
     schedule: Vec<Fault>,
-    heap: Heap<Event>,
+    heap: EventQueue<Event>,
     rng: SplitMix64,
     net: Net,
     machines: Vec<Machine>,
     clients: Vec<Client>,
-    wires: BTreeMap<u64, Wire>,
+    /// The client connections, by connection number.
+    wires: BTreeMap<u64, ClientConnection>,
     next_wire: u64,
     crowd: crowd::Crowd,
     load: load::LoadClients,
     promotion: Option<sites::Promoting>,
-    /// Set once the other members have abandoned the history.
+    /// This is set in runs in which the empty members form a new ensemble without the member that has the
+    /// data.
     last_copy: Option<replaced_disks::LastCopy>,
-    /// The network between clients and members, and the clients' dice.
-    outside: SplitMix64,
-    book: Book,
+    /// The random generator for the network between clients and members, and for the clients' start times.
+    client_net_rng: SplitMix64,
+    book: Bookkeeping,
     history: History,
     checks: Checks,
     watcher: Arc<Watcher>,
@@ -155,11 +168,12 @@ pub struct World {
     replica: ReplicaConfig,
     rules: StorageRules,
     dirs: Dirs,
-    /// The greatest zxid that was acknowledged to anybody.
-    floor: i64,
-    /// Do clients ask?
-    asking: bool,
-    promises: u64,
+    /// The highest zxid that has been acknowledged to any client.
+    highest_acked: i64,
+    /// Whether clients still send new requests. This is turned off near the end of the liveness phase.
+    clients_active: bool,
+    /// The number of ACK and ACKEPOCH packets sent so far, which is used to sample crash images.
+    acks_sent: u64,
     hash: DefaultHasher,
     summary: Summary,
 }
@@ -176,7 +190,7 @@ fn settings(plan: &Plan) -> Settings {
     s
 }
 
-/// The configuration of the beginning: voters first, then observers.
+/// Returns the initial configuration. The voters have the lowest ids, followed by the observers.
 fn ensemble(plan: &Plan) -> Ensemble {
     let mut e = Ensemble::default();
     for who in 0..plan.shape.members() {
@@ -186,13 +200,13 @@ fn ensemble(plan: &Plan) -> Ensemble {
     e
 }
 
-/// Is this invariant checked?
-fn checks(plan: &Plan, number: u8) -> bool {
-    plan.only.is_none_or(|n| n == number) && !plan.off.contains(&number)
+/// Returns whether the checker with this number is enabled.
+fn is_check_enabled(plan: &Plan, number: u8) -> bool {
+    plan.only_check.is_none_or(|n| n == number) && !plan.disabled_checks.contains(&number)
 }
 
-/// A member's line.
-pub fn line(who: Who, role: Part) -> Line {
+/// Returns a member's `server.N` entry for the configuration.
+pub fn line(who: MemberIndex, role: Part) -> Line {
     let host = format!("10.0.0.{}", who + 1);
     let addresses = vec![MemberAddress { host, quorum_port: 2888, election_port: 3888 }];
     let client = oxkeeper::config::quorum::ClientAddress { host: "0.0.0.0".to_owned(), port: 2181 };
@@ -200,14 +214,16 @@ pub fn line(who: Who, role: Part) -> Line {
 }
 
 impl World {
-    /// A world in which nothing has happened yet.
+    /// Creates the world for a plan. No member has started yet.
     pub fn new(plan: Plan) -> World {
         let settings = settings(&plan);
         let mut rules = StorageRules::of(&settings.storage);
         rules.room = SpaceThresholds { full_below: 8 << 10, good_from: 16 << 10, reserve: 4 << 10 };
         let mut replica = ReplicaConfig::standalone(&settings, plan.seed);
-        (replica.local_sessions, replica.local_sessions_upgrade) = (plan.shape.local, plan.shape.local);
-        (replica.read_only_mode, replica.linearizable_sync) = (plan.shape.read_only, plan.shape.linear);
+        (replica.local_sessions, replica.local_sessions_upgrade) =
+            (plan.shape.local_sessions, plan.shape.local_sessions);
+        (replica.read_only_mode, replica.linearizable_sync) =
+            (plan.shape.read_only, plan.shape.linearizable_sync);
         replica.epoch_end = plan.shape.epoch_end.unwrap_or(Zxid::EPOCH_END);
         if plan.shape.small_steps {
             (replica.events_at_once, replica.parts_at_once) = (1, 1);
@@ -227,12 +243,12 @@ impl World {
             .map(|client| client.with_growing_timeout(plan.shape.timeouts_grow))
             .collect();
         let members = plan.shape.members();
-        let left = plan.shape.left;
+        let left = plan.shape.zxids_left;
         let mut world = World {
             schedule: plan.schedule(),
-            heap: Heap::new(),
+            heap: EventQueue::new(),
             rng: SplitMix64::new(seed()),
-            net: Net::new(seed(), plan.shape.way),
+            net: Net::new(seed(), plan.shape.network_delay),
             machines: (0..members).map(|_| Machine::new(ensemble.clone(), seed())).collect(),
             clients,
             wires: BTreeMap::new(),
@@ -241,18 +257,18 @@ impl World {
             load: load::LoadClients::default(),
             promotion: None,
             last_copy: None,
-            outside: SplitMix64::new(seed()),
-            book: Book::new(members, ensemble, replica.epoch_end),
+            client_net_rng: SplitMix64::new(seed()),
+            book: Bookkeeping::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
-            checks: Checks::new(plan.only, plan.off.clone()),
-            watcher: Arc::new(Watcher { expired: AtomicU64::new(0), digests: checks(&plan, 9) }),
+            checks: Checks::new(plan.only_check, plan.disabled_checks.clone()),
+            watcher: Arc::new(Watcher { expired: AtomicU64::new(0), digests: is_check_enabled(&plan, 9) }),
             dirs: Dirs::new(
                 Path::new("/data"),
                 Path::new(if plan.shape.separate_log_dir { "/log" } else { "/data" }),
             ),
-            floor: 0,
-            asking: true,
-            promises: 0,
+            highest_acked: 0,
+            clients_active: true,
+            acks_sent: 0,
             hash: DefaultHasher::new(),
             summary: Summary::default(),
             plan,
@@ -261,7 +277,8 @@ impl World {
             rules,
         };
         for c in &mut world.clients {
-            (c.peeks, c.linear) = (world.plan.shape.read_only && c.number < 2, world.plan.shape.linear);
+            (c.tries_read_only, c.linearizable_sync) =
+                (world.plan.shape.read_only && c.number < 2, world.plan.shape.linearizable_sync);
         }
         if world.plan.shape.drifts {
             let mut rng = SplitMix64::new(world.plan.seed ^ 0xc10c);
@@ -278,7 +295,8 @@ impl World {
         world
     }
 
-    /// Runs the plan: a phase with faults, then one in which everything has to come back.
+    /// Runs the fault phase and then the liveness phase, and returns the statistics. Panics if an invariant
+    /// is violated.
     pub fn run(mut self) -> Summary {
         for who in 0..self.machines.len() {
             let drawn = self.rng.below(300 * MS);
@@ -286,7 +304,7 @@ impl World {
             self.heap.after(wait, Event::Start { who });
         }
         for number in 0..self.clients.len() {
-            let wait = self.outside.below(SECOND);
+            let wait = self.client_net_rng.below(SECOND);
             self.heap.after(wait, Event::Client { number });
         }
         for n in 0..self.schedule.len() {
@@ -300,18 +318,21 @@ impl World {
             self.heap.at(crowd::BEGINS, Event::Load);
         }
         self.check_expectations();
-        self.until(self.plan.length);
+        self.run_until(self.plan.length);
         self.finish_promotion();
+        // A run in which the last copy was abandoned has two histories, so the members cannot converge and
+        // the liveness phase is skipped.
         match self.last_copy {
-            Some(copy) => self.must(self.unreported(copy)),
-            None => self.live(),
+            Some(copy) => self.report_stuck(self.missing_refusal(copy)),
+            None => self.run_liveness_phase(),
         }
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);
-        if self.plan.shape.local {
-            let opens = |d: &&Delivered| matches!(d.record.txn, Txn::CreateSession { .. });
-            self.summary.upgrades = self.history.known.iter().filter(opens).count() as u64;
+        if self.plan.shape.local_sessions {
+            let opens = |d: &&DeliveredTxn| matches!(d.record.txn, Txn::CreateSession { .. });
+            self.summary.upgrades = self.history.txns.iter().filter(opens).count() as u64;
         }
-        self.summary.used_up = self.history.log.iter().filter(|e| self.uses_up(e)).count() as u64;
+        self.summary.exhausted_epochs =
+            self.history.log.iter().filter(|e| self.exhausts_epoch(e)).count() as u64;
         self.summary.transactions = self.history.log.len() as u64;
         self.summary.simulated_ms = self.heap.now() / MS;
         self.summary.acknowledged = self.acknowledged();
@@ -320,32 +341,36 @@ impl World {
         self.summary
     }
 
-    /// Is it the last transaction that the counter of a leader's epoch had?
-    fn uses_up(&self, e: &Entry) -> bool {
+    /// Returns whether this transaction used the last zxid of an epoch that a leader established during the
+    /// run.
+    fn exhausts_epoch(&self, e: &Entry) -> bool {
         let zxid = Zxid(e.zxid);
         zxid.counter() + 1 == self.replica.epoch_end && self.book.leaders.contains_key(&zxid.epoch())
     }
 
-    fn until(&mut self, end: Time) {
+    /// Processes all events up to the time `end`.
+    fn run_until(&mut self, end: Time) {
         while let Some(event) = self.heap.next(end) {
             self.summary.steps += 1;
-            self.event(event);
+            self.handle_event(event);
         }
     }
 
-    fn event(&mut self, event: Event) {
-        // A process that stands still takes nothing; it all waits for it.
-        if let Some(who) = self.home(&event)
-            && self.machines[who].paused > self.heap.now()
+    fn handle_event(&mut self, event: Event) {
+        // A paused process handles nothing. Its events are postponed until it resumes, and keep their order.
+        if let Some(who) = self.target_of(&event)
+            && self.machines[who].paused_until > self.heap.now()
         {
-            self.heap.at(self.machines[who].paused, event);
+            self.heap.at(self.machines[who].paused_until, event);
             return;
         }
         self.heap.now().hash(&mut self.hash);
         match event {
             Event::Start { who } => self.start(who),
             Event::Timer { who, life } if self.alive(who, life) => self.timer(who),
-            Event::Note { from, to, life, bytes } if self.alive(to, life) => self.note(from, to, &bytes),
+            Event::Note { from, to, life, bytes } if self.alive(to, life) => {
+                self.receive_note(from, to, &bytes)
+            }
             Event::PeerLost { at, peer, life } if self.alive(at, life) => self.peer_lost(at, peer),
             Event::Dialled { from, to, link, life, relay } if self.alive(from, life) => {
                 self.dialled(from, to, link, relay)
@@ -359,23 +384,25 @@ impl World {
                 self.link_down(who, link, "refused");
             }
             Event::Sent { who, link, life } if self.alive(who, life) => {
-                self.tell(who, MemberInput::Sent { link: LinkId(link) });
+                self.send_input(who, MemberInput::Sent { link: LinkId(link) });
             }
-            Event::Work { who, life } if self.alive(who, life) => self.work(who),
-            Event::Done { who, life } if self.alive(who, life) => self.done(who),
-            Event::Look { who, life } if self.alive(who, life) => self.look(who),
-            Event::Step { who, life } if self.alive(who, life) => self.step(who),
-            Event::Worked { who, life } if self.alive(who, life) => self.drain(who),
-            Event::Client { number } if self.last_copy.is_none() => self.client(number),
-            Event::Crowd => self.crowd(),
-            Event::Load => self.load(),
+            Event::DiskWork { who, life } if self.alive(who, life) => self.execute_disk_ops(who),
+            Event::DiskCompletion { who, life } if self.alive(who, life) => self.report_completions(who),
+            Event::DiskCheck { who, life } if self.alive(who, life) => self.check_disk(who),
+            Event::SnapshotStep { who, life } if self.alive(who, life) => self.write_snapshot_chunk(who),
+            Event::LongStepEnded { who, life } if self.alive(who, life) => self.drain(who),
+            Event::Client { number } if self.last_copy.is_none() => self.run_client(number),
+            Event::Crowd => self.run_crowd(),
+            Event::Load => self.run_load(),
             Event::Operator => self.operate(),
-            Event::Frame { wire, body } => self.frame(wire, body),
-            Event::Frames { wire, bytes, close, last } => self.frames(wire, &bytes, close, last),
-            Event::Fault(n) => self.fault(n),
-            Event::Over(n) => self.over(n),
+            Event::Frame { wire, body } => self.receive_client_frame(wire, body),
+            Event::Frames { wire, bytes, close, last } => {
+                self.receive_member_frames(wire, &bytes, close, last)
+            }
+            Event::Fault(n) => self.begin_fault(n),
+            Event::FaultEnds(n) => self.end_fault(n),
             Event::Tick => {
-                self.see(&Seen::Tick);
+                self.see(&Observation::Tick);
                 let oldest = self.clients.iter().filter_map(|c| c.sent.front()).map(|s| s.at).min();
                 let waits = oldest.map_or(0, |at| (self.heap.now() - at) / MS);
                 self.summary.longest_wait_ms = self.summary.longest_wait_ms.max(waits);
@@ -383,12 +410,12 @@ impl World {
                 self.net.sweep();
                 self.heap.after(TICK, Event::Tick);
             }
-            _ => {} // of a life that is over
+            _ => {} // The event was meant for a process that has crashed since, or for a stopped client.
         }
     }
 
-    /// Whose process takes an event.
-    fn home(&self, event: &Event) -> Option<Who> {
+    /// Returns the member whose process handles this event, if there is one.
+    fn target_of(&self, event: &Event) -> Option<MemberIndex> {
         match event {
             Event::Timer { who, .. }
             | Event::Dial { who, .. }
@@ -396,11 +423,11 @@ impl World {
             | Event::Unacknowledged { who, .. }
             | Event::Refused { who, .. }
             | Event::Sent { who, .. }
-            | Event::Work { who, .. }
-            | Event::Done { who, .. }
-            | Event::Look { who, .. }
-            | Event::Step { who, .. }
-            | Event::Worked { who, .. } => Some(*who),
+            | Event::DiskWork { who, .. }
+            | Event::DiskCompletion { who, .. }
+            | Event::DiskCheck { who, .. }
+            | Event::SnapshotStep { who, .. }
+            | Event::LongStepEnded { who, .. } => Some(*who),
             Event::Note { to, .. } | Event::Segment { to, .. } => Some(*to),
             Event::PeerLost { at, .. } => Some(*at),
             Event::Dialled { to, .. } => Some(*to),
@@ -410,19 +437,20 @@ impl World {
         }
     }
 
-    fn alive(&self, who: Who, life: u32) -> bool {
+    /// Returns whether this incarnation of the member's process is still running.
+    fn alive(&self, who: MemberIndex, life: u32) -> bool {
         self.machines[who].life == life && self.machines[who].process.is_some()
     }
 
-    /// Prints a line of the trace, if somebody wants it.
-    fn say(&self, what: impl FnOnce() -> String) {
+    /// Prints one line of the trace, if the plan asks for the trace.
+    fn trace(&self, what: impl FnOnce() -> String) {
         if self.plan.print {
             println!("{:>10.3} ms {}", self.heap.now() as f64 / MS as f64, what());
         }
     }
 
-    /// Shows something to the checkers.
-    fn see(&mut self, seen: &Seen<'_>) {
+    /// Passes an observation to the checkers, and panics if one of them reports a violation.
+    fn see(&mut self, seen: &Observation<'_>) {
         let view =
             View { book: &self.book, history: &self.history, now: self.heap.now(), tick: TICK, image: None };
         if let Err(what) = self.checks.see(&view, seen) {
@@ -430,12 +458,13 @@ impl World {
         }
     }
 
-    /// As [`World::see`], now and then with the crash image of this instant.
-    fn see_promise(&mut self, seen: &Seen<'_>) {
-        self.promises += 1;
-        // What a damaged disk leaves is looked at when it is recovered.
-        let damaged = matches!(seen, Seen::Sent { who, .. } if self.book.pages[*who].damaged);
-        if damaged || !self.promises.is_multiple_of(self.plan.image_every) {
+    /// Like [`World::see`], but for an ACK or ACKEPOCH. For a sample of these packets, the checkers can also
+    /// recover a crash image of the sender's disk.
+    fn see_ack(&mut self, seen: &Observation<'_>) {
+        self.acks_sent += 1;
+        // A damaged disk is skipped here. It is checked when its member restarts and runs recovery.
+        let damaged = matches!(seen, Observation::Sent { who, .. } if self.book.members[*who].damaged);
+        if damaged || !self.acks_sent.is_multiple_of(self.plan.image_every) {
             return self.see(seen);
         }
         self.summary.images += 1;
@@ -457,11 +486,13 @@ impl World {
         }
     }
 
-    /// A member's tree went on: what it serves becomes history.
-    fn deliver(&mut self, who: Who) {
-        let page = &self.book.pages[who];
+    /// Extends the history with the transactions that a serving member has newly applied, and runs the
+    /// checkers on them.
+    fn deliver(&mut self, who: MemberIndex) {
+        let page = &self.book.members[who];
         let Some(process) = &self.machines[who].process else { return };
-        // A member that holds clients through an election may show them its tree, so all of it must be committed.
+        // A member that keeps its clients connected during an election may show them its tree, so it counts
+        // as serving. Everything that it applies must be committed.
         if !(page.serving || process.shared.is_holding()) || self.last_copy.is_some() {
             return;
         }
@@ -470,31 +501,33 @@ impl World {
         if last == page.delivered {
             return;
         }
-        self.see(&Seen::Delivering { who, upto: last });
-        let from = crate::history::upto(&self.book.pages[who].log, self.history.last());
-        let to = crate::history::upto(&self.book.pages[who].log, last);
+        self.see(&Observation::Delivering { who, upto: last });
+        let from = crate::history::count_up_to(&self.book.members[who].log, self.history.last());
+        let to = crate::history::count_up_to(&self.book.members[who].log, last);
         for place in from..to {
-            let next = self.book.pages[who].log[place].clone();
+            let next = self.book.members[who].log[place].clone();
             if let Err(what) = self.history.deliver(&next) {
                 panic!("{what}");
             }
-            self.say(|| {
-                format!("history: {} {:?}", Zxid(next.zxid), self.history.known.last().map(|k| &k.record))
+            self.trace(|| {
+                format!("history: {} {:?}", Zxid(next.zxid), self.history.txns.last().map(|k| &k.record))
             });
         }
-        self.book.pages[who].delivered = last;
+        self.book.members[who].delivered = last;
         let tree = &shared.store().tree;
+        // A transaction that takes several steps may be partly applied. The tree cannot be compared with the
+        // history until it is finished.
         if tree.is_at_txn_boundary() {
-            self.see(&Seen::Delivered { who, tree });
+            self.see(&Observation::Delivered { who, tree });
         }
     }
 
-    /// The schedule's fault.
-    fn what(&self, n: usize) -> What {
+    /// Returns the type of the fault with index `n` in the schedule.
+    fn fault_kind(&self, n: usize) -> FaultKind {
         self.schedule[n].what.clone()
     }
 
-    /// Writes that clients were told of.
+    /// Returns the number of writes that have been acknowledged to clients.
     fn acknowledged(&self) -> u64 {
         self.clients.iter().map(|c| c.acknowledged).sum()
     }

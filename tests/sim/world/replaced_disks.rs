@@ -1,40 +1,44 @@
-//! Every disk but one is replaced, and the member with the data starts either before the others or far too late.
+//! Faults in which all disks but one are replaced, and the member with the data starts either before the
+//! others or much later.
 //!
-//! If it is too late, the empty members rightly found a new ensemble. There are two histories from then on, so the run
-//! has no clients and no liveness phase. It checks only that the last copy of the old history is left alone.
+//! If it starts much later, the empty members are right to form a new ensemble. From then on there are two
+//! histories, so the run continues without clients and has no liveness phase. It checks only that the member
+//! refuses the new leader and leaves the last copy of the old history unchanged.
 
 use super::{Event, World};
 use crate::book::id;
 use crate::check::Checks;
 use crate::heap::{MS, Time};
-use crate::net::Who;
+use crate::net::MemberIndex;
 use oxkeeper::replica::DiskOp;
 
 /// The member with the only copy of a history that the other members have abandoned.
 #[derive(Clone, Copy)]
 pub struct LastCopy {
-    who: Who,
+    who: MemberIndex,
     has_refused: bool,
 }
 
 impl World {
-    /// Stops all members and empties every disk but one, which has the whole history. Returns the member that keeps it.
-    fn replace_other_disks(&mut self, power: bool) -> Who {
+    /// Stops all members, and empties all disks except one that has the whole history. Returns the member
+    /// that keeps its data.
+    fn replace_other_disks(&mut self, power: bool) -> MemberIndex {
         let last = self.history.log.last().expect("a history");
-        // The others cannot connect to the largest id, and depend on its call-back.
+        // Choose the highest id. The member with the higher id opens an election connection, so the others
+        // depend on this member to call them back.
         let survivor = self.book.holders(last.zxid, last.chain).pop_last().expect("a quorum has it");
         for who in 0..self.machines.len() {
-            self.die(who, power);
+            self.kill(who, power);
             if who != survivor {
-                self.empty(who);
-                self.book.pages[who].as_new = true;
-                self.book.pages[who].in_empty_majority = true;
+                self.empty_disk(who);
+                self.book.members[who].starts_as_new = true;
+                self.book.members[who].in_empty_majority = true;
             }
         }
         survivor
     }
 
-    fn start_all(&mut self, survivor: Who, survivor_after: Time, others_after: Time) {
+    fn start_all(&mut self, survivor: MemberIndex, survivor_after: Time, others_after: Time) {
         for who in 0..self.machines.len() {
             let wait = if who == survivor { survivor_after } else { others_after };
             let jitter = self.rng.below(20 * MS);
@@ -42,22 +46,23 @@ impl World {
         }
     }
 
-    /// See [`What::LastCopyStartsFirst`](crate::faults::What::LastCopyStartsFirst).
+    /// See [`FaultKind::LastCopyStartsFirst`](crate::faults::FaultKind::LastCopyStartsFirst).
     pub(super) fn start_last_copy_first(&mut self, power: bool, head_start: Time) {
         let survivor = self.replace_other_disks(power);
         self.start_all(survivor, 0, head_start);
     }
 
-    /// See [`What::LastCopyStartsLate`](crate::faults::What::LastCopyStartsLate).
+    /// See [`FaultKind::LastCopyStartsLate`](crate::faults::FaultKind::LastCopyStartsLate).
     pub(super) fn start_last_copy_late(&mut self, delay: Time) {
         let who = self.replace_other_disks(false);
         self.start_all(who, delay, 0);
         self.last_copy = Some(LastCopy { who, has_refused: false });
-        self.checks = Checks::new(Some(15), self.plan.off.clone());
+        // The safety checkers assume a single history, so only I15 stays enabled.
+        self.checks = Checks::new(Some(15), self.plan.disabled_checks.clone());
     }
 
-    /// Fails if the operation would change the last copy.
-    pub(super) fn guard_last_copy(&self, who: Who, op: &DiskOp) {
+    /// Panics if this disk operation would change the log of the last copy (I2).
+    pub(super) fn guard_last_copy(&self, who: MemberIndex, op: &DiskOp) {
         let changes_log = matches!(op, DiskOp::Append(_) | DiskOp::Truncate(_) | DiskOp::Install { .. });
         assert!(
             !changes_log || self.last_copy.is_none_or(|copy| copy.who != who),
@@ -66,16 +71,18 @@ impl World {
         );
     }
 
-    /// Records that a member has refused its leader. Returns whether it has a reason to.
-    pub(super) fn note_refusal(&mut self, who: Who) -> bool {
+    /// Records that a member has refused its leader. Returns whether the refusal is justified, which it is
+    /// only for the member with the last copy.
+    pub(super) fn note_refusal(&mut self, who: MemberIndex) -> bool {
         let Some(copy) = self.last_copy.as_mut().filter(|copy| copy.who == who) else { return false };
         copy.has_refused = true;
         true
     }
 
-    /// What is wrong at the end of a run with two histories.
-    pub(super) fn unreported(&self, copy: LastCopy) -> Option<String> {
-        let is_reported = copy.has_refused && !self.book.pages[copy.who].serving;
+    /// Returns a failure message unless the member with the last copy has reported that it refuses the new
+    /// leader, and is not serving.
+    pub(super) fn missing_refusal(&self, copy: LastCopy) -> Option<String> {
+        let is_reported = copy.has_refused && !self.book.members[copy.who].serving;
         (!is_reported).then(|| format!("{} does not report that it refuses the new ensemble", id(copy.who)))
     }
 }

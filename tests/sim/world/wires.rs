@@ -1,16 +1,18 @@
-//! Connections of clients, and the clients' days: connect, ask, ping, go elsewhere.
+//! The connections between clients and members, and the main loop of a client: connect, send requests, ping,
+//! and reconnect after a timeout.
 //!
 //! # Invariants
 //!
-//! * A client talks to a member through frames alone, and to whichever serves.
-//! * A connection that is lost may leave the member believing in it.
+//! * A client and a member communicate only through frames. A client may connect to any member that is
+//!   serving.
+//! * When a client drops a connection, the member may never notice.
 
 use super::{Event, TICK, World};
 use crate::book::id;
-use crate::check::{Seen, View};
+use crate::check::{Observation, View};
 use crate::clients::{Mix, Phase};
 use crate::heap::{MS, Time};
-use crate::net::{Port, Who, exponential};
+use crate::net::{MemberIndex, Port, exponential};
 use crate::plan::Disruption;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
@@ -20,20 +22,23 @@ use oxkeeper::types::{ConnId, SessionId};
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// A connection of a client.
-pub struct Wire {
+/// A connection between a client and a member.
+pub struct ClientConnection {
     pub client: usize,
-    pub who: Who,
-    /// The process at the other end; 0 before it was reached.
+    pub who: MemberIndex,
+    /// The incarnation of the member's process that accepted the connection, or 0 if it has not been accepted
+    /// yet.
     pub life: u32,
     pub conn: Option<Arc<Conn>>,
-    /// Arrival of the last frame in each direction (to the member, to the client).
-    last: [Time; 2],
-    /// The client has let go of it.
-    left: bool,
+    /// The arrival time of the most recent frame towards the member (index 0) and towards the client (index
+    /// 1). Later frames must not arrive before it.
+    last_arrival: [Time; 2],
+    /// Whether the client has dropped the connection.
+    dropped_by_client: bool,
 }
 
-/// Shows something that borrows from the clients to the checkers.
+/// Like `World::see`, for an observation that borrows from `self.clients`. This is a macro because the method
+/// borrows the whole world mutably.
 macro_rules! show {
     ($world:ident, $seen:expr) => {{
         let (book, history, now) = (&$world.book, &$world.history, $world.heap.now());
@@ -44,8 +49,8 @@ macro_rules! show {
     }};
 }
 
-/// How often a client looks whether it has to ping or to go elsewhere.
-const LOOK: Time = 300 * MS;
+/// The longest interval after which a client checks whether it has to ping or reconnect.
+const POLL_INTERVAL: Time = 300 * MS;
 
 struct NoWake;
 impl Wake for NoWake {
@@ -53,54 +58,63 @@ impl Wake for NoWake {
 }
 
 impl World {
-    fn outside_way(&mut self) -> Time {
-        MS / 10 + exponential(&mut self.outside, MS / 2)
+    /// Draws the delay of a message between a client and a member.
+    fn draw_client_delay(&mut self) -> Time {
+        MS / 10 + exponential(&mut self.client_net_rng, MS / 2)
     }
 
-    /// A client looks what it has to do.
-    pub(super) fn client(&mut self, number: usize) {
-        let (now, depth) = (self.heap.now(), self.plan.shape.depth);
+    /// Runs one iteration of a client's main loop, and schedules the next one.
+    pub(super) fn run_client(&mut self, number: usize) {
+        let (now, depth) = (self.heap.now(), self.plan.shape.pipeline_depth);
         let c = &mut self.clients[number];
         let is_idle = self.plan.shape.idle_from.is_some_and(|from| (from..self.plan.length).contains(&now));
         if is_idle && number > 0 {
-            c.asks_at = now + 2 * LOOK;
+            c.next_request_at = now + 2 * POLL_INTERVAL;
         }
-        let asking = self.asking && now >= c.asks_at;
+        let asking = self.clients_active && now >= c.next_request_at;
         if asking {
-            c.asks_at = now + exponential(&mut c.rng, self.plan.shape.think).max(MS);
+            c.next_request_at = now + exponential(&mut c.rng, self.plan.shape.think_time).max(MS);
         }
-        let next = if self.asking { c.asks_at.min(now + LOOK) } else { now + LOOK };
+        let next = if self.clients_active {
+            c.next_request_at.min(now + POLL_INTERVAL)
+        } else {
+            now + POLL_INTERVAL
+        };
         self.heap.at(next, Event::Client { number });
         match c.phase {
-            Phase::Away => self.dial_member(number),
-            _ if c.is_left_alone(now) => self.time_out(number),
+            Phase::Disconnected => self.dial_member(number),
+            _ if c.is_timed_out(now) => self.time_out(number),
             Phase::Connecting => {}
-            Phase::There if c.reads_only && (now > c.peek_until || !c.peeks) => self.leave(number),
-            Phase::There => {
+            Phase::Connected if c.reads_only && (now > c.read_only_until || !c.tries_read_only) => {
+                self.drop_connection(number)
+            }
+            Phase::Connected => {
                 if asking && c.sent.len() < depth {
                     let body = match c.rng.below(40) {
-                        _ if c.reads_only => c.peek(&self.plan.shape.mix, self.floor, now),
+                        _ if c.reads_only => {
+                            c.draw_read_only_request(&self.plan.shape.mix, self.highest_acked, now)
+                        }
                         _ if number > 0 && self.plan.shape.single_writer => {
-                            c.ask(&Mix { writes: 0, ..self.plan.shape.mix }, self.floor, now)
+                            c.draw_request(&Mix { writes: 0, ..self.plan.shape.mix }, self.highest_acked, now)
                         }
                         0 => {
                             let step = c.rng.below(6);
-                            c.lay_ground(step, self.floor, now)
+                            c.create_base_znode(step, self.highest_acked, now)
                         }
-                        _ => c.ask(&self.plan.shape.mix, self.floor, now),
+                        _ => c.draw_request(&self.plan.shape.mix, self.highest_acked, now),
                     };
-                    self.frame_out(number, body);
-                } else if c.is_quiet(now) {
+                    self.send_client_frame(number, body);
+                } else if c.is_ping_due(now) {
                     let body = c.ping(now);
-                    self.frame_out(number, body);
+                    self.send_client_frame(number, body);
                 }
             }
         }
     }
 
-    /// Any member will do, as a client's shuffled list has it.
+    /// Connects a client to a random member, like a real client with a shuffled server list.
     fn dial_member(&mut self, number: usize) {
-        let who = self.clients[number].rng.below(self.machines.len() as u64) as Who;
+        let who = self.clients[number].rng.below(self.machines.len() as u64) as MemberIndex;
         let reaches = |other| other != who && self.net.reaches(who, other, Port::Quorum);
         if number == 0 && self.plan.shape.single_writer && !(0..self.machines.len()).any(reaches) {
             return;
@@ -109,78 +123,89 @@ impl World {
         let wire = self.next_wire;
         let now = self.heap.now();
         let body = self.clients[number].connect(who, wire, now);
-        let entry = Wire { client: number, who, life: 0, conn: None, last: [0; 2], left: false };
+        let entry = ClientConnection {
+            client: number,
+            who,
+            life: 0,
+            conn: None,
+            last_arrival: [0; 2],
+            dropped_by_client: false,
+        };
         self.wires.insert(wire, entry);
-        self.frame_out(number, body);
+        self.send_client_frame(number, body);
     }
 
-    /// Sends a frame of a client to its member.
-    pub(super) fn frame_out(&mut self, number: usize, body: Vec<u8>) {
+    /// Sends a frame from a client to its member.
+    pub(super) fn send_client_frame(&mut self, number: usize, body: Vec<u8>) {
         let wire = self.clients[number].wire;
-        let way = self.outside_way();
+        let way = self.draw_client_delay();
         let Some(w) = self.wires.get_mut(&wire) else { return };
-        w.last[0] = (self.heap.now() + way).max(w.last[0]);
-        let at = w.last[0];
+        w.last_arrival[0] = (self.heap.now() + way).max(w.last_arrival[0]);
+        let at = w.last_arrival[0];
         self.heap.at(at, Event::Frame { wire, body: Some(body) });
     }
 
+    /// Handles a client that has received nothing for too long. If its member is still running, this violates
+    /// I15 unless the plan allows timeouts.
     fn time_out(&mut self, number: usize) {
         let client = &self.clients[number];
         let is_running = self.wires.get(&client.wire).is_some_and(|w| self.alive(w.who, w.life));
         assert!(
-            !is_running || self.plan.clients_notice == Disruption::Timeouts,
+            !is_running || self.plan.allowed_disruption == Disruption::Timeouts,
             "I15: {} leaves client {number} waiting for {:?}",
             id(client.at),
             client.sent.front()
         );
-        self.leave(number);
+        self.drop_connection(number);
     }
 
-    /// A client gives its connection up. The member may not hear of it for ever.
-    pub(super) fn leave(&mut self, number: usize) {
+    /// Makes a client drop its connection. In one case out of four, the member never learns of this.
+    pub(super) fn drop_connection(&mut self, number: usize) {
         let wire = self.clients[number].wire;
         self.clients[number].lose_connection();
-        self.see(&Seen::Believes { client: number, belief: None });
-        let told = self.outside.below(4) != 0;
-        let way = self.outside_way();
+        self.see(&Observation::Believes { client: number, belief: None });
+        let told = self.client_net_rng.below(4) != 0;
+        let way = self.draw_client_delay();
         let Some(w) = self.wires.get_mut(&wire) else { return };
-        w.left = true;
+        w.dropped_by_client = true;
         if told {
-            let at = (self.heap.now() + way).max(w.last[0]);
+            let at = (self.heap.now() + way).max(w.last_arrival[0]);
             self.heap.at(at, Event::Frame { wire, body: None });
         }
     }
 
-    /// A frame of a client arrives at its member.
-    pub(super) fn frame(&mut self, wire: u64, body: Option<Vec<u8>>) {
+    /// Handles a frame that has arrived at a member. `None` means that the client has closed the connection.
+    pub(super) fn receive_client_frame(&mut self, wire: u64, body: Option<Vec<u8>>) {
         let Some(w) = self.wires.get(&wire) else { return };
         let (who, life) = (w.who, w.life);
-        let Some(body) = body else { return self.gone(wire) };
+        let Some(body) = body else { return self.handle_client_close(wire) };
         if life == 0 {
             return self.first_frame(wire, &body);
         }
         let Some(conn) = w.conn.clone().filter(|_| self.alive(who, life)) else { return };
         let session = conn.session_id().0;
         self.hear_session(who, session);
-        self.hand_in(wire, &conn, &body);
+        self.accept_frame(wire, &conn, &body);
     }
 
-    /// Expiry is final as soon as it is decided, although its transaction may follow some steps later. What arrives in
-    /// between does not count as a sign of life.
-    pub(super) fn hear_session(&mut self, who: Who, session: i64) {
+    /// Reports activity of a session to the checkers, unless the member is already closing that session. An
+    /// expiry is final as soon as it is decided, although its transaction may follow some steps later.
+    /// Activity in between does not keep the session alive.
+    pub(super) fn hear_session(&mut self, who: MemberIndex, session: i64) {
         let Some(process) = &self.machines[who].process else { return };
         let status = process.member.node().shared().with_sessions(|all| all.get(SessionId(session)));
         if !status.is_some_and(|status| status.is_closing) {
-            self.see(&Seen::Heard { who, session });
+            self.see(&Observation::Heard { who, session });
         }
     }
 
-    /// The first frame: only a member that serves takes it.
+    /// Handles the connect request of a new connection. The connection is closed unless the member is
+    /// serving, at least in read-only mode.
     fn first_frame(&mut self, wire: u64, body: &[u8]) {
         let Some(w) = self.wires.get_mut(&wire) else { return };
         let who = w.who;
-        let page = &self.book.pages[who];
-        let serves = self.machines[who].process.is_some() && (page.serving || page.reads);
+        let page = &self.book.members[who];
+        let serves = self.machines[who].process.is_some() && (page.serving || page.serves_read_only);
         if !serves {
             return self.close_wire(wire);
         }
@@ -190,43 +215,46 @@ impl World {
         if let Some(w) = self.wires.get_mut(&wire) {
             (w.life, w.conn) = (self.machines[who].life, Some(conn.clone()));
         }
-        self.hand_in(wire, &conn, body);
+        self.accept_frame(wire, &conn, body);
     }
 
-    fn hand_in(&mut self, wire: u64, conn: &Arc<Conn>, body: &[u8]) {
+    /// Passes a frame to the member's production request handling.
+    fn accept_frame(&mut self, wire: u64, conn: &Arc<Conn>, body: &[u8]) {
         let Some(w) = self.wires.get(&wire) else { return };
         let who = w.who;
         let now = self.now(who);
         let Some(shared) = self.machines[who].process.as_ref().map(|p| p.shared.clone()) else { return };
         match accept(&shared, conn, body, now.mono, now, false) {
-            Accepted::Answered | Accepted::FlushAndClose => self.collect(who),
-            Accepted::ToCore(input) => self.tell(who, MemberInput::Client(input)),
-            // What was sent before the connection's end was seen.
+            Accepted::Answered | Accepted::FlushAndClose => self.flush_client_output(who),
+            Accepted::ToCore(input) => self.send_input(who, MemberInput::Client(input)),
+            // This is expected for a frame that the client sent before it saw the connection close.
             Accepted::Close(_) => self.close_wire(wire),
-            Accepted::Sasl { .. } => panic!("nobody logs in here"),
+            Accepted::Sasl { .. } => panic!("simulated clients do not use SASL"),
         }
     }
 
-    /// A member hears that a client's connection ended.
-    fn gone(&mut self, wire: u64) {
+    /// Notifies a member that a client has closed its connection.
+    fn handle_client_close(&mut self, wire: u64) {
         let Some(w) = self.wires.remove(&wire) else { return };
         if let Some(conn) = w.conn.filter(|_| self.alive(w.who, w.life)) {
-            self.tell(w.who, MemberInput::Client(Input::Disconnected { conn }));
+            self.send_input(w.who, MemberInput::Client(Input::Disconnected { conn }));
         }
     }
 
-    /// The member's end closes: the client hears of it behind what was sent.
+    /// Closes a connection from the member's side. The client notices this after it has received the frames
+    /// that were already sent.
     fn close_wire(&mut self, wire: u64) {
-        let way = self.outside_way();
+        let way = self.draw_client_delay();
         if let Some(w) = self.wires.get_mut(&wire) {
-            let at = (self.heap.now() + way).max(w.last[1]);
-            w.last[1] = at;
+            let at = (self.heap.now() + way).max(w.last_arrival[1]);
+            w.last_arrival[1] = at;
             self.heap.at(at, Event::Frames { wire, bytes: Vec::new(), close: true, last: 0 });
         }
     }
 
-    /// A process died: its clients hear of it, or not before they lose patience.
-    pub(super) fn break_wires(&mut self, who: Who, silently: bool) {
+    /// Ends the client connections of a process that has crashed. If `silently` is set, as after a power
+    /// loss, the clients notice only when they time out.
+    pub(super) fn break_wires(&mut self, who: MemberIndex, silently: bool) {
         let of: Vec<u64> =
             self.wires.iter().filter(|(_, w)| w.who == who && w.life > 0).map(|(n, _)| *n).collect();
         for wire in of {
@@ -237,8 +265,8 @@ impl World {
         }
     }
 
-    /// Takes what waits for clients of a member.
-    pub(super) fn collect(&mut self, who: Who) {
+    /// Takes the frames that a member has queued for its clients, and sends them.
+    pub(super) fn flush_client_output(&mut self, who: MemberIndex) {
         let Some(p) = &mut self.machines[who].process else { return };
         let mut touched = Vec::new();
         p.member.take_dirty_conns(&mut touched);
@@ -264,42 +292,44 @@ impl World {
             if close {
                 self.check_close(wire);
             }
-            let way = self.outside_way();
+            let way = self.draw_client_delay();
             let mut ended = None;
             if let Some(w) = self.wires.get_mut(&wire) {
-                w.last[1] = (self.heap.now() + way).max(w.last[1]);
-                self.heap.at(w.last[1], Event::Frames { wire, bytes, close, last });
+                w.last_arrival[1] = (self.heap.now() + way).max(w.last_arrival[1]);
+                self.heap.at(w.last_arrival[1], Event::Frames { wire, bytes, close, last });
                 if close {
                     ended = w.conn.take();
                 }
             }
             if let Some(conn) = ended {
-                self.tell(who, MemberInput::Client(Input::Disconnected { conn }));
+                self.send_input(who, MemberInput::Client(Input::Disconnected { conn }));
             }
         }
     }
 
-    /// In a run whose faults only change the leader, a running member has no reason to close a connection that is in use.
+    /// Checks that a member is allowed to close this connection (I15). If the plan allows no disruption, a
+    /// running member must not close a connection that is in use.
     fn check_close(&self, wire: u64) {
         let Some(client) = self.wires.get(&wire).map(|w| &self.clients[w.client]) else { return };
         let is_in_use = client.wire == wire
-            && client.phase == Phase::There
-            && client.sent.iter().all(|sent| sent.ask != crate::clients::Ask::Close);
+            && client.phase == Phase::Connected
+            && client.sent.iter().all(|sent| sent.ask != crate::clients::RequestKind::Close);
         assert!(
-            !is_in_use || self.plan.clients_notice >= Disruption::Disconnects,
+            !is_in_use || self.plan.allowed_disruption >= Disruption::Disconnects,
             "I15: {} closes the connection of client {}",
             id(client.at),
             client.number
         );
     }
 
-    /// Frames of a member arrive at a client.
-    pub(super) fn frames(&mut self, wire: u64, bytes: &[u8], close: bool, last: i64) {
+    /// Handles frames that have arrived at a client.
+    pub(super) fn receive_member_frames(&mut self, wire: u64, bytes: &[u8], close: bool, last: i64) {
         let Some(w) = self.wires.get(&wire) else { return };
-        let (number, who, left) = (w.client, w.who, w.left);
-        // A real client has a timer for this, so bytes that come too late do not revive its connection.
-        if self.clients[number].wire == wire && self.clients[number].is_left_alone(self.heap.now()) {
-            self.leave(number);
+        let (number, who, left) = (w.client, w.who, w.dropped_by_client);
+        // A real client has a timer for its read timeout, so data that arrives after the deadline must not
+        // revive the connection.
+        if self.clients[number].wire == wire && self.clients[number].is_timed_out(self.heap.now()) {
+            self.drop_connection(number);
         }
         if !left {
             let mut r = Reader::new(bytes);
@@ -314,13 +344,13 @@ impl World {
         if close {
             self.wires.remove(&wire);
         }
-        self.see(&Seen::Believes { client: number, belief: self.clients[number].belief() });
+        self.see(&Observation::Believes { client: number, belief: self.clients[number].belief() });
     }
 
-    fn incoming(&mut self, number: usize, who: Who, frame: &[u8], last: i64) {
-        self.clients[number].heard = self.heap.now();
+    fn incoming(&mut self, number: usize, who: MemberIndex, frame: &[u8], last: i64) {
+        self.clients[number].last_received = self.heap.now();
         if self.clients[number].phase == Phase::Connecting {
-            return self.welcome(number, who, frame, last);
+            return self.handle_connect_response(number, who, frame, last);
         }
         let mut r = Reader::new(frame);
         let header = ReplyHeader::decode(&mut r).expect("a reply's header");
@@ -330,53 +360,57 @@ impl World {
         }
     }
 
-    fn welcome(&mut self, number: usize, who: Who, frame: &[u8], last: i64) {
+    fn handle_connect_response(&mut self, number: usize, who: MemberIndex, frame: &[u8], last: i64) {
         let answer = ConnectResponse::decode(frame).expect("a connect response");
         let session = answer.session_id;
-        self.say(|| format!("client {number} holds session {session:x} at {}", id(who)));
-        show!(self, Seen::Connected { client: &self.clients[number], who, session, last });
+        self.trace(|| format!("client {number} holds session {session:x} at {}", id(who)));
+        show!(self, Observation::Connected { client: &self.clients[number], who, session, last });
         let now = self.heap.now();
-        if self.clients[number].peeking {
+        if self.clients[number].wants_read_only {
             return match session != 0 && answer.read_only == Some(true) {
-                true => self.clients[number].welcomed_to_read(now),
-                false => self.leave(number),
+                true => self.clients[number].handle_read_only_connect(now),
+                false => self.drop_connection(number),
             };
         }
         if session == 0 {
             self.clients[number].lose_session();
-            return self.leave(number);
+            return self.drop_connection(number);
         }
-        if let Some(body) = self.clients[number].welcomed(session, &answer.password, now) {
-            self.frame_out(number, body);
+        if let Some(body) = self.clients[number].handle_connect(session, &answer.password, now) {
+            self.send_client_frame(number, body);
         }
     }
 
     fn notification(&mut self, number: usize, zxid: i64, r: &mut Reader<'_>) {
         let event = WatcherEvent::decode(r).expect("an event");
         self.summary.events += 1;
-        self.say(|| format!("client {number} is told {event:?} at {zxid:x}"));
+        self.trace(|| format!("client {number} receives {event:?} at {zxid:x}"));
         let (kind, path) = (event.kind, event.path);
-        show!(self, Seen::Event { client: &self.clients[number], zxid, kind, path: &path });
-        self.clients[number].told(zxid, kind, &path);
+        show!(self, Observation::Event { client: &self.clients[number], zxid, kind, path: &path });
+        self.clients[number].handle_event(zxid, kind, &path);
     }
 
-    fn reply(&mut self, number: usize, who: Who, header: &ReplyHeader, body: &[u8]) {
+    fn reply(&mut self, number: usize, who: MemberIndex, header: &ReplyHeader, body: &[u8]) {
         let Some(sent) = self.clients[number].sent.pop_front() else {
-            panic!("I11: {} answers {} to client {number}, which asked nothing", id(who), header.xid);
+            panic!(
+                "I11: {} sends a reply with xid {} to client {number}, which has no pending request",
+                id(who),
+                header.xid
+            );
         };
-        self.say(|| format!("client {number}: {:?} is answered {header:?} by {}", sent.ask, id(who)));
-        show!(self, Seen::Replied { client: &self.clients[number], sent: &sent, header, body, who });
+        self.trace(|| format!("client {number}: {:?} is answered {header:?} by {}", sent.ask, id(who)));
+        show!(self, Observation::Replied { client: &self.clients[number], sent: &sent, header, body, who });
         if header.xid != xid::PING {
-            let reads = u64::from(!matches!(sent.ask, crate::clients::Ask::Write { .. }));
+            let reads = u64::from(!matches!(sent.ask, crate::clients::RequestKind::Write { .. }));
             self.summary.reads += reads;
-            self.summary.peeks += reads * u64::from(self.clients[number].reads_only);
+            self.summary.read_only_reads += reads * u64::from(self.clients[number].reads_only);
         }
-        if self.clients[number].answered(&sent, header, body) {
-            self.floor = self.floor.max(header.zxid.0);
+        if self.clients[number].handle_reply(&sent, header, body) {
+            self.highest_acked = self.highest_acked.max(header.zxid.0);
         }
-        if sent.ask == crate::clients::Ask::Close && header.err == 0 {
+        if sent.ask == crate::clients::RequestKind::Close && header.err == 0 {
             self.clients[number].lose_session();
-            self.leave(number);
+            self.drop_connection(number);
         }
     }
 }

@@ -1,74 +1,76 @@
-//! What must hold of a history: linearizable writes, sequentially consistent reads, nothing acknowledged lost.
+//! Checks that a history has linearizable writes and sequentially consistent reads, and that no acknowledged
+//! write was lost.
 //!
-//! The transaction number that each answer carries is the proof of the order: a history is correct if and only if
-//! this order explains every answer. That is checked in one pass, without a search.
+//! Each reply carries a zxid, and the zxids define the order of the operations. A history is correct if and
+//! only if that order explains every reply, so the checker does not need to search for a valid order. It
+//! verifies the following:
 //!
-//! # Invariants
-//! * Writes: no two acknowledged writes share a transaction; a write that began after another one's answer has
-//!   the higher number; a znode's versions grow with the numbers, and only writes of unknown outcome may account for
-//!   versions that nobody saw.
-//! * Reads: a value was written before the read ended; what a session reads of a znode is never older than what
-//!   that session has seen of any znode.
-//! * End: the last state holds every acknowledged write, or a later one of the same znode.
+//! * No two acknowledged writes have the same zxid. A write that began after another was acknowledged has a
+//!   higher zxid.
+//! * A znode's version increases with the zxid. Only writes with an unknown outcome may account for versions
+//!   that no client saw.
+//! * A read returns a value whose write began before the read ended. Once a session has seen a zxid on any
+//!   znode, its reads reflect all writes up to that zxid.
+//! * The final state contains every acknowledged write, or a later write to the same znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Act, History, Op};
 
-/// The last state: value, mzxid and version of each znode of the load, and czxid.
+/// The state of one of the load's znodes at the end of the test.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Last {
-    /// Data.
+pub struct FinalZnode {
+    /// The znode's data.
     pub value: String,
-    /// Transaction of the last change of data.
+    /// The zxid of the last change to the data.
     pub mzxid: i64,
-    /// Transaction of the creation.
+    /// The zxid that created the znode.
     pub czxid: i64,
-    /// Version of the data.
+    /// The version of the data.
     pub version: i32,
 }
 
-/// What was found wrong: one line each. Empty is right.
+/// The violations that were found, one line each. An empty list means that the check passed.
 pub type Faults = Vec<String>;
 
-/// Faults listed at most; a broken history has thousands.
-const LISTED: usize = 20;
+/// The maximum number of faults to report, because a broken history can have thousands.
+const MAX_REPORTED: usize = 20;
 
-/// A known state of one znode: the write behind it, if a client of ours made it.
-struct Known<'a> {
+/// The state of a znode after one transaction, as a writer or a reader observed it.
+struct ObservedState<'a> {
     version: i32,
     value: &'a str,
 }
 
-/// Writes of one znode in the order of their transactions.
-type Chain<'a> = BTreeMap<i64, Known<'a>>;
+/// The observed states of one znode, by zxid.
+type Chain<'a> = BTreeMap<i64, ObservedState<'a>>;
 
-/// Checks `history`; `last` is what the ensemble held at the end, by path, if that is known.
-pub fn check(history: &History, last: Option<&BTreeMap<String, Last>>) -> Faults {
+/// Checks `history`. `last` is the final state of the znodes by path, if it is known.
+pub fn check(history: &History, last: Option<&BTreeMap<String, FinalZnode>>) -> Faults {
     let mut faults = Faults::new();
-    unique(history, &mut faults);
-    let chains = chains(history, &mut faults);
-    real_time(history, &chains, &mut faults);
-    versions(history, &chains, &mut faults);
-    values(history, &mut faults);
-    sessions(history, &chains, &mut faults);
+    check_uniqueness(history, &mut faults);
+    let chains = build_chains(history, &mut faults);
+    check_real_time_order(history, &chains, &mut faults);
+    check_versions(history, &chains, &mut faults);
+    check_read_values(history, &mut faults);
+    check_session_order(history, &chains, &mut faults);
     if let Some(last) = last {
-        end(history, &chains, last, &mut faults);
+        check_final_state(history, &chains, last, &mut faults);
     }
-    let more = faults.len().saturating_sub(LISTED);
-    faults.truncate(LISTED);
+    let more = faults.len().saturating_sub(MAX_REPORTED);
+    faults.truncate(MAX_REPORTED);
     if more > 0 {
         faults.push(format!("and {more} more"));
     }
     faults
 }
 
-fn written(op: &Op) -> bool {
+fn is_acknowledged_write(op: &Op) -> bool {
     op.done() && (op.writes() || op.act == Act::Create)
 }
 
-/// No two acknowledged writes are one transaction, no value is written twice.
-fn unique(history: &History, faults: &mut Faults) {
+/// Checks that no two acknowledged writes have the same zxid, and that no value is written twice.
+fn check_uniqueness(history: &History, faults: &mut Faults) {
     let (mut zxids, mut texts) = (BTreeMap::new(), BTreeSet::new());
     for op in history.0.iter().filter(|op| op.writes() || op.act == Act::Create) {
         if op.done() && op.zxid <= 0 {
@@ -84,12 +86,13 @@ fn unique(history: &History, faults: &mut Faults) {
     }
 }
 
-/// Per znode what is known of each transaction, from writers and readers; they must agree.
-fn chains<'a>(history: &'a History, faults: &mut Faults) -> BTreeMap<&'a str, Chain<'a>> {
+/// Collects the observed states of each znode, and checks that all writers and readers agree on the state at
+/// each zxid.
+fn build_chains<'a>(history: &'a History, faults: &mut Faults) -> BTreeMap<&'a str, Chain<'a>> {
     let mut chains: BTreeMap<&str, Chain<'_>> = BTreeMap::new();
     for op in history.0.iter().filter(|op| op.done() && (op.writes() || op.act == Act::Get)) {
         let chain = chains.entry(&op.key).or_default();
-        let known = Known { version: op.version, value: &op.value };
+        let known = ObservedState { version: op.version, value: &op.value };
         match chain.get(&op.zxid) {
             Some(other) if (other.version, other.value) != (known.version, known.value) => {
                 faults.push(format!(
@@ -104,17 +107,19 @@ fn chains<'a>(history: &'a History, faults: &mut Faults) -> BTreeMap<&'a str, Ch
     chains
 }
 
-/// A write that began after another's answer has the higher number.
-fn real_time(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
+/// Checks that a write that began after another was acknowledged has a higher zxid.
+fn check_real_time_order(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
     let seen: BTreeMap<&str, i64> =
         chains.values().flat_map(|chain| chain.iter().map(|(zxid, known)| (known.value, *zxid))).collect();
-    // Writes of unknown outcome that somebody read have a number too.
-    let zxid = |op: &Op| if written(op) { Some(op.zxid) } else { seen.get(op.value.as_str()).copied() };
+    // A write with an unknown outcome also has a known zxid if some client read its value.
+    let zxid = |op: &Op| {
+        if is_acknowledged_write(op) { Some(op.zxid) } else { seen.get(op.value.as_str()).copied() }
+    };
     let writes = history.0.iter().filter(|op| op.writes() || op.act == Act::Create);
     let writes: Vec<(&Op, i64)> = writes.filter_map(|op| Some((op, zxid(op)?))).collect();
     let mut by_begin: Vec<_> = writes.clone();
     by_begin.sort_by_key(|(op, _)| op.begin);
-    let mut by_end: Vec<_> = writes.into_iter().filter(|(op, _)| written(op)).collect();
+    let mut by_end: Vec<_> = writes.into_iter().filter(|(op, _)| is_acknowledged_write(op)).collect();
     by_end.sort_by_key(|(op, _)| op.end);
     let mut ended = by_end.into_iter().peekable();
     let mut highest: Option<(&Op, i64)> = None;
@@ -133,8 +138,9 @@ fn real_time(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut
     }
 }
 
-/// Versions grow with the numbers; versions that nobody saw are writes whose outcome nobody knows.
-fn versions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
+/// Checks that versions increase with the zxid, and that there are enough writes with an unknown outcome to
+/// account for the versions that no client saw.
+fn check_versions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
     let mut lost: BTreeMap<&str, i64> = BTreeMap::new();
     for op in history.0.iter().filter(|op| op.writes() && op.unknown()) {
         *lost.entry(&op.key).or_default() += 1;
@@ -163,8 +169,9 @@ fn versions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut 
     }
 }
 
-/// What is read was written, and not after the read ended; a conditional write found its version.
-fn values(history: &History, faults: &mut Faults) {
+/// Checks that every value that was read comes from a write that began before the read ended and was not
+/// rejected.
+fn check_read_values(history: &History, faults: &mut Faults) {
     let writes: BTreeMap<(&str, &str), &Op> = history
         .0
         .iter()
@@ -185,8 +192,8 @@ fn values(history: &History, faults: &mut Faults) {
     }
 }
 
-/// No session reads a znode older than anything it has seen.
-fn sessions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
+/// Checks that no read misses a write at or below the highest zxid that its session has already seen.
+fn check_session_order(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut Faults) {
     let mut ops: Vec<&Op> = history.0.iter().filter(|op| op.done() && op.zxid > 0).collect();
     ops.sort_by_key(|op| op.begin);
     let mut floors: BTreeMap<(&str, i64), i64> = BTreeMap::new();
@@ -206,11 +213,11 @@ fn sessions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults: &mut 
     }
 }
 
-/// The last state holds what was acknowledged.
-fn end(
+/// Checks that the final state contains every acknowledged write, or a later write to the same znode.
+fn check_final_state(
     history: &History,
     chains: &BTreeMap<&str, Chain<'_>>,
-    last: &BTreeMap<String, Last>,
+    last: &BTreeMap<String, FinalZnode>,
     faults: &mut Faults,
 ) {
     for op in history.0.iter().filter(|op| op.act == Act::Create && op.done()) {

@@ -1,8 +1,8 @@
-//! The load of our own client, in a process of its own: libkrb5 reads its configuration from the environment, and a
-//! load that is killed or stalls must not be the test.
+//! Generates load with Oxkeeper's own client.
 //!
-//! # Invariants
-//! * A write whose answer did not come is recorded as of unknown outcome, never left out.
+//! The load runs in a child process, because libkrb5 reads its configuration from the environment, and
+//! because a load that stalls or is killed must not take the test with it. A write that gets no reply is
+//! always recorded, with an unknown outcome.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use oxkeeper::client::{
-    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, OutwardSasl,
+    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, ClientAuthenticator,
     SessionState,
 };
 use oxkeeper::error::Code;
@@ -25,22 +25,23 @@ use super::site::{REALM, Site, USER};
 const TASK: &str = "OXKEEPER_LOAD";
 const KEYTAB: &str = "OXKEEPER_LOAD_KEYTAB";
 
-/// This test binary as a load.
+/// Returns a command that runs this test binary as the load generator.
 pub fn command(args: &[String]) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this binary"));
     let name = concat!(module_path!(), "::does_its_load");
-    // Paths of tests begin behind the name of the crate.
+    // Test names do not include the crate name.
     let test = name.split_once("::").map_or(name, |(_, test)| test);
     command.args(["--exact", test, "--nocapture"]).env(TASK, args.join("\t"));
     command
 }
 
-/// Where the load finds its login.
+/// Returns the environment variables that tell the load generator where its keytab is.
 pub fn login_env(site: &Site) -> Vec<(String, String)> {
     site.client_keytab().map(|path| (KEYTAB.to_owned(), path.display().to_string())).into_iter().collect()
 }
 
-/// Makes the load that its parent asks for; without a parent there is nothing to do.
+/// The entry point of the load generator. When it runs as an ordinary test, no task is set and it does
+/// nothing.
 #[test]
 fn does_its_load() {
     let task = std::env::var(TASK).unwrap_or_default();
@@ -49,7 +50,7 @@ fn does_its_load() {
         return assert_eq!(task, "", "an unknown task");
     };
     let number = |text: &str| text.parse::<u64>().expect("a number");
-    let plan = Plan {
+    let plan = LoadTask {
         name: (*name).to_owned(),
         servers: servers.split(',').map(str::to_owned).collect(),
         pause: Duration::from_millis(number(pause)),
@@ -60,9 +61,9 @@ fn does_its_load() {
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.expect("a runtime").block_on(async {
-        Hand { plan: plan.clone(), n: 0, seed: 0, done: 0 }.prepare().await;
+        Worker { plan: plan.clone(), n: 0, seed: 0, done: 0 }.prepare().await;
         let clients: Vec<_> = (0..number(clients) as usize)
-            .map(|n| tokio::spawn(Hand { plan: plan.clone(), n, seed: n as u64 + 1, done: 0 }.run()))
+            .map(|n| tokio::spawn(Worker { plan: plan.clone(), n, seed: n as u64 + 1, done: 0 }.run()))
             .collect();
         for client in clients {
             client.await.expect("a client");
@@ -71,7 +72,7 @@ fn does_its_load() {
 }
 
 #[derive(Clone)]
-struct Plan {
+struct LoadTask {
     name: String,
     servers: Vec<String>,
     pause: Duration,
@@ -81,30 +82,31 @@ struct Plan {
     out: Arc<Mutex<BufWriter<File>>>,
 }
 
-impl Plan {
+impl LoadTask {
     fn record(&self, op: &Op) {
         let mut line = serde_json::to_string(op).expect("JSON");
         line.push('\n');
         let mut out = self.out.lock().expect("the writer");
-        // Flushed at once: the parent reads along.
+        // Flush immediately, because the parent reads the file while the load is running.
         out.write_all(line.as_bytes()).and_then(|()| out.flush()).expect("the history's file");
     }
 }
 
-/// One client.
-struct Hand {
-    plan: Plan,
+/// One client of the load.
+struct Worker {
+    plan: LoadTask,
     n: usize,
     seed: u64,
     done: u64,
 }
 
-impl Hand {
+impl Worker {
     async fn run(mut self) {
         while !self.plan.stop.exists() {
             let (client, events) = Client::start(self.config());
-            let follow = tokio::spawn(follow(self.plan.clone(), self.name(), client.clone(), events));
-            let expired = self.session(&client).await;
+            let follow =
+                tokio::spawn(record_connects(self.plan.clone(), self.name(), client.clone(), events));
+            let expired = self.run_session(&client).await;
             if !expired {
                 client.close().await;
             }
@@ -112,7 +114,7 @@ impl Hand {
         }
     }
 
-    /// Makes the znodes of the load, unless another load has.
+    /// Creates the load's znodes, unless another load has already created them.
     async fn prepare(&self) {
         let (client, _) = Client::start(self.config());
         let names = (0..KEYS).map(|n| format!("{ROOT}/r{n}"));
@@ -144,18 +146,19 @@ impl Hand {
                 principal: Some(format!("{USER}@{REALM}")),
                 ..LoginOptions::default()
             };
-            let outward = login.outward(&|path: &Path| std::fs::read(path)).expect("a login");
-            config.sasl = outward.map(|outward| Arc::new(OutwardSasl::new(outward)) as _);
+            let outward = login.sasl_settings(&|path: &Path| std::fs::read(path)).expect("a login");
+            config.sasl = outward.map(|outward| Arc::new(ClientAuthenticator::new(outward)) as _);
         }
         config
     }
 
-    /// One session, until the load ends (false) or it expires (true).
-    async fn session(&mut self, client: &Client) -> bool {
+    /// Runs operations in one session. Returns false when the load is stopped, and true if the session
+    /// expires.
+    async fn run_session(&mut self, client: &Client) -> bool {
         while !self.plan.stop.exists() {
             if client.wait_connected(Duration::from_millis(500)).await.is_err() {
                 match client.state() {
-                    SessionState::Over(why) => return self.over(&why),
+                    SessionState::Ended(why) => return self.record_expiry(&why),
                     _ => continue,
                 }
             }
@@ -165,7 +168,7 @@ impl Hand {
         false
     }
 
-    fn over(&self, why: &ClientError) -> bool {
+    fn record_expiry(&self, why: &ClientError) -> bool {
         let op = Op { failure: why.to_string(), end: Some(now()), ..self.op(Act::Expired, String::new(), 0) };
         self.plan.record(&op);
         true
@@ -193,29 +196,30 @@ impl Hand {
             45..80 => {
                 let mut op = Op { value, ..self.op(Act::Set, key, session) };
                 let answer = client.set(&op.key, Some(op.value.as_bytes()), -1).await;
-                took(&mut op, answer.map(|stat| (stat.mzxid, stat.version)));
+                set_outcome(&mut op, answer.map(|stat| (stat.mzxid, stat.version)));
                 op
             }
-            80..90 => self.conditional(client, key, value, session).await,
+            80..90 => self.compare_and_set(client, key, value, session).await,
             _ => {
                 let path = format!("{ROOT}/c/{value}");
                 let mut op = Op { value: path.clone(), ..self.op(Act::Create, path, session) };
                 let made = self.create(client, &op.key).await;
-                took(&mut op, made.map(|czxid| (czxid, 0)));
+                set_outcome(&mut op, made.map(|czxid| (czxid, 0)));
                 op
             }
         };
         self.plan.record(&done);
     }
 
-    /// Creates a znode. Its transaction, which `create` alone does not tell.
+    /// Creates a znode and returns its czxid. A plain `create` does not return the stat, so without `create2`
+    /// it is read separately.
     async fn create(&self, client: &Client, path: &str) -> Result<i64, ClientError> {
         let (data, open, mode) = (Some(&b"c"[..]), [Acl::open()], CreateMode::Persistent);
         if self.plan.create2 {
             return client.create2(path, data, &open, mode).await.map(|(_, stat)| stat.czxid);
         }
         client.create(path, data, &open, mode).await?;
-        // Without the stat the outcome counts as unknown.
+        // If the stat cannot be read, the outcome is recorded as unknown.
         let lost = |why: String| ClientError::ConnectionLost(why);
         let stat = client.exists(path, false).await.map_err(|e| lost(e.to_string()))?;
         stat.map(|stat| stat.czxid).ok_or_else(|| lost(format!("{path} is gone")))
@@ -227,12 +231,13 @@ impl Hand {
         if let Ok((data, _)) = &answer {
             op.value = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
         }
-        took(&mut op, answer.map(|(_, stat)| (stat.mzxid, stat.version)));
+        set_outcome(&mut op, answer.map(|(_, stat)| (stat.mzxid, stat.version)));
         op
     }
 
-    /// Reads the version, records that, and writes if it is still the one.
-    async fn conditional(&self, client: &Client, key: String, value: String, session: i64) -> Op {
+    /// Reads the znode and records the read, then writes to it on the condition that its version has not
+    /// changed.
+    async fn compare_and_set(&self, client: &Client, key: String, value: String, session: i64) -> Op {
         let read = self.read(client, key.clone(), session).await;
         if !read.done() {
             return read;
@@ -240,7 +245,7 @@ impl Hand {
         self.plan.record(&read);
         let mut op = Op { value, ..self.op(Act::Cas, key, session) };
         let answer = client.set(&op.key, Some(op.value.as_bytes()), read.version).await;
-        took(&mut op, answer.map(|stat| (stat.mzxid, stat.version)));
+        set_outcome(&mut op, answer.map(|stat| (stat.mzxid, stat.version)));
         if op.done() && op.version != read.version + 1 {
             op.failure = format!("the condition was {} and the version is {}", read.version, op.version);
         }
@@ -248,15 +253,15 @@ impl Hand {
     }
 }
 
-/// Notes what came back.
-fn took(op: &mut Op, answer: Result<(i64, i32), ClientError>) {
+/// Stores the result of a request in `op`.
+fn set_outcome(op: &mut Op, answer: Result<(i64, i32), ClientError>) {
     let at = now();
     match answer {
         Ok((zxid, version)) => (op.end, op.zxid, op.version) = (Some(at), zxid, version),
         Err(ClientError::Refused { code, .. }) if code != Code::ConnectionLoss => {
             (op.end, op.failure) = (Some(at), format!("{code:?}"));
         }
-        // Nothing was sent.
+        // The request was never sent, so it definitely failed.
         Err(ClientError::Unreachable(why)) => (op.end, op.failure) = (Some(at), why),
         Err(why) => op.failure = why.to_string(),
     }
@@ -269,8 +274,9 @@ fn session_of(client: &Client) -> i64 {
     }
 }
 
-/// Records every connect, so that a test can tell a session that moved from one that ended.
-async fn follow(plan: Plan, name: String, client: Client, mut events: Events) {
+/// Records each time the session connects, so that a test can distinguish a session that moved from one that
+/// ended.
+async fn record_connects(plan: LoadTask, name: String, client: Client, mut events: Events) {
     while let Some(event) = events.recv().await {
         if event.kind == EventType::None && event.state == KeeperState::SyncConnected {
             let (begin, session) = (now(), session_of(&client));

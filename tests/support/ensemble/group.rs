@@ -1,7 +1,6 @@
-//! An ensemble: its members together.
+//! Starts and controls all members of an ensemble.
 //!
-//! # Invariants
-//! * Every wait is bounded, and its error shows the logs of all members.
+//! Every wait has a timeout, and its error includes the logs of all members.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,7 +9,7 @@ use oxkeeper::storage::StorageRules;
 
 use super::check::{Faults, check};
 use super::history::History;
-use super::load::{By, Load, Shape};
+use super::load::{Load, LoadDriver, LoadSpec};
 use super::member::{Member, Mode};
 use super::network::Network;
 use super::site::{Security, Site};
@@ -18,41 +17,41 @@ use super::state::{self, State};
 use crate::support::Kind;
 use crate::support::dirs::Dir;
 
-/// How long an ensemble may take until it has a leader that serves: Java's on a busy machine take their time.
+/// How long to wait for an ensemble to have a serving leader. Java servers on a busy machine can be slow.
 pub const SETTLE: Duration = Duration::from_secs(90);
 
-/// What an ensemble is made of.
+/// The description of an ensemble.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Server kinds of the voters, members 1, 2, ...
+    /// The server kind of each voter. Their ids start at 1.
     pub voters: Vec<Kind>,
-    /// Server kinds of the observers, numbered behind the voters.
+    /// The server kind of each observer. Their ids follow those of the voters.
     pub observers: Vec<Kind>,
-    /// What protects it.
+    /// The authentication and encryption settings.
     pub security: Security,
-    /// Each member in a network namespace of its own.
-    pub apart: bool,
-    /// Each member at a loopback address of its own: a port may be the same at all of them.
+    /// Whether each member runs in its own network namespace.
+    pub in_namespaces: bool,
+    /// Whether each member has its own loopback address, so that all members can use the same port number.
     pub own_addresses: bool,
     /// Lines added to every zoo.cfg.
     pub lines: Vec<String>,
 }
 
 impl Plan {
-    /// These voters, without observers and protection, on loopback.
+    /// Returns a plan with these voters on loopback, without observers, authentication or TLS.
     pub fn of(voters: &[Kind]) -> Plan {
         let (voters, security) = (voters.to_vec(), Security::PLAIN);
         Plan {
             voters,
             observers: Vec::new(),
             security,
-            apart: false,
+            in_namespaces: false,
             own_addresses: false,
             lines: Vec::new(),
         }
     }
 
-    /// With this protection.
+    /// Sets the authentication and encryption settings.
     #[must_use]
     pub fn secured(self, security: Security) -> Plan {
         Plan { security, ..self }
@@ -61,26 +60,27 @@ impl Plan {
 
 /// A running ensemble.
 pub struct Group {
-    /// Its members by number, from 1: member n is `members[n - 1]`.
+    /// The members in order of id. Member `n` is `members[n - 1]`.
     pub members: Vec<Member>,
-    /// What they share.
+    /// The realm, certificate authority and credentials that the members share.
     pub site: Site,
-    /// Lines of every zoo.cfg.
+    /// Lines added to every zoo.cfg.
     pub lines: Vec<String>,
-    /// A member began as one of 3.4, which has logs without a snapshot and knows no `create2`.
-    old: bool,
+    /// Whether any member started out as ZooKeeper 3.4, which can have logs without a snapshot and does not
+    /// support `create2`.
+    has_3_4_member: bool,
     network: Option<Network>,
     loads: Dir,
 }
 
 impl Group {
-    /// Members that are not running yet.
+    /// Prepares the members without starting them.
     ///
     /// # Errors
-    /// What this machine lacks.
+    /// Fails if the machine lacks something that the plan needs.
     pub fn new(plan: &Plan) -> Result<Group, String> {
         let count = plan.voters.len() + plan.observers.len();
-        let mut network = plan.apart.then(|| Network::new(count)).transpose()?;
+        let mut network = plan.in_namespaces.then(|| Network::new(count)).transpose()?;
         let mut namespaces = network.as_mut().map(Network::take).unwrap_or_default().into_iter();
         let kinds = plan.voters.iter().map(|k| (*k, false)).chain(plan.observers.iter().map(|k| (*k, true)));
         let members: Vec<Member> = (1..)
@@ -94,13 +94,14 @@ impl Group {
         let old = members.iter().any(|m| m.kind == Kind::Java3414);
         let mut lines = plan.lines.clone();
         lines.extend(old.then(|| "snapshot.trust.empty=true".to_owned()));
-        Ok(Group { members, site, lines, old, network, loads: Dir::new("loads") })
+        Ok(Group { members, site, lines, has_3_4_member: old, network, loads: Dir::new("loads") })
     }
 
-    /// Starts all members and waits until they serve.
+    /// Starts all members and waits until they are serving.
     ///
     /// # Errors
-    /// What this machine lacks, or the logs of an ensemble that does not serve.
+    /// Fails if the machine lacks something that the plan needs. If the ensemble does not start serving, the
+    /// error contains its logs.
     pub fn start(plan: &Plan) -> Result<Group, String> {
         let mut group = Group::new(plan)?;
         for id in group.ids() {
@@ -110,19 +111,21 @@ impl Group {
         Ok(group)
     }
 
-    /// As [`Group::start`]; the leader is one of `kind`: it is started with one other voter of lower number first.
+    /// Like [`Group::start`], but makes a member of `kind` the leader by first starting only that member and
+    /// one voter with a lower id.
     ///
     /// # Errors
-    /// As [`Group::start`], or that another kind leads.
+    /// Fails like [`Group::start`], or if that member does not become the leader.
     pub fn start_led_by(plan: &Plan, kind: Kind) -> Result<Group, String> {
         let mut group = Group::new(plan)?;
         let voters = group.members.iter().filter(|m| !m.observer);
         let first = voters.clone().filter(|m| m.kind == kind).map(|m| m.id).max();
         let first = first.ok_or_else(|| format!("no voter is {kind:?}"))?;
-        // Equal histories: of the first two the higher number leads, and who comes later follows.
+        // With equal histories, the higher id wins the election between the first two. Members that start
+        // later follow that leader.
         let other = voters.map(|m| m.id).filter(|id| *id < first).max();
         let other = other.ok_or_else(|| format!("server {first} has no voter below it"))?;
-        // The two must not wait for the voters that are started later.
+        // The first two members must not wait for the voters that are started later.
         group.lines.push("emptyMemberWait=0".to_owned());
         for id in [first, other] {
             group.launch(id)?;
@@ -140,36 +143,36 @@ impl Group {
         Ok(group)
     }
 
-    /// The numbers of all members.
+    /// Returns the ids of all members.
     pub fn ids(&self) -> Vec<u64> {
         self.members.iter().map(|m| m.id).collect()
     }
 
-    /// A member by its number.
+    /// Returns the member with this id.
     pub fn member(&mut self, id: u64) -> &mut Member {
         let at = usize::try_from(id).expect("a small number");
         &mut self.members[at - 1]
     }
 
-    /// The namespaces, if the members are apart.
+    /// Returns the network of the members' namespaces. Panics if the plan does not use namespaces.
     pub fn network(&self) -> &Network {
         self.network.as_ref().expect("the plan has the members apart")
     }
 
-    /// The `server.N` lines.
+    /// Returns the `server.N` lines for zoo.cfg.
     pub fn server_lines(&self) -> Vec<String> {
         self.members.iter().map(Member::server_line).collect()
     }
 
-    /// Addresses of all members for clients.
+    /// Returns the client addresses of all members.
     pub fn addresses(&self) -> Vec<String> {
         self.members.iter().map(Member::address).collect()
     }
 
-    /// Starts a member on a fresh configuration; does not wait.
+    /// Rewrites a member's configuration and starts the member, without waiting until it is serving.
     ///
     /// # Errors
-    /// Why the machine has no such server.
+    /// Fails if that server is not installed.
     pub fn launch(&mut self, id: u64) -> Result<(), String> {
         let (servers, lines) = (self.server_lines(), self.lines.clone());
         let at = usize::try_from(id).expect("a small number") - 1;
@@ -178,32 +181,32 @@ impl Group {
         member.launch(site, &config)
     }
 
-    /// Starts a member and waits until it serves.
+    /// Starts a member and waits until it is serving.
     ///
     /// # Errors
-    /// The logs of all, if it does not.
+    /// If it does not start serving, the error contains the logs of all members.
     pub fn join(&mut self, id: u64) -> Result<Mode, String> {
         self.launch(id)?;
         self.member(id).wait_serving(SETTLE).map_err(|why| format!("{why}\n{}", self.logs()))
     }
 
-    /// Waits until every member that runs serves, with one leader among them.
+    /// Waits until every running member is serving and exactly one of them is the leader.
     ///
     /// # Errors
-    /// The logs of all.
+    /// On a timeout, the error contains the logs of all members.
     pub fn wait_all(&mut self) -> Result<(), String> {
         for id in self.ids() {
-            if self.member(id).runs() {
+            if self.member(id).is_running() {
                 self.member(id).wait_serving(SETTLE).map_err(|why| format!("{why}\n{}", self.logs()))?;
             }
         }
         self.leader(SETTLE).map(drop)
     }
 
-    /// The number of the one leader, waited for.
+    /// Waits until exactly one member is the leader, and returns its id.
     ///
     /// # Errors
-    /// The logs of all, if there is none.
+    /// On a timeout, the error contains the logs of all members.
     pub fn leader(&mut self, limit: Duration) -> Result<u64, String> {
         let deadline = Instant::now() + limit;
         loop {
@@ -219,27 +222,27 @@ impl Group {
         }
     }
 
-    /// A voter that follows.
+    /// Returns the id of a voter that is currently a follower.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if there is no follower.
     pub fn follower(&mut self) -> Result<u64, String> {
         let follows = |m: &&Member| m.mode() == Some(Mode::Follower);
         let found = self.members.iter().filter(|m| !m.observer).find(follows).map(|m| m.id);
-        found.ok_or_else(|| format!("nobody follows\n{}", self.logs()))
+        found.ok_or_else(|| format!("no member is a follower\n{}", self.logs()))
     }
 
-    /// Starts a load on all members.
+    /// Starts a load that uses all members.
     ///
     /// # Errors
-    /// As [`Load::start`], with the members' logs.
-    pub fn load(&self, by: By, shape: &Shape) -> Result<Load, String> {
-        let shape = Shape { create2: shape.create2 && !self.old, ..shape.clone() };
+    /// Fails like [`Load::start`], and adds the members' logs to the error.
+    pub fn load(&self, by: LoadDriver, shape: &LoadSpec) -> Result<Load, String> {
+        let shape = LoadSpec { create2: shape.create2 && !self.has_3_4_member, ..shape.clone() };
         Load::start(by, &self.site, &self.addresses(), &shape, self.loads.path())
             .map_err(|why| format!("{why}\n{}", self.logs()))
     }
 
-    /// Ends of the logs of all members.
+    /// Returns the last lines of every member's log.
     pub fn logs(&self) -> String {
         self.members
             .iter()
@@ -247,52 +250,54 @@ impl Group {
             .collect()
     }
 
-    /// Waits until all running members show the same last transaction.
+    /// Waits until all running members report the same last zxid, and returns it.
     ///
     /// # Errors
-    /// The transactions and logs.
-    pub fn wait_level(&mut self) -> Result<i64, String> {
+    /// On a timeout, the error contains the members' zxids and logs.
+    pub fn wait_in_sync(&mut self) -> Result<i64, String> {
         let deadline = Instant::now() + SETTLE;
         loop {
-            let ids: Vec<u64> = self.ids().into_iter().filter(|id| self.member(*id).runs()).collect();
+            let ids: Vec<u64> = self.ids().into_iter().filter(|id| self.member(*id).is_running()).collect();
             let zxids: Vec<Option<i64>> = ids.iter().map(|id| self.member(*id).zxid()).collect();
             match zxids.first() {
                 Some(Some(first)) if zxids.iter().all(|z| *z == Some(*first)) => return Ok(*first),
                 _ if Instant::now() > deadline => {
-                    return Err(format!("not level: {zxids:x?}\n{}", self.logs()));
+                    return Err(format!("the members are not in sync: {zxids:x?}\n{}", self.logs()));
                 }
                 _ => sleep(Duration::from_millis(50)),
             }
         }
     }
 
-    /// Ends everything: all members come level and are stopped, their files must hold one state with sound digests,
-    /// and that state and the history must agree. What was found wrong, and the state.
+    /// Waits until all members are in sync, kills them, and checks the result. All data directories must hold
+    /// the same state with correct digests, and that state must agree with `history`. Returns the faults that
+    /// were found and the final state.
     ///
     /// # Errors
-    /// The members do not come level, or a directory cannot be read.
+    /// Fails if the members do not get in sync or a data directory cannot be read.
     pub fn finish(&mut self, history: &History) -> Result<(Faults, State), String> {
         for id in self.ids() {
-            if !self.member(id).runs() {
+            if !self.member(id).is_running() {
                 self.join(id)?;
             }
         }
-        self.wait_level()?;
-        // Together: a follower that goes on after its leader left would begin an epoch of its own.
+        self.wait_in_sync()?;
+        // Signal all members before waiting for any of them. Members that outlived the leader would start a
+        // new epoch.
         for member in &mut self.members {
             member.signal(rustix::process::Signal::KILL);
         }
         for member in &mut self.members {
             member.kill();
         }
-        let rules = StorageRules { trust_empty_snapshot: self.old, ..StorageRules::default() };
+        let rules = StorageRules { trust_empty_snapshot: self.has_3_4_member, ..StorageRules::default() };
         let mut states = Vec::new();
         for member in &self.members {
-            states.push((member.id, State::read_by(member.data_dir(), &rules)?));
+            states.push((member.id, State::read_with(member.data_dir(), &rules)?));
         }
         let mut faults = state::compare(&states);
         let (_, state) = states.pop().ok_or("an ensemble without members")?;
-        faults.extend(check(history, Some(&state.last())));
+        faults.extend(check(history, Some(&state.load_znodes())));
         Ok((faults, state))
     }
 }

@@ -1,87 +1,87 @@
-//! What clients did and saw: one record an operation, written by every load, in any language, as a line of JSON.
+//! The history of the operations that clients performed. Every load generator, whatever its language, writes
+//! one line of JSON per operation.
 //!
-//! # Invariants
-//! * Times are nanoseconds of the machine's monotonic clock, the same for every process of this machine.
-//! * An operation whose outcome its client does not know has no end.
+//! Times are nanoseconds on the machine's monotonic clock, so they are comparable between processes. An
+//! operation whose outcome is unknown to its client has no end time.
 
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-/// What was asked.
+/// The type of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Act {
-    /// Data of a znode was set, whatever its version.
+    /// An unconditional write of a znode's data.
     Set,
-    /// Data was set on the condition that the version is the one before `version`.
+    /// A conditional write that expects the version to be one less than [`Op::version`].
     Cas,
-    /// Data was read.
+    /// A read of a znode's data.
     Get,
-    /// A znode was created; its path is never used again.
+    /// The creation of a znode. Each path is created only once.
     Create,
-    /// The session ended by itself: the server said that it had expired.
+    /// The server reported that the session had expired.
     Expired,
-    /// The session connected, for the first time or again.
+    /// The session connected or reconnected.
     Connected,
 }
 
 /// One operation of one client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Op {
-    /// Who asked; a client asks one thing after the other.
+    /// The name of the client. Each client performs one operation at a time.
     pub client: String,
-    /// Its session, as the server numbers it.
+    /// The id of the client's session.
     pub session: i64,
-    /// What was asked.
+    /// The type of the operation.
     pub act: Act,
-    /// The znode.
+    /// The path of the znode.
     pub key: String,
-    /// The data written or read; every written value is written once.
+    /// The data that was written or read. Every write uses a unique value.
     #[serde(default)]
     pub value: String,
-    /// When it was asked.
+    /// When the request was issued.
     pub begin: u64,
-    /// When the answer came; none if it never did.
+    /// When the reply arrived, or `None` if it never did.
     #[serde(default)]
     pub end: Option<u64>,
-    /// The transaction: mzxid of what was written or read, czxid of what was created; 0 if not known.
+    /// The mzxid of the data that was written or read, or the czxid of the created znode. 0 if unknown.
     #[serde(default)]
     pub zxid: i64,
-    /// The data's version behind it.
+    /// The version of the data after the operation.
     #[serde(default)]
     pub version: i32,
-    /// The server's refusal, or why the outcome is not known; empty for success.
+    /// The server's error, or the reason why the outcome is unknown. Empty on success.
     #[serde(default)]
     pub failure: String,
 }
 
 impl Op {
-    /// Whether it was answered with success.
+    /// Returns whether the operation succeeded.
     pub fn done(&self) -> bool {
         self.end.is_some() && self.failure.is_empty()
     }
 
-    /// Whether its client cannot know whether it took effect.
+    /// Returns whether the client cannot know if the operation took effect.
     pub fn unknown(&self) -> bool {
         self.end.is_none()
     }
 
-    /// Whether it changes data.
+    /// Returns whether the operation sets the data of an existing znode. Creates do not count.
     pub fn writes(&self) -> bool {
         matches!(self.act, Act::Set | Act::Cas)
     }
 }
 
-/// Operations of many clients, in no order.
+/// The operations of many clients, in no particular order.
 #[derive(Clone, Debug, Default)]
 pub struct History(pub Vec<Op>);
 
 impl History {
-    /// Reads the lines of one load.
+    /// Reads the history file of one load, ignoring an incomplete last line.
     ///
     /// # Errors
-    /// A line that is no record, with its text.
+    /// Fails if the file cannot be read or a line cannot be parsed.
     pub fn read(path: &Path) -> Result<History, String> {
         let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
         let complete = text.rfind('\n').map_or("", |end| &text[..end]);
@@ -89,44 +89,46 @@ impl History {
         complete.lines().filter(|line| !line.is_empty()).map(parse).collect::<Result<_, _>>().map(History)
     }
 
-    /// Takes in what another load recorded.
+    /// Adds the operations that another load recorded.
     pub fn add(&mut self, other: History) {
         self.0.extend(other.0);
     }
 
-    /// How many operations of this kind succeeded.
+    /// Returns the number of successful operations of this type.
     pub fn count(&self, act: Act) -> usize {
         self.0.iter().filter(|op| op.act == act && op.done()).count()
     }
 
-    /// How many writes were acknowledged, creates among them.
+    /// Returns the number of acknowledged writes, including creates.
     pub fn acknowledged(&self) -> usize {
         self.0.iter().filter(|op| (op.writes() || op.act == Act::Create) && op.done()).count()
     }
 
-    /// How many sessions expired.
+    /// Returns the number of sessions that expired.
     pub fn expired(&self) -> usize {
         self.0.iter().filter(|op| op.act == Act::Expired).count()
     }
 
-    /// How long writes that were asked after `moment` waited for their acknowledgement; milliseconds.
+    /// Returns the latency in milliseconds of each acknowledged write that was issued after `moment`.
     pub fn waits_after(&self, moment: u64) -> Vec<f64> {
         let writes = self.0.iter().filter(|op| (op.writes() || op.act == Act::Create) && op.done());
         let waited = writes.filter(|op| op.begin > moment).filter_map(|op| Some(op.end? - op.begin));
         waited.map(|nanos| nanos as f64 / 1e6).collect()
     }
 
-    /// Until the first write that was asked and acknowledged after `moment`; milliseconds.
+    /// Returns the milliseconds from `moment` until the first acknowledgement of a write that was issued
+    /// after it.
     pub fn gap_after(&self, moment: u64) -> Option<f64> {
         let acknowledged = self.0.iter().filter(|op| (op.writes() || op.act == Act::Create) && op.done());
-        // A write of before the moment may have been acknowledged by a leader that was gone an instant later.
+        // Ignore writes issued before `moment`, because the old leader may have acknowledged them just before
+        // it failed.
         let first =
             acknowledged.filter_map(|op| op.end.filter(|end| *end > moment && op.begin > moment)).min();
         first.map(|end| (end - moment) as f64 / 1e6)
     }
 }
 
-/// Now, on the clock of every record.
+/// Returns the current time on the clock that all records use.
 pub fn now() -> u64 {
     let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64

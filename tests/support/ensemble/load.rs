@@ -1,9 +1,10 @@
-//! Load by real clients in processes of their own, each of which writes its history.
+//! Generates load with real clients. Each load runs in its own process and writes its history to a file. It
+//! stops when the file `<history>.stop` appears or its process is terminated.
 //!
 //! # Invariants
-//! * Every client does one thing after the other and records each; nothing is tried twice.
-//! * A load ends when the file `<history>.stop` appears, or with its process.
-//! * Each value and each path is written once, whatever the number of loads.
+//!
+//! * Each client performs one operation at a time and records every one. No operation is retried.
+//! * Each value and each path is written only once, even when several loads run.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,41 +16,47 @@ use super::site::Site;
 use crate::support::process::Process;
 use crate::support::{Kind, cache, java};
 
-/// Who makes the load.
+/// The client library that generates the load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum By {
-    /// Our own client.
+pub enum LoadDriver {
+    /// Oxkeeper's own client.
     Rust,
     Kazoo,
-    /// Java's own client of 3.9.6.
+    /// The Java client of ZooKeeper 3.9.6.
     Java,
 }
 
-/// The znode below which every load works.
+/// The parent znode of everything that a load writes.
 pub const ROOT: &str = "/load";
-/// Znodes that are set and read.
+/// The number of znodes that a load sets and reads.
 pub const KEYS: usize = 8;
-/// How long a load may take to end.
-const STOP: Duration = Duration::from_secs(60);
-/// How long a load may take until its first acknowledged write.
-const FIRST: Duration = Duration::from_secs(60);
+/// How long a load may take to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a load may take to get its first write acknowledged.
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a load is started with.
+/// The parameters of a load.
 #[derive(Clone, Debug)]
-pub struct Shape {
-    /// Clients, each with a session of its own.
+pub struct LoadSpec {
+    /// The number of clients. Each has its own session.
     pub clients: usize,
-    /// Pause between two operations of a client.
+    /// The pause between two operations of a client.
     pub pause: Duration,
-    /// Session time-out.
+    /// The session timeout.
     pub session: Duration,
-    /// Creates answer with the stat (`create2`). Members of 3.4 do not know the request, so without it the stat is read.
+    /// Whether to use `create2`, which returns the stat. ZooKeeper 3.4 does not support it, so if this is
+    /// false the stat is read separately.
     pub create2: bool,
 }
 
-impl Default for Shape {
-    fn default() -> Shape {
-        Shape { clients: 3, pause: Duration::from_millis(3), session: Duration::from_secs(60), create2: true }
+impl Default for LoadSpec {
+    fn default() -> LoadSpec {
+        LoadSpec {
+            clients: 3,
+            pause: Duration::from_millis(3),
+            session: Duration::from_secs(60),
+            create2: true,
+        }
     }
 }
 
@@ -57,17 +64,24 @@ impl Default for Shape {
 pub struct Load {
     process: Process,
     file: PathBuf,
-    by: By,
+    by: LoadDriver,
 }
 
 impl Load {
-    /// Starts a load on these servers (`host:port`). Client n of it prefers server n.
+    /// Starts a load on `servers` (each `host:port`) and waits for its first acknowledged write. Client `n`
+    /// prefers server `n`.
     ///
     /// # Errors
-    /// Why this machine cannot make it, or that nothing was acknowledged within a minute.
-    pub fn start(by: By, site: &Site, servers: &[String], shape: &Shape, dir: &Path) -> Result<Load, String> {
+    /// Fails if the client is not installed or no write is acknowledged within a minute.
+    pub fn start(
+        by: LoadDriver,
+        site: &Site,
+        servers: &[String],
+        shape: &LoadSpec,
+        dir: &Path,
+    ) -> Result<Load, String> {
         let mut load = Load::begin(by, site, servers, shape, dir)?;
-        let deadline = Instant::now() + FIRST;
+        let deadline = Instant::now() + FIRST_WRITE_TIMEOUT;
         while load.so_far().acknowledged() == 0 {
             if load.process.ended().is_some() || Instant::now() > deadline {
                 return Err(format!("nothing was acknowledged to {by:?}:\n{}", load.process.log()));
@@ -77,11 +91,17 @@ impl Load {
         Ok(load)
     }
 
-    /// As [`Load::start`], without waiting for the first write.
+    /// Like [`Load::start`], but does not wait for the first write.
     ///
     /// # Errors
-    /// Why this machine cannot make it.
-    pub fn begin(by: By, site: &Site, servers: &[String], shape: &Shape, dir: &Path) -> Result<Load, String> {
+    /// Fails if the client is not installed.
+    pub fn begin(
+        by: LoadDriver,
+        site: &Site,
+        servers: &[String],
+        shape: &LoadSpec,
+        dir: &Path,
+    ) -> Result<Load, String> {
         let name =
             format!("{by:?}-{}", NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed)).to_lowercase();
         let file = dir.join(format!("{name}.history"));
@@ -95,16 +115,16 @@ impl Load {
             if shape.create2 { "create2" } else { "create" }.to_owned(),
         ];
         let mut command = match by {
-            By::Rust => super::clients::command(&args),
-            By::Kazoo => {
+            LoadDriver::Rust => super::clients::command(&args),
+            LoadDriver::Kazoo => {
                 let mut command = Command::new(cache::kazoo_python()?);
                 command.arg(source("load.py")).args(&args);
                 command
             }
-            By::Java => java_command(site, &args)?,
+            LoadDriver::Java => java_command(site, &args)?,
         };
         command.envs(site.env());
-        if by != By::Java {
+        if by != LoadDriver::Java {
             command.envs(super::clients::login_env(site));
         }
         let log = dir.join(format!("{name}.log"));
@@ -112,23 +132,23 @@ impl Load {
         Ok(Load { process, file, by })
     }
 
-    /// Who makes it.
-    pub fn by(&self) -> By {
+    /// Returns the client library that generates this load.
+    pub fn by(&self) -> LoadDriver {
         self.by
     }
 
-    /// What it recorded so far; half a line at the end is left out.
+    /// Returns the history recorded so far, without an incomplete last line.
     pub fn so_far(&self) -> History {
         History::read(&self.file).unwrap_or_default()
     }
 
-    /// Ends it: every client finishes what it is doing.
+    /// Stops the load after each client has finished its current operation, and returns the history.
     ///
     /// # Errors
-    /// It did not end, or ended in trouble: what it printed.
+    /// If the process fails or does not exit in time, the error contains its output.
     pub fn stop(mut self) -> Result<History, String> {
         std::fs::write(stop_file(&self.file), "").map_err(|e| e.to_string())?;
-        match self.process.wait(STOP) {
+        match self.process.wait(STOP_TIMEOUT) {
             Some(status) if status.success() => History::read(&self.file),
             other => Err(format!("the load by {:?} ended with {other:?}:\n{}", self.by, self.process.log())),
         }
@@ -137,7 +157,7 @@ impl Load {
 
 static NEXT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
 
-/// The file whose appearance ends the load that writes `history`.
+/// Returns the path of the file whose creation stops the load that writes `history`.
 pub fn stop_file(history: &Path) -> PathBuf {
     PathBuf::from(format!("{}.stop", history.display()))
 }

@@ -1,9 +1,7 @@
-//! One member: its configuration, its files, its process.
+//! One member of an ensemble: its configuration, its files and its process.
 //!
-//! # Invariants
-//! * Ports, directory and number stay the same whatever kind of server runs on them: a member is replaced in its
-//!   place.
-//! * `myid` and zoo.cfg are written before each start.
+//! A member keeps its id, ports and directory when its server kind changes, so a test can replace a server in
+//! place. `myid` and zoo.cfg are rewritten before each start.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -20,35 +18,32 @@ use crate::support::process::Process;
 use crate::support::verdict::Verdict;
 use crate::support::{Kind, Spec, fourlw, java, ox, ports};
 
-/// How long one exchange of a four-letter word may take.
-const WORD: Duration = Duration::from_secs(2);
+/// Timeout for a four-letter word.
+const FOURLW_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a member says it is.
+/// The role that a member reports in `srvr`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// It leads.
     Leader,
-    /// It follows.
     Follower,
-    /// It observes.
     Observer,
 }
 
 /// A member of an ensemble.
 pub struct Member {
-    /// Its number, from 1.
+    /// The server id, starting at 1.
     pub id: u64,
-    /// Which server runs on it.
+    /// The server implementation that this member runs.
     pub kind: Kind,
     /// An earlier release of Oxkeeper that runs instead of the binary under test.
     pub binary: Option<PathBuf>,
-    /// Without a vote.
+    /// Whether this member is configured as an observer.
     pub observer: bool,
-    /// Its host as server lines name it.
+    /// The member's host as it appears in the `server.N` lines.
     pub host: String,
-    /// Lines of its own for zoo.cfg, beside those that all members have.
+    /// zoo.cfg lines for this member only, in addition to those that all members share.
     pub lines: Vec<String>,
-    /// Where it lives, if not on this machine's loopback.
+    /// The member's network namespace, or `None` if it runs on the machine's loopback interface.
     pub namespace: Option<Namespace>,
     ip: IpAddr,
     client: u16,
@@ -61,8 +56,9 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member with ports and a directory of its own, not running: in a namespace, at an address of its own of
-    /// loopback, or at localhost.
+    /// Allocates ports and a directory for a member, without starting it. Its host is the address of
+    /// `namespace` if there is one, a loopback address of its own if `allow_peer_address` is set, and `localhost`
+    /// otherwise.
     pub fn new(
         id: u64,
         kind: Kind,
@@ -96,66 +92,66 @@ impl Member {
         }
     }
 
-    /// Its server line, without the client's part.
+    /// Returns the member's `server.N` line, without the client address.
     pub fn server_line(&self) -> String {
         format!("server.{}={}", self.id, self.server_value())
     }
 
-    /// What stands behind `server.N=`.
+    /// Returns the part of the server line after `server.N=`.
     pub fn server_value(&self) -> String {
         let role = if self.observer { ":observer" } else { "" };
         format!("{}:{}:{}{role}", self.host, self.quorum, self.election)
     }
 
-    /// Its address for clients.
+    /// Returns the client address as `host:port`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.client)
     }
 
-    /// Its client port.
+    /// Returns the client port.
     pub fn port(&self) -> u16 {
         self.client
     }
 
-    /// Quorum and election port.
+    /// Returns the quorum port and the election port.
     pub fn peer_ports(&self) -> [u16; 2] {
         [self.quorum, self.election]
     }
 
-    /// Gives it other ports in all its lines; a running server learns of them by a reconfiguration.
+    /// Allocates new client, quorum and election ports. A running server learns about them only through a
+    /// reconfiguration.
     pub fn take_new_ports(&mut self) {
         [self.client, self.quorum, self.election] = [ports::free(), ports::free(), ports::free()];
     }
 
-    /// Does somebody listen on this port of its host?
+    /// Returns whether anything is listening on this port of the member's host.
     pub fn listens(&self, port: u16) -> bool {
-        std::net::TcpStream::connect_timeout(&SocketAddr::new(self.ip, port), WORD).is_ok()
+        std::net::TcpStream::connect_timeout(&SocketAddr::new(self.ip, port), FOURLW_TIMEOUT).is_ok()
     }
 
-    /// Its data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data
     }
 
-    /// Keeps its data elsewhere (a small file system) from its next start on.
+    /// Uses `dir`, such as a small file system, as the data directory from the next start on.
     pub fn put_data_in(&mut self, dir: &Path) {
         self.data = dir.to_path_buf();
     }
 
-    /// Its zoo.cfg, once it was started.
+    /// Returns the path of zoo.cfg. The file exists once the member has been started.
     pub fn config(&self) -> PathBuf {
         self.home.path().join("zoo.cfg")
     }
 
-    /// Its directory for whatever a test keeps beside.
+    /// Returns the member's temporary directory, in which a test may store its own files.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
 
-    /// Writes `myid` and zoo.cfg.
+    /// Writes `myid` and zoo.cfg, and returns the path of zoo.cfg.
     ///
     /// # Errors
-    /// What cannot be written.
+    /// Fails if the data directory or `myid` cannot be written.
     pub fn write_config(&self, site: &Site, servers: &[String], more: &[String]) -> Result<PathBuf, String> {
         std::fs::create_dir_all(&self.data).map_err(|e| format!("{}: {e}", self.data.display()))?;
         let myid = self.data.join("myid");
@@ -173,7 +169,8 @@ impl Member {
         if self.observer {
             spec.cfg.push("peerType=observer".to_owned());
         }
-        // A line of the test's own replaces one of these; `{home}` in it is the member's directory.
+        // A line from the test replaces a default line with the same key. `{home}` in it expands to the
+        // member's directory.
         let home = self.home.path().display().to_string();
         let more = more.iter().chain(&self.lines).map(|line| line.replace("{home}", &home));
         let more: Vec<String> = more.collect();
@@ -183,10 +180,11 @@ impl Member {
         Ok(self.home.write("zoo.cfg", &spec.zoo_cfg(&self.data, self.client)))
     }
 
-    /// Starts the server on what [`Member::write_config`] wrote; does not wait until it serves.
+    /// Starts the server with the configuration that [`Member::write_config`] wrote, without waiting until it
+    /// is serving.
     ///
     /// # Errors
-    /// Why the machine has no such server.
+    /// Fails if that server is not installed.
     pub fn launch(&mut self, site: &Site, config: &Path) -> Result<(), String> {
         let spec = Spec { flags: site.flags(&self.host), env: site.env(), heap_mib: 192, ..Spec::default() };
         let command = match (self.kind, &self.binary) {
@@ -194,15 +192,16 @@ impl Member {
             (Kind::Oxkeeper, Some(binary)) => ox::serve_command_of(binary, &spec, config),
             (java, _) => java::serve_command(java, &spec, config)?,
         };
-        let command = self.within(command);
+        let command = self.in_namespace(command);
         self.verdict = (self.kind == Kind::Oxkeeper).then(|| Verdict::before(&command)).transpose()?;
         let log = self.home.path().join("log");
         self.process = Some(Process::start(command, &log).map_err(|e| format!("{:?}: {e}", self.kind))?);
         Ok(())
     }
 
-    /// The command inside the member's namespace. `ip netns exec` becomes the command: the process id is the server's.
-    fn within(&self, command: Command) -> Command {
+    /// Wraps `command` so that it runs in the member's namespace. `ip netns exec` replaces itself with the
+    /// command, so the process id is the server's.
+    fn in_namespace(&self, command: Command) -> Command {
         let Some(namespace) = &self.namespace else { return command };
         let mut inside = Command::new("ip");
         inside.args(["netns", "exec", &namespace.name]).arg(command.get_program()).args(command.get_args());
@@ -210,13 +209,14 @@ impl Member {
         inside
     }
 
-    /// A four-letter word's answer; what went wrong instead of it.
+    /// Sends a four-letter word and returns the response.
     pub fn ask(&self, word: &str) -> Result<String, String> {
         let address = SocketAddr::new(self.ip, self.client);
-        fourlw::ask_at(address, word, WORD).map_err(|e| format!("{word} of server {}: {e}", self.id))
+        fourlw::ask_at(address, word, FOURLW_TIMEOUT)
+            .map_err(|e| format!("{word} of server {}: {e}", self.id))
     }
 
-    /// What it is, once it serves.
+    /// Returns the member's role, or `None` if it is not serving.
     pub fn mode(&self) -> Option<Mode> {
         match fourlw::value(&self.ask("srvr").ok()?, "Mode")? {
             "leader" => Some(Mode::Leader),
@@ -226,22 +226,22 @@ impl Member {
         }
     }
 
-    /// The last transaction it applied, by `srvr`.
+    /// Returns the last zxid that the member has applied, according to `srvr`.
     pub fn zxid(&self) -> Option<i64> {
         let answer = self.ask("srvr").ok()?;
         i64::from_str_radix(fourlw::value(&answer, "Zxid")?.strip_prefix("0x")?, 16).ok()
     }
 
-    /// Waits until it serves.
+    /// Waits until the member is serving, and returns its role.
     ///
     /// # Errors
-    /// The end of its log, if it ended or does not serve within `limit`.
+    /// Fails if the process exits or is not serving within `limit`. The error contains the end of its log.
     pub fn wait_serving(&mut self, limit: Duration) -> Result<Mode, String> {
         let deadline = Instant::now() + limit;
         loop {
             let (mode, ended) = (self.mode(), self.process.as_mut().and_then(Process::ended));
             if let Some(mut verdict) = self.verdict.take_if(|_| mode.is_some() || ended.is_some()) {
-                verdict.hold(mode.is_some(), &self.log_end());
+                verdict.verify(mode.is_some(), &self.log_end());
                 self.verdict = Some(verdict);
             }
             if let Some(mode) = mode {
@@ -256,55 +256,55 @@ impl Member {
         }
     }
 
-    /// Whether its process runs.
-    pub fn runs(&mut self) -> bool {
+    /// Returns whether the member's process is running.
+    pub fn is_running(&mut self) -> bool {
         self.process.as_mut().is_some_and(|p| p.ended().is_none())
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process id, or `None` if the member has not been started or was stopped.
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
 
-    /// SIGTERM; SIGKILL after ten seconds. Its exit status.
+    /// Sends SIGTERM, then SIGKILL after ten seconds. Returns the exit status.
     pub fn stop(&mut self) -> Option<ExitStatus> {
         self.process.take().and_then(|mut p| p.stop())
     }
 
-    /// SIGKILL.
+    /// Kills the process with SIGKILL and waits for it to exit.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.kill();
         }
     }
 
-    /// Any signal.
+    /// Sends a signal to the process, if there is one.
     pub fn signal(&mut self, signal: Signal) {
         if let Some(process) = &mut self.process {
             process.signal(signal);
         }
     }
 
-    /// Waits for its end by itself.
+    /// Waits up to `limit` for the process to exit by itself.
     pub fn wait_end(&mut self, limit: Duration) -> Option<ExitStatus> {
         self.process.as_mut().and_then(|p| p.wait(limit))
     }
 
-    /// What `oxkeeper check` said before its last start.
+    /// Returns the output of the `oxkeeper check` that ran before the member's last start.
     ///
     /// # Panics
-    /// It is a server of Java, or was not started.
-    pub fn checked(&self) -> &str {
-        self.verdict.as_ref().expect("a server of ours that was started").said()
+    /// Panics if this is a Java server or has never been started.
+    pub fn check_output(&self) -> &str {
+        self.verdict.as_ref().expect("a server of ours that was started").output()
     }
 
-    /// What all servers on it logged.
+    /// Returns the member's log, which includes the output of all its earlier runs.
     pub fn log(&self) -> String {
         std::fs::read(self.home.path().join("log"))
             .map_or_else(|e| e.to_string(), |b| String::from_utf8_lossy(&b).into_owned())
     }
 
-    /// The last lines of its log.
+    /// Returns the last 40 lines of the log.
     pub fn log_end(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();

@@ -1,11 +1,10 @@
-//! Ensembles of real servers of any kind, load with a recorded history, and what must hold of it.
+//! A harness that runs ensembles of real servers of any kind, puts load on them, records the history of the
+//! operations, and checks it for consistency.
 //!
-//! A test program has it as its module `harness`, beside `support`.
-//!
-//! # Invariants
-//! * Every member is a process of its own, ended by its process id; ports and directories are its own.
-//! * Histories are judged by one checker, whoever recorded them: see [`check`].
-#![allow(dead_code, unreachable_pub, unused_imports)] // each program uses its own part of these helpers
+//! Test binaries include this module as `harness`, next to `support`. Each member is a separate process with
+//! its own ports and directories. The same checker, [`check`], verifies every history, whichever client
+//! recorded it.
+#![allow(dead_code, unreachable_pub, unused_imports)] // each test binary uses only some of these helpers
 
 pub mod check;
 pub mod clients;

@@ -1,35 +1,35 @@
-//! Members in network namespaces of their own, joined by a bridge that the test cuts and slows.
+//! Puts each member in its own network namespace and connects them with a bridge, whose links a test can cut
+//! or throttle. A cut link drops packets without notifying either side.
 //!
-//! # Invariants
-//! * Nothing of this machine's own network is changed: one bridge with a private address, and a hosts file for each
-//!   namespace, all removed with their guard.
-//! * A cut drops what is sent, without telling either side.
+//! The machine's existing network configuration is not modified. This module adds one bridge with a private
+//! address, the namespaces, and optionally a hosts file for each, and removes them all when the [`Network`]
+//! is dropped.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A member's place in the network.
+/// A member's network namespace and its link to the bridge.
 #[derive(Clone, Debug)]
 pub struct Namespace {
-    /// Name of the namespace.
+    /// The name of the namespace.
     pub name: String,
-    /// The bridge's end of its cable.
+    /// The name of the veth interface that is attached to the bridge.
     pub port: String,
-    /// The member's end of its cable.
+    /// The name of the veth interface inside the namespace.
     pub interface: String,
     pub address: IpAddr,
 }
 
 impl Namespace {
-    /// The files in this directory replace those of /etc for `ip netns exec`.
+    /// Returns the directory whose files `ip netns exec` mounts over those in `/etc`.
     fn etc(&self) -> PathBuf {
         Path::new("/etc/netns").join(&self.name)
     }
 }
 
-/// A bridge and what hangs on it.
+/// A bridge and the namespaces that are attached to it.
 pub struct Network {
     bridge: String,
     namespaces: Vec<Namespace>,
@@ -38,14 +38,14 @@ pub struct Network {
 static NEXT: AtomicU8 = AtomicU8::new(0);
 
 impl Network {
-    /// A bridge with `count` namespaces.
+    /// Creates a bridge with `count` namespaces.
     ///
     /// # Errors
-    /// Why this machine does not allow it.
+    /// Fails if the machine does not allow creating them.
     pub fn new(count: usize) -> Result<Network, String> {
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let tag = format!("{:x}{n:x}", std::process::id());
-        // 198.18/15 is set apart for tests of networks: nobody's own.
+        // 198.18.0.0/15 is reserved for network testing, so it does not conflict with real networks.
         let net = |host: u8| Ipv4Addr::new(198, 18, (std::process::id() % 250) as u8 ^ n, host);
         let mut network = Network { bridge: format!("oxb{tag}"), namespaces: Vec::new() };
         ip(&["link", "add", &network.bridge, "type", "bridge"])?;
@@ -73,12 +73,12 @@ impl Network {
         Ok(network)
     }
 
-    /// The namespaces, for the members.
+    /// Returns a copy of the namespaces, for use by the members.
     pub fn take(&mut self) -> Vec<Namespace> {
         self.namespaces.clone()
     }
 
-    /// The namespace of a member.
+    /// Returns the namespace of a member.
     pub fn namespace(&self, id: u64) -> &Namespace {
         &self.namespaces[usize::try_from(id).expect("a small number") - 1]
     }
@@ -87,10 +87,10 @@ impl Network {
         &self.namespace(id).port
     }
 
-    /// Gives a member an IPv6 address beside its IPv4 address.
+    /// Gives a member an IPv6 address in addition to its IPv4 address.
     ///
     /// # Errors
-    /// What `ip` said.
+    /// Returns the output of `ip` if it fails.
     pub fn add_ipv6(&self, id: u64) -> Result<IpAddr, String> {
         let Namespace { name, interface, .. } = self.namespace(id);
         let address = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, u16::try_from(id).expect("a small number"));
@@ -98,11 +98,11 @@ impl Network {
         Ok(address.into())
     }
 
-    /// Gives a member a second IPv4 address on which the other members get no answer, not even an error: they send
-    /// its frames to a hardware address that nobody on the bridge has.
+    /// Gives a member a second IPv4 address at which the other members get no response, not even an error.
+    /// Their neighbour tables map it to a MAC address that does not exist on the bridge.
     ///
     /// # Errors
-    /// What `ip` said.
+    /// Returns the output of `ip` if it fails.
     pub fn add_silent_address(&self, id: u64) -> Result<IpAddr, String> {
         let own = self.namespace(id);
         let IpAddr::V4(first) = own.address else { unreachable!("members have IPv4 addresses") };
@@ -116,10 +116,10 @@ impl Network {
         Ok(address.into())
     }
 
-    /// Makes these the only host names that a member knows, beside localhost.
+    /// Makes `hosts` and `localhost` the only host names that a member can resolve.
     ///
     /// # Errors
-    /// The files cannot be written.
+    /// Fails if the files cannot be written.
     pub fn set_hosts(&self, id: u64, hosts: &[(IpAddr, String)]) -> Result<(), String> {
         let etc = self.namespace(id).etc();
         let mut lines = vec!["127.0.0.1 localhost\n".to_owned()];
@@ -137,29 +137,30 @@ impl Network {
         ip(&["link", "set", port, "master", &self.bridge])
     }
 
-    /// Takes a member off the bridge: nobody reaches it, clients neither.
+    /// Detaches a member from the bridge, so that neither other members nor clients can reach it.
     ///
     /// # Errors
-    /// What `ip` said.
+    /// Returns the output of `ip` if it fails.
     pub fn isolate(&self, id: u64) -> Result<(), String> {
         ip(&["link", "set", self.port(id), "nomaster"])
     }
 
-    /// Cuts these members from each other alone; clients and all others still reach both.
+    /// Cuts the link between two members. Clients and all other members can still reach both.
     ///
     /// # Errors
-    /// What `bridge` said.
+    /// Returns the output of `bridge` if it fails.
     pub fn cut(&self, a: u64, b: u64) -> Result<(), String> {
         [a, b]
             .iter()
             .try_for_each(|id| run("bridge", &["link", "set", "dev", self.port(*id), "isolated", "on"]))
     }
 
-    /// Cuts a member off from all other members, for good. They still reach each other, and clients reach them all.
-    /// Frames between the two sides go to a hardware address that nobody on the bridge has.
+    /// Permanently cuts a member off from all other members. The others can still reach each other, and
+    /// clients can reach every member. Frames between the two sides are sent to a MAC address that does not
+    /// exist on the bridge.
     ///
     /// # Errors
-    /// What `ip` said.
+    /// Returns the output of `ip` if it fails.
     pub fn cut_off(&self, id: u64) -> Result<(), String> {
         let own = self.namespace(id);
         for other in self.namespaces.iter().filter(|other| other.name != own.name) {
@@ -172,25 +173,25 @@ impl Network {
         Ok(())
     }
 
-    /// Lets a member send and be sent only so many kilobits a second.
+    /// Limits the traffic from the bridge to a member to `kbit` kbit/s.
     ///
     /// # Errors
-    /// What `tc` said.
+    /// Returns the output of `tc` if it fails.
     pub fn slow(&self, id: u64, kbit: u32) -> Result<(), String> {
         let rate = format!("{kbit}kbit");
         let shape = ["root", "tbf", "rate", &rate, "burst", "16kb", "latency", "400ms"];
         run("tc", &[&["qdisc", "add", "dev", self.port(id)][..], &shape].concat())
     }
 
-    /// Ends all cuts and shapes.
+    /// Undoes [`Network::isolate`], [`Network::cut`] and [`Network::slow`] for all members.
     ///
     /// # Errors
-    /// What `ip` said.
+    /// Returns the output of `ip` or `bridge` if it fails.
     pub fn heal(&self) -> Result<(), String> {
         for namespace in &self.namespaces {
             self.join(&namespace.port)?;
             run("bridge", &["link", "set", "dev", &namespace.port, "isolated", "off"])?;
-            // There is none on most of them.
+            // Ignore the error, because most interfaces have no rate limit to delete.
             let _ = run("tc", &["qdisc", "del", "dev", &namespace.port, "root"]);
         }
         Ok(())

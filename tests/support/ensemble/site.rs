@@ -1,9 +1,9 @@
-//! What the members of an ensemble share: realm, authority, passwords, and the lines that follow from them.
+//! The security setup that the members of an ensemble share: the Kerberos realm, the certificate authority,
+//! passwords, and the corresponding zoo.cfg lines.
 //!
-//! # Invariants
-//! * Keys, certificates and JAAS files are made anew for each ensemble; each member has its own copies, so that
-//!   one can be exchanged under a running server.
-//! * The same lines go to Java's servers and to ours.
+//! Keytabs, certificates and JAAS files are created from scratch for each ensemble. Each host has its own
+//! files, so that a test can replace them while a server is running. ZooKeeper and Oxkeeper get the same
+//! configuration lines.
 
 use std::path::PathBuf;
 
@@ -13,51 +13,51 @@ use super::pki::Pki;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 
-/// How servers log in to each other.
+/// How servers authenticate to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Sasl {
-    /// Not at all.
+    /// No authentication.
     None,
-    /// By DIGEST-MD5.
+    /// DIGEST-MD5 with a shared password.
     Digest,
-    /// By Kerberos, each by the principal of its host.
+    /// Kerberos, with one principal per host.
     Kerberos,
 }
 
-/// What protects an ensemble.
+/// The authentication and encryption settings of an ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Security {
-    /// Logins between servers.
+    /// Authentication between servers.
     pub sasl: Sasl,
-    /// TLS between servers.
+    /// Whether connections between servers use TLS.
     pub tls: bool,
-    /// Clients must log in by Kerberos.
+    /// Whether clients must authenticate with Kerberos.
     pub clients: bool,
 }
 
 impl Security {
-    /// Nothing.
+    /// No authentication and no TLS.
     pub const PLAIN: Security = Security { sasl: Sasl::None, tls: false, clients: false };
-    /// Servers log in by DIGEST-MD5.
+    /// Servers authenticate with DIGEST-MD5.
     pub const DIGEST: Security = Security { sasl: Sasl::Digest, ..Security::PLAIN };
-    /// Servers log in by Kerberos.
+    /// Servers authenticate with Kerberos.
     pub const KERBEROS: Security = Security { sasl: Sasl::Kerberos, ..Security::PLAIN };
-    /// Servers speak TLS.
+    /// Connections between servers use TLS.
     pub const TLS: Security = Security { tls: true, ..Security::PLAIN };
-    /// Servers log in by Kerberos through TLS, and so do clients without it.
+    /// Servers authenticate with Kerberos over TLS. Clients authenticate with Kerberos, without TLS.
     pub const FULL: Security = Security { sasl: Sasl::Kerberos, tls: true, clients: true };
 
-    fn realm(self) -> bool {
+    fn needs_realm(self) -> bool {
         self.sasl == Sasl::Kerberos || self.clients
     }
 }
 
 /// The name of the realm.
 pub const REALM: &str = "ZK.TEST";
-/// The principal of the load.
+/// The principal that the load's clients use.
 pub const USER: &str = "alice";
 
-/// Realm, authority and files of one ensemble.
+/// The realm, certificate authority and credential files of one ensemble.
 pub struct Site {
     security: Security,
     realm: Option<Realm>,
@@ -67,12 +67,12 @@ pub struct Site {
 }
 
 impl Site {
-    /// What `security` needs for members at `hosts`.
+    /// Creates everything that `security` requires for members on `hosts`.
     ///
     /// # Errors
-    /// What of Kerberos this machine lacks.
+    /// Fails if Kerberos is required but not installed.
     pub fn new(security: Security, hosts: &[String]) -> Result<Site, String> {
-        let realm = if security.realm() { Some(Realm::start(REALM)?) } else { None };
+        let realm = if security.needs_realm() { Some(Realm::start(REALM)?) } else { None };
         let keytab = realm.as_ref().map(|r| r.keytab(&[USER])).transpose()?;
         let mut site = Site { security, realm, pki: None, keytab, dir: Dir::new("site") };
         site.pki = security.tls.then(Pki::new);
@@ -89,55 +89,53 @@ impl Site {
         Ok(site)
     }
 
-    /// The security it stands for.
     pub fn security(&self) -> Security {
         self.security
     }
 
-    /// Its realm, if it has one.
     pub fn realm(&self) -> Option<&Realm> {
         self.realm.as_ref()
     }
 
-    /// Its realm, for stopping and starting the KDC.
+    /// Returns the realm mutably, for stopping and starting the KDC.
     pub fn realm_mut(&mut self) -> Option<&mut Realm> {
         self.realm.as_mut()
     }
 
-    /// Its authority, if it has one.
+    /// Returns the certificate authority and its files, if the ensemble uses TLS.
     pub fn pki(&self) -> Option<&Pki> {
         self.pki.as_ref()
     }
 
-    /// The keytab of the servers of `host`.
+    /// Returns the path of the keytab for the servers on `host`.
     pub fn host_keytab(&self, host: &str) -> PathBuf {
         self.dir.path().join(format!("{host}.keytab"))
     }
 
-    /// The JAAS file of the servers of `host`.
+    /// Returns the path of the JAAS file for the servers on `host`.
     pub fn host_jaas(&self, host: &str) -> PathBuf {
         self.dir.path().join(format!("{host}.jaas"))
     }
 
-    /// Writes a keytab with the present keys of the servers of `host`, in the place of the one there is.
+    /// Writes a keytab with the current keys of the servers on `host`, replacing any existing one.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn issue_keytab(&self, host: &str) -> Result<(), String> {
         let Some(realm) = &self.realm else { return Ok(()) };
         let names = [format!("zkquorum/{host}"), format!("zookeeper/{host}")];
         let fresh = realm.keytab(&names.each_ref().map(String::as_str))?;
-        // In one step: a server that reads it finds the old keys or the new ones.
+        // Replace the file atomically, so that a server reads either the old keys or the new ones.
         let beside = self.dir.path().join("fresh.keytab");
         std::fs::copy(fresh, &beside).map_err(|e| format!("keytab of {host}: {e}"))?;
         std::fs::rename(beside, self.host_keytab(host)).map_err(|e| format!("keytab of {host}: {e}"))
     }
 
-    /// Gives the servers of `host` new keys in the KDC and in their keytab; old keys stay in the keytab, as a
-    /// careful administrator leaves them until the last ticket has ended.
+    /// Gives the servers on `host` new keys, in the KDC and in their keytab. The old keys stay in the keytab,
+    /// as they would in production until the last ticket issued with them has expired.
     ///
     /// # Errors
-    /// What kadmin.local said.
+    /// Returns the output of `kadmin.local` if it fails.
     pub fn rotate_keytab(&self, host: &str) -> Result<(), String> {
         let Some(realm) = &self.realm else { return Ok(()) };
         for service in ["zkquorum", "zookeeper"] {
@@ -148,11 +146,11 @@ impl Site {
         Ok(())
     }
 
-    /// Certificate and key of the servers of `host`, in the place of those there are.
+    /// Issues a certificate and key for the servers on `host`, replacing any existing ones.
     pub fn issue_certificate(&self, host: &str) {
         let Some(pki) = &self.pki else { return };
         let text = pki.ca.issue(&format!("server of {host}"), u64::from(rand_serial()), |params| {
-            if let Ok(name) = name_of(host)
+            if let Ok(name) = subject_alt_name(host)
                 && !params.subject_alt_names.contains(&name)
             {
                 params.subject_alt_names.push(name);
@@ -161,7 +159,7 @@ impl Site {
         pki.write(&format!("{host}.pem"), &text);
     }
 
-    /// Lines of zoo.cfg.
+    /// Returns the security-related zoo.cfg lines for a server on `host`.
     pub fn lines(&self, host: &str) -> Vec<String> {
         let mut lines = Vec::new();
         if self.security.sasl != Sasl::None {
@@ -193,9 +191,9 @@ impl Site {
         lines
     }
 
-    /// `-D` flags of a server.
+    /// Returns the `-D` flags for a server on `host`.
     pub fn flags(&self, host: &str) -> Vec<String> {
-        // DIGEST-MD5 is off in 3.9 unless told otherwise.
+        // ZooKeeper 3.9 enables FIPS mode by default, which disables DIGEST-MD5.
         let mut flags = vec!["-Dzookeeper.fips-mode=false".to_owned()];
         if self.has_jaas() {
             flags.push(format!("-Djava.security.auth.login.config={}", self.host_jaas(host).display()));
@@ -206,12 +204,13 @@ impl Site {
         flags
     }
 
-    /// Environment of a server or client that is no Java program.
+    /// Returns the Kerberos environment for a server or client that is not a Java program.
     pub fn env(&self) -> Vec<(String, String)> {
         self.realm.as_ref().map(Realm::env).unwrap_or_default()
     }
 
-    /// Do servers log in by a JAAS file? It is written once: members of one host share it.
+    /// Returns whether the servers need a JAAS file. The file is written only once per host, because members
+    /// on the same host share it.
     fn has_jaas(&self) -> bool {
         self.security.sasl != Sasl::None || self.security.clients
     }
@@ -239,12 +238,13 @@ impl Site {
         text
     }
 
-    /// The keytab of the load's clients, if they have to log in.
+    /// Returns the keytab for the load's clients, if they must authenticate.
     pub fn client_keytab(&self) -> Option<PathBuf> {
         self.keytab.clone().filter(|_| self.security.clients)
     }
 
-    /// JAAS file with the section `Client` for Java's clients and for kazoo's users.
+    /// Writes a JAAS file with a `Client` section for Java and kazoo clients, if clients must authenticate.
+    /// Returns its path.
     pub fn client_jaas(&self) -> Option<PathBuf> {
         let keytab = self.keytab.as_ref().filter(|_| self.security.clients)?;
         let text = format!(
@@ -260,17 +260,17 @@ fn rand_serial() -> u32 {
     getrandom::u32().unwrap_or(77)
 }
 
-/// Whether this machine can have a realm.
+/// Checks that a Kerberos realm can be started on this machine.
 ///
 /// # Errors
-/// What it lacks.
+/// Returns the reason if it cannot.
 pub fn available() -> Result<(), String> {
     static KNOWN: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
     KNOWN.get_or_init(|| Realm::start(REALM).map(drop)).clone()
 }
 
-/// A host as certificates name it: an address or a name.
-fn name_of(host: &str) -> Result<SanType, String> {
+/// Converts a host to a subject alternative name, either an IP address or a DNS name.
+fn subject_alt_name(host: &str) -> Result<SanType, String> {
     match host.parse() {
         Ok(address) => Ok(SanType::IpAddress(address)),
         Err(_) => host.try_into().map(SanType::DnsName).map_err(|e| format!("{host}: {e}")),

@@ -1,7 +1,7 @@
-//! What a data directory holds, read by the production recovery from a copy.
+//! Reads the state in a data directory by running the production recovery code on a copy of it.
 //!
-//! # Invariants
-//! * Two states are equal when znodes (path, data, stat, ACL), sessions and digest are.
+//! Two states are considered equal if they have the same last zxid, digest, sessions and znodes (path, data,
+//! stat and ACL).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,56 +13,56 @@ use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::txn::snapshot::decode_node;
 
-use super::check::{Faults, Last};
+use super::check::{Faults, FinalZnode};
 use super::load::ROOT;
 use crate::support::dirs::copy_into;
 
 /// A znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Data, as text where it is one.
+    /// The data, converted lossily to UTF-8.
     pub data: Option<String>,
-    /// Stat and ACL, for comparing.
-    pub rest: String,
-    /// Transaction of the creation.
+    /// The stat and the ACL, formatted as text for comparison.
+    pub stat_and_acl: String,
+    /// The zxid that created the znode.
     pub czxid: i64,
-    /// Transaction of the last change of data.
+    /// The zxid of the last change to the data.
     pub mzxid: i64,
-    /// Version of the data.
+    /// The version of the data.
     pub version: i32,
-    /// Session that owns it, 0 for none.
+    /// The id of the session that owns the znode, or 0 if there is none.
     pub owner: i64,
 }
 
 /// The state of one member.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// The last transaction.
+    /// The last zxid.
     pub zxid: i64,
     /// The tree's digest.
     pub digest: i64,
     /// Znodes by path.
     pub nodes: BTreeMap<String, Node>,
-    /// Sessions and their time-outs.
+    /// The timeout of each session, by session id.
     pub sessions: BTreeMap<i64, i32>,
-    /// Digests in the log that differ from the state rebuilt.
+    /// The digests in the log that do not match the recovered state.
     pub differences: Vec<String>,
 }
 
 impl State {
-    /// Recovers a copy of `dir`.
+    /// Recovers the state from a copy of `dir`.
     ///
     /// # Errors
-    /// Why it cannot be recovered.
+    /// Fails if the directory cannot be copied or recovered.
     pub fn read(dir: &Path) -> Result<State, String> {
-        State::read_by(dir, &StorageRules::default())
+        State::read_with(dir, &StorageRules::default())
     }
 
-    /// As [`State::read`], by other rules.
+    /// Like [`State::read`], but with the given recovery rules.
     ///
     /// # Errors
-    /// Why it cannot be recovered.
-    pub fn read_by(dir: &Path, rules: &StorageRules) -> Result<State, String> {
+    /// Fails if the directory cannot be copied or recovered.
+    pub fn read_with(dir: &Path, rules: &StorageRules) -> Result<State, String> {
         let copy = tempfile::tempdir().map_err(|e| e.to_string())?;
         copy_into(dir, copy.path()).map_err(|e| format!("{}: {e}", dir.display()))?;
         let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
@@ -84,8 +84,9 @@ impl State {
         {
             let acl = acls.get(&node.acl).cloned().unwrap_or_else(|| node.acl.to_string());
             let (czxid, mzxid, mut version) = (node.stat.czxid, node.stat.mzxid, node.stat.version);
-            // Every server writes this node for itself, at the time of its start and without a
-            // transaction: its directory has it from the first snapshot after that on.
+            // Each server writes this znode locally when it starts, without a transaction, and it reaches the
+            // disk only with the next snapshot. Its data and stat can therefore differ between members and
+            // are ignored.
             let own = node.path == "/zookeeper/config" && mzxid == 0;
             let data = node.data.filter(|_| !own).map(|d| String::from_utf8_lossy(d).into_owned());
             if own {
@@ -93,16 +94,19 @@ impl State {
             }
             let rest = if own { acl } else { format!("{:?} {acl}", node.stat) };
             let owner = node.stat.ephemeral_owner;
-            nodes.insert(node.path.to_owned(), Node { data, rest, czxid, mzxid, version, owner });
+            nodes.insert(
+                node.path.to_owned(),
+                Node { data, stat_and_acl: rest, czxid, mzxid, version, owner },
+            );
         }
         let sessions = start.recovered.sessions.into_iter().collect();
         Ok(State { zxid: tree.last_zxid().0, digest: tree.digest(), nodes, sessions, differences })
     }
 
-    /// The znodes of the load, for the checker.
-    pub fn last(&self) -> BTreeMap<String, Last> {
+    /// Returns the load's znodes in the form that the history checker needs.
+    pub fn load_znodes(&self) -> BTreeMap<String, FinalZnode> {
         let below = self.nodes.iter().filter(|(path, _)| path.starts_with(&format!("{ROOT}/")));
-        let last = |n: &Node| Last {
+        let last = |n: &Node| FinalZnode {
             value: n.data.clone().unwrap_or_default(),
             mzxid: n.mzxid,
             czxid: n.czxid,
@@ -112,7 +116,8 @@ impl State {
     }
 }
 
-/// What differs between members; nothing is right.
+/// Returns the differences between the members' states, and any digest mismatches. An empty result means that
+/// they agree.
 pub fn compare(states: &[(u64, State)]) -> Faults {
     let mut faults = Faults::new();
     for (id, state) in states {

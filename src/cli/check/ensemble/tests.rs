@@ -3,7 +3,7 @@
 use super::judge::{ComparisonOutcome, evaluate};
 use super::*;
 use crate::cli::connection::probe::{ProbeFailure, parse_members as parse};
-use crate::client::pairs;
+use crate::client::parse_pairs;
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, parse_member};
 
@@ -238,7 +238,7 @@ fn a_3_4_ensemble_fits_without_a_member_list() {
 #[test]
 fn server_replies_are_escaped_and_truncated() {
     let long = format!("Mode: leader\nZxid: \u{1b}[31m{}\nno pair\n", "x".repeat(500));
-    let found = pairs(&long, ": ");
+    let found = parse_pairs(&long, ": ");
     assert_eq!(found.len(), 2);
     assert!(found["Zxid"].starts_with("\\u{1b}[31mx") && found["Zxid"].len() <= 200);
     assert!(parse("server.1=nonsense").is_err());

@@ -1,6 +1,7 @@
-//! Logs in with the crate `zookeeper-client` and says what became of it: "in as ID", "anonymous" or "refused (why)".
+//! Authenticates with the `zookeeper-client` crate and prints the outcome: `in as ID`, `anonymous` or
+//! `refused (reason)`.
 //!
-//! usage: login <address> <mechanism, or - for none> <service> <server's name> <user, or -> <password file>
+//! Usage: `login <address> <mechanism, or - for none> <service> <server name> <user, or -> <password file>`
 
 use std::time::{Duration, SystemTime};
 
@@ -26,6 +27,8 @@ async fn login(arguments: &[String]) -> Result<String, Error> {
     let client = connector.connect(address).await?;
     let since = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos());
     let path = format!("/rust-client-{}-{since}", std::process::id());
+    // The `creator_all` ACL reveals the identity: the server replaces it with the authenticated id, and
+    // rejects it if there is none.
     let options = CreateMode::Persistent.with_acls(Acls::creator_all());
     match client.create(&path, b"x", &options).await {
         Err(Error::InvalidAcl) => return Ok("anonymous".to_owned()),

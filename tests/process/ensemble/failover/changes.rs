@@ -1,20 +1,22 @@
-//! The leader changes in every way that it can, while clients pipeline requests at all members.
+//! Changes the leader in every possible way while clients pipeline requests to all members.
 
 use std::time::Duration;
 
 use super::pipeline::{Pipelines, add_tls_ports};
 use super::{LONG_HOLD, epoch, must, others, summary};
 use crate::ensemble::second_site::{self, wait_until};
-use crate::ensemble::{handover, operations, plan, rounds, turn};
+use crate::ensemble::{handover, operations, plan, rounds, run_exclusively};
 use crate::harness::group::SETTLE;
 use crate::harness::member::Member;
 use crate::harness::site::available;
 use crate::harness::{Group, Security, size};
 use crate::need;
 
-/// The variable that sets the number of changes of the first test. The second one makes a third as many.
+/// The environment variable that sets the number of leader changes in the first test. The second test makes a
+/// third as many.
 const CHANGES: &str = "OXKEEPER_CHANGES";
 
+/// The cause of a leader change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Change {
     Kill,
@@ -25,12 +27,13 @@ enum Change {
     SiteSwitch,
 }
 
-/// An ensemble with a client at each member, and what those at surviving members have seen.
-struct Run {
-    // Declared first, so that the clients end before the servers.
+/// An ensemble with one client per member, and the observations of the clients whose members survived each
+/// change.
+struct FailoverRun {
+    // Declared first so that the clients are dropped before the servers.
     pipelines: Pipelines,
     group: Group,
-    /// For each change, the longest pause of any surviving client.
+    /// For each leader change, the longest pause that a client of a surviving member saw.
     pauses: Vec<(Change, Duration)>,
     disconnects: Vec<String>,
     faults: Vec<String>,
@@ -38,20 +41,20 @@ struct Run {
     events: usize,
 }
 
-impl Run {
-    fn start(lines: &[&str]) -> Run {
+impl FailoverRun {
+    fn start(lines: &[&str]) -> FailoverRun {
         let mut plan = plan();
         plan.lines.push("rescue.socket={home}/rescue.sock".to_owned());
         plan.lines.extend(lines.iter().map(|line| (*line).to_owned()));
-        Run::launch(must(Group::new(&plan)))
+        FailoverRun::launch(must(Group::new(&plan)))
     }
 
-    fn launch(mut group: Group) -> Run {
+    fn launch(mut group: Group) -> FailoverRun {
         group.lines.push(LONG_HOLD.to_owned());
         let addresses = add_tls_ports(&mut group);
         group.ids().into_iter().for_each(|id| must(group.launch(id)));
         must(group.wait_all());
-        Run {
+        FailoverRun {
             pipelines: Pipelines::start(&group, addresses),
             group,
             pauses: Vec::new(),
@@ -66,7 +69,8 @@ impl Run {
         must(self.group.leader(SETTLE))
     }
 
-    /// Takes the clients' reports. Returns the longest pause, and the members at which a client was disconnected.
+    /// Collects the reports of the clients of `members`. Returns the longest pause, and the member's id for
+    /// each disconnect.
     fn collect(&mut self, members: &[u64]) -> (Duration, Vec<u64>) {
         let mut pause = Duration::ZERO;
         let mut disconnected = Vec::new();
@@ -82,7 +86,8 @@ impl Run {
         (pause, disconnected)
     }
 
-    /// Waits until the clients of the surviving members work again, and records what the change cost them.
+    /// Waits until the clients of the surviving members make progress again, and records their pause and
+    /// their disconnects.
     fn measure(&mut self, change: Change, survivors: &[u64]) {
         let (pause, disconnected) = self.collect(survivors);
         let number = self.pauses.len();
@@ -91,7 +96,7 @@ impl Run {
         self.pauses.push((change, pause));
     }
 
-    /// Ends the leader's process with `end`, and starts it again when the others have carried on.
+    /// Terminates the leader's process with `end`, and restarts it once the other members have recovered.
     fn restart_leader(&mut self, change: Change, end: impl FnOnce(&mut Member)) {
         let leader = self.leader();
         end(self.group.member(leader));
@@ -111,7 +116,8 @@ impl Run {
     }
 
     fn transfer(&mut self) {
-        // A leader that is elected again has caused an election as well, which the clients must not notice either.
+        // Accept a transfer in which the same leader is elected again. It still caused an election, which the
+        // clients must not notice either.
         wait_until(&mut self.group, "the leader steps down", |group| {
             let leader = must(group.leader(SETTLE));
             let (code, said) = handover::transfer(group, leader, None);
@@ -120,7 +126,7 @@ impl Run {
         self.measure(Change::Transfer, &self.group.ids());
     }
 
-    fn judge(mut self) {
+    fn report_and_check(mut self) {
         self.faults.extend(self.pipelines.finish());
         let mut kinds: Vec<Change> = self.pauses.iter().map(|(change, _)| *change).collect();
         kinds.sort();
@@ -151,36 +157,38 @@ impl Run {
 }
 
 fn kill_terminate_and_transfer(lines: &[&str], changes: usize) {
-    let mut run = Run::start(lines);
-    for change in [Run::kill, Run::terminate, Run::transfer].iter().cycle().take(changes) {
+    let mut run = FailoverRun::start(lines);
+    for change in
+        [FailoverRun::kill, FailoverRun::terminate, FailoverRun::transfer].iter().cycle().take(changes)
+    {
         change(&mut run);
     }
-    run.judge();
+    run.report_and_check();
 }
 
 #[test]
 fn clients_do_not_notice_kills_stops_and_transfers() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     kill_terminate_and_transfer(&[], size::count(CHANGES, 6, 750));
 }
 
 #[test]
-fn clients_do_not_notice_a_counter_that_runs_out() {
-    let _turn = turn();
+fn clients_do_not_notice_an_exhausted_zxid_counter() {
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
-    let mut run = Run::start(&["leader.epochEnd=300"]);
+    let mut run = FailoverRun::start(&["leader.epochEnd=300"]);
     for _ in 0..size::count(CHANGES, 6, 750).div_ceil(3) {
         let before = epoch(&mut run.group, 1);
         wait_until(&mut run.group, "a new epoch", |group| epoch(group, 1) > before);
         run.measure(Change::CounterRunsOut, &run.group.ids());
     }
-    run.judge();
+    run.report_and_check();
 }
 
 #[test]
 fn local_sessions_do_not_notice_a_change_of_leader() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let lines = ["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"];
     kill_terminate_and_transfer(&lines, rounds(3, 60));
@@ -188,9 +196,9 @@ fn local_sessions_do_not_notice_a_change_of_leader() {
 
 #[test]
 fn clients_do_not_notice_a_reconfiguration_that_removes_the_leader() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
-    let mut run = Run::start(&operations::RECONFIGURABLE);
+    let mut run = FailoverRun::start(&operations::RECONFIGURABLE);
     let leader = run.leader();
     let line = format!("server.{leader}=");
     operations::reconfig(&run.group, &format!("reconfig -remove {leader}"), &|config| {
@@ -198,21 +206,21 @@ fn clients_do_not_notice_a_reconfiguration_that_removes_the_leader() {
     });
     run.measure(Change::Removal, &others(&run.group, leader));
     assert_ne!(run.leader(), leader);
-    run.judge();
+    run.report_and_check();
 }
 
 #[test]
 fn clients_do_not_notice_a_planned_switch_of_sites() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: Kerberos", available());
     let (group, _wan) = second_site::prepare(Security::FULL, &[]);
-    let mut run = Run::launch(group);
+    let mut run = FailoverRun::launch(group);
     for generation in 1..=rounds(2, 20) {
-        let site = second_site::site(generation);
+        let site = second_site::site_members(generation);
         second_site::promote_when_possible(&mut run.group, *site.start(), &["--planned"]);
         must(run.group.wait_all());
         run.measure(Change::SiteSwitch, &run.group.ids());
         assert!(site.contains(&run.leader()));
     }
-    run.judge();
+    run.report_and_check();
 }

@@ -1,4 +1,4 @@
-//! A member that is told to stop closes its client connections gradually.
+//! Tests that a member that is shutting down closes its client connections gradually.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ use tokio::task::JoinHandle;
 
 use super::{LONG_HOLD, LONG_SESSION, must, others, runtime};
 use crate::admin::http;
+use crate::ensemble::run_exclusively;
 use crate::ensemble::second_site::wait_until;
-use crate::ensemble::turn;
 use crate::harness::group::SETTLE;
 use crate::harness::{Group, Plan, size};
 use crate::support::{Kind, fourlw, ports};
@@ -23,15 +23,15 @@ fn start(lines: &[&str]) -> Group {
     must(Group::start(&Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }))
 }
 
-/// Opens sessions at member `id`, which move to another member when they are closed.
-fn crowd(runtime: &Runtime, group: &mut Group, id: u64, count: usize) -> Vec<(Client, Events)> {
+/// Opens `count` sessions on member `id`. Each moves to another member when its connection is closed.
+fn open_sessions(runtime: &Runtime, group: &mut Group, id: u64, count: usize) -> Vec<(Client, Events)> {
     let order = [id].into_iter().chain(others(group, id));
     let addresses: Vec<String> = order.map(|id| group.member(id).address()).collect();
     let mut config = ClientConfig::new(&addresses.join(",")).expect("addresses").timeout(LONG_SESSION);
     config.shuffle = false;
     let _inside = runtime.enter();
     let mut clients = Vec::new();
-    // In portions that fit the listener's backlog.
+    // Connect in batches that fit into the listener's backlog.
     while clients.len() < count {
         let portion: Vec<_> =
             (clients.len()..count).take(40).map(|_| Client::start(config.clone())).collect();
@@ -43,18 +43,19 @@ fn crowd(runtime: &Runtime, group: &mut Group, id: u64, count: usize) -> Vec<(Cl
     clients
 }
 
-/// Waits until the session has moved to another member. Returns when it lost its connection.
+/// Spawns a task that waits until the session has moved to another member. The task returns the time at which
+/// the session lost its connection.
 fn follow_move(runtime: &Runtime, client: Client, mut events: Events) -> JoinHandle<Instant> {
     runtime.spawn(async move {
         while events.recv().await.expect("the session lives").state != KeeperState::Disconnected {}
         let closed = Instant::now();
         while events.recv().await.expect("the session lives").state != KeeperState::SyncConnected {}
-        assert!(!matches!(client.state(), SessionState::Over(_)));
+        assert!(!matches!(client.state(), SessionState::Ended(_)));
         closed
     })
 }
 
-/// Sends SIGTERM and waits for a clean exit. Returns what the member logged meanwhile.
+/// Sends SIGTERM and waits for a clean exit. Returns what the member logged after the signal.
 fn terminate(group: &mut Group, id: u64) -> String {
     let member = group.member(id);
     let before = member.log().len();
@@ -63,13 +64,14 @@ fn terminate(group: &mut Group, id: u64) -> String {
     member.log().split_off(before)
 }
 
-/// Stops a member with many clients. Returns its log.
-fn drains(choose: impl FnOnce(&mut Group) -> u64) -> String {
+/// Stops a member that has many clients and asserts that their disconnects are spread over time. Returns what
+/// the member logged while it shut down.
+fn assert_drains_gradually(choose: impl FnOnce(&mut Group) -> u64) -> String {
     let mut group = start(&[]);
     let id = choose(&mut group);
     let runtime = runtime();
     let count = size::count("OXKEEPER_DRAINED", 300, 5000);
-    let clients = crowd(&runtime, &mut group, id, count);
+    let clients = open_sessions(&runtime, &mut group, id, count);
     let moves: Vec<_> =
         clients.into_iter().map(|(client, events)| follow_move(&runtime, client, events)).collect();
     let signalled = Instant::now();
@@ -86,7 +88,7 @@ fn drains(choose: impl FnOnce(&mut Group) -> u64) -> String {
         closed[0],
         closed[count - 1]
     );
-    // This is a lower bound, which load cannot break.
+    // Only a lower bound is checked, so a busy machine cannot make the test fail.
     let spread = Duration::from_millis((count as u64 * DRAIN_INTERVAL_MS).min(3000));
     assert!(median >= spread / 3, "half of the connections were closed within {median:?}:\n{log}");
     log
@@ -94,16 +96,16 @@ fn drains(choose: impl FnOnce(&mut Group) -> u64) -> String {
 
 #[test]
 fn a_follower_moves_its_clients_away_gradually() {
-    let _turn = turn();
-    let log = drains(|group| must(group.follower()));
+    let _turn = run_exclusively();
+    let log = assert_drains_gradually(|group| must(group.follower()));
     assert!(log.contains(DRAINING), "{log}");
 }
 
 #[test]
 fn a_leader_hands_over_before_it_moves_its_clients_away() {
-    let _turn = turn();
-    let log = drains(|group| must(group.leader(SETTLE)));
-    // On an overloaded machine the election may outlast the time that a stopping member waits for it.
+    let _turn = run_exclusively();
+    let log = assert_drains_gradually(|group| must(group.leader(SETTLE)));
+    // On an overloaded machine the election may take longer than a stopping member waits for it.
     if size::is_full() {
         let (before, _) = log.split_once(DRAINING).unwrap_or_else(|| panic!("{log}"));
         assert!(before.contains("the leadership was handed over to"), "{log}");
@@ -112,7 +114,7 @@ fn a_leader_hands_over_before_it_moves_its_clients_away() {
 
 #[test]
 fn a_draining_member_is_alive_but_takes_no_sessions() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     let mut group = start(&[]);
     let id = must(group.follower());
     let port = ports::free();
@@ -121,14 +123,15 @@ fn a_draining_member_is_alive_but_takes_no_sessions() {
     group.member(id).lines.extend(admin.map(str::to_owned));
     let probe = |path: &str| {
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-        fourlw::ask(port, &request).ok().map(|text| http::answer(text.as_bytes()).status)
+        fourlw::ask(port, &request).ok().map(|text| http::parse_response(text.as_bytes()).status)
     };
-    // On an overloaded machine the member may have ended before it is asked. Such an attempt proves nothing.
+    // On an overloaded machine the member may exit before it is probed. Such an attempt proves nothing, so it
+    // is repeated.
     for _ in 0..10 {
         group.member(id).kill();
         must(group.join(id));
         let runtime = runtime();
-        let _clients = crowd(&runtime, &mut group, id, 400);
+        let _clients = open_sessions(&runtime, &mut group, id, 400);
         assert_eq!(probe("/readyz"), Some(200));
 
         let member = group.member(id);
@@ -137,7 +140,7 @@ fn a_draining_member_is_alive_but_takes_no_sessions() {
         member.signal(Signal::TERM);
         wait_until(&mut group, "the member drains", |group| {
             let member = group.member(id);
-            member.log()[before..].contains(DRAINING) || !member.runs()
+            member.log()[before..].contains(DRAINING) || !member.is_running()
         });
         let ready = probe("/readyz");
         let request = runtime.block_on(async { Client::start(config).0.exists("/", false).await });
@@ -151,8 +154,8 @@ fn a_draining_member_is_alive_but_takes_no_sessions() {
 }
 
 #[test]
-fn a_member_stops_at_once_where_draining_is_of_no_use() {
-    let _turn = turn();
+fn a_member_stops_immediately_when_draining_is_pointless_or_disabled() {
+    let _turn = run_exclusively();
     let runtime = runtime();
     let many = 2 * DRAIN_MIN_CONNECTIONS;
     for (lines, clients, has_quorum) in
@@ -160,7 +163,7 @@ fn a_member_stops_at_once_where_draining_is_of_no_use() {
     {
         let mut group = start(lines);
         let id = must(group.follower());
-        let _clients = crowd(&runtime, &mut group, id, clients);
+        let _clients = open_sessions(&runtime, &mut group, id, clients);
         if !has_quorum {
             others(&group, id).into_iter().for_each(|other| group.member(other).kill());
             wait_until(&mut group, "the member has no leader", |group| group.member(id).mode().is_none());

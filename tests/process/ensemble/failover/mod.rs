@@ -1,6 +1,7 @@
-//! What clients notice when the leader changes, a host goes silent or a member is stopped.
+//! Tests what clients observe when the leader changes, a host stops responding, or a member shuts down.
 //!
-//! Every test prints its figures before it judges them. Times are compared with their targets only in the full form.
+//! Each test prints its measurements before it checks them. Durations are compared with their targets only in
+//! a full run (`make process`).
 
 mod changes;
 mod drain;
@@ -19,16 +20,17 @@ use tokio::runtime::Runtime;
 use crate::harness::Group;
 use crate::harness::group::SETTLE;
 
-/// A session that outlasts every fault in these tests.
+/// A session timeout that is longer than any outage in these tests.
 const LONG_SESSION: Duration = Duration::from_secs(120);
 
-/// An election on an overloaded machine may take longer than the default hold.
+/// Holds connections for longer than the default, because an election on an overloaded machine may exceed it.
 const LONG_HOLD: &str = "electionHoldMs=30000";
 
-/// The pause before a client repeats a request that failed.
+/// The pause before a client retries a failed request.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// Unwraps a result of the harness, whose errors are logs of many lines.
+/// Unwraps a harness result. Harness errors contain multi-line logs, which `unwrap` would print with escaped
+/// line breaks.
 #[track_caller]
 fn must<T>(result: Result<T, String>) -> T {
     match result {
@@ -72,7 +74,7 @@ fn others(group: &Group, except: u64) -> Vec<u64> {
     group.ids().into_iter().filter(|id| *id != except).collect()
 }
 
-/// The epoch in which a member serves, once it does.
+/// Waits until a member is serving and returns its epoch.
 fn epoch(group: &mut Group, id: u64) -> u32 {
     let mut zxid = None;
     super::second_site::wait_until(group, "the member reports its zxid", |group| {
@@ -82,7 +84,7 @@ fn epoch(group: &mut Group, id: u64) -> u32 {
     oxkeeper::types::Zxid(zxid.expect("it was waited for")).epoch()
 }
 
-/// The median and the longest of some durations, as text.
+/// Formats the median and the maximum of `durations`.
 fn summary(durations: &[Duration]) -> String {
     let mut sorted = durations.to_vec();
     sorted.sort();

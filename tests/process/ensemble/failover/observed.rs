@@ -1,28 +1,30 @@
-//! Compares the events of persistent watches with the writes that were acknowledged. Both are named by their zxids.
+//! Checks the events of persistent watches against the acknowledged writes. Events and writes are identified
+//! by their zxids.
 
 use std::collections::BTreeSet;
 
 #[derive(Default)]
-pub struct Observed {
+pub struct EventChecker {
     acknowledged: BTreeSet<i64>,
-    /// The events of each connection, in the order of their arrival.
-    connections: Vec<Watched>,
+    /// The events of each connection, in order of arrival.
+    connections: Vec<ConnectionEvents>,
 }
 
-struct Watched {
-    /// The watch was in place when this transaction was applied, so every later one has to be reported.
+struct ConnectionEvents {
+    /// A zxid at which the watch was already set. Every later write must produce an event.
     since: i64,
     events: Vec<i64>,
 }
 
-impl Observed {
+impl EventChecker {
     pub fn acknowledge(&mut self, zxid: i64) {
         self.acknowledged.insert(zxid);
     }
 
-    /// Registers a connection whose watch covers every transaction after `since`. Returns its number.
+    /// Registers a connection whose watch covers every transaction after `since`. Returns the connection's
+    /// index.
     pub fn watch(&mut self, since: i64) -> usize {
-        self.connections.push(Watched { since, events: Vec::new() });
+        self.connections.push(ConnectionEvents { since, events: Vec::new() });
         self.connections.len() - 1
     }
 
@@ -30,11 +32,12 @@ impl Observed {
         self.connections[connection].events.push(zxid);
     }
 
-    /// Describes what is wrong with the events. A connection is judged up to its last event. `applied` is the number of
-    /// writes that the znodes' versions account for.
+    /// Returns a description of each missing, duplicated, reordered or spurious event. Each connection is
+    /// checked only up to its last event. `applied` is the number of writes according to the versions of the
+    /// znodes.
     pub fn faults(&self, applied: usize) -> Vec<String> {
         let mut faults = Vec::new();
-        for Watched { since, events } in &self.connections {
+        for ConnectionEvents { since, events } in &self.connections {
             if let Some(pair) = events.windows(2).find(|pair| pair[0] >= pair[1]) {
                 faults.push(format!("the event of {:#x} came after that of {:#x}", pair[1], pair[0]));
                 continue;
@@ -55,9 +58,9 @@ impl Observed {
 }
 
 #[test]
-fn missed_doubled_and_invented_events_are_found() {
+fn missing_duplicate_and_spurious_events_are_detected() {
     let faults = |events: &[i64]| {
-        let mut observed = Observed::default();
+        let mut observed = EventChecker::default();
         [1, 3, 5, 7].into_iter().for_each(|zxid| observed.acknowledge(zxid));
         let connection = observed.watch(1);
         events.iter().for_each(|zxid| observed.event(connection, *zxid));

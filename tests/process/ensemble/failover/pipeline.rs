@@ -1,8 +1,9 @@
-//! One client at each member, which pipelines requests over Kerberos and TLS and checks every reply and event.
+//! Runs one client per member. Each client pipelines requests over a connection with Kerberos and TLS, and
+//! checks every reply and event.
 //!
-//! Each client counts in the version of a znode of its own, so a write that is lost or applied twice shows in the next
-//! reply. The client library verifies the order of the replies. After a disconnect the client opens a new session at the
-//! same member; whether that disconnect was allowed is for the test to decide.
+//! Each client uses the version of its own znode as a counter, so the next reply reveals a write that was
+//! lost or applied twice. The client library verifies the order of the replies. After a disconnect the client
+//! opens a new session on the same member. The test decides whether that disconnect was acceptable.
 //!
 //! The clients run in a child process, because libkrb5 takes its configuration from the environment.
 
@@ -13,8 +14,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{
-    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, Op, OpResult,
-    OutwardSasl, SECURE, TlsConnector,
+    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, MultiOperation,
+    OpResult, SECURE, ClientAuthenticator, TlsConnector,
 };
 use oxkeeper::error::Code;
 use oxkeeper::proto::AddWatchMode;
@@ -22,7 +23,7 @@ use oxkeeper::types::{Acl, CreateMode, Stat};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::observed::Observed;
+use super::observed::EventChecker;
 use super::{LONG_SESSION, RETRY, ensure, runtime};
 use crate::harness::Group;
 use crate::harness::site::{REALM, USER};
@@ -33,14 +34,15 @@ use crate::support::ports;
 /// The environment variable that holds the child's [`Task`].
 const TASK: &str = "OXKEEPER_PIPELINE";
 
-/// The parent of the counters. Every client has a persistent recursive watch on it.
+/// The parent of the counter znodes. Every client has a persistent recursive watch on it.
 const COUNTERS: &str = "/counters";
 
-/// The pause between two batches of a client. It leaves most of the processor to the members that restart.
+/// The pause between two batches of a client. It leaves most of the CPU time to members that are restarting.
 const THINK_TIME: Duration = Duration::from_millis(10);
 
-/// Successful writes in a batch, and how many of them change the counter.
+/// The number of successful writes in a batch.
 const WRITES: usize = 4;
+/// The number of writes in a batch that increment the counter.
 const INCREMENTS: i32 = 2;
 
 #[derive(Serialize, Deserialize)]
@@ -48,7 +50,7 @@ struct Task {
     /// The TLS address of each member.
     addresses: BTreeMap<u64, String>,
     keytab: String,
-    /// The directory of the certificates.
+    /// The directory that contains the certificates.
     pki: String,
 }
 
@@ -63,13 +65,13 @@ pub struct Report {
     pub faults: Vec<String>,
 }
 
-/// The test's handle of the child process.
+/// The test's handle to the child process.
 pub struct Pipelines {
     child: Actor,
     _logs: Dir,
 }
 
-/// Gives every member a TLS port, before they are started. Returns the addresses.
+/// Gives every member a TLS port and returns the addresses. Must be called before the members are started.
 pub fn add_tls_ports(group: &mut Group) -> BTreeMap<u64, String> {
     let pki = group.site.pki().expect("an authority");
     let mut addresses = BTreeMap::new();
@@ -88,7 +90,7 @@ pub fn add_tls_ports(group: &mut Group) -> BTreeMap<u64, String> {
 }
 
 impl Pipelines {
-    /// Starts the clients and waits until all of them work.
+    /// Starts the clients and waits until each has completed a batch.
     pub fn start(group: &Group, addresses: BTreeMap<u64, String>) -> Pipelines {
         let keytab = group.site.client_keytab().expect("clients authenticate").display().to_string();
         let pki = group.site.pki().expect("an authority").path("").display().to_string();
@@ -103,19 +105,21 @@ impl Pipelines {
         pipelines
     }
 
-    /// Waits until the clients of these members have each begun and completed another batch, and takes their reports.
+    /// Waits until the client of each of `members` has started and completed a new batch, then takes their
+    /// reports.
     pub fn reports(&mut self, members: &[u64]) -> BTreeMap<u64, Report> {
         let members = serde_json::to_string(members).expect("JSON");
         serde_json::from_str(&self.child.ask(&members, "reports")).expect("reports")
     }
 
-    /// Ends the clients. Returns what was wrong with the events of their persistent watches.
+    /// Stops the clients. Returns the faults found in the events of their persistent watches.
     pub fn finish(mut self) -> Vec<String> {
         serde_json::from_str(&self.child.ask("finish", "faults")).expect("faults")
     }
 }
 
-/// The `main` of the child. As a test of its own it has no task, and nothing to do.
+/// The entry point of the child process. When it runs as an ordinary test, no task is set and it does
+/// nothing.
 #[test]
 fn child_process() {
     let Ok(task) = std::env::var(TASK) else { return };
@@ -127,7 +131,7 @@ fn child_process() {
         let pipeline = Pipeline::new(member, Arc::clone(&ledger));
         runtime.spawn(pipeline.run(config(&task, address)));
     }
-    // The test harness may have left a line unfinished.
+    // Start with a line break, because the test harness may have printed an unfinished line.
     println!("\nready");
     for line in std::io::stdin().lines().map_while(Result::ok) {
         if line == "finish" {
@@ -141,7 +145,8 @@ fn child_process() {
 
 fn next_reports(ledger: &Mutex<Ledger>, members: &[u64]) -> BTreeMap<u64, Report> {
     let asked = Some(Instant::now());
-    // The parent gives up, and ends this process, if a client never gets on.
+    // No deadline is needed here: if a client never makes progress, the parent times out and kills this
+    // process.
     while members.iter().any(|member| ledger.lock().clients[member].last_batch_began < asked) {
         std::thread::sleep(RETRY);
     }
@@ -160,24 +165,24 @@ fn config(task: &Task, address: &str) -> ClientConfig {
         principal: Some(format!("{USER}@{REALM}")),
         ..LoginOptions::default()
     };
-    let login = login.outward(&|path: &Path| std::fs::read(path)).expect("a keytab").expect("Kerberos");
+    let login = login.sasl_settings(&|path: &Path| std::fs::read(path)).expect("a keytab").expect("Kerberos");
     let mut config = ClientConfig::new(address).expect("an address").timeout(LONG_SESSION);
-    config.connector = TlsConnector::by_properties(&property).expect("a trust store").expect("TLS");
-    config.sasl = Some(Arc::new(OutwardSasl::new(login)));
+    config.connector = TlsConnector::from_properties(&property).expect("a trust store").expect("TLS");
+    config.sasl = Some(Arc::new(ClientAuthenticator::new(login)));
     config
 }
 
-/// What the clients have found so far.
+/// The results of all clients so far.
 #[derive(Default)]
 struct Ledger {
     clients: BTreeMap<u64, Progress>,
-    observed: Observed,
+    observed: EventChecker,
 }
 
 #[derive(Default)]
 struct Progress {
     report: Report,
-    /// When the last batch that was completed had begun.
+    /// When the most recently completed batch started.
     last_batch_began: Option<Instant>,
     /// The version of the client's counter, as far as the client knows.
     version: i32,
@@ -189,13 +194,13 @@ impl Ledger {
     }
 
     fn event_faults(&self) -> Vec<String> {
-        // Each client may have a batch in flight, of which others have had the events already.
+        // Each client may have a batch in flight whose events the other clients have already received.
         let applied: i32 = self.clients.values().map(|client| client.version + INCREMENTS).sum();
         self.observed.faults(usize::try_from(applied).expect("versions are positive"))
     }
 }
 
-/// Why a client gives up its session.
+/// The reason why a client abandons its session.
 enum Interruption {
     Disconnected,
     Fault(String),
@@ -222,7 +227,8 @@ struct Pipeline {
     counter: String,
     /// Created and deleted in each batch.
     item: String,
-    /// Has a one-shot watch between any two batches. No persistent watch covers it, which would hide a missing event.
+    /// A znode that has a one-shot watch between any two batches. It is outside the persistent watch, whose
+    /// events would hide a missing one-shot event.
     flag: String,
     last_batch_ended: Option<Instant>,
 }
@@ -244,7 +250,7 @@ impl Pipeline {
             let (client, mut events) = Client::start(config.clone());
             match self.prepare(&client).await {
                 Ok(connection) => {
-                    let Err(interruption) = self.work(&client, &mut events, connection).await;
+                    let Err(interruption) = self.run_batches(&client, &mut events, connection).await;
                     self.record(interruption);
                 }
                 Err(Interruption::Disconnected) => {}
@@ -264,7 +270,8 @@ impl Pipeline {
         }
     }
 
-    /// Finds out what became of an interrupted batch, and sets the watches. Returns the connection's number in [`Observed`].
+    /// Checks the outcome of an interrupted batch and sets the watches. Returns the connection's index in
+    /// [`EventChecker`].
     async fn prepare(&self, client: &Client) -> Result<usize, Interruption> {
         for path in [COUNTERS, &self.counter, &self.flag, &self.item] {
             ensure(client, path).await?;
@@ -282,7 +289,7 @@ impl Pipeline {
         Ok(ledger.observed.watch(since))
     }
 
-    async fn work(
+    async fn run_batches(
         &mut self,
         client: &Client,
         events: &mut Events,
@@ -306,12 +313,17 @@ impl Pipeline {
     }
 
     /// Sends all requests of a batch before it reads the first reply.
-    async fn batch(&self, client: &Client) -> Result<Written, Interruption> {
+    async fn batch(&self, client: &Client) -> Result<BatchZxids, Interruption> {
         let open = [Acl::open()];
         let mode = CreateMode::Persistent;
         let multi = [
-            Op::Create { path: self.item.clone(), data: None, acl: open.to_vec(), how: mode.into() },
-            Op::Set(self.counter.clone(), None, -1),
+            MultiOperation::Create {
+                path: self.item.clone(),
+                data: None,
+                acl: open.to_vec(),
+                options: mode.into(),
+            },
+            MultiOperation::Set(self.counter.clone(), None, -1),
         ];
         let (set, read, multi, duplicate, flag, deleted, synced, read_again, watched) = tokio::join!(
             biased;
@@ -325,10 +337,10 @@ impl Pipeline {
             client.get(&self.counter, false),
             client.get(&self.flag, true),
         );
-        let first = self.count(set?)?;
+        let first = self.record_increment(set?)?;
         verify(read?.1 == first, || format!("the read after version {} saw another", first.version))?;
         let second = match multi?.as_slice() {
-            [OpResult::Created(_), OpResult::Set(stat)] => self.count(*stat)?,
+            [OpResult::Created(_), OpResult::Set(stat)] => self.record_increment(*stat)?,
             other => return Err(Interruption::Fault(format!("the multi returned {other:?}"))),
         };
         match duplicate {
@@ -340,11 +352,11 @@ impl Pipeline {
         synced?;
         verify(read_again?.1 == second, || format!("the read after version {} saw another", second.version))?;
         watched?;
-        Ok(Written { counter: second.mzxid, flag })
+        Ok(BatchZxids { counter: second.mzxid, flag })
     }
 
-    /// Records an acknowledged write of the counter, which has to be the next one.
-    fn count(&self, stat: Stat) -> Result<Stat, Interruption> {
+    /// Records an acknowledged write of the counter and checks that it increased the version by exactly one.
+    fn record_increment(&self, stat: Stat) -> Result<Stat, Interruption> {
         let mut ledger = self.ledger.lock();
         ledger.observed.acknowledge(stat.mzxid);
         let before = std::mem::replace(&mut ledger.of(self.member).version, stat.version);
@@ -352,12 +364,13 @@ impl Pipeline {
         Ok(stat)
     }
 
-    /// An event precedes the reply to its write, so those of the batch have all arrived.
+    /// Checks the events of a completed batch. They must all have arrived, because an event precedes the
+    /// reply to the write that caused it.
     fn check_events(
         &self,
         events: &mut Events,
         connection: usize,
-        written: &Written,
+        written: &BatchZxids,
     ) -> Result<(), Interruption> {
         let mut ledger = self.ledger.lock();
         let mut of_flag = Vec::new();
@@ -380,8 +393,8 @@ impl Pipeline {
     }
 }
 
-/// The zxids of the last writes of a batch.
-struct Written {
+/// The zxids of a batch's last writes to the counter and to the flag.
+struct BatchZxids {
     counter: i64,
     flag: i64,
 }

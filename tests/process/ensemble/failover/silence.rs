@@ -1,7 +1,10 @@
-//! Hosts in network namespaces whose packets are dropped, and disks that do not answer.
+//! Tests failover when a host's packets are dropped or its disk stops responding. Each member runs in its own
+//! network namespace.
 //!
-//! The short form runs each scenario once, with three members and long ticks. A member that waited for its ticks would then
-//! need far longer than any overloaded machine does, so the short form can tell the two apart without asserting on speed.
+//! A short run (`make test`) executes each scenario once, with three members and long ticks. With those
+//! ticks, a member that waited for `initLimit` or `syncLimit` would take far longer than fast failure
+//! detection takes even on an overloaded machine. The short run can therefore distinguish the two without a
+//! tight time limit.
 
 use std::cell::Cell;
 use std::fmt;
@@ -12,7 +15,7 @@ use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LONG_HOLD, LONG_SESSION, RETRY, connect, ensure, must, others, retry, runtime, summary};
 use crate::ensemble::faults::SlowDisk;
-use crate::ensemble::turn;
+use crate::ensemble::run_exclusively;
 use crate::harness::group::SETTLE;
 use crate::harness::network::Network;
 use crate::harness::{Group, Plan, size};
@@ -22,8 +25,8 @@ use crate::support::Kind;
 const NAMESPACES: &str = "ensemble: silent hosts in network namespaces";
 const ZNODE: &str = "/znode";
 
-/// Less than both `initLimit` and `syncLimit` of [`Ticks::Long`].
-const BEFORE_THE_TICKS: Duration = Duration::from_secs(35);
+/// A limit that is shorter than both `initLimit` and `syncLimit` under [`Ticks::Long`].
+const BELOW_TICK_LIMITS: Duration = Duration::from_secs(35);
 
 #[derive(Clone, Copy, Debug)]
 enum Ticks {
@@ -34,34 +37,39 @@ enum Ticks {
 }
 
 #[derive(Clone, Copy)]
-struct Setting {
+struct Setup {
     members: usize,
     ticks: Ticks,
 }
 
-impl fmt::Display for Setting {
+impl fmt::Display for Setup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} members, {:?} ticks", self.members, self.ticks)
     }
 }
 
-impl Setting {
+impl Setup {
     fn start(self) -> Group {
         let ticks = match self.ticks {
             Ticks::Default => ["tickTime=2000", "initLimit=10", "syncLimit=5"],
             Ticks::Long => ["tickTime=4000", "initLimit=10", "syncLimit=15"],
         };
         let lines = ticks.into_iter().chain([LONG_HOLD, "preAllocSize=1024"]).map(str::to_owned).collect();
-        must(Group::start(&Plan { apart: true, lines, ..Plan::of(&vec![Kind::Oxkeeper; self.members]) }))
+        must(Group::start(&Plan {
+            in_namespaces: true,
+            lines,
+            ..Plan::of(&vec![Kind::Oxkeeper; self.members])
+        }))
     }
 }
 
-/// Runs a scenario in every setting, each time on a new ensemble, and prints what `describe` makes of each setting's results.
+/// Runs a scenario in every setup, each time on a new ensemble. Prints each setup's results as formatted by
+/// `describe`, and returns all results.
 fn measure<T>(scenario: impl Fn(&mut Group) -> T, describe: impl Fn(&[T]) -> String) -> Vec<T> {
     let all = [(3, Ticks::Long), (3, Ticks::Default), (5, Ticks::Long), (5, Ticks::Default)];
     let mut results = Vec::new();
     for (members, ticks) in all.into_iter().take(if size::is_full() { all.len() } else { 1 }) {
-        let setting = Setting { members, ticks };
+        let setting = Setup { members, ticks };
         let runs = 0..size::count("OXKEEPER_REPEATS", 1, 3);
         let of_setting: Vec<T> = runs.map(|_| run_once(setting, &scenario)).collect();
         println!("{setting}: {}", describe(&of_setting));
@@ -70,7 +78,7 @@ fn measure<T>(scenario: impl Fn(&mut Group) -> T, describe: impl Fn(&[T]) -> Str
     results
 }
 
-fn run_once<T>(setting: Setting, scenario: impl Fn(&mut Group) -> T) -> T {
+fn run_once<T>(setting: Setup, scenario: impl Fn(&mut Group) -> T) -> T {
     let mut group = setting.start();
     let result = scenario(&mut group);
     group.members.iter_mut().for_each(|member| member.kill());
@@ -78,7 +86,7 @@ fn run_once<T>(setting: Setting, scenario: impl Fn(&mut Group) -> T) -> T {
 }
 
 fn assert_within(outages: &[Duration], target: Duration) {
-    let limit = if size::is_full() { target } else { BEFORE_THE_TICKS };
+    let limit = if size::is_full() { target } else { BELOW_TICK_LIMITS };
     assert!(outages.iter().all(|outage| *outage < limit), "not all within {limit:?}: {outages:?}");
 }
 
@@ -88,7 +96,7 @@ async fn client_at(group: &mut Group, id: u64) -> (Client, Events) {
     (client, events)
 }
 
-/// Returns the znode's new version.
+/// Writes to the test znode, retrying until the write succeeds. Returns the znode's new version.
 async fn write(client: &Client) -> i32 {
     retry(async || client.set(ZNODE, None, -1).await).await.version
 }
@@ -96,7 +104,7 @@ async fn write(client: &Client) -> i32 {
 #[test]
 fn surviving_members_close_no_connection() {
     const CLIENTS: usize = 102;
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
     let closed_by = async |group: &mut Group, is_killed: bool| {
         let leader = must(group.leader(SETTLE));
@@ -126,8 +134,8 @@ fn surviving_members_close_no_connection() {
 }
 
 #[test]
-fn a_silent_leader_is_replaced_whatever_the_ticks_are() {
-    let _turn = turn();
+fn a_silent_leader_is_replaced_regardless_of_tick_settings() {
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
     let scenario = async |group: &mut Group| {
         let leader = must(group.leader(SETTLE));
@@ -145,8 +153,9 @@ fn a_silent_leader_is_replaced_whatever_the_ticks_are() {
     assert_within(&outages, Duration::from_secs(2));
 }
 
-/// Cuts a member off from the others while one of its clients holds a lock. Returns the seconds from the moment at which that
-/// client lost its connection until a client of another member had the lock. If they are negative, there were two holders.
+/// Cuts a member off from the others while one of its clients holds a lock. Returns the seconds between that
+/// client losing its connection and a client of another member acquiring the lock. A negative result means
+/// that both held the lock at once.
 async fn margin_between_holders(group: &mut Group, victim: u64) -> f64 {
     const LOCK: &str = "/lock";
     let lock = async |client: &Client| client.create(LOCK, None, &[Acl::open()], CreateMode::Ephemeral).await;
@@ -171,7 +180,7 @@ async fn margin_between_holders(group: &mut Group, victim: u64) -> f64 {
     taken.as_secs_f64() - gave_up.as_secs_f64()
 }
 
-fn never_has_two_holders(victim: impl Fn(&mut Group) -> u64) {
+fn assert_lock_never_has_two_holders(victim: impl Fn(&mut Group) -> u64) {
     let margins = measure(
         |group| {
             let victim = victim(group);
@@ -186,20 +195,21 @@ fn never_has_two_holders(victim: impl Fn(&mut Group) -> u64) {
 
 #[test]
 fn the_client_of_a_cut_off_follower_gives_up_before_it_loses_its_lock() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
-    never_has_two_holders(|group| must(group.follower()));
+    assert_lock_never_has_two_holders(|group| must(group.follower()));
 }
 
 #[test]
 fn the_client_of_a_cut_off_leader_gives_up_before_it_loses_its_lock() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
-    never_has_two_holders(|group| must(group.leader(SETTLE)));
+    assert_lock_never_has_two_holders(|group| must(group.leader(SETTLE)));
 }
 
-/// Reads after `sync` at a leader that is cut off, while the others elect a leader and write. Returns how many reads missed a
-/// write that had been acknowledged before their `sync`, and how many reads there were.
+/// Repeatedly syncs and reads on a leader that is cut off, while the other members elect a new leader and
+/// accept writes. Returns the number of stale reads and the total number of reads. A read is stale if it
+/// misses a write that was acknowledged before its `sync`.
 async fn stale_reads(group: &mut Group) -> (usize, usize) {
     let leader = must(group.leader(SETTLE));
     let followers = others(group, leader);
@@ -219,7 +229,8 @@ async fn stale_reads(group: &mut Group) -> (usize, usize) {
     };
     read().await;
     must(group.network().cut_off(leader));
-    // The followers restart, so that they elect a leader without waiting for any time-out that the old one shares.
+    // Restart the followers so that they elect a leader immediately. Otherwise they would wait for a timeout
+    // that also makes the old leader step down.
     followers.iter().for_each(|id| group.member(*id).kill());
     followers.iter().for_each(|id| must(group.launch(*id)));
     let reading = async {
@@ -243,7 +254,7 @@ async fn stale_reads(group: &mut Group) -> (usize, usize) {
 
 #[test]
 fn a_read_after_sync_at_a_deposed_leader_is_never_stale() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
     let counts = measure(
         |group| runtime().block_on(stale_reads(group)),
@@ -252,9 +263,10 @@ fn a_read_after_sync_at_a_deposed_leader_is_never_stale() {
     assert!(counts.iter().all(|(stale, reads)| *stale == 0 && *reads > 0));
 }
 
-/// Freezes the disk of the member that will win the next election, and kills the leader. Returns the time until the next write.
+/// Freezes the disk of the member that would win the next election, and kills the leader. Returns the time
+/// until the next write succeeds.
 async fn outage_with_frozen_favourite(group: &mut Group) -> Duration {
-    // Of members with equal histories, the one with the highest id wins.
+    // Among members with equal histories, the one with the highest id wins the election.
     let favourite = group.members.len() as u64;
     while must(group.leader(SETTLE)) == favourite {
         group.member(favourite).kill();
@@ -264,11 +276,12 @@ async fn outage_with_frozen_favourite(group: &mut Group) -> Duration {
     let leader = must(group.leader(SETTLE));
     let witness = if leader == 1 { 2 } else { 1 };
     let (client, _) = client_at(group, witness).await;
-    must(group.wait_level());
+    must(group.wait_in_sync());
     let _disk = SlowDisk::frozen(group.member(favourite).pid().expect("it runs"));
     let killed = Instant::now();
     group.member(leader).kill();
-    // Of three members, the two with working disks are both needed.
+    // In an ensemble of three, a quorum needs both members with working disks, so the killed one must come
+    // back.
     if group.members.len() == 3 {
         must(group.launch(leader));
     }
@@ -278,7 +291,7 @@ async fn outage_with_frozen_favourite(group: &mut Group) -> Duration {
 
 #[test]
 fn a_member_with_a_frozen_disk_does_not_hold_up_an_election() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!(NAMESPACES, Network::new(1).map(drop));
     need!("ensemble: a frozen disk", SlowDisk::possible());
     let outages = measure(

@@ -1,28 +1,28 @@
-//! A busy machine and running snapshots cause no election.
+//! Tests that saturated CPUs and concurrent snapshots do not trigger an election.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use oxkeeper::client::Op;
+use oxkeeper::client::MultiOperation;
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LONG_SESSION, connect, ensure, epoch, must, runtime};
-use crate::ensemble::{LoadedGroup, rounds, turn};
+use crate::ensemble::{LoadedGroup, rounds, run_exclusively};
 use crate::harness::network::Network;
 use crate::harness::{Group, Plan, size};
 use crate::need;
 use crate::support::Kind;
 
-/// Creates znodes, so that each snapshot takes a while.
+/// Creates `thousands` times 1,000 znodes, so that writing a snapshot takes a noticeable time.
 async fn fill(address: &str, thousands: usize) {
     let (client, _) = connect(address, LONG_SESSION).await;
     ensure(&client, "/ballast").await.expect("a parent");
-    let create = Op::Create {
+    let create = MultiOperation::Create {
         path: "/ballast/n".to_owned(),
         data: Some(vec![b'x'; 100].into()),
         acl: vec![Acl::open()],
-        how: CreateMode::PersistentSequential.into(),
+        options: CreateMode::PersistentSequential.into(),
     };
     let thousand = vec![create; 1000];
     for _ in 0..thousands {
@@ -41,7 +41,7 @@ fn snapshots(group: &Group) -> BTreeSet<PathBuf> {
         .collect()
 }
 
-/// Keeps two threads per processor spinning.
+/// Keeps two threads per CPU spinning for `duration`.
 fn saturate(duration: Duration) {
     let end = Instant::now() + duration;
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
@@ -54,10 +54,11 @@ fn saturate(duration: Duration) {
 
 #[test]
 fn saturated_processors_and_snapshots_cause_no_election() {
-    let _turn = turn();
+    let _turn = run_exclusively();
     need!("ensemble: a soak in network namespaces", Network::new(1).map(drop));
     let lines = vec!["preAllocSize=1024".to_owned(), format!("snapCount={}", rounds(100, 5000))];
-    let mut loaded = must(LoadedGroup::start(&Plan { apart: true, lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }));
+    let mut loaded =
+        must(LoadedGroup::start(&Plan { in_namespaces: true, lines, ..Plan::of(&[Kind::Oxkeeper; 3]) }));
     runtime().block_on(fill(&loaded.group.member(1).address(), rounds(1, 50)));
     let first_epoch = epoch(&mut loaded.group, 1);
     let earlier_snapshots = snapshots(&loaded.group);
@@ -65,11 +66,11 @@ fn saturated_processors_and_snapshots_cause_no_election() {
     let seconds = size::count("OXKEEPER_SOAK_SECONDS", 2, 600);
     saturate(Duration::from_secs(seconds as u64));
 
-    loaded.progress();
+    loaded.wait_for_progress();
     let elections = epoch(&mut loaded.group, 1) - first_epoch;
     let written = snapshots(&loaded.group).difference(&earlier_snapshots).count();
     println!("{seconds} s with saturated processors: {written} snapshots, {elections} elections");
-    // The short form shares the machine with other tests, which may stop a member for any length of time.
+    // A short run shares the machine with other tests, which can stall a member for any length of time.
     if size::is_full() {
         assert_eq!(elections, 0, "{}", loaded.group.logs());
         assert!(written > 0, "no snapshot was written");
