@@ -192,7 +192,7 @@ java_peers() {
     # The Prometheus provider of 3.9.6 is not in the repository; 3.9.4's exports the same metrics.
     java_set zookeeper-3.9.6 org.apache.zookeeper:zookeeper:3.9.6 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
-    # The scripts in tests/wire/record made the recordings in tests/data with this release.
+    # The scripts in tests/interop/recorded_frames/record made the recordings in tests/data with this release.
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
     java_set zookeeper-3.8.6 org.apache.zookeeper:zookeeper:3.8.6 $PROVIDED jline:jline:2.14.6
@@ -238,7 +238,7 @@ X
 # --- kazoo: library and its upstream tests, in a private environment ---------------------------------
 
 kazoo() {
-    local req=tests/clients/kazoo/requirements.txt
+    local req=tests/interop/clients/kazoo/requirements.txt
     local old=kazoo==2.8.0   # for the tests of limits: it knows none of the newer error codes
     cmp -s "$req" "$CACHE/venv/.complete" && grep -qsxF $old "$CACHE/old-kazoo/.complete" &&
         [ -d "$CACHE/kazoo-$KAZOO/kazoo/tests" ] && return 0
@@ -318,12 +318,12 @@ build_c_sasl() { # build_c_sasl DIR: DIR/login
         cmake -S "$client" -B "$dir/build" -DWANT_CPPUNIT=OFF -DWITH_OPENSSL=OFF -DCMAKE_BUILD_TYPE=Release &&
         cmake --build "$dir/build" --target zookeeper &&
         cc -O1 -DHAVE_CYRUS_SASL_H -DTHREADED -I"$client/include" -I"$client/generated" -I"$dir/build/include" \
-            -o "$dir/login" tests/clients/sasl/login.c "$dir/build/libzookeeper.a" "$dir/build/libhashtable.a" \
+            -o "$dir/login" tests/interop/clients/sasl/login.c "$dir/build/libzookeeper.a" "$dir/build/libhashtable.a" \
             -lsasl2 -lpthread -lm
 }
 c_sasl() {
     local tmp tool
-    cmp -s tests/clients/sasl/login.c "$CACHE/c-sasl/.complete" && [ -x "$CACHE/c-sasl/login" ] && return 0
+    cmp -s tests/interop/clients/sasl/login.c "$CACHE/c-sasl/.complete" && [ -x "$CACHE/c-sasl/login" ] && return 0
     [ $FAMILY = debian ] || { not_had c-sasl "its source is fetched as a Debian source package"; return 0; }
     for tool in cc cmake g++ java; do
         has $tool || { not_had c-sasl "no $tool on this machine"; return 0; }
@@ -335,7 +335,7 @@ c_sasl() {
     tmp=$(mktemp -d "$CACHE/.c-sasl.XXXXXX") || return 1
     if build_c_sasl "$tmp" < /dev/null > "$CACHE/c-sasl.log" 2>&1; then
         mkdir -p "$CACHE/c-sasl" && cp "$tmp/login" "$CACHE/c-sasl/" &&
-            cp tests/clients/sasl/login.c "$CACHE/c-sasl/.complete"
+            cp tests/interop/clients/sasl/login.c "$CACHE/c-sasl/.complete"
     else
         not_had c-sasl "it could not be fetched or built, see $CACHE/c-sasl.log"
     fi
@@ -345,7 +345,7 @@ c_sasl() {
 # --- a Rust client that is not ours: a crate of its own, because it registers mechanisms of the same names ---
 
 rust_client() {
-    local source=tests/clients/sasl/rust target=$CACHE/rust-client/target
+    local source=tests/interop/clients/sasl/rust target=$CACHE/rust-client/target
     cat $source/* 2> /dev/null | cmp -s - "$CACHE/rust-client/.complete" &&
         [ -x "$CACHE/rust-client/login" ] && return 0
     has cargo || { not_had rust-client "no cargo on this machine"; return 0; }

@@ -7,7 +7,7 @@ use super::config::{ClientConfig, SessionCredentials};
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::event::{KeeperState, WatchedEvent};
-use super::watches::{WatchEffect, ClientWatches};
+use super::watches::{ClientWatches, WatchEffect};
 use super::wire::Reply;
 use crate::types::SessionId;
 use parking_lot::Mutex;

@@ -150,7 +150,7 @@ open up access. The error gives the line and a remedy. An unknown key causes onl
 refused `ssl.` key that is not in use. `oxkeeper check zoo.cfg` shows how each line is treated and which value is used.
 ";
 
-/// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/settings`. Each
+/// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/interop/config_values`. Each
 /// line has four tab-separated fields: the key, the values concerned, the value that Oxkeeper uses, and the
 /// reason.
 const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");

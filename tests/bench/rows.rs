@@ -105,7 +105,13 @@ pub const ROWS: &[Row] = &[
     other("start", "start from a snapshot of the large tree", "s", Target::Ratio(1.0 / 6.0), Group::Tree),
     other("rss", "RSS per znode, loaded from a snapshot", "bytes", Target::Absolute(280.0), Group::Tree),
     other("snap", "set at 500/s during snapshots, p99", "µs", Target::Ratio(1.0), Group::Tree),
-    other("snap-calm", "p99 during snapshots / p99 between them", "times", Target::Absolute(2.0), Group::Tree),
+    other(
+        "snap-calm",
+        "p99 during snapshots / p99 between them",
+        "times",
+        Target::Absolute(2.0),
+        Group::Tree,
+    ),
     other("scrape", "scrape of 1,000 series, large tree", "CPU ms", Target::Absolute(5.0), Group::Backup),
     other(
         "backup",
@@ -148,7 +154,12 @@ pub const ROWS: &[Row] = &[
     trio("3-kill", "three servers: leader's kill -9 to the next write", "ms", Target::Absolute(150.0)),
     trio("3-handover", "three servers: leader's SIGTERM, longest gap", "ms", Target::Absolute(50.0)),
     trio("3-silent", "three servers: silent leader to the next write", "ms", Target::Absolute(2000.0)),
-    trio("3-closed", "three servers: disconnects per election, 100 clients", "clients", Target::Absolute(0.0)),
+    trio(
+        "3-closed",
+        "three servers: disconnects per election, 100 clients",
+        "clients",
+        Target::Absolute(0.0),
+    ),
     trio("3-rejoin", "three servers: rejoin with the large tree", "s", Target::Ratio(1.0 / 4.0)),
 ];
 

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::pki::require_tool;
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::pki::require_tool;
 use crate::support::{ox, process};
 
 const LIMIT: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::need;
-use crate::packages::sandbox::terminate;
+use crate::sandbox::terminate;
 use crate::support::dirs::Dir;
 use crate::support::process::{self, Process};
 use crate::support::{fourlw, ox, ports};

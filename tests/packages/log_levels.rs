@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::packages::wrappers::wrappers;
 use crate::support::dirs::Dir;
 use crate::support::{Spec, ox, process};
+use crate::wrappers::wrappers;
 
 const LIMIT: Duration = Duration::from_secs(60);
 

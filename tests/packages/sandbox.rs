@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::Signal;
 
-use crate::harness::pki::{PASSWORD, Pki};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
+use crate::support::pki::{PASSWORD, Pki};
 use crate::support::process::{self, Process};
 use crate::support::{fourlw, ox, ports};
 

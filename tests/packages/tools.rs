@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::need;
-use crate::packages::wrappers::wrappers;
 use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Spec};
 use crate::support::{java, ox};
+use crate::wrappers::wrappers;
 
 /// The exit code, standard output and standard error of a command.
 type Captured = (Option<i32>, String, String);

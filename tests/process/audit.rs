@@ -11,9 +11,9 @@ use oxkeeper::error::Code;
 use oxkeeper::proto::{OpCode, Request};
 
 use crate::audit_script::{self, delete, expect, login, plain, set};
+use crate::support::raw_client::Wire;
 use crate::support::server::{Server, Spec};
 use crate::support::{java, ox, process};
-use crate::wire::Wire;
 use crate::{need, support};
 
 /// The operations that ZooKeeper audits.

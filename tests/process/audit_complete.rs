@@ -15,12 +15,12 @@ use serde_json::Value;
 
 use crate::audit_script::{create, expect, login, plain, set};
 use crate::ensemble::rounds;
-use crate::harness::group::SETTLE;
-use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::{Group, Plan};
+use crate::support::raw_client::{Wire, create_record};
 use crate::support::{Kind, Spec, ox, process};
-use crate::wire::{Wire, create_record};
 
 const SEQUENTIAL: i32 = 2;
 

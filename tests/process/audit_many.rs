@@ -14,8 +14,8 @@ use oxkeeper::types::{Acl, Id, perms};
 use crate::audit_script::{create, delete, plain, set};
 use crate::support::dirs::Dir;
 use crate::support::ox;
+use crate::support::raw_client::Wire;
 use crate::support::server::Spec;
-use crate::wire::Wire;
 
 /// The session, operation, znode (empty if there is none) and result of an audit record.
 type Record = (String, String, String, String);

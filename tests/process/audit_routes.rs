@@ -26,8 +26,8 @@ use crate::admin::http::{request, start};
 use crate::audit_complete::{break_audit_log, records, required_audit_spec, wait_until};
 use crate::audit_script::{create, delete, expect, login, plain, set};
 use crate::support::dirs::Dir;
+use crate::support::raw_client::Wire;
 use crate::support::{Kind, Server, skip};
-use crate::wire::Wire;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Route {

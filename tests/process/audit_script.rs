@@ -5,7 +5,7 @@ use oxkeeper::error::Code;
 use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};
 
-use crate::wire::Wire;
+use crate::support::raw_client::Wire;
 
 pub fn create<'a>(kind: CreateKind, path: &'a str, flags: i32, acl: Vec<Acl>) -> Request<'a> {
     Request::Create { kind, path: path.into(), data: Some(b"data"), acl, flags }

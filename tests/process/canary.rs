@@ -24,8 +24,8 @@ use oxkeeper::types::{Acl, Id, perms};
 use crate::audit_script::{create, expect, plain};
 use crate::support::dirs::Dir;
 use crate::support::process::{Process, run};
+use crate::support::raw_client::Wire;
 use crate::support::{fourlw, ox, ports};
-use crate::wire::Wire;
 
 /// The places where a secret can be configured or sent. Each gets its own canary.
 const SECRET_LOCATIONS: [&str; 16] = [

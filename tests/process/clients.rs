@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::proto::OpCode;
 
+use crate::support::raw_client::{Wire, create_record};
 use crate::support::server::{Server, Spec};
 use crate::support::{fourlw, ox};
-use crate::wire::{Wire, create_record};
 
 fn start(spec: &Spec) -> Server {
     ox::start(spec).expect("a server that serves")

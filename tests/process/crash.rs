@@ -13,8 +13,8 @@ use oxkeeper::proto::OpCode;
 
 use crate::support::dirs::Dir;
 use crate::support::ox;
+use crate::support::raw_client::{Wire, create_record, set_record};
 use crate::support::server::Spec;
-use crate::wire::{Wire, create_record, set_record};
 
 const ROUNDS: usize = 50;
 const WRITERS: usize = 3;

@@ -12,8 +12,8 @@ use oxkeeper::proto::{AddWatchMode, AuthSecret, CreateKind, MultiOp, OpCode, Req
 use oxkeeper::types::Acl;
 use rustix::process::Signal;
 
+use crate::support::raw_client::{Wire, set_record};
 use crate::support::{Server, Spec, fourlw, ox};
-use crate::wire::{Wire, set_record};
 
 const EPHEMERAL: i32 = 1;
 const BATCH: &str = "batch:a secret";

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::raw_client::Wire;
 use crate::support::server::Spec;
 use crate::support::{ox, ports, process, skip};
-use crate::wire::Wire;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::OpCode;
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::support::dirs::Dir;
+use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server, Spec};
 use crate::support::{fourlw, ox, ports, process};
-use crate::wire::Wire;
 
 fn start(spec: &Spec) -> Server {
     ox::start(spec).expect("a server that serves")

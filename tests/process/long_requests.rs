@@ -6,8 +6,8 @@ use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::Acl;
 
 use crate::support::ox;
+use crate::support::raw_client::Wire;
 use crate::support::server::Spec;
-use crate::wire::Wire;
 
 #[test]
 fn pipelined_long_reads_are_all_answered_whatever_their_reply_size() {

@@ -12,9 +12,9 @@ use oxkeeper::proto::{CreateKind, OpCode};
 use oxkeeper::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, login, set};
+use crate::support::raw_client::Wire;
 use crate::support::server::{Server, Spec};
 use crate::support::{fourlw, ox, platform, process, skip};
-use crate::wire::Wire;
 
 /// Runs `oxkeeper rescue`, as the user `uid` if one is given, and returns its exit code and output.
 fn rescue(socket: &Path, session: i64, minutes: &str, uid: Option<u32>) -> (Option<i32>, String) {

@@ -12,7 +12,6 @@
 //!
 //! * The same seed produces the same trace, byte for byte.
 
-#[path = "../acl/mod.rs"]
 mod acl;
 mod book;
 mod check;
@@ -21,8 +20,6 @@ mod crowds;
 mod cut_off;
 mod damaged;
 mod dialling;
-#[path = "../crash/fates.rs"]
-mod fates;
 mod faults;
 mod heap;
 mod history;

@@ -41,13 +41,13 @@ pub fn c_client() -> Result<PathBuf, String> {
 }
 
 /// Returns the path of a program that authenticates using the C client with Cyrus SASL. Its source is
-/// `tests/clients/sasl/login.c`.
+/// `tests/interop/clients/sasl/login.c`.
 pub fn c_sasl() -> Result<PathBuf, String> {
     built("c-sasl", "login", "c-sasl")
 }
 
 /// Returns the path of a program that authenticates using the `zookeeper-client` crate. Its source is in
-/// `tests/clients/sasl/rust`.
+/// `tests/interop/clients/sasl/rust`.
 pub fn rust_client() -> Result<PathBuf, String> {
     built("rust-client", "login", "rust-client")
 }

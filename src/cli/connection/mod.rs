@@ -27,8 +27,8 @@ use clap::Args;
 
 use super::configuration::{ConfigArgs, OnDisk};
 use crate::client::{
-    Blocking, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT, HostPort, LoginOptions,
-    SECURE, ClientAuthenticator, Tcp, TlsConnector,
+    Blocking, ClientAuthenticator, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT,
+    HostPort, LoginOptions, SECURE, Tcp, TlsConnector,
 };
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::use_krb5_conf;

@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use super::{SETTLE, run_exclusively};
-use crate::harness::network::Network;
-use crate::harness::{Group, Plan};
 use crate::need;
+use crate::support::ensemble::network::Network;
+use crate::support::ensemble::{Group, Plan};
 use crate::support::{Kind, java};
 
 type Outcome = Result<(), String>;

@@ -8,10 +8,10 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::run_exclusively;
-use crate::harness::group::SETTLE;
-use crate::harness::site::available;
-use crate::harness::{Group, Plan, Security};
 use crate::need;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::{Kind, java, ox, ports, process};
 
 /// Starts an ensemble in which each member has its own address and no `clientPort`.

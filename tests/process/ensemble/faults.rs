@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::{LoadedGroup, plan, rounds, run_exclusively};
-use crate::harness::group::SETTLE;
-use crate::harness::history::now;
-use crate::harness::site::available;
-use crate::harness::{Plan, Security};
 use crate::need;
 use crate::support::Kind;
 use crate::support::dirs::Dir;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::history::now;
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::{Plan, Security};
 
 #[test]
 fn ensemble_kills_of_the_leader_lose_nothing() {
@@ -73,15 +73,16 @@ fn ensemble_a_full_disk_affects_only_its_member() {
     let home = Dir::new("small");
     let disk = need!("ensemble: a full disk", SmallDisk::mount(home.path()));
     let plan = Plan { lines: vec!["preAllocSize=64".to_owned()], ..plan() };
-    let mut group = crate::harness::Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
+    let mut group = crate::support::ensemble::Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
     // The member with the highest id is the first leader, so this fills the leader's disk.
     group.member(3).put_data_in(&disk.path().join("data"));
     for id in group.ids() {
         group.launch(id).unwrap_or_else(|why| panic!("{why}"));
     }
     group.wait_all().unwrap_or_else(|why| panic!("{why}"));
-    let load =
-        group.load(crate::harness::load::LoadDriver::Rust, &super::shape()).unwrap_or_else(|w| panic!("{w}"));
+    let load = group
+        .load(crate::support::ensemble::load::LoadDriver::Rust, &super::shape())
+        .unwrap_or_else(|w| panic!("{w}"));
     let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
     for _ in 0..rounds(1, 3) {
         let leader = loaded.leader();

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{LoadedGroup, plan, rounds, run_exclusively};
-use crate::harness::site::available;
-use crate::harness::{Group, Plan};
 use crate::need;
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::{Group, Plan};
 use crate::support::{ox, process};
 
 /// Runs `oxkeeper transfer` against the rescue socket of member `of`, and returns its exit code and output.

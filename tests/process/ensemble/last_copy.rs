@@ -11,10 +11,10 @@ use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{rounds, run_exclusively};
-use crate::harness::group::SETTLE;
-use crate::harness::member::{Member, Mode};
-use crate::harness::{Group, Plan};
 use crate::support::Kind;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::member::{Member, Mode};
+use crate::support::ensemble::{Group, Plan};
 
 /// A change to an ensemble. The members with the lowest ids are the ones that exist both before and after it.
 #[derive(Clone, Copy, Debug)]

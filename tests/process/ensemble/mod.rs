@@ -2,7 +2,7 @@
 //! three members, with Kerberos and TLS on every port.
 //!
 //! A scenario under load must end with all members serving, the same state in all data directories, and no
-//! acknowledged write lost (see `harness::check`).
+//! acknowledged write lost (see `support::ensemble::check`).
 //!
 //! `make test` runs a few rounds of each scenario, and `make process` (`OXKEEPER_PROCESS=full`) runs all
 //! rounds.
@@ -25,15 +25,15 @@ use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::harness::group::SETTLE;
-use crate::harness::history::{History, now};
-use crate::harness::load::{Load, LoadDriver, LoadSpec};
-use crate::harness::{Group, Plan, Security};
 use crate::support::Kind;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::history::{History, now};
+use crate::support::ensemble::load::{Load, LoadDriver, LoadSpec};
+use crate::support::ensemble::{Group, Plan, Security};
 
 /// Returns the number of rounds for a scenario: `few` under `make test`, and `many` under `make process`.
 pub fn rounds(few: usize, many: usize) -> usize {
-    if crate::harness::size::is_full() { many } else { few }
+    if crate::support::ensemble::size::is_full() { many } else { few }
 }
 
 /// Takes the lock that lets only one ensemble run at a time.
@@ -116,7 +116,7 @@ impl LoadedGroup {
         println!(
             "{} writes acknowledged, {} reads, {} sessions ended, {} znodes; gaps: median {median:.0} ms\n{report}",
             history.acknowledged(),
-            history.count(crate::harness::history::Act::Get),
+            history.count(crate::support::ensemble::history::Act::Get),
             history.expired(),
             state.nodes.len()
         );

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use super::{LoadedGroup, plan, rounds, run_exclusively};
-use crate::harness::member::Mode;
-use crate::harness::network::Network;
-use crate::harness::{Group, Plan, Security};
 use crate::need;
+use crate::support::ensemble::member::Mode;
+use crate::support::ensemble::network::Network;
+use crate::support::ensemble::{Group, Plan, Security};
 
 /// A network fault that the test injects.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +72,8 @@ fn ensemble_partitions_lose_nothing_and_heal() {
 fn wait_for_new_leader(group: &mut Group, old: u64) {
     let deadline = Instant::now() + super::SETTLE;
     loop {
-        let leads = |m: &&crate::harness::member::Member| m.id != old && m.mode() == Some(Mode::Leader);
+        let leads =
+            |m: &&crate::support::ensemble::member::Member| m.id != old && m.mode() == Some(Mode::Leader);
         if group.members.iter().any(|m| leads(&m)) {
             return;
         }

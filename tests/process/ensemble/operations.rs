@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::{LoadedGroup, plan, rounds, run_exclusively};
-use crate::harness::site::{REALM, USER, available};
-use crate::harness::{Group, Plan};
 use crate::need;
+use crate::support::ensemble::site::{REALM, USER, available};
+use crate::support::ensemble::{Group, Plan};
 use crate::support::{ox, process};
 
 #[test]

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::{LoadedGroup, plan, rounds, run_exclusively};
-use crate::harness::member::Member;
-use crate::harness::site::available;
 use crate::need;
+use crate::support::ensemble::member::Member;
+use crate::support::ensemble::site::available;
 
 /// Length of the header of a log record, which consists of a checksum and the length of the body.
 const RECORD_HEADER_LEN: usize = 8 + 4;

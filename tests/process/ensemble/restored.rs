@@ -17,10 +17,10 @@ use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 
 use super::run_exclusively;
 use super::second_site::wait_until;
-use crate::harness::group::SETTLE;
-use crate::harness::state::State;
-use crate::harness::{Group, Plan};
 use crate::support::dirs::Dir;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::state::State;
+use crate::support::ensemble::{Group, Plan};
 use crate::support::{Kind, fourlw, ox, process};
 
 /// The data, ACL and stat of each znode, by path.

@@ -14,13 +14,13 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::wan::Wan;
 use super::{LoadedGroup, plan, rounds, run_exclusively, shape};
-use crate::harness::group::SETTLE;
-use crate::harness::history::{Act, Op, now};
-use crate::harness::load::{LoadDriver, LoadSpec};
-use crate::harness::site::available;
-use crate::harness::state::State;
-use crate::harness::{Group, Plan, Security};
 use crate::need;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::history::{Act, Op, now};
+use crate::support::ensemble::load::{LoadDriver, LoadSpec};
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::state::State;
+use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::{Kind, ox, ports, process};
 
 /// Returns the ids of the members that vote in a generation. The sites swap roles with each generation.

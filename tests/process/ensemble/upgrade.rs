@@ -13,13 +13,13 @@ use oxkeeper::client::{Blocking, ClientConfig, ClientError};
 use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LoadedGroup, plan, run_exclusively, shape};
-use crate::harness::group::SETTLE;
-use crate::harness::load::LoadDriver;
-use crate::harness::member::Member;
-use crate::harness::site::available;
-use crate::harness::{Group, Plan};
 use crate::need;
 use crate::support::Kind;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::load::LoadDriver;
+use crate::support::ensemble::member::Member;
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::{Group, Plan};
 
 fn previous_binary() -> Result<PathBuf, String> {
     let path = std::env::var_os("OXKEEPER_PREVIOUS_BINARY").filter(|path| !path.is_empty());

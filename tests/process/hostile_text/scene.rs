@@ -12,8 +12,8 @@ use oxkeeper::types::{Acl, Id, perms};
 use super::{HOSTILE, ZNODE};
 use crate::audit_script::{expect, login};
 use crate::support::dirs::Dir;
+use crate::support::raw_client::Wire;
 use crate::support::{Server, Spec, ox, ports};
-use crate::wire::Wire;
 
 const SUPER: &str = "super:secret";
 const EPHEMERAL: i32 = 1;

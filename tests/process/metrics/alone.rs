@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::{PROVIDER, ask, families, get, raw, value};
 use crate::need;
+use crate::support::raw_client::Wire;
 use crate::support::{Kind, Server, Spec, ports};
-use crate::wire::Wire;
 
 fn start(kind: Kind, more: &[&str]) -> Result<(Server, u16), String> {
     let port = ports::free();

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use super::{PROVIDER, families, get, missing, value};
-use crate::harness::{Group, Plan};
+use crate::support::ensemble::{Group, Plan};
 use crate::support::process::Process;
 use crate::support::{Kind, ox, ports};
 
@@ -134,7 +134,8 @@ const FOLLOWER_COUNTERS: &[&str] = &[
 fn an_ensemble_exports_every_metric_and_counts_its_activity() {
     let mut scraped = MetricsEnsemble::start();
     scraped.generate_traffic();
-    let leader = scraped.group.leader(crate::harness::group::SETTLE).unwrap_or_else(|why| panic!("{why}"));
+    let leader =
+        scraped.group.leader(crate::support::ensemble::group::SETTLE).unwrap_or_else(|why| panic!("{why}"));
     let other = scraped.group.follower().unwrap_or_else(|why| panic!("{why}"));
     let texts = [scraped.scrape(leader), scraped.scrape(other)];
     let silent = |text: &str, names: &[&str]| -> Vec<String> {

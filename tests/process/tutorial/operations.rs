@@ -3,9 +3,9 @@
 
 use super::site::{ADMIN, NAMENODE, Site, full_name};
 use super::{THREE, install, manual, wait_for_mode};
-use crate::harness::size::is_full;
 use crate::need;
 use crate::support::actor::Actor;
+use crate::support::ensemble::size::is_full;
 use crate::support::skip::not_run;
 
 const FIVE: [&str; 5] = ["zk1", "zk2", "zk3", "zk4", "zk5"];

@@ -12,8 +12,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::manual;
-use crate::harness::network::Network;
 use crate::support::dirs::Dir;
+use crate::support::ensemble::network::Network;
 use crate::support::process::{self, Process};
 use crate::support::{cache, ox};
 
@@ -124,7 +124,7 @@ impl Site {
     }
 
     fn compile_clients(&self) {
-        let hadoop = sources().join("../../clients/hadoop");
+        let hadoop = sources().join("../../interop/clients/hadoop");
         let mut javac = Command::new("javac");
         javac.args(["-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-cp", &self.class_path, "-d"]);
         javac.arg(self.dir.path());

@@ -10,25 +10,25 @@
 //! * The message of a violation starts with the invariant's number, as in `I4: ...`. The mutant tests and the
 //!   shrinking of fault schedules rely on this prefix.
 
-mod i01;
-mod i02;
-mod i03;
-mod i04;
-mod i05;
-mod i06;
-mod i07;
-mod i08;
-mod i09;
-mod i10;
-mod i11;
-mod i11_links;
-mod i12;
-mod i13;
-mod i14;
-mod i15;
-mod i16;
+mod i01_one_history;
+mod i02_acked_writes_survive;
+mod i03_epochs;
+mod i04_persist_first;
+mod i05_epoch_after_history;
+mod i06_no_holes;
+mod i07_exact_sync;
+mod i08_recovery_is_replay;
+mod i09_same_digest;
+mod i10_sessions;
+mod i11_client_order;
+mod i11_link_order;
+mod i12_linearizable;
+mod i13_watches;
+mod i14_disk_faults;
+mod i15_recovers;
+mod i16_one_holder;
 
-pub use i10::sessions_in;
+pub use i10_sessions::sessions_in;
 
 use crate::book::Bookkeeping;
 use crate::clients::{Client, PendingRequest};
@@ -199,23 +199,23 @@ impl Checks {
     /// checker detects a mutant.
     pub fn new(only: Option<u8>, off: BTreeSet<u8>) -> Checks {
         let list: Vec<Box<dyn Check>> = vec![
-            Box::new(i01::OneHistory),
-            Box::new(i02::AckedWritesSurvive),
-            Box::new(i03::Epochs::default()),
-            Box::new(i04::PersistFirst),
-            Box::new(i05::EpochAfterHistory),
-            Box::new(i06::NoHoles),
-            Box::new(i07::ExactSync),
-            Box::new(i08::RecoveryIsReplay),
-            Box::new(i09::SameDigest),
-            Box::new(i10::Sessions::default()),
-            Box::new(i11::ClientOrder::default()),
-            Box::new(i11_links::LinkOrder::default()),
-            Box::new(i12::Linearizable),
-            Box::new(i13::Watches),
-            Box::new(i14::DiskFaults),
-            Box::new(i15::Recovers),
-            Box::new(i16::OneHolder::default()),
+            Box::new(i01_one_history::OneHistory),
+            Box::new(i02_acked_writes_survive::AckedWritesSurvive),
+            Box::new(i03_epochs::Epochs::default()),
+            Box::new(i04_persist_first::PersistFirst),
+            Box::new(i05_epoch_after_history::EpochAfterHistory),
+            Box::new(i06_no_holes::NoHoles),
+            Box::new(i07_exact_sync::ExactSync),
+            Box::new(i08_recovery_is_replay::RecoveryIsReplay),
+            Box::new(i09_same_digest::SameDigest),
+            Box::new(i10_sessions::Sessions::default()),
+            Box::new(i11_client_order::ClientOrder::default()),
+            Box::new(i11_link_order::LinkOrder::default()),
+            Box::new(i12_linearizable::Linearizable),
+            Box::new(i13_watches::Watches),
+            Box::new(i14_disk_faults::DiskFaults),
+            Box::new(i15_recovers::Recovers),
+            Box::new(i16_one_holder::OneHolder::default()),
         ];
         Checks { list, only, off }
     }

@@ -7,7 +7,7 @@
 use super::injected::ports;
 use super::{Event, World};
 use crate::book::id;
-use crate::fates::fates;
+use crate::support::fates::fates;
 use crate::heap::{MS, SECOND, Time};
 use crate::net::MemberIndex;
 use oxkeeper::disk::Disk;

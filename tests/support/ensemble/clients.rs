@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use oxkeeper::client::{
-    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, ClientAuthenticator,
+    Client, ClientAuthenticator, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions,
     SessionState,
 };
 use oxkeeper::error::Code;

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use rcgen::SanType;
 
-use super::pki::Pki;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
+use crate::support::pki::Pki;
 
 /// How servers authenticate to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

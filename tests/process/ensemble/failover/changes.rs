@@ -6,11 +6,11 @@ use super::pipeline::{Pipelines, add_tls_ports};
 use super::{LONG_HOLD, epoch, must, others, summary};
 use crate::ensemble::second_site::{self, wait_until};
 use crate::ensemble::{handover, operations, plan, rounds, run_exclusively};
-use crate::harness::group::SETTLE;
-use crate::harness::member::Member;
-use crate::harness::site::available;
-use crate::harness::{Group, Security, size};
 use crate::need;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::member::Member;
+use crate::support::ensemble::site::available;
+use crate::support::ensemble::{Group, Security, size};
 
 /// The environment variable that sets the number of leader changes in the first test. The second test makes a
 /// third as many.

@@ -17,8 +17,8 @@ use oxkeeper::error::Code;
 use oxkeeper::types::{Acl, CreateMode};
 use tokio::runtime::Runtime;
 
-use crate::harness::Group;
-use crate::harness::group::SETTLE;
+use crate::support::ensemble::Group;
+use crate::support::ensemble::group::SETTLE;
 
 /// A session timeout that is longer than any outage in these tests.
 const LONG_SESSION: Duration = Duration::from_secs(120);

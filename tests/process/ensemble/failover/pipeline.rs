@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{
-    Client, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions, MultiOperation,
-    OpResult, SECURE, ClientAuthenticator, TlsConnector,
+    Client, ClientAuthenticator, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions,
+    MultiOperation, OpResult, SECURE, TlsConnector,
 };
 use oxkeeper::error::Code;
 use oxkeeper::proto::AddWatchMode;
@@ -25,10 +25,10 @@ use serde::{Deserialize, Serialize};
 
 use super::observed::EventChecker;
 use super::{LONG_SESSION, RETRY, ensure, runtime};
-use crate::harness::Group;
-use crate::harness::site::{REALM, USER};
 use crate::support::actor::Actor;
 use crate::support::dirs::Dir;
+use crate::support::ensemble::Group;
+use crate::support::ensemble::site::{REALM, USER};
 use crate::support::ports;
 
 /// The environment variable that holds the child's [`Task`].

@@ -9,10 +9,10 @@ use oxkeeper::types::{Acl, CreateMode};
 
 use super::{LONG_SESSION, connect, ensure, epoch, must, runtime};
 use crate::ensemble::{LoadedGroup, rounds, run_exclusively};
-use crate::harness::network::Network;
-use crate::harness::{Group, Plan, size};
 use crate::need;
 use crate::support::Kind;
+use crate::support::ensemble::network::Network;
+use crate::support::ensemble::{Group, Plan, size};
 
 /// Creates `thousands` times 1,000 znodes, so that writing a snapshot takes a noticeable time.
 async fn fill(address: &str, thousands: usize) {

@@ -1,0 +1,11 @@
+//! Interoperability tests: existing ZooKeeper clients, mixed ensembles, and comparisons of replies, names and
+//! configuration with the Java server.
+
+mod clients;
+mod config_values;
+mod mixed;
+mod oracle;
+mod principal_names;
+mod recorded_frames;
+#[path = "../support/mod.rs"]
+mod support;

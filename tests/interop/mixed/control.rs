@@ -1,0 +1,47 @@
+//! A control experiment that runs the cells with only ZooKeeper servers. It validates the harness by showing
+//! that ZooKeeper passes the checks that Oxkeeper has to pass. Only `make mixed` runs it.
+
+use crate::mixed::cell;
+use crate::mixed::matrix::{kinds, supports};
+use crate::need;
+use crate::support::ensemble::{Plan, Security};
+use crate::support::{Kind, java};
+
+fn control(kind: Kind, security: Security) {
+    let _turn = crate::mixed::run_exclusively();
+    need!(&format!("mixed: control on {kind:?}"), java::classpath(kind));
+    let plan = Plan::of(&[kind; 3]).secured(security);
+    if security.sasl == crate::support::ensemble::Sasl::Kerberos {
+        need!("mixed: control with Kerberos", crate::support::ensemble::site::available());
+    }
+    // In versions 3.6 to 3.9.1, a follower may keep the transactions that it received during synchronization
+    // only in memory (ZOOKEEPER-4785). They are then occasionally missing from its files, so older versions
+    // get several attempts.
+    let tries = if kind == Kind::Java396 { 1 } else { 3 };
+    for left in (0..tries).rev() {
+        match cell::run(&plan, kind, 2) {
+            Ok(shown) => return println!("{kind:?} {security:?}: {shown}"),
+            Err(why) if left == 0 => panic!("{kind:?} {security:?}: {why}"),
+            Err(why) => {
+                println!("{kind:?} {security:?}: once more: {}", why.lines().next().unwrap_or_default())
+            }
+        }
+    }
+}
+
+#[test]
+fn java_only_ensembles_of_every_version_lose_no_writes() {
+    if !crate::mixed::full() {
+        return;
+    }
+    // `OXKEEPER_CELL` selects versions by a substring of their name, as it does for cells.
+    let part = std::env::var("OXKEEPER_CELL").unwrap_or_default();
+    for kind in kinds().into_iter().filter(|kind| format!("{kind:?}").contains(&part)) {
+        for security in [Security::PLAIN, Security::DIGEST, Security::KERBEROS, Security::TLS] {
+            if supports(kind, security) {
+                control(kind, security);
+            }
+        }
+    }
+    control(Kind::Java396, Security { clients: false, ..Security::FULL });
+}

@@ -1,0 +1,71 @@
+//! Tests the limits on the number, lifetime and request bytes of unauthenticated sessions when authentication
+//! is required.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use crate::login::site::{Site, start};
+use crate::need;
+use crate::support::raw_client::Wire;
+use crate::support::server::{Kind, Server};
+use oxkeeper::proto::OpCode;
+
+/// Starts a server that requires authentication and has low limits for unauthenticated sessions.
+fn start_strict_server(site: &Site) -> Server {
+    let spec = site
+        .spec()
+        .cfg("sessionRequireClientSASLAuth=true")
+        .cfg("sessionsWithoutLogin.maxPerSource=5")
+        .cfg("sessionsWithoutLogin.timeoutMs=8000")
+        .cfg("sessionsWithoutLogin.maxBytes=2000");
+    start(Kind::Oxkeeper, &spec)
+}
+
+/// Reads until the end of the stream, and returns whether the server closed the connection before the
+/// 40-second read timeout.
+fn closed_by_server(stream: &mut TcpStream) -> bool {
+    stream.set_read_timeout(Some(Duration::from_secs(40))).expect("set");
+    let mut rest = Vec::new();
+    match stream.read_to_end(&mut rest) {
+        Ok(_) => true,
+        Err(e) => e.kind() == std::io::ErrorKind::ConnectionReset,
+    }
+}
+
+#[test]
+fn places_time_and_bytes_of_strangers_are_bounded() {
+    let site = need!("sessions without a login", Site::new("STRANGE.TEST", &[]));
+    let server = start_strict_server(&site);
+    let mut held: Vec<Wire> =
+        (0..5).map(|_| Wire::connect(server.port(), 40_000).expect("a session within the limit")).collect();
+    assert!(Wire::connect(server.port(), 10_000).is_err(), "the sixth session is rejected");
+    server.logged("AUTH_CAP");
+
+    let mut loud = held.pop().expect("one of five");
+    let head = [2100_i32.to_be_bytes(), 1_i32.to_be_bytes(), OpCode::Sasl.number().to_be_bytes()].concat();
+    loud.send(&head).expect("sent");
+    assert!(closed_by_server(loud.stream()), "a frame over the byte limit is rejected from its header");
+    server.logged("AUTH_BUDGET");
+
+    let begun = Instant::now();
+    for mut quiet in held {
+        assert!(closed_by_server(quiet.stream()), "a client that does not log in is disconnected");
+    }
+    assert!(begun.elapsed() < Duration::from_secs(40));
+    server.logged("AUTH_TIMEOUT");
+    assert!(
+        Wire::connect(server.port(), 10_000).is_err(),
+        "sessions outlive their connections and still count toward the limit"
+    );
+}
+
+#[test]
+fn half_open_connections_are_closed_in_time() {
+    let site = need!("half-open connections", Site::new("HALF.TEST", &[]));
+    let server = start_strict_server(&site);
+    let mut silent = TcpStream::connect(("127.0.0.1", server.port())).expect("connected");
+    let mut dripping = TcpStream::connect(("127.0.0.1", server.port())).expect("connected");
+    dripping.write_all(&[0, 0, 0, 44, 0]).expect("sent");
+    assert!(closed_by_server(&mut silent) && closed_by_server(&mut dripping));
+}

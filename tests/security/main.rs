@@ -1,0 +1,14 @@
+//! Security tests: authentication with passwords, Kerberos tickets and certificates, rejection of forged
+//! identities, and the diagnoses of `oxkeeper doctor`.
+
+mod config_check;
+mod cves;
+mod doctor;
+mod forged_identities;
+mod kerberos;
+mod login;
+mod outgoing_login;
+#[path = "../support/mod.rs"]
+mod support;
+mod tls;
+mod unauthorized_peers;

@@ -1,0 +1,8 @@
+//! Storage tests: recovery from crashes and corruption, backups and archives, and taking over ZooKeeper's
+//! data directories.
+
+mod crash;
+mod data_files;
+#[path = "../support/mod.rs"]
+mod support;
+mod takeover;
