@@ -43,7 +43,7 @@ impl TlsConnector {
         if !property(SECURE).is_some_and(|v| v.trim().eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
-        let side = TlsSide::from_properties("ssl.", property).map_err(ClientError::Config)?;
+        let side = TlsSide::from_properties(property).map_err(ClientError::Config)?;
         Ok(Some(Arc::new(TlsConnector::new(&side)?.0)))
     }
 }

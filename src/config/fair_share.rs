@@ -12,12 +12,11 @@ use std::net::IpAddr;
 
 use super::finding::{Findings, clip};
 use super::identity::{ConfiguredId, without_hash};
+use super::keys;
 use super::parsed_values::ParsedValues;
-use super::rules::location_of;
+use super::rules::location_of_name;
 use crate::limits::FAIR_SHARE_LIMITS;
 
-/// The prefix of all limit keys.
-const FAMILY: &str = "limit.";
 /// The authentication schemes that identify a client, and can therefore be used in `who`.
 const SCHEMES: [&str; 4] = ["sasl", "x509", "digest", "ip"];
 
@@ -94,19 +93,20 @@ pub(super) fn read(given: &ParsedValues) -> Vec<Limit> {
 /// Adds an error to `findings` for each invalid limit.
 pub(super) fn check(given: &ParsedValues, findings: &mut Findings) {
     for fault in parse(given).1 {
-        findings.error(&location_of(given, &fault.key), &fault.key, fault.message, fault.remedy);
+        findings.error(&location_of_name(given, &fault.key), &fault.key, fault.message, fault.remedy);
     }
 }
 
 fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<LimitKeyError>) {
+    let prefix = keys::LIMITS.prefix();
     let mut by_name: BTreeMap<&str, Vec<(&str, &str)>> = BTreeMap::new();
     let mut faults = Vec::new();
-    for (key, text) in given.family(FAMILY) {
+    for (key, text) in given.family(keys::LIMITS) {
         // Split at the last dot, because the name of a limit may itself contain dots.
         match key.rsplit_once('.') {
             Some((name, what)) if !name.is_empty() => by_name.entry(name).or_default().push((what, text)),
             _ => faults.push(LimitKeyError {
-                key: format!("{FAMILY}{key}"),
+                key: format!("{prefix}{key}"),
                 message: "the key must have the form limit.<name>.<what>".to_owned(),
                 remedy: "for example, set limit.<name>.who=sasl:batch and limit.<name>.writes=100",
             }),
@@ -116,7 +116,7 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<LimitKeyError>) {
     for (name, keys) in by_name {
         match parse_limit(name, &keys) {
             Ok(_) if limits.len() == FAIR_SHARE_LIMITS => faults.push(LimitKeyError {
-                key: format!("{FAMILY}{name}.{}", keys.first().map_or("", |(what, _)| what)),
+                key: format!("{prefix}{name}.{}", keys.first().map_or("", |(what, _)| what)),
                 message: format!(
                     "at most {FAIR_SHARE_LIMITS} limits are allowed, because every request is checked \
                      against all of them"
@@ -126,7 +126,7 @@ fn parse(given: &ParsedValues) -> (Vec<Limit>, Vec<LimitKeyError>) {
             Ok(limit) => limits.push(limit),
             Err((what, fault, cure)) => {
                 faults.push(LimitKeyError {
-                    key: format!("{FAMILY}{name}.{what}"),
+                    key: format!("{prefix}{name}.{what}"),
                     message: fault,
                     remedy: cure,
                 });
@@ -256,7 +256,7 @@ mod tests {
         let mut given = ParsedValues::default();
         for (key, text) in keys {
             given.insert(
-                format!("{FAMILY}{key}"),
+                format!("limit.{key}"),
                 ConfigValue::Text((*text).to_owned()),
                 ConfigLocation::whole("zoo.cfg"),
             );

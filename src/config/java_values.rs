@@ -13,7 +13,7 @@
 //!   key.
 
 use super::finding::clip;
-use super::keys::{ConfigValueKind, Key, KeySupport};
+use super::keys::{self, ConfigValueKind, Key, KeySupport};
 use super::values::{ConfigValue, ValueCheck, check};
 
 /// Names and prefixes of the Oxkeeper-only keys. No existing ZooKeeper deployment depends on them, so an
@@ -55,51 +55,56 @@ const OXKEEPER_ONLY_KEY: &str = "systemd.readyWhen";
 
 /// Boolean keys that enable a security feature.
 const SECURITY_SWITCHES: [&str; 14] = [
-    "admin.needClientAuth",
-    "enforce.auth.enabled",
-    "fips-mode",
-    "metricsProvider.ssl.need.client.auth",
-    "metricsProvider.ssl.want.client.auth",
-    "sessionRequireClientSASLAuth",
-    "ssl.clientHostnameVerification",
-    "ssl.crl",
-    "ssl.hostnameVerification",
-    "ssl.ocsp",
-    "ssl.quorum.clientHostnameVerification",
-    "ssl.quorum.crl",
-    "ssl.quorum.hostnameVerification",
-    "ssl.quorum.ocsp",
+    keys::ADMIN_NEED_CLIENT_AUTH.id(),
+    keys::ENFORCE_AUTH_ENABLED.id(),
+    keys::FIPS_MODE.id(),
+    keys::METRICS_PROVIDER_SSL_NEED_CLIENT_AUTH.id(),
+    keys::METRICS_PROVIDER_SSL_WANT_CLIENT_AUTH.id(),
+    keys::SESSION_REQUIRE_CLIENT_SASL_AUTH.id(),
+    keys::CLIENT_TLS.client_hostname_verification.id(),
+    keys::CLIENT_TLS.crl.id(),
+    keys::CLIENT_TLS.hostname_verification.id(),
+    keys::CLIENT_TLS.ocsp.id(),
+    keys::QUORUM_TLS.client_hostname_verification.id(),
+    keys::QUORUM_TLS.crl.id(),
+    keys::QUORUM_TLS.hostname_verification.id(),
+    keys::QUORUM_TLS.ocsp.id(),
 ];
 
 /// Keys that have a system property, but whose values ZooKeeper validates strictly when it parses zoo.cfg.
 const CHECKED_BY_JAVA: [&str; 4] = [
-    "multiAddress.enabled",
-    "multiAddress.reachabilityCheckEnabled",
-    "multiAddress.reachabilityCheckTimeoutMs",
-    "syncEnabled",
+    keys::MULTI_ADDRESS_ENABLED.id(),
+    keys::MULTI_ADDRESS_REACHABILITY_CHECK_ENABLED.id(),
+    keys::MULTI_ADDRESS_REACHABILITY_CHECK_TIMEOUT_MS.id(),
+    keys::SYNC_ENABLED.id(),
 ];
 
 /// Boolean keys that ZooKeeper enables only for a lower-case `true`.
 const CASE_SENSITIVE: [&str; 5] = [
-    "follower.nodelay",
-    "kerberos.removeHostFromPrincipal",
-    "kerberos.removeRealmFromPrincipal",
-    "leader.nodelay",
-    "requireKerberosConfig",
+    keys::FOLLOWER_NODELAY.id(),
+    keys::KERBEROS_REMOVE_HOST_FROM_PRINCIPAL.id(),
+    keys::KERBEROS_REMOVE_REALM_FROM_PRINCIPAL.id(),
+    keys::LEADER_NODELAY.id(),
+    keys::REQUIRE_KERBEROS_CONFIG.id(),
 ];
 
 /// Keys that ZooKeeper always parses as decimal, so that `010` means ten rather than eight.
-const DECIMAL: [&str; 4] = ["admin.rateLimiterIntervalInMS", "cnxTimeout", "commitLogCount", "preAllocSize"];
+const DECIMAL: [&str; 4] = [
+    keys::ADMIN_RATE_LIMITER_INTERVAL_IN_MS.id(),
+    keys::CNX_TIMEOUT.id(),
+    keys::COMMIT_LOG_COUNT.id(),
+    keys::PRE_ALLOC_SIZE.id(),
+];
 
 /// Keys for which a number below the minimum is treated as the minimum.
 const CLAMPED_TO_MINIMUM: [&str; 7] = [
-    "flushDelay",
-    "fsync.warningthresholdms",
-    "globalOutstandingLimit",
-    "maxWriteQueuePollTime",
-    "observer.election.DelayMs",
-    "observer.reconnectDelayMs",
-    "preAllocSize",
+    keys::FLUSH_DELAY.id(),
+    keys::FSYNC_WARNING_THRESHOLD_MS.id(),
+    keys::GLOBAL_OUTSTANDING_LIMIT.id(),
+    keys::MAX_WRITE_QUEUE_POLL_TIME.id(),
+    keys::OBSERVER_ELECTION_DELAY_MS.id(),
+    keys::OBSERVER_RECONNECT_DELAY_MS.id(),
+    keys::PRE_ALLOC_SIZE.id(),
 ];
 
 /// Words that clearly mean "disabled".
@@ -165,14 +170,16 @@ fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
             let cure = format!("use a number of at least {min}");
             Some(clamped(text, ConfigValue::Int(min), cure))
         }
-        ConfigValueKind::Int { .. } if key.id() == "admin.serverPort" && text.parse::<i32>().is_ok() => {
+        ConfigValueKind::Int { .. }
+            if key.id() == keys::ADMIN_SERVER_PORT.id() && text.parse::<i32>().is_ok() =>
+        {
             let what =
                 format!("{text} is not a valid port, so the admin server is not started, as in ZooKeeper");
             let cure = "set a valid port, or set admin.enableServer=false";
             // The settings treat a value outside the port range as "admin server disabled".
             Some(ValueCheck::Adjusted(ConfigValue::Int(-1), what, cure.to_owned()))
         }
-        ConfigValueKind::Host if key.id() == "admin.serverAddress" => {
+        ConfigValueKind::Host if key.id() == keys::ADMIN_SERVER_ADDRESS.id() => {
             let what = format!(
                 "\"{}\" is not a valid address, so the admin server is not started, as in ZooKeeper",
                 clip(text)
@@ -185,11 +192,11 @@ fn substitute(key: &Key, text: &str) -> Option<ValueCheck> {
         }
         ConfigValueKind::Int { .. } => Some(unset(key, "not a valid number for this key", text)),
         ConfigValueKind::Float(min, max) => match text.parse::<f64>() {
-            Ok(n) if key.id() != "snapshotSizeFactor" && !n.is_nan() => {
+            Ok(n) if key.id() != keys::SNAPSHOT_SIZE_FACTOR.id() && !n.is_nan() => {
                 let cure = format!("use a number from {min} to {max}");
                 Some(clamped(text, ConfigValue::Float(n.clamp(min, max)), cure))
             }
-            Err(_) if key.status == KeySupport::Works && key.id() != "snapshotSizeFactor" => None,
+            Err(_) if key.status == KeySupport::Works && key.id() != keys::SNAPSHOT_SIZE_FACTOR.id() => None,
             _ => Some(unset(key, "not a valid number for this key", text)),
         },
         ConfigValueKind::Word { .. } => substitute_word(key, text),
@@ -208,7 +215,7 @@ fn substitute_bool(key: &Key, text: &str) -> ValueCheck {
     let word = text.split_whitespace().next().unwrap_or_default().trim_matches(['"', '\'']);
     let says_no = NEGATIVE_WORDS.iter().any(|no| no.eq_ignore_ascii_case(word));
     // ZooKeeper disables its admin server only for `false`, so any other word leaves it running.
-    if id == "admin.enableServer" {
+    if id == keys::ADMIN_ENABLE_SERVER.id() {
         return treated_as(
             text,
             ConfigValue::Bool(true),
@@ -236,10 +243,12 @@ fn substitute_bool(key: &Key, text: &str) -> ValueCheck {
 /// Interprets an unknown word for a key that takes one of a fixed set of words.
 fn substitute_word(key: &Key, text: &str) -> Option<ValueCheck> {
     let (value, means) = match key.id() {
-        "skipACL" => ("no", "ACLs are checked"),
-        "forceSync" => ("yes", "the transaction log is synced to disk"),
-        "leaderServes" => ("yes", "the leader accepts client connections"),
-        "snapshot.compression.method" => return Some(unset(key, "not a known compression method", text)),
+        id if id == keys::SKIP_ACL.id() => ("no", "ACLs are checked"),
+        id if id == keys::FORCE_SYNC.id() => ("yes", "the transaction log is synced to disk"),
+        id if id == keys::LEADER_SERVES.id() => ("yes", "the leader accepts client connections"),
+        id if id == keys::SNAPSHOT_COMPRESSION_METHOD.id() => {
+            return Some(unset(key, "not a known compression method", text));
+        }
         _ if matches!(key.status, KeySupport::NoMeaning(_)) => {
             return Some(unset(key, "not one of the allowed values", text));
         }

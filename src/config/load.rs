@@ -86,7 +86,7 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
     settings.configured_properties = std::mem::take(&mut loader.configured_properties);
     let storage = &settings.storage;
     loader.out.directories =
-        loader.given.has("dataDir").then(|| (storage.data_dir.clone(), storage.data_log_dir.clone()));
+        loader.given.has(keys::DATA_DIR).then(|| (storage.data_dir.clone(), storage.data_log_dir.clone()));
     // The rules below need the member list and this server's id.
     loader.load_members(request, &collected.raws, &mut settings);
     loader.load_my_id(&mut settings);
@@ -427,20 +427,20 @@ impl ConfigLoader<'_> {
 
     /// Reads and checks the JAAS file, if one is configured.
     fn load_jaas(&mut self, collected: &CollectedSettings, settings: &mut Settings) {
-        const KEY: &str = "java.security.auth.login.config";
+        let key = keys::JAAS_CONFIG;
         let Some(path) = &settings.auth.login_config else { return };
-        let named = self.given.location(KEY).cloned().unwrap_or_default();
+        let named = self.given.location(key).cloned().unwrap_or_default();
         let findings = &mut self.out.findings;
         let bytes = match self.files.read(path, CONFIG_MAX_BYTES) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {
                 let what = format!("the file {} does not exist", path.display());
-                findings.error(&named, KEY, what, "set this key to the path of the JAAS file");
+                findings.error(&named, key.id(), what, "set this key to the path of the JAAS file");
                 return;
             }
             Err(why) => {
                 let what = format!("{}: {why}", path.display());
-                findings.error(&named, KEY, what, "make the file readable by the server's user");
+                findings.error(&named, key.id(), what, "make the file readable by the server's user");
                 return;
             }
         };

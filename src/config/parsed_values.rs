@@ -1,14 +1,14 @@
 //! Validated configuration values, with typed accessors that fall back to the defaults in the key table.
 //!
 //! Each value has been checked against its entry in the key table before it is inserted, so the accessors
-//! cannot fail.
+//! cannot fail. Each accessor takes a [`TypedKey`], so the compiler checks both the key and its type.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::finding::ConfigLocation;
-use super::keys;
+use super::keys::{Family, TypedKey};
 use super::secret::Secret;
 use super::values::{ConfigValue, default_of};
 
@@ -26,18 +26,24 @@ impl ParsedValues {
     }
 
     /// Returns whether the key was set explicitly.
-    pub fn has(&self, id: &str) -> bool {
-        self.values.contains_key(id)
+    pub fn has<T>(&self, key: TypedKey<T>) -> bool {
+        self.values.contains_key(key.id())
     }
 
     /// Returns where the key was set.
-    pub fn location(&self, id: &str) -> Option<&ConfigLocation> {
-        self.values.get(id).map(|(_, place)| place)
+    pub fn location<T>(&self, key: TypedKey<T>) -> Option<&ConfigLocation> {
+        self.location_of_name(key.id())
     }
 
-    /// Iterates over the text values whose keys start with `prefix`. Each item is the rest of the key and the
-    /// value.
-    pub fn family(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
+    /// Returns where the operator set `name`, which may be one key of a family, such as `server.1`.
+    pub(super) fn location_of_name(&self, name: &str) -> Option<&ConfigLocation> {
+        self.values.get(name).map(|(_, place)| place)
+    }
+
+    /// Iterates over the text values whose keys start with the prefix of `family`. Each item is the rest of
+    /// the key and the value.
+    pub fn family(&self, family: TypedKey<Family>) -> impl Iterator<Item = (&str, &str)> {
+        let prefix = family.prefix();
         let in_family = self.values.iter().filter_map(move |(id, (value, _))| {
             let ConfigValue::Text(text) = value else {
                 return None;
@@ -47,100 +53,102 @@ impl ParsedValues {
         in_family.filter(|(suffix, _)| !suffix.is_empty())
     }
 
-    fn value(&self, id: &str) -> Option<ConfigValue> {
-        match self.values.get(id) {
+    /// Returns the configured value, or else the default.
+    fn value<T>(&self, key: TypedKey<T>) -> Option<ConfigValue> {
+        match self.values.get(key.id()) {
             Some((value, _)) => Some(value.clone()),
-            None => {
-                let row = keys::by_id(id);
-                debug_assert!(row.is_some(), "{id} is not in the key table");
-                row.and_then(default_of)
-            }
+            None => default_of(key.entry()),
+        }
+    }
+
+    /// Returns the value of a key that is stored as text, or `None` if it is unset or empty.
+    fn stored_text<T>(&self, key: TypedKey<T>) -> Option<String> {
+        match self.value(key) {
+            Some(ConfigValue::Text(text)) if !text.is_empty() => Some(text),
+            _ => None,
         }
     }
 
     /// Returns a boolean value.
-    pub fn flag(&self, id: &str) -> bool {
-        match self.value(id) {
+    pub fn flag(&self, key: TypedKey<bool>) -> bool {
+        match self.value(key) {
             Some(ConfigValue::Bool(v)) => v,
             // Some keys, such as `forceSync`, take `yes` or `no` instead.
             Some(ConfigValue::Text(word)) => word == "yes",
-            _ => false,
+            other => unreachable!("the boolean key {key} has the value {other:?}"),
         }
     }
 
     /// Returns an integer value, or 0 if there is none.
-    pub fn int(&self, id: &str) -> i64 {
-        match self.value(id) {
+    pub fn int(&self, key: TypedKey<i64>) -> i64 {
+        match self.value(key) {
             Some(ConfigValue::Int(v)) => v,
             _ => 0,
         }
     }
 
     /// Returns an integer value, clamped to the range of `u32`.
-    pub fn number(&self, id: &str) -> u32 {
-        u32::try_from(self.int(id).max(0)).unwrap_or(u32::MAX)
+    pub fn number(&self, key: TypedKey<i64>) -> u32 {
+        u32::try_from(self.int(key).max(0)).unwrap_or(u32::MAX)
     }
 
     /// Returns an integer value as a `u64`. Negative values become 0.
-    pub fn long(&self, id: &str) -> u64 {
-        u64::try_from(self.int(id)).unwrap_or(0)
+    pub fn long(&self, key: TypedKey<i64>) -> u64 {
+        u64::try_from(self.int(key)).unwrap_or(0)
     }
 
     /// Returns an integer value as a `usize`. Negative values become 0.
-    pub fn size(&self, id: &str) -> usize {
-        usize::try_from(self.int(id)).unwrap_or(0)
+    pub fn size(&self, key: TypedKey<i64>) -> usize {
+        usize::try_from(self.int(key)).unwrap_or(0)
     }
 
     /// Returns a positive integer value, or `None` for zero and negative values, which mean "disabled".
-    pub fn limit(&self, id: &str) -> Option<u32> {
-        Some(self.number(id)).filter(|&n| n > 0)
+    pub fn limit(&self, key: TypedKey<i64>) -> Option<u32> {
+        Some(self.number(key)).filter(|&n| n > 0)
     }
 
     /// Returns a time interval, or `None` for zero and negative values, which mean "disabled".
-    pub fn interval(&self, id: &str) -> Option<Duration> {
-        super::interval::parse(&self.word(id)).filter(|interval| !interval.is_zero())
+    pub fn interval(&self, key: TypedKey<Duration>) -> Option<Duration> {
+        super::interval::parse(&self.stored_text(key)?).filter(|interval| !interval.is_zero())
     }
 
     /// Returns a port, or `None` if the key has no value or the value is outside the port range.
-    pub fn port(&self, id: &str) -> Option<u16> {
-        match self.value(id) {
+    pub fn port(&self, key: TypedKey<i64>) -> Option<u16> {
+        match self.value(key) {
             Some(ConfigValue::Int(v)) => u16::try_from(v).ok(),
             _ => None,
         }
     }
 
     /// Returns a floating-point value.
-    pub fn float(&self, id: &str) -> f64 {
-        match self.value(id) {
+    pub fn float(&self, key: TypedKey<f64>) -> f64 {
+        match self.value(key) {
             Some(ConfigValue::Float(v)) => v,
-            _ => 0.0,
+            other => unreachable!("the floating-point key {key} has the value {other:?}"),
         }
     }
 
     /// Returns a string value, or `None` if it is unset or empty.
-    pub fn text(&self, id: &str) -> Option<String> {
-        match self.value(id) {
-            Some(ConfigValue::Text(text)) if !text.is_empty() => Some(text),
-            _ => None,
-        }
+    pub fn text(&self, key: TypedKey<String>) -> Option<String> {
+        self.stored_text(key)
     }
 
     /// Returns a string value, which is empty if the key is unset and has no default.
-    pub fn word(&self, id: &str) -> String {
-        self.text(id).unwrap_or_default()
+    pub fn word(&self, key: TypedKey<String>) -> String {
+        self.text(key).unwrap_or_default()
     }
 
-    pub fn path(&self, id: &str) -> Option<PathBuf> {
-        self.text(id).map(PathBuf::from)
+    pub fn path(&self, key: TypedKey<PathBuf>) -> Option<PathBuf> {
+        self.stored_text(key).map(PathBuf::from)
     }
 
-    pub fn secret(&self, id: &str) -> Option<Secret> {
-        self.text(id).map(Secret::new)
+    pub fn secret(&self, key: TypedKey<Secret>) -> Option<Secret> {
+        self.stored_text(key).map(Secret::new)
     }
 
     /// Splits a value at commas, trims the items and omits empty ones.
-    pub fn list(&self, id: &str) -> Vec<String> {
-        let text = self.word(id);
+    pub fn list(&self, key: TypedKey<Vec<String>>) -> Vec<String> {
+        let text = self.stored_text(key).unwrap_or_default();
         text.split(',').map(str::trim).filter(|t| !t.is_empty()).map(str::to_owned).collect()
     }
 }

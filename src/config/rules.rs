@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::finding::{ConfigLocation, Findings, clip};
 use super::jaas::{Jaas, LoginModuleKind};
-use super::keys::ConfigValueKind;
+use super::keys::{self, ConfigValueKind, TypedKey};
 use super::parsed_values::ParsedValues;
 use super::quorum::MemberKind;
 use super::settings::{AuthSettings, FOUR_LETTER_WORDS, Settings};
@@ -32,22 +32,41 @@ pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut F
     super::tls_rules::check(given, settings, findings);
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
         let what = "neither clientPort nor secureClientPort is set, so no client can connect";
-        findings.warn(&location_of(given, "clientPort"), "clientPort", what, "add clientPort=2181");
+        findings.warn(
+            &location_of(given, keys::CLIENT_PORT),
+            keys::CLIENT_PORT.id(),
+            what,
+            "add clientPort=2181",
+        );
     }
 }
 
 /// Returns where a key was set, or the generic location `configuration` if it was not set.
-pub(super) fn location_of(given: &ParsedValues, id: &str) -> ConfigLocation {
-    given.location(id).cloned().unwrap_or_else(|| ConfigLocation::whole("configuration"))
+pub(super) fn location_of<T>(given: &ParsedValues, key: TypedKey<T>) -> ConfigLocation {
+    location_or_generic(given.location(key))
+}
+
+/// Like [`location_of`], for the key of a family that the operator wrote as `name`, such as `server.1`.
+pub(super) fn location_of_name(given: &ParsedValues, name: &str) -> ConfigLocation {
+    location_or_generic(given.location_of_name(name))
+}
+
+fn location_or_generic(location: Option<&ConfigLocation>) -> ConfigLocation {
+    location.cloned().unwrap_or_else(|| ConfigLocation::whole("configuration"))
 }
 
 fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
-    if !given.has("dataDir") {
+    if !given.has(keys::DATA_DIR) {
         let cure = "add dataDir=/var/lib/zookeeper, or another directory of your choice";
-        findings.error(&location_of(given, "dataDir"), "dataDir", "this required key is not set", cure);
+        findings.error(
+            &location_of(given, keys::DATA_DIR),
+            keys::DATA_DIR.id(),
+            "this required key is not set",
+            cure,
+        );
     }
-    for id in ["dataDir", "dataLogDir"] {
-        let Some(path) = given.path(id) else { continue };
+    for key in [keys::DATA_DIR, keys::DATA_LOG_DIR] {
+        let Some(path) = given.path(key) else { continue };
         // A quoted path also looks relative, but the quotes are the real problem and have already been
         // reported.
         let quoted = value_lints::lint(ConfigValueKind::Path, &path.to_string_lossy()).is_some();
@@ -57,8 +76,8 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
                 path.display()
             );
             findings.warn(
-                &location_of(given, id),
-                id,
+                &location_of(given, key),
+                key.id(),
                 what,
                 "use an absolute path, or prefix it with ./ if this is intended",
             );
@@ -66,18 +85,22 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
     }
     let s = &settings.session;
     if s.min_session_timeout > s.max_session_timeout {
-        let id = if given.has("minSessionTimeout") { "minSessionTimeout" } else { "maxSessionTimeout" };
+        let key = if given.has(keys::MIN_SESSION_TIMEOUT) {
+            keys::MIN_SESSION_TIMEOUT
+        } else {
+            keys::MAX_SESSION_TIMEOUT
+        };
         let what = format!(
             "minSessionTimeout {} is larger than maxSessionTimeout {}",
             s.min_session_timeout, s.max_session_timeout
         );
-        findings.error(&location_of(given, id), id, what, "lower the minimum or raise the maximum");
+        findings.error(&location_of(given, key), key.id(), what, "lower the minimum or raise the maximum");
     }
     if settings.auth.skip_acl {
         let what = "ACL checks are disabled, so every client can read and modify every znode";
         findings.warn(
-            &location_of(given, "skipACL"),
-            "skipACL",
+            &location_of(given, keys::SKIP_ACL),
+            keys::SKIP_ACL.id(),
             what,
             "remove this setting once the ACLs are repaired",
         );
@@ -85,19 +108,25 @@ fn check_basic(given: &ParsedValues, settings: &Settings, findings: &mut Finding
     if !settings.storage.force_sync {
         let what =
             "the transaction log is not synced to disk, so a power failure can lose acknowledged writes";
-        findings.warn(&location_of(given, "forceSync"), "forceSync", what, "remove this setting");
+        findings.warn(
+            &location_of(given, keys::FORCE_SYNC),
+            keys::FORCE_SYNC.id(),
+            what,
+            "remove this setting",
+        );
     }
 }
 
 fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
-    for (port, address) in
-        [("clientPort", "clientPortAddress"), ("secureClientPort", "secureClientPortAddress")]
-    {
+    for (port, address) in [
+        (keys::CLIENT_PORT, keys::CLIENT_PORT_ADDRESS),
+        (keys::SECURE_CLIENT_PORT, keys::SECURE_CLIENT_PORT_ADDRESS),
+    ] {
         if given.has(address) && !given.has(port) {
             let what = format!("this key is set, but {port} is not");
             findings.error(
                 &location_of(given, address),
-                address,
+                address.id(),
                 what,
                 format!("set {port} as well, or remove this key"),
             );
@@ -107,18 +136,23 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
     let no_keys = client.secure_client_port.is_none() && settings.tls.client.key_store.location.is_none();
     if client.port_unification && no_keys {
         client.port_unification = false;
-        let id = "client.portUnification";
+        let key = keys::CLIENT_PORT_UNIFICATION;
         let what = "no key store is configured, so the client port accepts only plaintext connections, as in \
              ZooKeeper";
-        findings.warn(&location_of(given, id), id, what, "set ssl.keyStore.location, or remove this setting");
+        findings.warn(
+            &location_of(given, key),
+            key.id(),
+            what,
+            "set ssl.keyStore.location, or remove this setting",
+        );
     }
     // Port 0 selects any free port, so it may be used for both listeners.
     let same_port = client.client_port.is_some_and(|p| p != 0 && Some(p) == client.secure_client_port);
     if same_port && client.client_port_address == client.secure_client_port_address {
         let what = "the secure client port is the same as clientPort";
         findings.error(
-            &location_of(given, "secureClientPort"),
-            "secureClientPort",
+            &location_of(given, keys::SECURE_CLIENT_PORT),
+            keys::SECURE_CLIENT_PORT.id(),
             what,
             "use two different ports",
         );
@@ -127,13 +161,13 @@ fn check_ports(given: &ParsedValues, settings: &mut Settings, findings: &mut Fin
 
 /// Warns about unknown commands in `4lw.commands.whitelist`, which would otherwise be ignored silently.
 fn check_four_letter_words(given: &ParsedValues, findings: &mut Findings) {
-    let id = "4lw.commands.whitelist";
+    let key = keys::FOUR_LETTER_WHITELIST;
     let known = |word: &&String| *word == "*" || FOUR_LETTER_WORDS.contains(&word.as_str());
-    for word in given.list(id).iter().filter(|word| !known(word)) {
+    for word in given.list(key).iter().filter(|word| !known(word)) {
         let what = format!("{} is not a known four-letter command", clip(word));
         findings.warn(
-            &location_of(given, id),
-            id,
+            &location_of(given, key),
+            key.id(),
             what,
             "list commands separated by commas, such as srvr,mntr",
         );
@@ -143,17 +177,17 @@ fn check_four_letter_words(given: &ParsedValues, findings: &mut Findings) {
 /// Checks that `audit.required` is used only with auditing enabled and an audit file configured.
 fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let audit = &settings.audit;
-    let id = "audit.required";
+    let key = keys::AUDIT_REQUIRED;
     let missing = match (audit.enable, &audit.file) {
-        (false, _) => "audit.enable",
-        (true, None) => "audit.file",
+        (false, _) => keys::AUDIT_ENABLE.id(),
+        (true, None) => keys::AUDIT_FILE.id(),
         (true, Some(_)) => return,
     };
     if audit.required {
         let what = format!("this key is true, but {missing} is not set");
         findings.error(
-            &location_of(given, id),
-            id,
+            &location_of(given, key),
+            key.id(),
             what,
             "set audit.enable=true and audit.file=<path>, or remove this key",
         );
@@ -163,7 +197,7 @@ fn check_audit(given: &ParsedValues, settings: &Settings, findings: &mut Finding
 fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
     const X509: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
     let auth = &mut settings.auth;
-    let tls = given.has("secureClientPort") || settings.client.port_unification;
+    let tls = given.has(keys::SECURE_CLIENT_PORT) || settings.client.port_unification;
     // TLS clients are identified by their certificates. The x509 provider is registered automatically for
     // that, but any other provider must be configured.
     if tls && !auth.auth_providers.contains_key(&auth.ssl_auth_provider) {
@@ -172,34 +206,49 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
         } else {
             let what = format!("no authentication provider is registered for {}", auth.ssl_auth_provider);
             let cure = format!("add authProvider.{}, or remove this key", auth.ssl_auth_provider);
-            findings.error(&location_of(given, "ssl.authProvider"), "ssl.authProvider", what, cure);
+            findings.error(
+                &location_of(given, keys::SSL_AUTH_PROVIDER),
+                keys::SSL_AUTH_PROVIDER.id(),
+                what,
+                cure,
+            );
         }
     }
     check_enforced(given, auth, findings);
     check_required_login(given, auth, findings);
     if auth.super_digest.as_ref().is_some_and(|d| !d.reveal().contains(':')) {
-        let id = "DigestAuthenticationProvider.superDigest";
+        let key = keys::DIGEST_AUTH_SUPER_DIGEST;
         findings.warn(
-            &location_of(given, id),
-            id,
+            &location_of(given, key),
+            key.id(),
             "the value is not of the form user:base64, so no client can match it",
             "use the form user:base64",
         );
     }
     let sasl = &settings.quorum.sasl;
-    for (id, on, needs, there) in [
-        ("quorum.auth.serverRequireSasl", sasl.server_require, "quorum.auth.enableSasl", sasl.enable),
-        ("quorum.auth.learnerRequireSasl", sasl.learner_require, "quorum.auth.enableSasl", sasl.enable),
+    for (key, on, needs, there) in [
         (
-            "quorum.auth.serverRequireSasl",
+            keys::QUORUM_AUTH_SERVER_REQUIRE_SASL,
             sasl.server_require,
-            "quorum.auth.learnerRequireSasl",
+            keys::QUORUM_AUTH_ENABLE_SASL,
+            sasl.enable,
+        ),
+        (
+            keys::QUORUM_AUTH_LEARNER_REQUIRE_SASL,
+            sasl.learner_require,
+            keys::QUORUM_AUTH_ENABLE_SASL,
+            sasl.enable,
+        ),
+        (
+            keys::QUORUM_AUTH_SERVER_REQUIRE_SASL,
+            sasl.server_require,
+            keys::QUORUM_AUTH_LEARNER_REQUIRE_SASL,
             sasl.learner_require,
         ),
     ] {
         if on && !there {
             let what = format!("this key is true, but {needs} is not");
-            findings.error(&location_of(given, id), id, what, format!("set {needs}=true as well"));
+            findings.error(&location_of(given, key), key.id(), what, format!("set {needs}=true as well"));
         }
     }
 }
@@ -208,9 +257,9 @@ fn check_access(given: &ParsedValues, settings: &mut Settings, findings: &mut Fi
 /// setting weakens the requirement.
 fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mut Findings) {
     let required = if auth.session_require_client_sasl_auth {
-        "sessionRequireClientSASLAuth"
+        keys::SESSION_REQUIRE_CLIENT_SASL_AUTH
     } else if auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|s| s == "sasl") {
-        "enforce.auth.enabled"
+        keys::ENFORCE_AUTH_ENABLED
     } else {
         return;
     };
@@ -219,21 +268,21 @@ fn check_required_login(given: &ParsedValues, auth: &AuthSettings, findings: &mu
              kerberos.keytab";
         findings.error(
             &location_of(given, required),
-            required,
+            required.id(),
             "clients must authenticate with SASL, but the server has no SASL credentials",
             cure,
         );
     }
-    for (id, on) in [
-        ("allowSaslFailedClients", auth.allow_sasl_failed_clients),
-        ("letAnySaslUserDoX", auth.let_any_sasl_user_do_x.is_some()),
-    ] {
-        if on {
-            let what = format!(
-                "this setting conflicts with {required}, which requires every client to authenticate"
-            );
-            findings.error(&location_of(given, id), id, what, "remove one of the two");
-        }
+    let mut conflict = |location: ConfigLocation, name: &str| {
+        let what =
+            format!("this setting conflicts with {required}, which requires every client to authenticate");
+        findings.error(&location, name, what, "remove one of the two");
+    };
+    if auth.allow_sasl_failed_clients {
+        conflict(location_of(given, keys::ALLOW_SASL_FAILED_CLIENTS), keys::ALLOW_SASL_FAILED_CLIENTS.id());
+    }
+    if auth.let_any_sasl_user_do_x.is_some() {
+        conflict(location_of(given, keys::LET_ANY_SASL_USER_DO_X), keys::LET_ANY_SASL_USER_DO_X.id());
     }
 }
 
@@ -244,11 +293,11 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
         return;
     }
     if auth.enforce_auth_schemes.is_empty() {
-        let (id, cure) =
-            ("enforce.auth.enabled", "add enforce.auth.schemes with at least one scheme, such as digest");
+        let key = keys::ENFORCE_AUTH_ENABLED;
+        let cure = "add enforce.auth.schemes with at least one scheme, such as digest";
         findings.error(
-            &location_of(given, id),
-            id,
+            &location_of(given, key),
+            key.id(),
             "this key is true, but enforce.auth.schemes is not set",
             cure,
         );
@@ -265,11 +314,11 @@ fn check_enforced(given: &ParsedValues, auth: &AuthSettings, findings: &mut Find
             _ => false,
         };
         if !there {
-            let id = "enforce.auth.schemes";
+            let key = keys::ENFORCE_AUTH_SCHEMES;
             let what = format!("no authentication provider is registered for the scheme {}", clip(scheme));
             findings.error(
-                &location_of(given, id),
-                id,
+                &location_of(given, key),
+                key.id(),
                 what,
                 "register one with authProvider.<n>, or remove the scheme",
             );
@@ -291,8 +340,8 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         0 if !quorum.standalone_enabled => {
             let what = "this key is false, but no voting server is configured";
             findings.error(
-                &location_of(given, "standaloneEnabled"),
-                "standaloneEnabled",
+                &location_of(given, keys::STANDALONE_ENABLED),
+                keys::STANDALONE_ENABLED.id(),
                 what,
                 "add a server line",
             );
@@ -326,14 +375,16 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
     if !quorum.is_distributed() {
         return;
     }
-    for (id, limit, usual) in [("initLimit", quorum.init_limit, 10), ("syncLimit", quorum.sync_limit, 5)] {
+    for (key, limit, usual) in
+        [(keys::INIT_LIMIT, quorum.init_limit, 10), (keys::SYNC_LIMIT, quorum.sync_limit, 5)]
+    {
         if limit == 0 {
-            let place = if given.has(id) { location_of(given, id) } else { place.clone() };
+            let place = if given.has(key) { location_of(given, key) } else { place.clone() };
             findings.error(
                 &place,
-                id,
+                key.id(),
                 "this key is required in an ensemble, but it is not set to a positive number",
-                format!("set {id}={usual}, or another number of ticks"),
+                format!("set {key}={usual}, or another number of ticks"),
             );
         }
     }
@@ -348,9 +399,9 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
         // The top byte of a session id is the server id, and the value 0xff in that byte marks the owner
         // field of a TTL node.
         Some(id) if settings.tree.extended_types_enabled && id > 254 => {
-            let key = "extendedTypesEnabled";
+            let key = keys::EXTENDED_TYPES_ENABLED;
             let what = format!("server id {id} is too large for TTL nodes");
-            findings.error(&location_of(given, key), key, what, "use an id of at most 254");
+            findings.error(&location_of(given, key), key.id(), what, "use an id of at most 254");
         }
         Some(_) => {}
     }
@@ -358,8 +409,11 @@ fn check_members(given: &ParsedValues, settings: &Settings, findings: &mut Findi
 
 /// Returns the location of a server line in zoo.cfg, for findings about the member list as a whole.
 fn members_location(given: &ParsedValues) -> ConfigLocation {
-    let first = given.family("server.").next().map(|(id, _)| format!("server.{id}"));
-    first.map_or_else(|| ConfigLocation::whole("configuration"), |id| location_of(given, &id))
+    let prefix = keys::SERVER_LINES.prefix();
+    match given.family(keys::SERVER_LINES).next() {
+        Some((id, _)) => location_of_name(given, &format!("{prefix}{id}")),
+        None => location_or_generic(None),
+    }
 }
 
 /// Takes the role and the client address from this server's own server line, and reports settings that
@@ -368,11 +422,11 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
     let Some(id) = settings.quorum.my_id else { return };
     let own = settings.quorum.ensemble.members.get(&id).cloned();
     let role = own.as_ref().map_or(MemberKind::Participant, |m| m.role);
-    if given.has("peerType") && settings.quorum.peer_type != role {
+    if given.has(keys::PEER_TYPE) && settings.quorum.peer_type != role {
         let what = format!("this server's role in the server list is {role}, which overrides this key");
         findings.warn(
-            &location_of(given, "peerType"),
-            "peerType",
+            &location_of(given, keys::PEER_TYPE),
+            keys::PEER_TYPE.id(),
             what,
             "remove this key, or change the role in the server line",
         );
@@ -386,15 +440,15 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
         );
         let cure = "set the client address either with this key or after the semicolon in the server line";
         let host = settings.client.client_port_address.as_deref();
-        let key = "clientPortAddress";
+        let key = keys::CLIENT_PORT_ADDRESS;
         match host.filter(|host| *host != listed.host && *host != "0.0.0.0") {
             _ if port != listed.port => {
-                findings.error(&location_of(given, "clientPort"), "clientPort", what, cure)
+                findings.error(&location_of(given, keys::CLIENT_PORT), keys::CLIENT_PORT.id(), what, cure)
             }
             Some(host) if may_be_same_host(host, &listed.host) => {
                 findings.warn(
                     &location_of(given, key),
-                    key,
+                    key.id(),
                     format!(
                         "the client address {} from server.{id} is used instead of this value",
                         listed.host
@@ -402,7 +456,7 @@ fn apply_own_server_line(given: &ParsedValues, settings: &mut Settings, findings
                     cure,
                 );
             }
-            Some(_) => findings.error(&location_of(given, key), key, what, cure),
+            Some(_) => findings.error(&location_of(given, key), key.id(), what, cure),
             None => {}
         }
     }

@@ -7,13 +7,11 @@
 use std::collections::BTreeSet;
 
 use super::finding::{Findings, clip};
+use super::keys;
 use super::parsed_values::ParsedValues;
 use super::quorum::{Ensemble, MemberKind};
 use super::rules::location_of;
 use super::settings::QuorumSettings;
-
-const SERVERS: &str = "secondSite.servers";
-const BANDWIDTH: &str = "secondSite.bandwidth";
 
 impl Ensemble {
     /// Returns the ensemble after a promotion: the members in `site` become voters, and all others become
@@ -29,13 +27,14 @@ impl Ensemble {
 }
 
 pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mut Findings) {
-    let (place, words) = (location_of(given, SERVERS), given.list(SERVERS));
+    let place = location_of(given, keys::SECOND_SITE_SERVERS);
+    let words = given.list(keys::SECOND_SITE_SERVERS);
     if words.is_empty() {
-        if given.has(BANDWIDTH) {
+        if given.has(keys::SECOND_SITE_BANDWIDTH) {
             let cure = "add secondSite.servers, for example with the value 4,5,6, or remove this key";
             findings.warn(
-                &location_of(given, BANDWIDTH),
-                BANDWIDTH,
+                &location_of(given, keys::SECOND_SITE_BANDWIDTH),
+                keys::SECOND_SITE_BANDWIDTH.id(),
                 "this key has no effect, because no second site is configured",
                 cure,
             );
@@ -55,7 +54,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
                 "list server ids separated by commas, such as 4,5,6",
             ),
         };
-        findings.error(&place, SERVERS, what, cure);
+        findings.error(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
     }
     let errors = [
         (
@@ -71,7 +70,7 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
         ),
     ];
     for (_, what, cure) in errors.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.error(&place, SERVERS, what, cure);
+        findings.error(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
     }
     // With port unification, a peer can still connect without TLS, so TLS alone does not authenticate it.
     let proven = quorum.sasl.server_require || (quorum.ssl_quorum && !quorum.port_unification);
@@ -88,6 +87,6 @@ pub(super) fn check(given: &ParsedValues, quorum: &QuorumSettings, findings: &mu
         ),
     ];
     for (_, what, cure) in warnings.into_iter().filter(|(applies, _, _)| *applies) {
-        findings.warn(&place, SERVERS, what, cure);
+        findings.warn(&place, keys::SECOND_SITE_SERVERS.id(), what, cure);
     }
 }

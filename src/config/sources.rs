@@ -262,8 +262,10 @@ impl CollectedSettings {
         }
         // Without a configuration file, `maxClientCnxns` defaults to unlimited. A fourth argument overrides
         // this below.
-        self.add(SettingName::Key("maxClientCnxns".to_owned()), "0".to_owned(), place.clone());
-        for (key, text) in ["clientPort", "dataDir", "tickTime", "maxClientCnxns"].iter().zip(arguments) {
+        self.add(SettingName::Key(keys::MAX_CLIENT_CNXNS.id().to_owned()), "0".to_owned(), place.clone());
+        let positional =
+            [keys::CLIENT_PORT.id(), keys::DATA_DIR.id(), keys::TICK_TIME.id(), keys::MAX_CLIENT_CNXNS.id()];
+        for (key, text) in positional.iter().zip(arguments) {
             self.add(SettingName::Key((*key).to_owned()), text.trim().to_owned(), place.clone());
         }
     }

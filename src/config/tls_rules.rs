@@ -5,8 +5,10 @@
 //! * Settings that the `tls` module would reject at startup are already errors here, so that `oxkeeper check`
 //!   reports them.
 
+use std::path::PathBuf;
+
 use super::finding::{Findings, Severity, clip};
-use super::keys::PREFIX;
+use super::keys::{self, PREFIX, TlsKeys, TypedKey};
 use super::parsed_values::ParsedValues;
 use super::report::{KeyReport, KeyVerdict};
 use super::rules::location_of;
@@ -16,25 +18,58 @@ use super::tls_names::{PROTOCOLS, SUITES, unknown, versions};
 /// The prefix of the metrics listener's TLS keys.
 const METRICS: &str = "metricsProvider.ssl.";
 
+/// The keys that findings about one kind of connection refer to. The metrics listener lacks the optional ones.
+struct SideKeys {
+    prefix: &'static str,
+    protocol: Option<TypedKey<String>>,
+    enabled_protocols: TypedKey<Vec<String>>,
+    ciphersuites: TypedKey<Vec<String>>,
+    key_store: TypedKey<PathBuf>,
+    trust_store: TypedKey<PathBuf>,
+    crl: Option<TypedKey<bool>>,
+}
+
+impl SideKeys {
+    const METRICS: SideKeys = SideKeys {
+        prefix: METRICS,
+        protocol: None,
+        enabled_protocols: keys::METRICS_PROVIDER_SSL_ENABLED_PROTOCOLS,
+        ciphersuites: keys::METRICS_PROVIDER_SSL_CIPHERSUITES,
+        key_store: keys::METRICS_PROVIDER_SSL_KEY_STORE_LOCATION,
+        trust_store: keys::METRICS_PROVIDER_SSL_TRUST_STORE_LOCATION,
+        crl: None,
+    };
+
+    fn of(tls: &TlsKeys) -> SideKeys {
+        SideKeys {
+            prefix: tls.prefix,
+            protocol: Some(tls.protocol),
+            enabled_protocols: tls.enabled_protocols,
+            ciphersuites: tls.ciphersuites,
+            key_store: tls.key_store_location,
+            trust_store: tls.trust_store_location,
+            crl: Some(tls.crl),
+        }
+    }
+}
+
 /// Checks the TLS settings for clients, for the quorum and for the metrics listener. Key stores and trust
 /// stores are required only where TLS is enabled.
 pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let client = &settings.client;
     let clients = client.secure_client_port.is_some() || client.port_unification;
-    check_side(given, "ssl.", &settings.tls.client, clients, findings);
+    check_side(given, &SideKeys::of(&keys::CLIENT_TLS), &settings.tls.client, clients, findings);
     let quorum = &settings.quorum;
     let servers = quorum.is_distributed() && (quorum.ssl_quorum || quorum.port_unification);
-    check_side(given, "ssl.quorum.", &settings.tls.quorum, servers, findings);
+    check_side(given, &SideKeys::of(&keys::QUORUM_TLS), &settings.tls.quorum, servers, findings);
     let metrics = &settings.metrics;
     let scraped = metrics.prometheus && metrics.https_port.is_some();
-    check_side(given, METRICS, &metrics.tls, scraped, findings);
+    check_side(given, &SideKeys::METRICS, &metrics.tls, scraped, findings);
     let admin = &settings.admin;
     if admin.enable_server && admin.need_client_auth && !admin.force_https {
-        let (key, what) = (
-            "admin.needClientAuth",
-            "the admin server also accepts plain HTTP, which needs no client certificate",
-        );
-        findings.warn(&location_of(given, key), key, what, "set admin.forceHttps=true");
+        let key = keys::ADMIN_NEED_CLIENT_AUTH;
+        let what = "the admin server also accepts plain HTTP, which needs no client certificate";
+        findings.warn(&location_of(given, key), key.id(), what, "set admin.forceHttps=true");
     }
     if clients && settings.auth.ssl_auth_provider != "x509" {
         let what = format!(
@@ -42,8 +77,8 @@ pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings)
             clip(&settings.auth.ssl_auth_provider)
         );
         findings.error(
-            &location_of(given, "ssl.authProvider"),
-            "ssl.authProvider",
+            &location_of(given, keys::SSL_AUTH_PROVIDER),
+            keys::SSL_AUTH_PROVIDER.id(),
             what,
             "remove this setting",
         );
@@ -60,8 +95,8 @@ pub fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, key
     // The first matching prefix decides, so `ssl.quorum.` must precede `ssl.`.
     let sides = [
         // The admin server uses the quorum's certificates for HTTPS.
-        ("ssl.quorum.", between || https),
-        ("ssl.", client.secure_client_port.is_some() || client.port_unification),
+        (keys::QUORUM_TLS.prefix, between || https),
+        (keys::CLIENT_TLS.prefix, client.secure_client_port.is_some() || client.port_unification),
         (METRICS, metrics.prometheus && metrics.https_port.is_some()),
         ("metricsProvider.http", metrics.prometheus),
     ];
@@ -83,41 +118,52 @@ pub fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, key
     }
 }
 
-/// Checks the TLS keys that start with `prefix`. `used` says whether TLS is enabled for these connections.
-fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, findings: &mut Findings) {
-    let key = |name: &str| format!("{prefix}{name}");
-    check_protocols(given, prefix, side, findings);
-    check_suites(given, &key("ciphersuites"), side, findings);
-    for (name, store) in [("keyStore", &side.key_store), ("trustStore", &side.trust_store)] {
+/// Checks the TLS keys of one kind of connection. `used` says whether TLS is enabled for these connections.
+fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, findings: &mut Findings) {
+    let prefix = tls.prefix;
+    check_protocols(given, tls, side, findings);
+    check_suites(given, tls.ciphersuites, side, findings);
+    for (key, store) in [(tls.key_store, &side.key_store), (tls.trust_store, &side.trust_store)] {
         let by_name = store
             .location
             .as_ref()
             .is_some_and(|l| l.extension().is_some_and(|e| e.eq_ignore_ascii_case("bcfks")));
         if store.kind == Some(StoreKind::Bcfks) || (store.kind.is_none() && by_name) {
-            let id = key(&format!("{name}.location"));
             let cure = "convert it with keytool -importkeystore -srcstoretype BCFKS -deststoretype PKCS12";
             findings.error(
-                &location_of(given, &id),
-                &id,
+                &location_of(given, key),
+                key.id(),
                 "stores in the BCFKS format are not supported",
                 cure,
             );
         }
     }
-    let id = key("crl");
-    if side.crl && side.crl_path.is_empty() {
+    if let Some(key) = tls.crl
+        && side.crl
+        && side.crl_path.is_empty()
+    {
         let what = "this key is true, but no file with a certificate revocation list is configured";
-        findings.error(&location_of(given, &id), &id, what, format!("add {prefix}crlPath=/path/to/list.pem"));
+        findings.error(
+            &location_of(given, key),
+            key.id(),
+            what,
+            format!("add {prefix}crlPath=/path/to/list.pem"),
+        );
     }
     if !used {
         return;
     }
-    let id = key("keyStore.location");
+    let key = tls.key_store;
     if side.key_store.location.is_none() {
         let cure = "set it to the file that holds the server's key and certificate";
-        findings.error(&location_of(given, &id), &id, "TLS is enabled, but no key store is configured", cure);
+        findings.error(
+            &location_of(given, key),
+            key.id(),
+            "TLS is enabled, but no key store is configured",
+            cure,
+        );
     }
-    let id = key("trustStore.location");
+    let key = tls.trust_store;
     if side.trust_store.location.is_none() && side.client_auth != ClientAuth::None {
         let off = if prefix == METRICS {
             "need.client.auth=false and metricsProvider.ssl.want.client.auth=false"
@@ -126,49 +172,52 @@ fn check_side(given: &ParsedValues, prefix: &str, side: &TlsSide, used: bool, fi
         };
         let cure = format!("set it to the file that holds the trusted CA certificates, or set {prefix}{off}");
         findings.error(
-            &location_of(given, &id),
-            &id,
+            &location_of(given, key),
+            key.id(),
             "client certificates are requested, but no trust store is configured",
             cure,
         );
     }
 }
 
-fn check_protocols(given: &ParsedValues, prefix: &str, side: &TlsSide, findings: &mut Findings) {
-    let enabled = format!("{prefix}enabledProtocols");
+fn check_protocols(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, findings: &mut Findings) {
+    let enabled = tls.enabled_protocols;
     for name in unknown(&side.enabled_protocols, &PROTOCOLS) {
         let what = format!("the protocol {} is not supported", clip(name));
-        findings.warn(&location_of(given, &enabled), &enabled, what, "use TLSv1.3, TLSv1.2 or both");
+        findings.warn(&location_of(given, enabled), enabled.id(), what, "use TLSv1.3, TLSv1.2 or both");
     }
     let versions = versions(side.protocol.as_deref(), &side.enabled_protocols);
-    let id = if side.enabled_protocols.is_empty() { format!("{prefix}protocol") } else { enabled };
+    let (location, name) = match tls.protocol {
+        Some(protocol) if side.enabled_protocols.is_empty() => (location_of(given, protocol), protocol.id()),
+        _ => (location_of(given, enabled), enabled.id()),
+    };
     if versions.is_empty() {
         findings.error(
-            &location_of(given, &id),
-            &id,
+            &location,
+            name,
             "this setting does not allow any supported TLS version",
             "use TLSv1.3, TLSv1.2 or both",
         );
-    } else if versions == ["TLSv1.3"] && prefix == "ssl." {
+    } else if versions == ["TLSv1.3"] && tls.prefix == keys::CLIENT_TLS.prefix {
         let what = "only TLS 1.3 is enabled, but clients older than ZooKeeper 3.9 use TLS 1.2 by default";
-        findings.note(&location_of(given, &id), &id, what, "remove this key to allow both versions");
+        findings.note(&location, name, what, "remove this key to allow both versions");
     }
 }
 
-fn check_suites(given: &ParsedValues, id: &str, side: &TlsSide, findings: &mut Findings) {
+fn check_suites(given: &ParsedValues, key: TypedKey<Vec<String>>, side: &TlsSide, findings: &mut Findings) {
     let missing = unknown(&side.ciphersuites, &SUITES);
     if missing.is_empty() {
         return;
     }
     if missing.len() == side.ciphersuites.len() {
         let cure = "list suites that use AES-GCM or ChaCha20 (TLS_AES_*, TLS_ECDHE_*), or remove this key";
-        findings.error(&location_of(given, id), id, "none of these cipher suites is supported", cure);
+        findings.error(&location_of(given, key), key.id(), "none of these cipher suites is supported", cure);
     } else {
         let what =
             format!("these cipher suites are not supported and are ignored: {}", clip(&missing.join(", ")));
         findings.warn(
-            &location_of(given, id),
-            id,
+            &location_of(given, key),
+            key.id(),
             what,
             "remove them; suites that use CBC or lack forward secrecy are not available",
         );

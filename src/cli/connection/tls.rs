@@ -66,7 +66,7 @@ impl TlsArgs {
         let has_properties = login.properties.keys().any(|name| name.starts_with("zookeeper.ssl."));
         let mut side = match settings.filter(|_| !has_properties) {
             Some(settings) => from_server_settings(settings),
-            None => TlsSide::from_properties("ssl.", &|name| login.property(name).map(str::to_owned))
+            None => TlsSide::from_properties(&|name| login.property(name).map(str::to_owned))
                 .map_err(ClientError::Config)?,
         };
         for (file, store) in [(&self.tls_ca, &mut side.trust_store), (&self.tls_cert, &mut side.key_store)] {

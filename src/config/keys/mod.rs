@@ -4,6 +4,10 @@
 //! and how far Oxkeeper supports it. The loader, `oxkeeper check`, `oxkeeper keys` and the generator of
 //! `docs/configuration.md` all use this table. The entries are split by topic over the submodules.
 //!
+//! An entry that the code refers to starts with a name and a type, as in `TICK_TIME: i64 = ...`. This defines
+//! the constant [`TICK_TIME`], a [`TypedKey`], which is the only way to read the key's value. To add a setting,
+//! add such an entry and read it in `settings`, for example with `given.number(keys::TICK_TIME)`.
+//!
 //! # Invariants
 //!
 //! * Every key of ZooKeeper 3.9.5 has an entry, with both its zoo.cfg name and its system property.
@@ -18,12 +22,22 @@ mod quorum;
 mod storage;
 mod throttle;
 mod tls;
+mod typed;
 mod vocabulary;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+pub use access::*;
+pub use basic::*;
+pub use net::*;
+pub use operate::*;
+pub use quorum::*;
+pub use storage::*;
+pub use throttle::*;
+pub use tls::*;
+pub use typed::{Family, TypedKey};
 pub use vocabulary::{Area, ConfigValueKind, KeySupport};
 
 /// One entry of the key table.
@@ -50,7 +64,7 @@ pub struct Key {
 
 impl Key {
     /// Returns the identifier of the key: its zoo.cfg name if it has one, and otherwise its system property.
-    pub fn id(&self) -> &'static str {
+    pub const fn id(&self) -> &'static str {
         if self.name.is_empty() { self.property } else { self.name }
     }
 
@@ -102,7 +116,6 @@ pub fn all() -> impl Iterator<Item = &'static Key> {
 
 /// Lookup tables for the entries. Loading a configuration looks up each key several times.
 struct KeyTableIndex {
-    ids: HashMap<&'static str, &'static Key>,
     names: HashMap<&'static str, &'static Key>,
     properties: HashMap<&'static str, &'static Key>,
     /// The name prefixes of the key families, in table order.
@@ -113,15 +126,12 @@ struct KeyTableIndex {
 
 static INDEX: LazyLock<KeyTableIndex> = LazyLock::new(|| {
     let mut index = KeyTableIndex {
-        ids: HashMap::new(),
         names: HashMap::new(),
         properties: HashMap::new(),
         families: Vec::new(),
         property_families: Vec::new(),
     };
     for key in all() {
-        // If two entries have the same id, the first one is used.
-        index.ids.entry(key.id()).or_insert(key);
         match key.family() {
             None => drop(index.names.entry(key.name).or_insert(key)),
             // The entry `<any other key>` exists only for the documentation and must not match every name.
@@ -146,9 +156,10 @@ fn of_family(families: &[(&str, &'static Key)], name: &str) -> Option<&'static K
     families.iter().find(|(prefix, _)| name.starts_with(prefix)).map(|(_, key)| *key)
 }
 
-/// Returns the entry with the given id.
+/// Returns the first entry with the given id.
+#[cfg(test)]
 pub fn by_id(id: &str) -> Option<&'static Key> {
-    INDEX.ids.get(id).copied()
+    all().find(|key| key.id() == id)
 }
 
 /// Returns the entry for a zoo.cfg key. An exact match takes precedence over a key family.
@@ -193,10 +204,28 @@ pub const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
 ];
 
 /// Defines one part of the table as `KEYS`. Entries have the form
-/// `name property kind, default unit status, doc;` and are grouped in `area => { ... }` blocks.
+/// `name property kind, default unit status, doc;` and are grouped in `area => { ... }` blocks. An entry that
+/// is preceded by `HANDLE: Type =` also defines the constant `HANDLE`, a `TypedKey<Type>`.
 macro_rules! table {
-    ($($area:expr => { $($name:literal $property:literal $kind:expr, $default:literal $unit:literal $status:expr, $doc:literal;)* })*) => {
-        pub(super) const KEYS: &[Key] = &[$($(Key {
+    ($($area:expr => {$(
+        $($handle:ident: $type:ty =)?
+        $name:literal $property:literal $kind:expr, $default:literal $unit:literal $status:expr, $doc:literal;
+    )*})*) => {
+        pub(super) const KEYS: &[Key] =
+            &[$($(entry!($area, $name, $property, $kind, $default, $unit, $status, $doc),)*)*];
+
+        $($($(
+            pub const $handle: TypedKey<$type> =
+                TypedKey::new(&entry!($area, $name, $property, $kind, $default, $unit, $status, $doc));
+        )?)*)*
+    };
+}
+use table;
+
+/// Expands to one [`Key`].
+macro_rules! entry {
+    ($area:expr, $name:expr, $property:expr, $kind:expr, $default:expr, $unit:expr, $status:expr, $doc:expr) => {
+        Key {
             name: $name,
             property: $property,
             kind: $kind,
@@ -205,14 +234,18 @@ macro_rules! table {
             area: $area,
             status: $status,
             doc: $doc,
-        },)*)*];
+        }
     };
 }
-use table;
+use entry;
 
 /// Shorthands for writing table entries.
 mod row {
-    pub(super) use super::{Area, ConfigValueKind, Key, KeySupport, table};
+    pub(super) use std::path::PathBuf;
+    pub(super) use std::time::Duration;
+
+    pub(super) use super::super::secret::Secret;
+    pub(super) use super::{Area, ConfigValueKind, Family, Key, KeySupport, TypedKey, entry, table};
 
     pub(super) const BOOL: ConfigValueKind = ConfigValueKind::Bool;
     pub(super) const TEXT: ConfigValueKind = ConfigValueKind::Text;

@@ -15,103 +15,155 @@ const SCRIPTS: KeySupport =
 
 table! {
     Area::Admin => {
-        "admin.enableServer" "zookeeper.admin.enableServer" BOOL, "true" "" WORKS, "Run the HTTP admin server.";
-        "admin.serverAddress" "zookeeper.admin.serverAddress" HOST, "0.0.0.0" "" WORKS, "Address that the admin server binds to.";
-        "admin.serverPort" "zookeeper.admin.serverPort" PORT, "8080" "port" WORKS, "Port of the admin server.";
-        "admin.idleTimeout" "zookeeper.admin.idleTimeout" from(1), "30000" "ms" WORKS, "Time after which an idle admin connection is closed.";
-        "admin.commandURL" "zookeeper.admin.commandURL" TEXT, "/commands" "" WORKS, "URL path prefix of the admin commands.";
+        ADMIN_ENABLE_SERVER: bool =
+            "admin.enableServer" "zookeeper.admin.enableServer" BOOL, "true" "" WORKS, "Run the HTTP admin server.";
+        ADMIN_SERVER_ADDRESS: String =
+            "admin.serverAddress" "zookeeper.admin.serverAddress" HOST, "0.0.0.0" "" WORKS, "Address that the admin server binds to.";
+        ADMIN_SERVER_PORT: i64 =
+            "admin.serverPort" "zookeeper.admin.serverPort" PORT, "8080" "port" WORKS, "Port of the admin server.";
+        ADMIN_IDLE_TIMEOUT: i64 =
+            "admin.idleTimeout" "zookeeper.admin.idleTimeout" from(1), "30000" "ms" WORKS, "Time after which an idle admin connection is closed.";
+        ADMIN_COMMAND_URL: String =
+            "admin.commandURL" "zookeeper.admin.commandURL" TEXT, "/commands" "" WORKS, "URL path prefix of the admin commands.";
         "admin.httpVersion" "zookeeper.admin.httpVersion" ANY_INT, "11" "" no_effect("the admin server always uses HTTP/1.1"), "HTTP version of ZooKeeper's admin server.";
-        "admin.portUnification" "zookeeper.admin.portUnification" BOOL, "false" "" WORKS, "Accept both HTTP and HTTPS on the admin port.";
-        "admin.forceHttps" "zookeeper.admin.forceHttps" BOOL, "false" "" WORKS, "Accept only HTTPS on the admin port.";
-        "admin.needClientAuth" "zookeeper.admin.needClientAuth" BOOL, "false" "" WORKS, "Require HTTPS clients to present a certificate. Plain HTTP is still accepted unless \
-             admin.forceHttps is also set.";
-        "admin.rateLimiterIntervalInMS" "zookeeper.admin.rateLimiterIntervalInMS" from(0), "300000" "ms" WORKS, "Minimum time between two snapshot commands, and between two restore commands.";
-        "admin.snapshot.enabled" "zookeeper.admin.snapshot.enabled" BOOL, "true" "" WORKS, "Enable the snapshot command.";
-        "admin.restore.enabled" "zookeeper.admin.restore.enabled" BOOL, "true" "" WORKS, "Enable the restore command.";
-        "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). If \
-             any admin.auth key is set, or if admin.serverAddress is not a loopback address, \
-             unauthenticated clients can read only health and metrics.";
-        "admin.auth.kerberos.keytab" "zookeeper.admin.auth.kerberos.keytab" PATH, "" "" WORKS, "Keytab with the key of the HTTP service. If unset, the server's own keytab is used.";
-        "admin.auth.kerberos.principal" "zookeeper.admin.auth.kerberos.principal" TEXT, "HTTP" "" WORKS, "The HTTP service's principal in that keytab. Give either a full principal, or only the \
-             service name to accept any key of that service.";
-        "admin.auth.x509" "zookeeper.admin.auth.x509" BOOL, "false" "" WORKS, "Request a certificate from HTTPS clients, and use its subject as an identity of the x509 \
-             scheme. With admin.needClientAuth, the certificate is mandatory.";
-        "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Accept a user name and password (HTTP Basic, or ZooKeeper's digest scheme) over TLS or \
-             from the local machine.";
-        "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "Grants read-only access to an identity, written as scheme:id. The id * matches every \
-             identity of the scheme, except for the digest scheme.";
-        "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
-             connections, close sessions and transfer leadership.";
-        "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an identity the operate role and also lets it take and restore snapshots. Super \
-             users can always do this. If no roles are assigned, so can users who have all permissions \
-             in the ACL of /, unless that ACL lets anyone change it.";
+        ADMIN_PORT_UNIFICATION: bool =
+            "admin.portUnification" "zookeeper.admin.portUnification" BOOL, "false" "" WORKS, "Accept both HTTP and HTTPS on the admin port.";
+        ADMIN_FORCE_HTTPS: bool =
+            "admin.forceHttps" "zookeeper.admin.forceHttps" BOOL, "false" "" WORKS, "Accept only HTTPS on the admin port.";
+        ADMIN_NEED_CLIENT_AUTH: bool =
+            "admin.needClientAuth" "zookeeper.admin.needClientAuth" BOOL, "false" "" WORKS, "Require HTTPS clients to present a certificate. Plain HTTP is still accepted unless \
+                 admin.forceHttps is also set.";
+        ADMIN_RATE_LIMITER_INTERVAL_IN_MS: i64 =
+            "admin.rateLimiterIntervalInMS" "zookeeper.admin.rateLimiterIntervalInMS" from(0), "300000" "ms" WORKS, "Minimum time between two snapshot commands, and between two restore commands.";
+        ADMIN_SNAPSHOT_ENABLED: bool =
+            "admin.snapshot.enabled" "zookeeper.admin.snapshot.enabled" BOOL, "true" "" WORKS, "Enable the snapshot command.";
+        ADMIN_RESTORE_ENABLED: bool =
+            "admin.restore.enabled" "zookeeper.admin.restore.enabled" BOOL, "true" "" WORKS, "Enable the restore command.";
+        ADMIN_AUTH_KERBEROS: bool =
+            "admin.auth.kerberos" "zookeeper.admin.auth.kerberos" BOOL, "false" "" WORKS, "Allow admin clients to authenticate with Kerberos (SPNEGO, the HTTP Negotiate scheme). If \
+                 any admin.auth key is set, or if admin.serverAddress is not a loopback address, \
+                 unauthenticated clients can read only health and metrics.";
+        ADMIN_AUTH_KERBEROS_KEYTAB: PathBuf =
+            "admin.auth.kerberos.keytab" "zookeeper.admin.auth.kerberos.keytab" PATH, "" "" WORKS, "Keytab with the key of the HTTP service. If unset, the server's own keytab is used.";
+        ADMIN_AUTH_KERBEROS_PRINCIPAL: String =
+            "admin.auth.kerberos.principal" "zookeeper.admin.auth.kerberos.principal" TEXT, "HTTP" "" WORKS, "The HTTP service's principal in that keytab. Give either a full principal, or only the \
+                 service name to accept any key of that service.";
+        ADMIN_AUTH_X509: bool =
+            "admin.auth.x509" "zookeeper.admin.auth.x509" BOOL, "false" "" WORKS, "Request a certificate from HTTPS clients, and use its subject as an identity of the x509 \
+                 scheme. With admin.needClientAuth, the certificate is mandatory.";
+        ADMIN_AUTH_DIGEST: bool =
+            "admin.auth.digest" "zookeeper.admin.auth.digest" BOOL, "true" "" WORKS, "Accept a user name and password (HTTP Basic, or ZooKeeper's digest scheme) over TLS or \
+                 from the local machine.";
+        ADMIN_AUTH_READ: Family =
+            "admin.auth.read.<n>" "zookeeper.admin.auth.read.<n>" TEXT, "" "" WORKS, "Grants read-only access to an identity, written as scheme:id. The id * matches every \
+                 identity of the scheme, except for the digest scheme.";
+        ADMIN_AUTH_OPERATE: Family =
+            "admin.auth.operate.<n>" "zookeeper.admin.auth.operate.<n>" TEXT, "" "" WORKS, "Grants an identity read access and also lets it reset statistics, set the trace mask, shed \
+                 connections, close sessions and transfer leadership.";
+        ADMIN_AUTH_RESTORE: Family =
+            "admin.auth.restore.<n>" "zookeeper.admin.auth.restore.<n>" TEXT, "" "" WORKS, "Grants an identity the operate role and also lets it take and restore snapshots. Super \
+                 users can always do this. If no roles are assigned, so can users who have all permissions \
+                 in the ACL of /, unless that ACL lets anyone change it.";
     }
     Area::Metrics => {
-        "metricsProvider.className" "" class(&["org.apache.zookeeper.metrics.impl.DefaultMetricsProvider", "org.apache.zookeeper.metrics.impl.NullMetricsProvider", "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"]), "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider" "" WORKS, "Selects how metrics are published. DefaultMetricsProvider makes them available to mntr, \
-             PrometheusMetricsProvider also serves them over HTTP, and NullMetricsProvider publishes \
-             none.";
-        "metricsProvider.httpHost" "" HOST, "0.0.0.0" "" WORKS, "Address that the metrics listener binds to.";
-        "metricsProvider.httpPort" "" PORT, "7000" "port" WORKS, "Plain HTTP port of the metrics listener. If metricsProvider.httpsPort is set, this port is \
-             opened only if it is also set explicitly.";
-        "metricsProvider.exportJvmInfo" "" BOOL, "true" "" WORKS, "Also export process metrics.";
-        "metricsProvider.jvmAliases" "" BOOL, "false" "" WORKS, "Also export the jvm_ series that existing ZooKeeper alert rules expect, with values \
-             derived from process metrics.";
-        "slow.operations.thresholdMs" "zookeeper.slow.operations.thresholdMs" from(0), "1000" "ms" WORKS, "Requests that take longer than this are logged with their client and operation, counted, \
-             and listed by the admin server. 0 disables this.";
-        "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, "Age at which the realm expires a key in the keytab. Metrics use it to report the time \
-             until expiry. 0 means unknown.";
+        METRICS_PROVIDER_CLASS_NAME: String =
+            "metricsProvider.className" "" class(&["org.apache.zookeeper.metrics.impl.DefaultMetricsProvider", "org.apache.zookeeper.metrics.impl.NullMetricsProvider", "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"]), "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider" "" WORKS, "Selects how metrics are published. DefaultMetricsProvider makes them available to mntr, \
+                 PrometheusMetricsProvider also serves them over HTTP, and NullMetricsProvider publishes \
+                 none.";
+        METRICS_PROVIDER_HTTP_HOST: String =
+            "metricsProvider.httpHost" "" HOST, "0.0.0.0" "" WORKS, "Address that the metrics listener binds to.";
+        METRICS_PROVIDER_HTTP_PORT: i64 =
+            "metricsProvider.httpPort" "" PORT, "7000" "port" WORKS, "Plain HTTP port of the metrics listener. If metricsProvider.httpsPort is set, this port is \
+                 opened only if it is also set explicitly.";
+        METRICS_PROVIDER_EXPORT_JVM_INFO: bool =
+            "metricsProvider.exportJvmInfo" "" BOOL, "true" "" WORKS, "Also export process metrics.";
+        METRICS_PROVIDER_JVM_ALIASES: bool =
+            "metricsProvider.jvmAliases" "" BOOL, "false" "" WORKS, "Also export the jvm_ series that existing ZooKeeper alert rules expect, with values \
+                 derived from process metrics.";
+        SLOW_OPERATIONS_THRESHOLD_MS: i64 =
+            "slow.operations.thresholdMs" "zookeeper.slow.operations.thresholdMs" from(0), "1000" "ms" WORKS, "Requests that take longer than this are logged with their client and operation, counted, \
+                 and listed by the admin server. 0 disables this.";
+        KERBEROS_KEYTAB_MAX_AGE_DAYS: i64 =
+            "kerberos.keytab.maxAgeDays" "zookeeper.kerberos.keytab.maxAgeDays" from(0), "0" "days" WORKS, "Age at which the realm expires a key in the keytab. Metrics use it to report the time \
+                 until expiry. 0 means unknown.";
         "metricsProvider.numWorkerThreads" "" ANY_INT, "1" "threads" SUMMARIES, "Number of threads that update ZooKeeper's Prometheus summaries.";
         "metricsProvider.maxQueueSize" "" from(1), "1000000" "tasks" SUMMARIES, "Queue size for updates of ZooKeeper's Prometheus summaries.";
         "metricsProvider.workerShutdownTimeoutMs" "" long(0), "1000" "ms" SUMMARIES, "How long ZooKeeper waits for its summary threads at shutdown.";
-        "metricsProvider.httpsPort" "" int(-1, 65_535), "-1" "port" WORKS, "HTTPS port of the metrics listener. -1 disables it. This key comes from ZooKeeper 3.10.";
+        METRICS_PROVIDER_HTTPS_PORT: i64 =
+            "metricsProvider.httpsPort" "" int(-1, 65_535), "-1" "port" WORKS, "HTTPS port of the metrics listener. -1 disables it. This key comes from ZooKeeper 3.10.";
         "metricsProvider.prometheusMetricsSummaryRotateIntervalSeconds" "" ANY_INT, "60" "s" RESERVED, "Time window of Prometheus summaries.";
-        "metricsProvider.ssl.keyStore.location" "" PATH, "" "" WORKS, "Key store of the metrics listener.";
-        "metricsProvider.ssl.keyStore.password" "" SECRET, "" "" WORKS, "Password of the metrics listener's key store.";
-        "metricsProvider.ssl.keyStore.type" "" STORES, "" "" WORKS, "Format of the metrics listener's key store.";
-        "metricsProvider.ssl.trustStore.location" "" PATH, "" "" WORKS, "Trust store of the metrics listener.";
-        "metricsProvider.ssl.trustStore.password" "" SECRET, "" "" WORKS, "Password of the metrics listener's trust store.";
-        "metricsProvider.ssl.trustStore.type" "" STORES, "" "" WORKS, "Format of the metrics listener's trust store.";
-        "metricsProvider.ssl.need.client.auth" "" BOOL, "true" "" WORKS, "Require metrics clients to present a certificate.";
-        "metricsProvider.ssl.want.client.auth" "" BOOL, "true" "" WORKS, "Request a certificate from metrics clients without requiring one.";
-        "metricsProvider.ssl.enabledProtocols" "" LIST, "" "" WORKS, "TLS protocol versions that the metrics listener accepts.";
-        "metricsProvider.ssl.ciphersuites" "" LIST, "" "" WORKS, "Cipher suites that the metrics listener accepts.";
+        METRICS_PROVIDER_SSL_KEY_STORE_LOCATION: PathBuf =
+            "metricsProvider.ssl.keyStore.location" "" PATH, "" "" WORKS, "Key store of the metrics listener.";
+        METRICS_PROVIDER_SSL_KEY_STORE_PASSWORD: Secret =
+            "metricsProvider.ssl.keyStore.password" "" SECRET, "" "" WORKS, "Password of the metrics listener's key store.";
+        METRICS_PROVIDER_SSL_KEY_STORE_TYPE: String =
+            "metricsProvider.ssl.keyStore.type" "" STORES, "" "" WORKS, "Format of the metrics listener's key store.";
+        METRICS_PROVIDER_SSL_TRUST_STORE_LOCATION: PathBuf =
+            "metricsProvider.ssl.trustStore.location" "" PATH, "" "" WORKS, "Trust store of the metrics listener.";
+        METRICS_PROVIDER_SSL_TRUST_STORE_PASSWORD: Secret =
+            "metricsProvider.ssl.trustStore.password" "" SECRET, "" "" WORKS, "Password of the metrics listener's trust store.";
+        METRICS_PROVIDER_SSL_TRUST_STORE_TYPE: String =
+            "metricsProvider.ssl.trustStore.type" "" STORES, "" "" WORKS, "Format of the metrics listener's trust store.";
+        METRICS_PROVIDER_SSL_NEED_CLIENT_AUTH: bool =
+            "metricsProvider.ssl.need.client.auth" "" BOOL, "true" "" WORKS, "Require metrics clients to present a certificate.";
+        METRICS_PROVIDER_SSL_WANT_CLIENT_AUTH: bool =
+            "metricsProvider.ssl.want.client.auth" "" BOOL, "true" "" WORKS, "Request a certificate from metrics clients without requiring one.";
+        METRICS_PROVIDER_SSL_ENABLED_PROTOCOLS: Vec<String> =
+            "metricsProvider.ssl.enabledProtocols" "" LIST, "" "" WORKS, "TLS protocol versions that the metrics listener accepts.";
+        METRICS_PROVIDER_SSL_CIPHERSUITES: Vec<String> =
+            "metricsProvider.ssl.ciphersuites" "" LIST, "" "" WORKS, "Cipher suites that the metrics listener accepts.";
         "metricsProvider.httpVersion" "" ANY_INT, "11" "" RESERVED, "HTTP version of the metrics listener.";
-        "metricsProvider.<other>" "" SECRET, "" "" no_effect("the built-in providers have no further settings"), "Settings of a custom metrics provider.";
-        "leader.ackLoggingFrequency" "zookeeper.leader.ackLoggingFrequency" ANY_INT, "1000" "proposals" WORKS, "Measure the acknowledgement latency of one in this many proposals. 0 or less disables the \
-             measurement.";
+        METRICS_PROVIDER_OTHER: Family =
+            "metricsProvider.<other>" "" SECRET, "" "" no_effect("the built-in providers have no further settings"), "Settings of a custom metrics provider.";
+        LEADER_ACK_LOGGING_FREQUENCY: i64 =
+            "leader.ackLoggingFrequency" "zookeeper.leader.ackLoggingFrequency" ANY_INT, "1000" "proposals" WORKS, "Measure the acknowledgement latency of one in this many proposals. 0 or less disables the \
+                 measurement.";
     }
     Area::Audit => {
-        "audit.enable" "zookeeper.audit.enable" BOOL, "false" "" WORKS, "Write an audit log of writes, authentications, sessions and every denied request.";
-        "audit.layout" "zookeeper.audit.layout" word(&["java", "mrs", "json"]), "java" "" WORKS, "Format of audit records. `java` has ZooKeeper's tab-separated fields, `mrs` has the fields \
-             of FusionInsight MRS separated by question marks, and `json` is the most detailed.";
-        "audit.file" "zookeeper.audit.file" PATH, "" "" WORKS, "Path of the audit log file, whose records are hash-chained. If unset, records go to the \
-             server's log, as in ZooKeeper.";
-        "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, "Size at which the audit file is rotated. At most 4096.";
-        "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, "Number of audit files to keep, including the current one. At most 10000. Older files are \
-             deleted. If one client floods the log, the records of other clients are preserved in \
-             additional files, up to half this number plus one.";
-        "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "What happens when too many audit records are waiting to be written. `block` makes requests \
-             wait, and `drop` discards records and counts them. With audit.required, requests always \
-             wait.";
-        "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "Start writes and administrative actions, and send replies, only after their audit records \
-             are on disk. The server serves no requests while the audit file cannot be written, and \
-             must be restarted after a failed sync. Requires audit.enable and audit.file.";
-        "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a \
-             key store) is world-readable, or if it is group-readable and owned by the server's user.";
-        "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, "Allow core dumps and debuggers, which can expose secrets. Also print panic messages, which \
-             may contain data.";
-        "rescue.socket" "zookeeper.rescue.socket" PATH, "" "" WORKS, "Path of a local socket through which root can give a session super user rights for a few \
-             minutes (oxkeeper rescue), transfer leadership (oxkeeper transfer) or promote a second \
-             site (oxkeeper promote). If unset, no socket is created.";
-        "systemd.readyWhen" "zookeeper.systemd.readyWhen" word(&["started", "quorum"]), "started" "" WORKS, "When an ensemble member notifies systemd that it is ready. With `started`, it does so as \
-             soon as it takes part in the ensemble. With `quorum`, it waits until it serves clients.";
+        AUDIT_ENABLE: bool =
+            "audit.enable" "zookeeper.audit.enable" BOOL, "false" "" WORKS, "Write an audit log of writes, authentications, sessions and every denied request.";
+        AUDIT_LAYOUT: String =
+            "audit.layout" "zookeeper.audit.layout" word(&["java", "mrs", "json"]), "java" "" WORKS, "Format of audit records. `java` has ZooKeeper's tab-separated fields, `mrs` has the fields \
+                 of FusionInsight MRS separated by question marks, and `json` is the most detailed.";
+        AUDIT_FILE: PathBuf =
+            "audit.file" "zookeeper.audit.file" PATH, "" "" WORKS, "Path of the audit log file, whose records are hash-chained. If unset, records go to the \
+                 server's log, as in ZooKeeper.";
+        AUDIT_FILE_MAX_SIZE_MB: i64 =
+            "audit.file.maxSizeMB" "zookeeper.audit.file.maxSizeMB" int(1, 4096), "30" "MiB" WORKS, "Size at which the audit file is rotated. At most 4096.";
+        AUDIT_FILE_MAX_COUNT: i64 =
+            "audit.file.maxCount" "zookeeper.audit.file.maxCount" int(1, 10_000), "20" "files" WORKS, "Number of audit files to keep, including the current one. At most 10000. Older files are \
+                 deleted. If one client floods the log, the records of other clients are preserved in \
+                 additional files, up to half this number plus one.";
+        AUDIT_WHEN_FULL: String =
+            "audit.whenFull" "zookeeper.audit.whenFull" word(&["block", "drop"]), "block" "" WORKS, "What happens when too many audit records are waiting to be written. `block` makes requests \
+                 wait, and `drop` discards records and counts them. With audit.required, requests always \
+                 wait.";
+        AUDIT_REQUIRED: bool =
+            "audit.required" "zookeeper.audit.required" BOOL, "false" "" WORKS, "Start writes and administrative actions, and send replies, only after their audit records \
+                 are on disk. The server serves no requests while the audit file cannot be written, and \
+                 must be restarted after a failed sync. Requires audit.enable and audit.file.";
+        SECRETS_STRICT_PERMISSIONS: bool =
+            "secrets.strictPermissions" "zookeeper.secrets.strictPermissions" BOOL, "false" "" WORKS, "Refuse to start if a file with secrets (zoo.cfg, java.env, the JAAS file, a keytab or a \
+                 key store) is world-readable, or if it is group-readable and owned by the server's user.";
+        PROCESS_CORE_DUMPS: bool =
+            "process.coreDumps" "zookeeper.process.coreDumps" BOOL, "false" "" WORKS, "Allow core dumps and debuggers, which can expose secrets. Also print panic messages, which \
+                 may contain data.";
+        RESCUE_SOCKET: PathBuf =
+            "rescue.socket" "zookeeper.rescue.socket" PATH, "" "" WORKS, "Path of a local socket through which root can give a session super user rights for a few \
+                 minutes (oxkeeper rescue), transfer leadership (oxkeeper transfer) or promote a second \
+                 site (oxkeeper promote). If unset, no socket is created.";
+        SYSTEMD_READY_WHEN: String =
+            "systemd.readyWhen" "zookeeper.systemd.readyWhen" word(&["started", "quorum"]), "started" "" WORKS, "When an ensemble member notifies systemd that it is ready. With `started`, it does so as \
+                 soon as it takes part in the ensemble. With `quorum`, it waits until it serves clients.";
         "audit.impl.class" "zookeeper.audit.impl.class" class(&["org.apache.zookeeper.audit.Slf4jAuditLogger"]), "org.apache.zookeeper.audit.Slf4jAuditLogger" "" no_effect("the audit logger is built in"), "Java class that writes the audit log.";
     }
     Area::Debug => {
-        "fsync.warningthresholdms" "zookeeper.fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "Log a warning when syncing the transaction log takes longer than this.";
+        FSYNC_WARNING_THRESHOLD_MS: i64 =
+            "fsync.warningthresholdms" "zookeeper.fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "Log a warning when syncing the transaction log takes longer than this.";
         "" "fsync.warningthresholdms" long(0), "1000" "ms" WORKS, "Alternative name for the key fsync.warningthresholdms. The property with the zookeeper \
              prefix takes precedence.";
-        "forceSnapshotSync" "zookeeper.forceSnapshotSync" BOOL, "false" "" WORKS, "Always synchronize a lagging server by sending it a full snapshot.";
+        FORCE_SNAPSHOT_SYNC: bool =
+            "forceSnapshotSync" "zookeeper.forceSnapshotSync" BOOL, "false" "" WORKS, "Always synchronize a lagging server by sending it a full snapshot.";
         "messageTracker.BufferSize" "zookeeper.messageTracker.BufferSize" ANY_INT, "10" "messages" KeySupport::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Number of recent packets between servers to keep for logging.";
         "messageTracker.Enabled" "zookeeper.messageTracker.Enabled" BOOL, "false" "" KeySupport::NotImplemented("the log gives the reason why a connection ended, but not its last packets"), "Log the most recent packets when a connection between servers fails.";
         "pathStats.enabled" "zookeeper.pathStats.enabled" BOOL, "false" "" PATHS, "Sample requests to find the most frequently used paths.";

@@ -4,6 +4,8 @@
 
 use super::row::*;
 
+pub use single::*;
+
 const STORES: ConfigValueKind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
 const CLIENT_AUTH: ConfigValueKind = word(&["NONE", "WANT", "NEED", ""]);
 const CONTEXT: KeySupport = KeySupport::Refused(
@@ -22,14 +24,71 @@ const NO_DETECTION: KeySupport = KeySupport::NoMeaning(
 );
 const PROTOCOLS: ConfigValueKind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"]);
 
-/// Expands to an array of the TLS entries for the key prefix `$p`.
+/// Handles for the TLS keys under one prefix, either [`CLIENT_TLS`] or [`QUORUM_TLS`].
+#[derive(Debug)]
+pub struct TlsKeys {
+    pub prefix: &'static str,
+    pub protocol: TypedKey<String>,
+    pub enabled_protocols: TypedKey<Vec<String>>,
+    pub ciphersuites: TypedKey<Vec<String>>,
+    pub key_store_location: TypedKey<PathBuf>,
+    pub key_store_password: TypedKey<Secret>,
+    pub key_store_password_path: TypedKey<PathBuf>,
+    pub key_store_type: TypedKey<String>,
+    pub trust_store_location: TypedKey<PathBuf>,
+    pub trust_store_password: TypedKey<Secret>,
+    pub trust_store_password_path: TypedKey<PathBuf>,
+    pub trust_store_type: TypedKey<String>,
+    pub context_supplier_class: TypedKey<String>,
+    pub hostname_verification: TypedKey<bool>,
+    pub client_hostname_verification: TypedKey<bool>,
+    pub allowed_names: TypedKey<Vec<String>>,
+    pub allow_reverse_dns_lookup: TypedKey<bool>,
+    pub crl: TypedKey<bool>,
+    pub crl_path: TypedKey<Vec<String>>,
+    pub ocsp: TypedKey<bool>,
+    pub client_auth: TypedKey<String>,
+    pub handshake_detection_timeout_millis: TypedKey<i64>,
+}
+
+impl TlsKeys {
+    /// Returns the entries of all fields, in the order in which the documentation lists them.
+    const fn entries(&self) -> [Key; 21] {
+        [
+            *self.protocol.entry(),
+            *self.enabled_protocols.entry(),
+            *self.ciphersuites.entry(),
+            *self.key_store_location.entry(),
+            *self.key_store_password.entry(),
+            *self.key_store_password_path.entry(),
+            *self.key_store_type.entry(),
+            *self.trust_store_location.entry(),
+            *self.trust_store_password.entry(),
+            *self.trust_store_password_path.entry(),
+            *self.trust_store_type.entry(),
+            *self.context_supplier_class.entry(),
+            *self.hostname_verification.entry(),
+            *self.client_hostname_verification.entry(),
+            *self.allowed_names.entry(),
+            *self.allow_reverse_dns_lookup.entry(),
+            *self.crl.entry(),
+            *self.crl_path.entry(),
+            *self.ocsp.entry(),
+            *self.client_auth.entry(),
+            *self.handshake_detection_timeout_millis.entry(),
+        ]
+    }
+}
+
+/// Expands to the [`TlsKeys`] for the key prefix `$p`.
 ///
 /// `$detect` is the status of `handshakeDetectionTimeoutMillis`. `$client_names` and `$reverse` are the
 /// defaults of `clientHostnameVerification` and `allowReverseDnsLookup`.
 macro_rules! side {
     ($area:expr, $p:literal, $status:expr, $detect:expr, $client_names:literal, $reverse:literal) => {
-        [
-            row!(
+        TlsKeys {
+            prefix: $p,
+            protocol: row!(
                 $area,
                 $p,
                 "protocol",
@@ -40,7 +99,7 @@ macro_rules! side {
                 "The TLS version to accept if enabledProtocols is not set. `TLS` accepts both 1.3 and \
                  1.2. TLSv1.1 is refused."
             ),
-            row!(
+            enabled_protocols: row!(
                 $area,
                 $p,
                 "enabledProtocols",
@@ -50,7 +109,7 @@ macro_rules! side {
                 $status,
                 "TLS versions to accept: TLSv1.3, TLSv1.2 or both."
             ),
-            row!(
+            ciphersuites: row!(
                 $area,
                 $p,
                 "ciphersuites",
@@ -60,7 +119,7 @@ macro_rules! side {
                 $status,
                 "Cipher suites to accept, by their Java names and in order of preference."
             ),
-            row!(
+            key_store_location: row!(
                 $area,
                 $p,
                 "keyStore.location",
@@ -70,8 +129,17 @@ macro_rules! side {
                 $status,
                 "File that holds this server's private key and certificate chain."
             ),
-            row!($area, $p, "keyStore.password", SECRET, "", "", $status, "Password of the key store."),
-            row!(
+            key_store_password: row!(
+                $area,
+                $p,
+                "keyStore.password",
+                SECRET,
+                "",
+                "",
+                $status,
+                "Password of the key store."
+            ),
+            key_store_password_path: row!(
                 $area,
                 $p,
                 "keyStore.passwordPath",
@@ -81,7 +149,7 @@ macro_rules! side {
                 $status,
                 "File that holds the password of the key store. Takes precedence over keyStore.password."
             ),
-            row!(
+            key_store_type: row!(
                 $area,
                 $p,
                 "keyStore.type",
@@ -92,7 +160,7 @@ macro_rules! side {
                 "Format of the key store. If unset, the file extension determines it. BCFKS is not \
                  supported."
             ),
-            row!(
+            trust_store_location: row!(
                 $area,
                 $p,
                 "trustStore.location",
@@ -102,8 +170,17 @@ macro_rules! side {
                 $status,
                 "File that holds the trusted certificates."
             ),
-            row!($area, $p, "trustStore.password", SECRET, "", "", $status, "Password of the trust store."),
-            row!(
+            trust_store_password: row!(
+                $area,
+                $p,
+                "trustStore.password",
+                SECRET,
+                "",
+                "",
+                $status,
+                "Password of the trust store."
+            ),
+            trust_store_password_path: row!(
                 $area,
                 $p,
                 "trustStore.passwordPath",
@@ -113,7 +190,7 @@ macro_rules! side {
                 $status,
                 "File that holds the password of the trust store. Takes precedence over trustStore.password."
             ),
-            row!(
+            trust_store_type: row!(
                 $area,
                 $p,
                 "trustStore.type",
@@ -124,7 +201,7 @@ macro_rules! side {
                 "Format of the trust store. If unset, the file extension determines it. BCFKS is not \
                  supported."
             ),
-            row!(
+            context_supplier_class: row!(
                 $area,
                 $p,
                 "context.supplier.class",
@@ -134,7 +211,7 @@ macro_rules! side {
                 CONTEXT,
                 "Java class that supplies the TLS context."
             ),
-            row!(
+            hostname_verification: row!(
                 $area,
                 $p,
                 "hostnameVerification",
@@ -144,7 +221,7 @@ macro_rules! side {
                 $status,
                 "Verify the host name in the peer's certificate."
             ),
-            row!(
+            client_hostname_verification: row!(
                 $area,
                 $p,
                 "clientHostnameVerification",
@@ -155,7 +232,7 @@ macro_rules! side {
                 "Also verify the host name in the certificate of a peer that connects to this server. \
                  Requires hostnameVerification."
             ),
-            row!(
+            allowed_names: row!(
                 $area,
                 $p,
                 "allowedNames",
@@ -168,7 +245,7 @@ macro_rules! side {
                  servers a host from the server lines, is always accepted. Between servers, the list \
                  applies to the certificates of both ends."
             ),
-            row!(
+            allow_reverse_dns_lookup: row!(
                 $area,
                 $p,
                 "allowReverseDnsLookup",
@@ -178,7 +255,7 @@ macro_rules! side {
                 NO_RESOLVER,
                 "Accept a certificate that matches a name found by reverse DNS lookup."
             ),
-            row!(
+            crl: row!(
                 $area,
                 $p,
                 "crl",
@@ -188,7 +265,7 @@ macro_rules! side {
                 $status,
                 "Check certificates against the revocation lists in crlPath."
             ),
-            row!(
+            crl_path: row!(
                 $area,
                 $p,
                 "crlPath",
@@ -199,7 +276,7 @@ macro_rules! side {
                 "Files that hold certificate revocation lists, in PEM or DER format. Setting this key \
                  enables the revocation check."
             ),
-            row!(
+            ocsp: row!(
                 $area,
                 $p,
                 "ocsp",
@@ -209,7 +286,7 @@ macro_rules! side {
                 OCSP,
                 "Check the revocation status of certificates with OCSP."
             ),
-            row!(
+            client_auth: row!(
                 $area,
                 $p,
                 "clientAuth",
@@ -220,7 +297,7 @@ macro_rules! side {
                 "Whether a connecting peer must present a certificate (NEED), is asked for an optional \
                  one (WANT), or is not asked (NONE)."
             ),
-            row!(
+            handshake_detection_timeout_millis: row!(
                 $area,
                 $p,
                 "handshakeDetectionTimeoutMillis",
@@ -231,13 +308,13 @@ macro_rules! side {
                 "On a port that accepts both TLS and plaintext, how long to wait for the first bytes \
                  that identify the protocol."
             ),
-        ]
+        }
     };
 }
 
 macro_rules! row {
     ($area:expr, $p:literal, $name:literal, $kind:expr, $default:literal, $unit:literal, $status:expr, $doc:literal) => {
-        Key {
+        TypedKey::new(&Key {
             name: concat!($p, $name),
             property: concat!("zookeeper.", $p, $name),
             kind: $kind,
@@ -246,12 +323,17 @@ macro_rules! row {
             area: $area,
             status: $status,
             doc: $doc,
-        }
+        })
     };
 }
 
-const CLIENT_KEYS: [Key; 21] = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
-const QUORUM_KEYS: [Key; 21] = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
+/// The keys `ssl.*`.
+pub const CLIENT_TLS: TlsKeys = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
+/// The keys `ssl.quorum.*`.
+pub const QUORUM_TLS: TlsKeys = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
+
+const CLIENT_KEYS: [Key; 21] = CLIENT_TLS.entries();
+const QUORUM_KEYS: [Key; 21] = QUORUM_TLS.entries();
 
 /// The TLS keys that exist only once, rather than under both prefixes.
 mod single {
@@ -259,24 +341,35 @@ mod single {
 
     table! {
         Area::TlsClient => {
-            "secureClientPort" "" PORT, "" "port" WORKS, "Port for TLS client connections.";
-            "secureClientPortAddress" "" HOST, "" "" WORKS, "Address that the secure client port binds to. If unset, it binds to all addresses. \
-                 Requires secureClientPort.";
-            "client.portUnification" "zookeeper.client.portUnification" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the client port.";
-            "client.certReload" "zookeeper.client.certReload" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists when their files change.";
-            "netty.server.outstandingHandshake.limit" "zookeeper.netty.server.outstandingHandshake.limit" ANY_INT, "-1" "handshakes" WORKS, "Maximum number of TLS handshakes in progress. Further connections are closed. -1 \
-                 selects the built-in limit.";
-            "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop new TLS connections while the server is not serving requests.";
-            "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Authentication scheme for identities from client certificates. Only x509 is supported.";
+            SECURE_CLIENT_PORT: i64 =
+                "secureClientPort" "" PORT, "" "port" WORKS, "Port for TLS client connections.";
+            SECURE_CLIENT_PORT_ADDRESS: String =
+                "secureClientPortAddress" "" HOST, "" "" WORKS, "Address that the secure client port binds to. If unset, it binds to all addresses. \
+                     Requires secureClientPort.";
+            CLIENT_PORT_UNIFICATION: bool =
+                "client.portUnification" "zookeeper.client.portUnification" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the client port.";
+            CLIENT_CERT_RELOAD: bool =
+                "client.certReload" "zookeeper.client.certReload" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists when their files change.";
+            OUTSTANDING_HANDSHAKE_LIMIT: i64 =
+                "netty.server.outstandingHandshake.limit" "zookeeper.netty.server.outstandingHandshake.limit" ANY_INT, "-1" "handshakes" WORKS, "Maximum number of TLS handshakes in progress. Further connections are closed. -1 \
+                     selects the built-in limit.";
+            EARLY_DROP_SECURE_HANDSHAKES: bool =
+                "netty.server.earlyDropSecureConnectionHandshakes" "zookeeper.netty.server.earlyDropSecureConnectionHandshakes" BOOL, "false" "" WORKS, "Drop new TLS connections while the server is not serving requests.";
+            SSL_AUTH_PROVIDER: String =
+                "ssl.authProvider" "zookeeper.ssl.authProvider" TEXT, "x509" "" WORKS, "Authentication scheme for identities from client certificates. Only x509 is supported.";
             "ssl.sslProvider" "zookeeper.ssl.sslProvider" word(&["JDK", "OPENSSL", "OPENSSL_REFCNT"]), "JDK" "" no_effect("Oxkeeper has a single, built-in TLS implementation"), "Selects the TLS implementation of ZooKeeper's Netty layer.";
-            "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "Setting this to true explicitly disables DIGEST-MD5, whereas the default does not. A \
-                 FIPS build always disables DIGEST-MD5.";
+            FIPS_MODE: bool =
+                "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "Setting this to true explicitly disables DIGEST-MD5, whereas the default does not. A \
+                     FIPS build always disables DIGEST-MD5.";
         }
         Area::TlsQuorum => {
-            "sslQuorum" "" BOOL, "false" "" WORKS, "Use TLS between servers.";
-            "portUnification" "" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the quorum and election ports.";
-            "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists used between servers when their \
-                 files change.";
+            SSL_QUORUM: bool =
+                "sslQuorum" "" BOOL, "false" "" WORKS, "Use TLS between servers.";
+            QUORUM_PORT_UNIFICATION: bool =
+                "portUnification" "" BOOL, "false" "" WORKS, "Accept both TLS and plaintext connections on the quorum and election ports.";
+            SSL_QUORUM_RELOAD_CERT_FILES: bool =
+                "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists used between servers when their \
+                     files change.";
         }
     }
 }

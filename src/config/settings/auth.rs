@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::super::digest_algorithm::DigestAlgorithm;
 use super::super::jaas;
+use super::super::keys;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 
@@ -85,45 +86,45 @@ pub struct AuthSettings {
 
 impl AuthSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let mut super_users: Vec<String> = given.text("superUser").into_iter().collect();
-        super_users.extend(given.family("superUser.").map(|(_, id)| id.to_owned()));
-        let providers = given.family("authProvider.");
+        let mut super_users: Vec<String> = given.text(keys::SUPER_USER).into_iter().collect();
+        super_users.extend(given.family(keys::EXTRA_SUPER_USERS).map(|(_, id)| id.to_owned()));
+        let providers = given.family(keys::AUTH_PROVIDERS);
         AuthSettings {
-            skip_acl: given.flag("skipACL"),
-            enable_eager_acl_check: given.flag("enableEagerACLCheck"),
-            digest_enabled: given.flag("DigestAuthenticationProvider.enabled"),
-            super_digest: given.secret("DigestAuthenticationProvider.superDigest"),
-            digest_alg: DigestAlgorithm::from_name(&given.word("DigestAuthenticationProvider.digestAlg"))
+            skip_acl: given.flag(keys::SKIP_ACL),
+            enable_eager_acl_check: given.flag(keys::ENABLE_EAGER_ACL_CHECK),
+            digest_enabled: given.flag(keys::DIGEST_AUTH_ENABLED),
+            super_digest: given.secret(keys::DIGEST_AUTH_SUPER_DIGEST),
+            digest_alg: DigestAlgorithm::from_name(&given.word(keys::DIGEST_AUTH_DIGEST_ALG))
                 .unwrap_or_default(),
-            ip_use_x_forwarded_for: given.flag("IPAuthenticationProvider.usexforwardedfor"),
-            x509_super_user: given.text("X509AuthenticationProvider.superUser"),
+            ip_use_x_forwarded_for: given.flag(keys::IP_AUTH_USE_X_FORWARDED_FOR),
+            x509_super_user: given.text(keys::X509_AUTH_SUPER_USER),
             super_users,
-            sasl_super_password: given.secret("SASLAuthenticationProvider.superPassword"),
-            let_any_sasl_user_do_x: given.text("letAnySaslUserDoX"),
-            ensemble_auth_names: given.list("ensembleAuthName"),
+            sasl_super_password: given.secret(keys::SASL_AUTH_SUPER_PASSWORD),
+            let_any_sasl_user_do_x: given.text(keys::LET_ANY_SASL_USER_DO_X),
+            ensemble_auth_names: given.list(keys::ENSEMBLE_AUTH_NAME),
             auth_providers: providers.map(|(n, c)| (n.to_owned(), c.to_owned())).collect(),
-            ssl_auth_provider: given.word("ssl.authProvider"),
-            compare_short_name: given.flag("acl.compare.shortName"),
-            enforce_auth_enabled: given.flag("enforce.auth.enabled"),
-            enforce_auth_schemes: given.list("enforce.auth.schemes"),
-            session_require_client_sasl_auth: given.flag("sessionRequireClientSASLAuth"),
-            allow_sasl_failed_clients: given.flag("allowSaslFailedClients"),
-            sasl_serverconfig: given.word("sasl.serverconfig"),
-            login_config: given.text("java.security.auth.login.config").map(|t| login_config(&t)),
-            krb5_conf: given.path("java.security.krb5.conf"),
-            kerberos_remove_host_from_principal: given.flag("kerberos.removeHostFromPrincipal"),
-            kerberos_remove_realm_from_principal: given.flag("kerberos.removeRealmFromPrincipal"),
-            kerberos_min_re_login_time_ms: given.long("kerberos.minReLoginTimeMs"),
-            auth_to_local: given.word("security.auth_to_local"),
-            kerberos_keytab: given.path("kerberos.keytab"),
-            kerberos_principal: given.text("kerberos.principal"),
-            without_login_per_source: given.number("sessionsWithoutLogin.maxPerSource"),
-            without_login_max: given.number("sessionsWithoutLogin.max"),
-            without_login_timeout_ms: given.number("sessionsWithoutLogin.timeoutMs"),
-            without_login_bytes: given.number("sessionsWithoutLogin.maxBytes"),
-            kerberos_allowed_realms: given.list("kerberos.allowedRealms"),
-            explicit_fips_mode: given.has("fips-mode").then(|| given.flag("fips-mode")),
-            require_kerberos_config: given.flag("requireKerberosConfig"),
+            ssl_auth_provider: given.word(keys::SSL_AUTH_PROVIDER),
+            compare_short_name: given.flag(keys::ACL_COMPARE_SHORT_NAME),
+            enforce_auth_enabled: given.flag(keys::ENFORCE_AUTH_ENABLED),
+            enforce_auth_schemes: given.list(keys::ENFORCE_AUTH_SCHEMES),
+            session_require_client_sasl_auth: given.flag(keys::SESSION_REQUIRE_CLIENT_SASL_AUTH),
+            allow_sasl_failed_clients: given.flag(keys::ALLOW_SASL_FAILED_CLIENTS),
+            sasl_serverconfig: given.word(keys::SASL_SERVERCONFIG),
+            login_config: given.path(keys::JAAS_CONFIG).map(|path| login_config(&path.to_string_lossy())),
+            krb5_conf: given.path(keys::KRB5_CONF),
+            kerberos_remove_host_from_principal: given.flag(keys::KERBEROS_REMOVE_HOST_FROM_PRINCIPAL),
+            kerberos_remove_realm_from_principal: given.flag(keys::KERBEROS_REMOVE_REALM_FROM_PRINCIPAL),
+            kerberos_min_re_login_time_ms: given.long(keys::KERBEROS_MIN_RE_LOGIN_TIME_MS),
+            auth_to_local: given.word(keys::SECURITY_AUTH_TO_LOCAL),
+            kerberos_keytab: given.path(keys::KERBEROS_KEYTAB),
+            kerberos_principal: given.text(keys::KERBEROS_PRINCIPAL),
+            without_login_per_source: given.number(keys::SESSIONS_WITHOUT_LOGIN_MAX_PER_SOURCE),
+            without_login_max: given.number(keys::SESSIONS_WITHOUT_LOGIN_MAX),
+            without_login_timeout_ms: given.number(keys::SESSIONS_WITHOUT_LOGIN_TIMEOUT_MS),
+            without_login_bytes: given.number(keys::SESSIONS_WITHOUT_LOGIN_MAX_BYTES),
+            kerberos_allowed_realms: given.list(keys::KERBEROS_ALLOWED_REALMS),
+            explicit_fips_mode: given.has(keys::FIPS_MODE).then(|| given.flag(keys::FIPS_MODE)),
+            require_kerberos_config: given.flag(keys::REQUIRE_KERBEROS_CONFIG),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::super::identity::ConfiguredId;
+use super::super::keys;
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 use super::super::values::is_host;
@@ -45,12 +46,12 @@ pub enum FourLw {
 
 impl FourLw {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let mut words: BTreeSet<String> = given.list("4lw.commands.whitelist").into_iter().collect();
+        let mut words: BTreeSet<String> = given.list(keys::FOUR_LETTER_WHITELIST).into_iter().collect();
         if words.contains("*") {
             return FourLw::All;
         }
         words.insert("srvr".to_owned());
-        if given.flag("readonlymode.enabled") {
+        if given.flag(keys::READONLYMODE_ENABLED) {
             words.insert("isro".to_owned());
         }
         FourLw::Only(words)
@@ -122,20 +123,25 @@ pub struct AdminAuth {
 
 impl AdminAuth {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let switches = ["kerberos", "kerberos.keytab", "kerberos.principal", "x509", "digest"]
-            .map(|k| format!("admin.auth.{k}"));
-        let named = |role: &str| -> Vec<ConfiguredId> {
-            given.family(&format!("admin.auth.{role}.")).map(|(_, id)| ConfiguredId::parse(id)).collect()
+        let has_switch = given.has(keys::ADMIN_AUTH_KERBEROS)
+            || given.has(keys::ADMIN_AUTH_KERBEROS_KEYTAB)
+            || given.has(keys::ADMIN_AUTH_KERBEROS_PRINCIPAL)
+            || given.has(keys::ADMIN_AUTH_X509)
+            || given.has(keys::ADMIN_AUTH_DIGEST);
+        let identities = |role| -> Vec<ConfiguredId> {
+            given.family(role).map(|(_, id)| ConfiguredId::parse(id)).collect()
         };
-        let (readers, operators, restorers) = (named("read"), named("operate"), named("restore"));
+        let readers = identities(keys::ADMIN_AUTH_READ);
+        let operators = identities(keys::ADMIN_AUTH_OPERATE);
+        let restorers = identities(keys::ADMIN_AUTH_RESTORE);
         let nobody = readers.is_empty() && operators.is_empty() && restorers.is_empty();
         AdminAuth {
-            is_configured: !nobody || switches.iter().any(|key| given.has(key)),
-            kerberos: given.flag("admin.auth.kerberos"),
-            kerberos_keytab: given.path("admin.auth.kerberos.keytab"),
-            kerberos_principal: given.word("admin.auth.kerberos.principal"),
-            x509: given.flag("admin.auth.x509"),
-            digest: given.flag("admin.auth.digest"),
+            is_configured: !nobody || has_switch,
+            kerberos: given.flag(keys::ADMIN_AUTH_KERBEROS),
+            kerberos_keytab: given.path(keys::ADMIN_AUTH_KERBEROS_KEYTAB),
+            kerberos_principal: given.word(keys::ADMIN_AUTH_KERBEROS_PRINCIPAL),
+            x509: given.flag(keys::ADMIN_AUTH_X509),
+            digest: given.flag(keys::ADMIN_AUTH_DIGEST),
             readers,
             operators,
             restorers,
@@ -145,22 +151,22 @@ impl AdminAuth {
 
 impl AdminSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let server_address = given.word("admin.serverAddress");
+        let server_address = given.word(keys::ADMIN_SERVER_ADDRESS);
         // An invalid port or address disables the admin server, as in ZooKeeper.
-        let can_listen = given.port("admin.serverPort").is_some() && is_host(&server_address);
+        let can_listen = given.port(keys::ADMIN_SERVER_PORT).is_some() && is_host(&server_address);
         AdminSettings {
-            enable_server: given.flag("admin.enableServer") && can_listen,
+            enable_server: given.flag(keys::ADMIN_ENABLE_SERVER) && can_listen,
             server_address,
-            server_port: given.port("admin.serverPort").unwrap_or(0),
-            idle_timeout: given.number("admin.idleTimeout"),
-            command_url: given.word("admin.commandURL"),
-            port_unification: given.flag("admin.portUnification"),
-            force_https: given.flag("admin.forceHttps"),
-            need_client_auth: given.flag("admin.needClientAuth"),
-            rate_limiter_interval_ms: given.number("admin.rateLimiterIntervalInMS"),
-            snapshot_enabled: given.flag("admin.snapshot.enabled"),
-            restore_enabled: given.flag("admin.restore.enabled"),
-            address_is_explicit: given.has("admin.serverPort") || given.has("admin.serverAddress"),
+            server_port: given.port(keys::ADMIN_SERVER_PORT).unwrap_or(0),
+            idle_timeout: given.number(keys::ADMIN_IDLE_TIMEOUT),
+            command_url: given.word(keys::ADMIN_COMMAND_URL),
+            port_unification: given.flag(keys::ADMIN_PORT_UNIFICATION),
+            force_https: given.flag(keys::ADMIN_FORCE_HTTPS),
+            need_client_auth: given.flag(keys::ADMIN_NEED_CLIENT_AUTH),
+            rate_limiter_interval_ms: given.number(keys::ADMIN_RATE_LIMITER_INTERVAL_IN_MS),
+            snapshot_enabled: given.flag(keys::ADMIN_SNAPSHOT_ENABLED),
+            restore_enabled: given.flag(keys::ADMIN_RESTORE_ENABLED),
+            address_is_explicit: given.has(keys::ADMIN_SERVER_PORT) || given.has(keys::ADMIN_SERVER_ADDRESS),
             auth: AdminAuth::read(given),
         }
     }
@@ -197,24 +203,24 @@ pub struct MetricsSettings {
 
 impl MetricsSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let own = given.family("metricsProvider.");
-        let https_port = u16::try_from(given.int("metricsProvider.httpsPort")).ok();
-        let http_port = given.port("metricsProvider.httpPort");
+        let own = given.family(keys::METRICS_PROVIDER_OTHER);
+        let https_port = u16::try_from(given.int(keys::METRICS_PROVIDER_HTTPS_PORT)).ok();
+        let http_port = given.port(keys::METRICS_PROVIDER_HTTP_PORT);
         // With an HTTPS port, plain HTTP is served only if its port is set explicitly and is a different one.
-        let plain = https_port.is_none() || given.has("metricsProvider.httpPort");
-        let provider = given.word("metricsProvider.className");
+        let plain = https_port.is_none() || given.has(keys::METRICS_PROVIDER_HTTP_PORT);
+        let provider = given.word(keys::METRICS_PROVIDER_CLASS_NAME);
         MetricsSettings {
             prometheus: provider.ends_with("PrometheusMetricsProvider"),
             null_provider: provider.ends_with("NullMetricsProvider"),
-            http_host: given.word("metricsProvider.httpHost"),
+            http_host: given.word(keys::METRICS_PROVIDER_HTTP_HOST),
             http_port: http_port.filter(|_| plain && http_port != https_port),
-            export_jvm_info: given.flag("metricsProvider.exportJvmInfo"),
-            jvm_aliases: given.flag("metricsProvider.jvmAliases"),
+            export_jvm_info: given.flag(keys::METRICS_PROVIDER_EXPORT_JVM_INFO),
+            jvm_aliases: given.flag(keys::METRICS_PROVIDER_JVM_ALIASES),
             https_port,
             tls: TlsSide::for_metrics(given),
-            slow_threshold_ms: given.limit("slow.operations.thresholdMs"),
-            keytab_max_age_days: given.limit("kerberos.keytab.maxAgeDays"),
-            ack_logging_frequency: given.limit("leader.ackLoggingFrequency"),
+            slow_threshold_ms: given.limit(keys::SLOW_OPERATIONS_THRESHOLD_MS),
+            keytab_max_age_days: given.limit(keys::KERBEROS_KEYTAB_MAX_AGE_DAYS),
+            ack_logging_frequency: given.limit(keys::LEADER_ACK_LOGGING_FREQUENCY),
             other: own.map(|(key, text)| (key.to_owned(), Secret::new(text))).collect(),
         }
     }
@@ -236,10 +242,10 @@ pub struct SafetySettings {
 impl SafetySettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         SafetySettings {
-            strict_permissions: given.flag("secrets.strictPermissions"),
-            core_dumps: given.flag("process.coreDumps"),
-            rescue_socket: given.path("rescue.socket"),
-            ready_with_quorum: given.word("systemd.readyWhen") == "quorum",
+            strict_permissions: given.flag(keys::SECRETS_STRICT_PERMISSIONS),
+            core_dumps: given.flag(keys::PROCESS_CORE_DUMPS),
+            rescue_socket: given.path(keys::RESCUE_SOCKET),
+            ready_with_quorum: given.word(keys::SYSTEMD_READY_WHEN) == "quorum",
         }
     }
 }
@@ -267,13 +273,13 @@ pub struct AuditSettings {
 impl AuditSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         AuditSettings {
-            enable: given.flag("audit.enable"),
-            layout: given.word("audit.layout"),
-            file: given.path("audit.file"),
-            file_max_size_mb: given.number("audit.file.maxSizeMB"),
-            file_max_count: given.number("audit.file.maxCount"),
-            drop_when_full: given.word("audit.whenFull") == "drop" && !given.flag("audit.required"),
-            required: given.flag("audit.required"),
+            enable: given.flag(keys::AUDIT_ENABLE),
+            layout: given.word(keys::AUDIT_LAYOUT),
+            file: given.path(keys::AUDIT_FILE),
+            file_max_size_mb: given.number(keys::AUDIT_FILE_MAX_SIZE_MB),
+            file_max_count: given.number(keys::AUDIT_FILE_MAX_COUNT),
+            drop_when_full: given.word(keys::AUDIT_WHEN_FULL) == "drop" && !given.flag(keys::AUDIT_REQUIRED),
+            required: given.flag(keys::AUDIT_REQUIRED),
         }
     }
 }

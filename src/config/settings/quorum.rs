@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::super::keys;
 use super::super::parsed_values::ParsedValues;
 use super::super::quorum::{Ensemble, MemberKind};
 
@@ -140,61 +141,68 @@ impl QuorumSettings {
     /// Builds the quorum settings from validated values. The loader fills in the members and the server id
     /// later, because they may come from other files.
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let or = |id, other| given.limit(id).unwrap_or(other);
-        let (init_limit, sync_limit) = (given.number("initLimit"), given.number("syncLimit"));
-        let sync_time = given.number("tickTime").saturating_mul(sync_limit);
+        let or = |key, other| given.limit(key).unwrap_or(other);
+        let (init_limit, sync_limit) = (given.number(keys::INIT_LIMIT), given.number(keys::SYNC_LIMIT));
+        let sync_time = given.number(keys::TICK_TIME).saturating_mul(sync_limit);
         QuorumSettings {
             ensemble: Ensemble::default(),
             last_seen: None,
             my_id: None,
-            peer_type: match given.word("peerType").as_str() {
+            peer_type: match given.word(keys::PEER_TYPE).as_str() {
                 "observer" => MemberKind::Observer,
                 _ => MemberKind::Participant,
             },
-            standalone_enabled: given.flag("standaloneEnabled"),
-            reconfig_enabled: given.flag("reconfigEnabled"),
-            dynamic_config_file: given.path("dynamicConfigFile"),
+            standalone_enabled: given.flag(keys::STANDALONE_ENABLED),
+            reconfig_enabled: given.flag(keys::RECONFIG_ENABLED),
+            dynamic_config_file: given.path(keys::DYNAMIC_CONFIG_FILE),
             config_file: None,
             init_limit,
             sync_limit,
-            connect_to_learner_master_limit: or("connectToLearnerMasterLimit", init_limit),
-            listen_on_all_ips: given.flag("quorumListenOnAllIPs"),
-            multi_address_enabled: given.flag("multiAddress.enabled"),
-            reachability_check_timeout_ms: given.number("multiAddress.reachabilityCheckTimeoutMs"),
-            reachability_check_enabled: given.flag("multiAddress.reachabilityCheckEnabled"),
-            oracle_path: given.path("oraclePath"),
-            snapshot_size_factor: Some(given.float("snapshotSizeFactor")).filter(|&f| f >= 0.0),
-            min_notification_interval: given.number("fastleader.minNotificationInterval"),
-            max_notification_interval: given.number("fastleader.maxNotificationInterval"),
-            max_time_to_wait_for_epoch: u32::try_from(given.int("leader.maxTimeToWaitForEpoch")).ok(),
-            election_hold_ms: u32::try_from(given.int("electionHoldMs")).unwrap_or(0),
-            peer_silence: u32::try_from(given.int("peerSilenceMs")).ok().filter(|ms| *ms > 0),
-            empty_member_wait: u32::try_from(given.int("emptyMemberWait")).ok(),
-            shutdown_drain: Duration::from_millis(given.number("shutdownDrainMs").into()),
-            epoch_end: given.number("leader.epochEnd"),
-            max_concurrent_snap_syncs: given.number("leader.maxConcurrentSnapSyncs"),
-            max_concurrent_diff_syncs: given.number("leader.maxConcurrentDiffSyncs"),
-            leader_serves: given.flag("leaderServes"),
-            linearizable_sync: given.flag("linearizableSync"),
-            leader_connect_delay_ms: given.number("leaderConnectDelayDuringRetryMs"),
-            cnx_timeout: given.number("cnxTimeout"),
-            quorum_cnxn_timeout_ms: or("quorumCnxnTimeoutMs", sync_time),
-            tcp_keep_alive: given.flag("tcpKeepAlive"),
-            election_port_bind_retry: given.limit("electionPortBindRetry"),
-            leader_nodelay: given.flag("leader.nodelay"),
-            follower_nodelay: given.flag("follower.nodelay"),
-            observer_master_port: given.port("observerMasterPort").filter(|&port| port > 0),
-            second_site: given.list("secondSite.servers").iter().filter_map(|id| id.parse().ok()).collect(),
-            site_bandwidth: given.limit("secondSite.bandwidth").map(|mbit| u64::from(mbit) * 1_000_000 / 8),
-            sync_enabled: given.flag("syncEnabled"),
-            observer_reconnect_delay_ms: given.long("observer.reconnectDelayMs"),
-            observer_election_delay_ms: given.long("observer.election.DelayMs"),
-            observer_master_size_limit: given.size("observerMaster.sizeLimit"),
-            force_snapshot_sync: given.flag("forceSnapshotSync"),
+            connect_to_learner_master_limit: or(keys::CONNECT_TO_LEARNER_MASTER_LIMIT, init_limit),
+            listen_on_all_ips: given.flag(keys::QUORUM_LISTEN_ON_ALL_IPS),
+            multi_address_enabled: given.flag(keys::MULTI_ADDRESS_ENABLED),
+            reachability_check_timeout_ms: given.number(keys::MULTI_ADDRESS_REACHABILITY_CHECK_TIMEOUT_MS),
+            reachability_check_enabled: given.flag(keys::MULTI_ADDRESS_REACHABILITY_CHECK_ENABLED),
+            oracle_path: given.path(keys::ORACLE_PATH),
+            snapshot_size_factor: Some(given.float(keys::SNAPSHOT_SIZE_FACTOR)).filter(|&f| f >= 0.0),
+            min_notification_interval: given.number(keys::FASTLEADER_MIN_NOTIFICATION_INTERVAL),
+            max_notification_interval: given.number(keys::FASTLEADER_MAX_NOTIFICATION_INTERVAL),
+            max_time_to_wait_for_epoch: u32::try_from(given.int(keys::LEADER_MAX_TIME_TO_WAIT_FOR_EPOCH))
+                .ok(),
+            election_hold_ms: u32::try_from(given.int(keys::ELECTION_HOLD_MS)).unwrap_or(0),
+            peer_silence: u32::try_from(given.int(keys::PEER_SILENCE_MS)).ok().filter(|ms| *ms > 0),
+            empty_member_wait: u32::try_from(given.int(keys::EMPTY_MEMBER_WAIT)).ok(),
+            shutdown_drain: Duration::from_millis(given.number(keys::SHUTDOWN_DRAIN_MS).into()),
+            epoch_end: given.number(keys::LEADER_EPOCH_END),
+            max_concurrent_snap_syncs: given.number(keys::LEADER_MAX_CONCURRENT_SNAP_SYNCS),
+            max_concurrent_diff_syncs: given.number(keys::LEADER_MAX_CONCURRENT_DIFF_SYNCS),
+            leader_serves: given.flag(keys::LEADER_SERVES),
+            linearizable_sync: given.flag(keys::LINEARIZABLE_SYNC),
+            leader_connect_delay_ms: given.number(keys::LEADER_CONNECT_DELAY_DURING_RETRY_MS),
+            cnx_timeout: given.number(keys::CNX_TIMEOUT),
+            quorum_cnxn_timeout_ms: or(keys::QUORUM_CNXN_TIMEOUT_MS, sync_time),
+            tcp_keep_alive: given.flag(keys::TCP_KEEP_ALIVE),
+            election_port_bind_retry: given.limit(keys::ELECTION_PORT_BIND_RETRY),
+            leader_nodelay: given.flag(keys::LEADER_NODELAY),
+            follower_nodelay: given.flag(keys::FOLLOWER_NODELAY),
+            observer_master_port: given.port(keys::OBSERVER_MASTER_PORT).filter(|&port| port > 0),
+            second_site: given
+                .list(keys::SECOND_SITE_SERVERS)
+                .iter()
+                .filter_map(|id| id.parse().ok())
+                .collect(),
+            site_bandwidth: given
+                .limit(keys::SECOND_SITE_BANDWIDTH)
+                .map(|mbit| u64::from(mbit) * 1_000_000 / 8),
+            sync_enabled: given.flag(keys::SYNC_ENABLED),
+            observer_reconnect_delay_ms: given.long(keys::OBSERVER_RECONNECT_DELAY_MS),
+            observer_election_delay_ms: given.long(keys::OBSERVER_ELECTION_DELAY_MS),
+            observer_master_size_limit: given.size(keys::OBSERVER_MASTER_SIZE_LIMIT),
+            force_snapshot_sync: given.flag(keys::FORCE_SNAPSHOT_SYNC),
             sasl: QuorumSasl::read(given),
-            ssl_quorum: given.flag("sslQuorum"),
-            port_unification: given.flag("portUnification"),
-            ssl_reload_cert_files: given.flag("sslQuorumReloadCertFiles"),
+            ssl_quorum: given.flag(keys::SSL_QUORUM),
+            port_unification: given.flag(keys::QUORUM_PORT_UNIFICATION),
+            ssl_reload_cert_files: given.flag(keys::SSL_QUORUM_RELOAD_CERT_FILES),
         }
     }
 
@@ -208,15 +216,15 @@ impl QuorumSettings {
 impl QuorumSasl {
     fn read(given: &ParsedValues) -> Self {
         QuorumSasl {
-            enable: given.flag("quorum.auth.enableSasl"),
-            server_require: given.flag("quorum.auth.serverRequireSasl"),
-            learner_require: given.flag("quorum.auth.learnerRequireSasl"),
-            learner_login_context: given.word("quorum.auth.learner.saslLoginContext"),
-            server_login_context: given.word("quorum.auth.server.saslLoginContext"),
-            service_principal: given.word("quorum.auth.kerberos.servicePrincipal"),
-            canonicalize_host_names: given.flag("kerberos.canonicalizeHostNames"),
-            server_realm: given.text("server.realm"),
-            allowed_principals: given.list("quorum.auth.allowedPrincipals"),
+            enable: given.flag(keys::QUORUM_AUTH_ENABLE_SASL),
+            server_require: given.flag(keys::QUORUM_AUTH_SERVER_REQUIRE_SASL),
+            learner_require: given.flag(keys::QUORUM_AUTH_LEARNER_REQUIRE_SASL),
+            learner_login_context: given.word(keys::QUORUM_AUTH_LEARNER_SASL_LOGIN_CONTEXT),
+            server_login_context: given.word(keys::QUORUM_AUTH_SERVER_SASL_LOGIN_CONTEXT),
+            service_principal: given.word(keys::QUORUM_AUTH_KERBEROS_SERVICE_PRINCIPAL),
+            canonicalize_host_names: given.flag(keys::KERBEROS_CANONICALIZE_HOST_NAMES),
+            server_realm: given.text(keys::SERVER_REALM),
+            allowed_principals: given.list(keys::QUORUM_AUTH_ALLOWED_PRINCIPALS),
         }
     }
 }

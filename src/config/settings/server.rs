@@ -7,6 +7,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::super::keys;
 use super::super::parsed_values::ParsedValues;
 
 /// Settings for the client listeners and their connection limits.
@@ -43,20 +44,19 @@ pub struct ClientSettings {
 impl ClientSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         ClientSettings {
-            client_port: given.port("clientPort"),
-            client_port_address: given.text("clientPortAddress"),
-            secure_client_port: given.port("secureClientPort"),
-            secure_client_port_address: given.text("secureClientPortAddress"),
-            client_port_listen_backlog: u32::try_from(given.int("clientPortListenBacklog")).ok(),
-            max_client_cnxns: given.limit("maxClientCnxns"),
-            max_cnxns: given.limit("maxCnxns"),
-            client_tcp_keep_alive: given.flag("clientTcpKeepAlive"),
-            sessionless_cnxn_timeout: given.number("nio.sessionlessCnxnTimeout"),
-            port_unification: given.flag("client.portUnification"),
-            cert_reload: given.flag("client.certReload"),
-            outstanding_handshake_limit: given.limit("netty.server.outstandingHandshake.limit"),
-            early_drop_secure_connection_handshakes: given
-                .flag("netty.server.earlyDropSecureConnectionHandshakes"),
+            client_port: given.port(keys::CLIENT_PORT),
+            client_port_address: given.text(keys::CLIENT_PORT_ADDRESS),
+            secure_client_port: given.port(keys::SECURE_CLIENT_PORT),
+            secure_client_port_address: given.text(keys::SECURE_CLIENT_PORT_ADDRESS),
+            client_port_listen_backlog: u32::try_from(given.int(keys::CLIENT_PORT_LISTEN_BACKLOG)).ok(),
+            max_client_cnxns: given.limit(keys::MAX_CLIENT_CNXNS),
+            max_cnxns: given.limit(keys::MAX_CNXNS),
+            client_tcp_keep_alive: given.flag(keys::CLIENT_TCP_KEEP_ALIVE),
+            sessionless_cnxn_timeout: given.number(keys::NIO_SESSIONLESS_CNXN_TIMEOUT),
+            port_unification: given.flag(keys::CLIENT_PORT_UNIFICATION),
+            cert_reload: given.flag(keys::CLIENT_CERT_RELOAD),
+            outstanding_handshake_limit: given.limit(keys::OUTSTANDING_HANDSHAKE_LIMIT),
+            early_drop_secure_connection_handshakes: given.flag(keys::EARLY_DROP_SECURE_HANDSHAKES),
         }
     }
 }
@@ -72,7 +72,7 @@ pub enum IpStack {
 
 impl IpStack {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        if given.flag("java.net.preferIPv4Stack") { IpStack::PreferIpv4 } else { IpStack::Dual }
+        if given.flag(keys::PREFER_IPV4_STACK) { IpStack::PreferIpv4 } else { IpStack::Dual }
     }
 }
 
@@ -95,19 +95,19 @@ pub struct SessionSettings {
 
 impl SessionSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let time = |id| i32::try_from(given.int(id)).unwrap_or(i32::MAX);
-        let tick_time = time("tickTime");
-        let ticks = |id, ticks: i32| match time(id) {
+        let time = |key| i32::try_from(given.int(key)).unwrap_or(i32::MAX);
+        let tick_time = time(keys::TICK_TIME);
+        let ticks = |key, ticks: i32| match time(key) {
             -1 => tick_time.saturating_mul(ticks),
             given => given,
         };
         SessionSettings {
             tick_time,
-            min_session_timeout: ticks("minSessionTimeout", 2),
-            max_session_timeout: ticks("maxSessionTimeout", 20),
-            local_sessions_enabled: given.flag("localSessionsEnabled"),
-            local_sessions_upgrading_enabled: given.flag("localSessionsUpgradingEnabled"),
-            readonlymode_enabled: given.flag("readonlymode.enabled"),
+            min_session_timeout: ticks(keys::MIN_SESSION_TIMEOUT, 2),
+            max_session_timeout: ticks(keys::MAX_SESSION_TIMEOUT, 20),
+            local_sessions_enabled: given.flag(keys::LOCAL_SESSIONS_ENABLED),
+            local_sessions_upgrading_enabled: given.flag(keys::LOCAL_SESSIONS_UPGRADING_ENABLED),
+            readonlymode_enabled: given.flag(keys::READONLYMODE_ENABLED),
         }
     }
 }
@@ -172,37 +172,37 @@ pub struct StorageSettings {
 
 impl StorageSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let kib = |id| Some(given.long(id)).filter(|&kib| kib > 0).map(|kib| kib << 10);
-        let data_dir = given.path("dataDir").unwrap_or_default();
-        let flush_delay = given.long("flushDelay");
+        let kib = |key| Some(given.long(key)).filter(|&kib| kib > 0).map(|kib| kib << 10);
+        let data_dir = given.path(keys::DATA_DIR).unwrap_or_default();
+        let flush_delay = given.long(keys::FLUSH_DELAY);
         StorageSettings {
-            data_log_dir: given.path("dataLogDir").unwrap_or_else(|| data_dir.clone()),
+            data_log_dir: given.path(keys::DATA_LOG_DIR).unwrap_or_else(|| data_dir.clone()),
             data_dir,
-            snap_retain_count: given.number("autopurge.snapRetainCount"),
-            purge_interval: given.interval("autopurge.purgeInterval"),
-            pre_alloc_size: kib("preAllocSize").unwrap_or(0),
-            snap_count: given.number("snapCount"),
-            snap_size_limit: kib("snapSizeLimitInKb"),
-            txn_log_size_limit: kib("txnLogSizeLimitInKb"),
-            force_sync: given.flag("forceSync"),
-            fsync_warning_threshold_ms: given.long("fsync.warningthresholdms"),
-            snapshot_compression: match given.word("snapshot.compression.method").as_str() {
+            snap_retain_count: given.number(keys::AUTOPURGE_SNAP_RETAIN_COUNT),
+            purge_interval: given.interval(keys::AUTOPURGE_PURGE_INTERVAL),
+            pre_alloc_size: kib(keys::PRE_ALLOC_SIZE).unwrap_or(0),
+            snap_count: given.number(keys::SNAP_COUNT),
+            snap_size_limit: kib(keys::SNAP_SIZE_LIMIT_IN_KB),
+            txn_log_size_limit: kib(keys::TXN_LOG_SIZE_LIMIT_IN_KB),
+            force_sync: given.flag(keys::FORCE_SYNC),
+            fsync_warning_threshold_ms: given.long(keys::FSYNC_WARNING_THRESHOLD_MS),
+            snapshot_compression: match given.word(keys::SNAPSHOT_COMPRESSION_METHOD).as_str() {
                 "gz" => Compression::Gzip,
                 "snappy" => Compression::Snappy,
                 _ => Compression::None,
             },
-            snapshot_trust_empty: given.flag("snapshot.trust.empty"),
-            datadir_autocreate: given.flag("datadir.autocreate"),
-            db_autocreate: given.flag("db.autocreate"),
-            self_repair: given.flag("selfRepair"),
-            serialize_last_processed_zxid: given.flag("serializeLastProcessedZxid.enabled"),
+            snapshot_trust_empty: given.flag(keys::SNAPSHOT_TRUST_EMPTY),
+            datadir_autocreate: given.flag(keys::DATADIR_AUTOCREATE),
+            db_autocreate: given.flag(keys::DB_AUTOCREATE),
+            self_repair: given.flag(keys::SELF_REPAIR),
+            serialize_last_processed_zxid: given.flag(keys::SERIALIZE_LAST_PROCESSED_ZXID_ENABLED),
             flush_delay,
-            max_write_queue_poll_time: match given.has("maxWriteQueuePollTime") {
-                true => given.long("maxWriteQueuePollTime"),
+            max_write_queue_poll_time: match given.has(keys::MAX_WRITE_QUEUE_POLL_TIME) {
+                true => given.long(keys::MAX_WRITE_QUEUE_POLL_TIME),
                 false => flush_delay / 3,
             },
-            max_batch_size: given.limit("maxBatchSize"),
-            commit_log_count: given.number("commitLogCount"),
+            max_batch_size: given.limit(keys::MAX_BATCH_SIZE),
+            commit_log_count: given.number(keys::COMMIT_LOG_COUNT),
         }
     }
 }
@@ -239,17 +239,17 @@ pub struct ThrottleSettings {
 impl ThrottleSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         ThrottleSettings {
-            global_outstanding_limit: given.number("globalOutstandingLimit"),
-            request_throttle_max_requests: given.limit("request_throttle_max_requests"),
-            request_throttle_stall_time: given.number("request_throttle_stall_time"),
-            request_throttle_drop_stale: given.flag("request_throttle_drop_stale"),
-            request_stale_latency_check: given.flag("request_stale_latency_check"),
-            request_stale_connection_check: given.flag("request_stale_connection_check"),
-            request_throttler_shutdown_timeout: given.number("request_throttler.shutdownTimeout"),
-            compatible_error_codes: given.flag("compatibleErrorCodes"),
-            throttled_op_wait_time: given.limit("throttled_op_wait_time"),
-            large_request_max_bytes: given.size("largeRequestMaxBytes"),
-            large_request_threshold: Some(given.size("largeRequestThreshold")).filter(|&n| n > 0),
+            global_outstanding_limit: given.number(keys::GLOBAL_OUTSTANDING_LIMIT),
+            request_throttle_max_requests: given.limit(keys::REQUEST_THROTTLE_MAX_REQUESTS),
+            request_throttle_stall_time: given.number(keys::REQUEST_THROTTLE_STALL_TIME),
+            request_throttle_drop_stale: given.flag(keys::REQUEST_THROTTLE_DROP_STALE),
+            request_stale_latency_check: given.flag(keys::REQUEST_STALE_LATENCY_CHECK),
+            request_stale_connection_check: given.flag(keys::REQUEST_STALE_CONNECTION_CHECK),
+            request_throttler_shutdown_timeout: given.number(keys::REQUEST_THROTTLER_SHUTDOWN_TIMEOUT),
+            compatible_error_codes: given.flag(keys::COMPATIBLE_ERROR_CODES),
+            throttled_op_wait_time: given.limit(keys::THROTTLED_OP_WAIT_TIME),
+            large_request_max_bytes: given.size(keys::LARGE_REQUEST_MAX_BYTES),
+            large_request_threshold: Some(given.size(keys::LARGE_REQUEST_THRESHOLD)).filter(|&n| n > 0),
             connection: ConnectionThrottle::read(given),
         }
     }
@@ -287,23 +287,23 @@ pub struct ConnectionThrottle {
 
 impl ConnectionThrottle {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let weight_enabled = given.flag("connection_throttle_weight_enabled");
-        let local = given.number("connection_throttle_local_session_weight");
-        let at_least_local = |id| given.number(id).max(local);
-        let global = at_least_local("connection_throttle_global_session_weight");
+        let weight_enabled = given.flag(keys::CONNECTION_THROTTLE_WEIGHT_ENABLED);
+        let local = given.number(keys::CONNECTION_THROTTLE_LOCAL_SESSION_WEIGHT);
+        let at_least_local = |key| given.number(key).max(local);
+        let global = at_least_local(keys::CONNECTION_THROTTLE_GLOBAL_SESSION_WEIGHT);
         let factor = if weight_enabled { global } else { 1 };
         ConnectionThrottle {
-            tokens: given.limit("connection_throttle_tokens").map(|n| n.saturating_mul(factor)),
-            fill_time: given.number("connection_throttle_fill_time"),
-            fill_count: given.number("connection_throttle_fill_count").saturating_mul(factor),
-            freeze_time: u32::try_from(given.int("connection_throttle_freeze_time")).ok(),
-            drop_increase: given.float("connection_throttle_drop_increase"),
-            drop_decrease: given.float("connection_throttle_drop_decrease"),
-            decrease_ratio: given.float("connection_throttle_decrease_ratio"),
+            tokens: given.limit(keys::CONNECTION_THROTTLE_TOKENS).map(|n| n.saturating_mul(factor)),
+            fill_time: given.number(keys::CONNECTION_THROTTLE_FILL_TIME),
+            fill_count: given.number(keys::CONNECTION_THROTTLE_FILL_COUNT).saturating_mul(factor),
+            freeze_time: u32::try_from(given.int(keys::CONNECTION_THROTTLE_FREEZE_TIME)).ok(),
+            drop_increase: given.float(keys::CONNECTION_THROTTLE_DROP_INCREASE),
+            drop_decrease: given.float(keys::CONNECTION_THROTTLE_DROP_DECREASE),
+            decrease_ratio: given.float(keys::CONNECTION_THROTTLE_DECREASE_RATIO),
             weight_enabled,
             global_session_weight: global,
             local_session_weight: local,
-            renew_session_weight: at_least_local("connection_throttle_renew_session_weight"),
+            renew_session_weight: at_least_local(keys::CONNECTION_THROTTLE_RENEW_SESSION_WEIGHT),
         }
     }
 }
@@ -319,11 +319,11 @@ pub struct SizeLimitSettings {
 
 impl SizeLimitSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        let jute_maxbuffer = given.size("jute.maxbuffer");
+        let jute_maxbuffer = given.size(keys::JUTE_MAXBUFFER);
         SizeLimitSettings {
             jute_maxbuffer,
-            jute_maxbuffer_extrasize: match given.has("jute.maxbuffer.extrasize") {
-                true => given.size("jute.maxbuffer.extrasize"),
+            jute_maxbuffer_extrasize: match given.has(keys::JUTE_MAXBUFFER_EXTRASIZE) {
+                true => given.size(keys::JUTE_MAXBUFFER_EXTRASIZE),
                 false => jute_maxbuffer.max(1024),
             },
         }
@@ -355,15 +355,17 @@ pub struct TreeSettings {
 impl TreeSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         TreeSettings {
-            digest_enabled: given.flag("digest.enabled"),
-            extended_types_enabled: given.flag("extendedTypesEnabled"),
-            emulate_353_ttl_nodes: given.flag("emulate353TTLNodes"),
-            enforce_quota: given.flag("enforceQuota"),
-            close_session_txn_enabled: given.flag("closeSessionTxn.enabled"),
-            container_check_interval_ms: given.number("znode.container.checkIntervalMs"),
-            container_max_per_minute: given.number("znode.container.maxPerMinute"),
-            container_max_never_used_interval_ms: Some(given.long("znode.container.maxNeverUsedIntervalMs"))
-                .filter(|&ms| ms > 0),
+            digest_enabled: given.flag(keys::DIGEST_ENABLED),
+            extended_types_enabled: given.flag(keys::EXTENDED_TYPES_ENABLED),
+            emulate_353_ttl_nodes: given.flag(keys::EMULATE_353_TTL_NODES),
+            enforce_quota: given.flag(keys::ENFORCE_QUOTA),
+            close_session_txn_enabled: given.flag(keys::CLOSE_SESSION_TXN_ENABLED),
+            container_check_interval_ms: given.number(keys::ZNODE_CONTAINER_CHECK_INTERVAL_MS),
+            container_max_per_minute: given.number(keys::ZNODE_CONTAINER_MAX_PER_MINUTE),
+            container_max_never_used_interval_ms: Some(
+                given.long(keys::ZNODE_CONTAINER_MAX_NEVER_USED_INTERVAL_MS),
+            )
+            .filter(|&ms| ms > 0),
         }
     }
 }

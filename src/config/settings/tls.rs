@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::super::finding::ConfigLocation;
 use super::super::java_values::interpret;
-use super::super::keys;
+use super::super::keys::{self, TlsKeys};
 use super::super::parsed_values::ParsedValues;
 use super::super::secret::Secret;
 use super::super::values::ValueCheck;
@@ -82,18 +82,15 @@ pub struct TlsSide {
 }
 
 impl TlsSide {
-    /// Builds a TLS configuration from system properties such as `zookeeper.ssl.*`. `prefix` is the prefix of
-    /// the corresponding zoo.cfg keys, such as `ssl.`, and `property` looks up a property by its full name.
+    /// Builds a client's TLS configuration from the system properties `zookeeper.ssl.*`. `property` looks up a
+    /// property by its full name.
     ///
     /// # Errors
     ///
     /// Returns a message that names the first property with an invalid value.
-    pub fn from_properties(
-        prefix: &str,
-        property: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<TlsSide, String> {
+    pub fn from_properties(property: &dyn Fn(&str) -> Option<String>) -> Result<TlsSide, String> {
         let mut given = ParsedValues::default();
-        for key in keys::all().filter(|key| key.name.starts_with(prefix)) {
+        for key in keys::all().filter(|key| key.name.starts_with(keys::CLIENT_TLS.prefix)) {
             let Some(text) = property(key.property) else { continue };
             match interpret(key, text.trim()) {
                 ValueCheck::Valid(value) | ValueCheck::Adjusted(value, ..) => {
@@ -103,30 +100,35 @@ impl TlsSide {
                 ValueCheck::Invalid(what, cure) => return Err(format!("{}: {what}: {cure}", key.property)),
             }
         }
-        Ok(TlsSide::read(&given, prefix))
+        Ok(TlsSide::read(&given, &keys::CLIENT_TLS))
     }
 
     /// Builds the TLS configuration of the metrics listener, which has fewer keys (`metricsProvider.ssl.*`).
     /// Client certificates are required by default.
     pub(super) fn for_metrics(given: &ParsedValues) -> Self {
-        let id = |name: &str| format!("metricsProvider.ssl.{name}");
-        let store = |name: &str| TlsStoreSettings {
-            location: given.path(&id(&format!("{name}.location"))),
-            password: given.secret(&id(&format!("{name}.password"))).unwrap_or_default(),
-            password_path: None,
-            kind: kind_of(&given.word(&id(&format!("{name}.type")))),
-        };
-        let client_auth = match (given.flag(&id("need.client.auth")), given.flag(&id("want.client.auth"))) {
+        let need = given.flag(keys::METRICS_PROVIDER_SSL_NEED_CLIENT_AUTH);
+        let want = given.flag(keys::METRICS_PROVIDER_SSL_WANT_CLIENT_AUTH);
+        let client_auth = match (need, want) {
             (true, _) => ClientAuth::Need,
             (false, true) => ClientAuth::Want,
             (false, false) => ClientAuth::None,
         };
         TlsSide {
             protocol: None,
-            enabled_protocols: given.list(&id("enabledProtocols")),
-            ciphersuites: given.list(&id("ciphersuites")),
-            key_store: store("keyStore"),
-            trust_store: store("trustStore"),
+            enabled_protocols: given.list(keys::METRICS_PROVIDER_SSL_ENABLED_PROTOCOLS),
+            ciphersuites: given.list(keys::METRICS_PROVIDER_SSL_CIPHERSUITES),
+            key_store: TlsStoreSettings {
+                location: given.path(keys::METRICS_PROVIDER_SSL_KEY_STORE_LOCATION),
+                password: given.secret(keys::METRICS_PROVIDER_SSL_KEY_STORE_PASSWORD).unwrap_or_default(),
+                password_path: None,
+                kind: kind_of(&given.word(keys::METRICS_PROVIDER_SSL_KEY_STORE_TYPE)),
+            },
+            trust_store: TlsStoreSettings {
+                location: given.path(keys::METRICS_PROVIDER_SSL_TRUST_STORE_LOCATION),
+                password: given.secret(keys::METRICS_PROVIDER_SSL_TRUST_STORE_PASSWORD).unwrap_or_default(),
+                password_path: None,
+                kind: kind_of(&given.word(keys::METRICS_PROVIDER_SSL_TRUST_STORE_TYPE)),
+            },
             hostname_verification: false,
             client_hostname_verification: false,
             allow_reverse_dns_lookup: false,
@@ -135,38 +137,41 @@ impl TlsSide {
             crl_path: Vec::new(),
             ocsp: false,
             client_auth,
-            handshake_detection_timeout_millis: given.number("ssl.handshakeDetectionTimeoutMillis"),
+            handshake_detection_timeout_millis: given
+                .number(keys::CLIENT_TLS.handshake_detection_timeout_millis),
         }
     }
 
-    fn read(given: &ParsedValues, prefix: &str) -> Self {
-        let id = |name: &str| format!("{prefix}{name}");
-        let kind = |name: &str| kind_of(&given.word(&id(name)));
-        let store = |name: &str| TlsStoreSettings {
-            location: given.path(&id(&format!("{name}.location"))),
-            password: given.secret(&id(&format!("{name}.password"))).unwrap_or_default(),
-            password_path: given.path(&id(&format!("{name}.passwordPath"))),
-            kind: kind(&format!("{name}.type")),
-        };
+    fn read(given: &ParsedValues, tls: &TlsKeys) -> Self {
         TlsSide {
-            protocol: given.text(&id("protocol")),
-            enabled_protocols: given.list(&id("enabledProtocols")),
-            ciphersuites: given.list(&id("ciphersuites")),
-            key_store: store("keyStore"),
-            trust_store: store("trustStore"),
-            hostname_verification: given.flag(&id("hostnameVerification")),
-            client_hostname_verification: given.flag(&id("clientHostnameVerification")),
-            allow_reverse_dns_lookup: given.flag(&id("allowReverseDnsLookup")),
-            allowed_names: given.list(&id("allowedNames")),
-            crl: given.flag(&id("crl")),
-            crl_path: given.list(&id("crlPath")).into_iter().map(PathBuf::from).collect(),
-            ocsp: given.flag(&id("ocsp")),
-            client_auth: match given.word(&id("clientAuth")).as_str() {
+            protocol: given.text(tls.protocol),
+            enabled_protocols: given.list(tls.enabled_protocols),
+            ciphersuites: given.list(tls.ciphersuites),
+            key_store: TlsStoreSettings {
+                location: given.path(tls.key_store_location),
+                password: given.secret(tls.key_store_password).unwrap_or_default(),
+                password_path: given.path(tls.key_store_password_path),
+                kind: kind_of(&given.word(tls.key_store_type)),
+            },
+            trust_store: TlsStoreSettings {
+                location: given.path(tls.trust_store_location),
+                password: given.secret(tls.trust_store_password).unwrap_or_default(),
+                password_path: given.path(tls.trust_store_password_path),
+                kind: kind_of(&given.word(tls.trust_store_type)),
+            },
+            hostname_verification: given.flag(tls.hostname_verification),
+            client_hostname_verification: given.flag(tls.client_hostname_verification),
+            allow_reverse_dns_lookup: given.flag(tls.allow_reverse_dns_lookup),
+            allowed_names: given.list(tls.allowed_names),
+            crl: given.flag(tls.crl),
+            crl_path: given.list(tls.crl_path).into_iter().map(PathBuf::from).collect(),
+            ocsp: given.flag(tls.ocsp),
+            client_auth: match given.word(tls.client_auth).as_str() {
                 "NONE" => ClientAuth::None,
                 "WANT" => ClientAuth::Want,
                 _ => ClientAuth::Need,
             },
-            handshake_detection_timeout_millis: given.number(&id("handshakeDetectionTimeoutMillis")),
+            handshake_detection_timeout_millis: given.number(tls.handshake_detection_timeout_millis),
         }
     }
 }
@@ -193,6 +198,9 @@ pub struct TlsSettings {
 
 impl TlsSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
-        TlsSettings { client: TlsSide::read(given, "ssl."), quorum: TlsSide::read(given, "ssl.quorum.") }
+        TlsSettings {
+            client: TlsSide::read(given, &keys::CLIENT_TLS),
+            quorum: TlsSide::read(given, &keys::QUORUM_TLS),
+        }
     }
 }

@@ -10,15 +10,20 @@
 use tracing::{info, warn};
 
 use crate::config::Settings;
-use crate::config::keys::by_name;
+use crate::config::keys::{self, by_name};
 use crate::error::Code;
 use crate::net::peering::PeerAuth;
 use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub const RELOADABLE_KEYS: [&str; 5] =
-    ["4lw.commands.whitelist", "globalOutstandingLimit", "limit.<name>.<what>", "maxClientCnxns", "maxCnxns"];
+pub const RELOADABLE_KEYS: [&str; 5] = [
+    keys::FOUR_LETTER_WHITELIST.id(),
+    keys::GLOBAL_OUTSTANDING_LIMIT.id(),
+    keys::LIMITS.id(),
+    keys::MAX_CLIENT_CNXNS.id(),
+    keys::MAX_CNXNS.id(),
+];
 
 /// The result of rereading the configuration.
 #[derive(Debug)]
@@ -82,7 +87,6 @@ fn log_changed_keys(changed: &[String]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::keys;
 
     #[test]
     fn every_reloadable_key_is_a_supported_key() {
