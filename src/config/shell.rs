@@ -237,7 +237,9 @@ impl ShellParser<'_> {
                         return Ok(());
                     }
                 };
-                let value = self.lookup(&name).filter(|v| !v.is_empty());
+                // `${NAME:-word}` replaces an empty value too, whereas `${NAME-word}` keeps it.
+                let keeps_empty = !rest.starts_with(':');
+                let value = self.lookup(&name).filter(|value| keeps_empty || !value.is_empty());
                 self.push_str(word, value.as_deref().unwrap_or(default))
             }
             Some('(') => {
@@ -350,6 +352,15 @@ SERVER_JVMFLAGS+=" -Dc=${MISSING:-d}"
         assert_eq!(names, ["E"]);
         let lines: Vec<usize> = env.skipped.iter().map(|s| s.0).collect();
         assert_eq!(lines, [1, 2, 3, 5, 7, 8, 9, 11, 13]);
+    }
+
+    #[test]
+    fn a_default_replaces_an_empty_value_only_with_a_colon() {
+        assert_eq!(value("E=\nA=${E-word}", "A").unwrap(), "");
+        assert_eq!(value("E=\nA=${E:-word}", "A").unwrap(), "word");
+        assert_eq!(value("A=${UNSET-word}", "A").unwrap(), "word");
+        assert_eq!(value("A=${UNSET:-word}", "A").unwrap(), "word");
+        assert_eq!(value("A=${HOME-word}", "A").unwrap(), "/home/zk");
     }
 
     #[test]
