@@ -327,9 +327,11 @@ impl JaasParser<'_> {
             self.advance(blanks);
             let end = if self.rest.starts_with("//") || (after_blank && self.rest.starts_with('#')) {
                 self.rest.find(['\n', '\r']).unwrap_or(self.rest.len())
-            } else if self.rest.starts_with("/*") {
-                let end = self.rest.find("*/");
-                end.map(|at| at + 2).ok_or_else(|| self.error("the end of a comment"))?
+            } else if let Some(body) = self.rest.strip_prefix("/*") {
+                // As in Java's `StreamTokenizer`, the opening `*` cannot also close the comment: `/*/` only
+                // starts one.
+                let (_, after) = body.split_once("*/").ok_or_else(|| self.error("the end of a comment"))?;
+                self.rest.len() - after.len()
             } else {
                 return Ok(());
             };

@@ -35,6 +35,14 @@ Ibm {
 }
 
 #[test]
+fn the_star_that_opens_a_comment_does_not_close_it() {
+    let names = |text| -> Vec<String> { read(text).unwrap().sections.into_iter().map(|s| s.name).collect() };
+    assert_eq!(names("/*/ A { }; */ B { };"), ["B"]);
+    assert_eq!(names("/**/ A { };"), ["A"]);
+    assert_eq!(read("/*/ A { };").unwrap_err().expected, "the end of a comment");
+}
+
+#[test]
 fn a_keytab_without_a_name_is_the_default_one() {
     let of = |options: &str| {
         let text = format!("S {{ com.sun.security.auth.module.Krb5LoginModule required {options}; }};");
