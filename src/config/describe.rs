@@ -292,21 +292,21 @@ mod tests {
         );
         assert!(text.lines().all(|line| line.len() <= 180), "a line is too long");
         let (keys, others) = markdown.split_once("## ZooKeeper's keys without").expect("all tables");
-        let (_, differences) = others.split_once("## Values that count").expect("all tables");
+        let (_, differences) = others.split_once("## Values that Oxkeeper interprets").expect("all tables");
         let with_meaning = all().filter(|key| !matches!(key.status, KeySupport::NoMeaning(_))).count();
         assert_eq!(keys.lines().filter(|line| line.starts_with("| `")).count(), with_meaning);
-        assert!(differences.contains("| `admin.enableServer` | `False` | False | Off is off"));
+        assert!(differences.contains("| `admin.enableServer` | `False` | False | Oxkeeper ignores case"));
     }
 
     #[test]
     fn a_row_reads_as_a_sentence() {
         let page = markdown();
         for row in [
-            "| `tickTime` (zoo.cfg only) | number from 1, ms | 3000 | Length of a tick,",
+            "| `tickTime` (zoo.cfg only) | integer, at least 1, ms | 3000 | Length of a tick,",
             "| `<any other key>` (-Dzookeeper.\\<key>) | text |  | Unknown keys are kept",
             "| `syncEnabled` (-Dzookeeper.observer.syncEnabled) | an observer always writes",
-            "| `$JVMFLAGS` | environment variable |  | Flags of the server",
-            "| `autopurge.snapRetainCount` (zoo.cfg only) | number from 3, snapshots | 3 |",
+            "| `$JVMFLAGS` | environment variable |  | JVM flags for the server",
+            "| `autopurge.snapRetainCount` (zoo.cfg only) | integer, at least 3, snapshots | 3 |",
         ] {
             assert!(page.contains(row), "{row}");
         }
