@@ -10,6 +10,7 @@
 
 use super::error::ClientError;
 use crate::config::Secret;
+use crate::config::client_properties;
 use crate::config::jaas::{parse_jaas, path};
 use crate::kerberos::digest_md5::CLIENTS;
 use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
@@ -77,13 +78,13 @@ impl LoginOptions {
     pub fn outward(&self, read: ReadFile<'_>) -> Result<Option<InitiatorConfig>, ClientError> {
         let credentials = match self.plain(read)? {
             Some(credentials) => credentials,
-            None if !self.is("zookeeper.sasl.client", true) => return Ok(None),
+            None if !self.is(client_properties::SASL_ENABLED, true) => return Ok(None),
             None => match self.jaas(read)? {
                 Some(credentials) => credentials,
                 None => return Ok(None),
             },
         };
-        let fips = self.property("zookeeper.fips-mode").map(|v| v.eq_ignore_ascii_case("true"));
+        let fips = self.property(client_properties::FIPS_MODE).map(|v| v.eq_ignore_ascii_case("true"));
         Ok(Some(InitiatorConfig { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
     }
 
@@ -92,10 +93,10 @@ impl LoginOptions {
         let text = |name: &str| self.property(name).map(str::to_owned);
         let default = ServiceRule::default();
         ServiceRule {
-            principal: self.server_principal.clone().or_else(|| text("zookeeper.server.principal")),
-            username: text("zookeeper.sasl.client.username").unwrap_or(default.username),
-            canonicalize: self.is("zookeeper.sasl.client.canonicalize.hostname", default.canonicalize),
-            realm: text("zookeeper.server.realm"),
+            principal: self.server_principal.clone().or_else(|| text(client_properties::SERVER_PRINCIPAL)),
+            username: text(client_properties::SERVICE_NAME).unwrap_or(default.username),
+            canonicalize: self.is(client_properties::CANONICALIZE_HOSTNAME, default.canonicalize),
+            realm: text(client_properties::SERVER_REALM),
         }
     }
 
@@ -134,8 +135,8 @@ impl LoginOptions {
 
     /// Credentials by the JAAS file, if one is named.
     fn jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
-        const FILE: &str = "java.security.auth.login.config";
-        let section = self.property("zookeeper.sasl.clientconfig");
+        const FILE: &str = client_properties::JAAS_CONFIG;
+        let section = self.property(client_properties::JAAS_SECTION);
         let Some(file) = self.property(FILE) else {
             return match section {
                 None => Ok(None),

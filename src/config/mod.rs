@@ -10,6 +10,7 @@
 //! * This module does no I/O. The caller supplies the environment and a way to read files.
 //! * No type in this module prints a secret.
 
+pub mod client_properties;
 mod credentials;
 pub mod describe;
 mod digest_algorithm;

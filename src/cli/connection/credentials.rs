@@ -7,14 +7,15 @@
 use std::path::{Path, PathBuf};
 
 use crate::client::{ClientError, LoginOptions};
+use crate::config::client_properties;
 use crate::config::jaas::JaasSection;
 use crate::config::{Secret, Settings};
 use crate::kerberos::initiator::InitiatorConfig;
 use crate::kerberos::{keytab, keytab_of};
 
-const JAAS_FILE: &str = "java.security.auth.login.config";
-const SERVICE: &str = "zookeeper.sasl.client.username";
-const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
+const JAAS_FILE: &str = client_properties::JAAS_CONFIG;
+const SERVICE: &str = client_properties::SERVICE_NAME;
+const SERVER_PRINCIPAL: &str = client_properties::SERVER_PRINCIPAL;
 
 /// Returns the SASL credentials for a session, or `None` if the session should not use SASL.
 pub(super) fn sasl_credentials(
@@ -31,7 +32,7 @@ pub(super) fn sasl_credentials(
         set_default(&mut login, SERVICE, identity.service());
     }
     let is_disabled =
-        given.property("zookeeper.sasl.client").is_some_and(|on| !on.eq_ignore_ascii_case("true"));
+        given.property(client_properties::SASL_ENABLED).is_some_and(|on| !on.eq_ignore_ascii_case("true"));
     let outward = login.outward(&read)?;
     if outward.is_some() || is_disabled || !requires_sasl(settings) {
         return Ok(outward);

@@ -30,6 +30,7 @@ use crate::client::{
     Blocking, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT, HostPort, LoginOptions,
     OutwardSasl, SECURE, Tcp, TlsConnector,
 };
+use crate::config::client_properties;
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::use_krb5_conf;
 pub use addresses::{Transport, identify, member_addresses};
@@ -153,7 +154,7 @@ impl ConnectionConfig {
     pub fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
         self.settings = config.map(read_settings).transpose()?;
         let configured = self.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
-        if let Some(path) = self.login.property("java.security.krb5.conf").map(Path::new).or(configured) {
+        if let Some(path) = self.login.property(client_properties::KRB5_CONF).map(Path::new).or(configured) {
             use_krb5_conf(path).map_err(|error| ClientError::Config(error.to_string()))?;
         }
         Ok(self)

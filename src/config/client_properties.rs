@@ -1,0 +1,22 @@
+//! The names of the system properties that ZooKeeper's Java client reads to authenticate.
+//!
+//! A client takes its properties as given, without the validation that the key table applies to a server's
+//! settings. Where a server reads the same property, the name comes from that table.
+
+use super::keys;
+
+/// `false` disables SASL.
+pub const SASL_ENABLED: &str = "zookeeper.sasl.client";
+/// The name of the client's JAAS section.
+pub const JAAS_SECTION: &str = "zookeeper.sasl.clientconfig";
+/// The service name in the server's principal.
+pub const SERVICE_NAME: &str = "zookeeper.sasl.client.username";
+/// The server's full principal.
+pub const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
+/// Whether the server's principal is built from its canonical host name.
+pub const CANONICALIZE_HOSTNAME: &str = "zookeeper.sasl.client.canonicalize.hostname";
+
+pub const SERVER_REALM: &str = keys::SERVER_REALM.entry().property;
+pub const FIPS_MODE: &str = keys::FIPS_MODE.entry().property;
+pub const JAAS_CONFIG: &str = keys::JAAS_CONFIG.entry().property;
+pub const KRB5_CONF: &str = keys::KRB5_CONF.entry().property;
