@@ -17,6 +17,7 @@
 
 use super::error::ClientError;
 use crate::config::Secret;
+use crate::config::client_properties;
 use crate::config::jaas::{parse_jaas, path};
 use crate::kerberos::digest_md5::CLIENTS;
 use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
@@ -89,13 +90,13 @@ impl LoginOptions {
         let credentials = match self.credentials_from_flags(read)? {
             Some(credentials) => credentials,
             // `zookeeper.sasl.client=false` disables only the JAAS file. It does not override the flags.
-            None if !self.bool_property("zookeeper.sasl.client", true) => return Ok(None),
+            None if !self.bool_property(client_properties::SASL_ENABLED, true) => return Ok(None),
             None => match self.credentials_from_jaas(read)? {
                 Some(credentials) => credentials,
                 None => return Ok(None),
             },
         };
-        let fips = self.property("zookeeper.fips-mode").map(|v| v.eq_ignore_ascii_case("true"));
+        let fips = self.property(client_properties::FIPS_MODE).map(|v| v.eq_ignore_ascii_case("true"));
         Ok(Some(InitiatorConfig { credentials, service: self.service(), names: CLIENTS, mutual: true, fips }))
     }
 
@@ -105,11 +106,10 @@ impl LoginOptions {
         let text = |name: &str| self.property(name).map(str::to_owned);
         let default = ServiceRule::default();
         ServiceRule {
-            principal: self.server_principal.clone().or_else(|| text("zookeeper.server.principal")),
-            username: text("zookeeper.sasl.client.username").unwrap_or(default.username),
-            canonicalize: self
-                .bool_property("zookeeper.sasl.client.canonicalize.hostname", default.canonicalize),
-            realm: text("zookeeper.server.realm"),
+            principal: self.server_principal.clone().or_else(|| text(client_properties::SERVER_PRINCIPAL)),
+            username: text(client_properties::SERVICE_NAME).unwrap_or(default.username),
+            canonicalize: self.bool_property(client_properties::CANONICALIZE_HOSTNAME, default.canonicalize),
+            realm: text(client_properties::SERVER_REALM),
         }
     }
 
@@ -159,8 +159,8 @@ impl LoginOptions {
 
     /// Returns the credentials from the JAAS file, or `None` if no JAAS file is configured.
     fn credentials_from_jaas(&self, read: ReadFile<'_>) -> Result<Option<InitiatorCredentials>, ClientError> {
-        const FILE: &str = "java.security.auth.login.config";
-        let section = self.property("zookeeper.sasl.clientconfig");
+        const FILE: &str = client_properties::JAAS_CONFIG;
+        let section = self.property(client_properties::JAAS_SECTION);
         let Some(file) = self.property(FILE) else {
             return match section {
                 None => Ok(None),

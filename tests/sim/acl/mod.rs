@@ -16,7 +16,6 @@ mod inside;
 mod live;
 mod make;
 mod model;
-#[path = "../oracle/rng.rs"]
 #[allow(dead_code)]
 mod run;
 mod watching;
