@@ -7,6 +7,7 @@
 //! # Invariants
 //!
 //! * Without `--force`, a directory that contains a database is never modified.
+//! * The directories of a running Oxkeeper server are never modified, even with `--force`.
 //! * Every new file and its directory are synced before the command reports success.
 
 use std::ffi::OsString;
@@ -18,6 +19,9 @@ use clap::Args;
 
 use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
+use crate::os::disk::RealDisk;
+use crate::storage::Dirs;
+use crate::storage::recover::{history_metadata_files, lock_dirs};
 
 use super::configuration::OnDisk;
 
@@ -67,6 +71,14 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     let Some((data, log)) = load(&request, &OnDisk).directories else {
         return Err(format!("Unable to determine dataDir from {}", config.display()));
     };
+    let dirs = Dirs::new(&data, &log);
+    // The lock is held until `disk` is dropped. If the `oxkeeper` directory is missing, Oxkeeper has never
+    // run here, and taking the lock would create the directory, possibly owned by root.
+    let disk = RealDisk::new();
+    let replaces_history = args.force && dirs.oxkeeper().exists();
+    if replaces_history {
+        lock_dirs(&disk, &dirs).map_err(|e| e.to_string())?;
+    }
     let mut say = |line: String| writeln!(out, "{line}").map_err(|e| e.to_string());
     if args.force {
         say("Force enabled, data/txnlog directories will be re-initialized".to_owned())?;
@@ -76,6 +88,9 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     }
     for directory in distinct_directories(&data, &log) {
         prepare(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
+    }
+    if replaces_history {
+        remove_history_metadata(&dirs).map_err(|e| format!("{}: {e}", dirs.oxkeeper().display()))?;
     }
     match args.myid {
         Some(id) => {
@@ -116,14 +131,26 @@ fn refuse_existing(directory: &Path, what: &str) -> Result<(), String> {
 
 /// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
 fn prepare(directory: &Path) -> io::Result<()> {
-    let gone = |result: io::Result<()>| match result {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
-        _ => Ok(()),
-    };
-    gone(fs::remove_file(directory.join("myid")))?;
-    gone(fs::remove_dir_all(directory.join("version-2")))?;
+    ignore_not_found(fs::remove_file(directory.join("myid")))?;
+    ignore_not_found(fs::remove_dir_all(directory.join("version-2")))?;
     fs::create_dir_all(directory.join("version-2"))?;
     File::open(directory)?.sync_all()
+}
+
+/// Removes the files that describe the deleted history, such as the durable marks. The server would otherwise
+/// mistake the empty database for a loss of data.
+fn remove_history_metadata(dirs: &Dirs) -> io::Result<()> {
+    for file in history_metadata_files(dirs) {
+        ignore_not_found(fs::remove_file(file))?;
+    }
+    File::open(dirs.oxkeeper())?.sync_all()
+}
+
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
+        _ => Ok(()),
+    }
 }
 
 fn write_synced(directory: &Path, name: &str, text: &str) -> Result<(), String> {
@@ -188,6 +215,33 @@ mod tests {
         assert_eq!(done, Ok(()));
         assert!(told.starts_with("Force enabled") && told.contains("No myid provided"), "{told}");
         assert!(!old.exists() && folder.path().join("data/initialize").exists());
+    }
+
+    #[test]
+    fn force_does_not_delete_the_database_of_a_running_server() {
+        let folder = tempfile::tempdir().unwrap();
+        let dirs = Dirs::new(&folder.path().join("data"), &folder.path().join("log"));
+        let log = dirs.log().join("log.1");
+        fs::create_dir_all(dirs.log()).unwrap();
+        fs::write(&log, "x").unwrap();
+        let server = RealDisk::new();
+        lock_dirs(&server, &dirs).unwrap();
+        let (done, _) = init(folder.path(), &args(None, true));
+        assert!(done.unwrap_err().contains("another oxkeeper process is using DIR/log"));
+        assert!(log.exists());
+    }
+
+    #[test]
+    fn force_removes_the_metadata_of_the_old_history() {
+        let folder = tempfile::tempdir().unwrap();
+        let dirs = Dirs::new(&folder.path().join("data"), &folder.path().join("log"));
+        fs::create_dir_all(dirs.oxkeeper()).unwrap();
+        let metadata = history_metadata_files(&dirs);
+        for file in &metadata {
+            fs::write(file, "x").unwrap();
+        }
+        assert_eq!(init(folder.path(), &args(None, true)).0, Ok(()));
+        assert!(metadata.iter().all(|file| !file.exists()));
     }
 
     #[test]
