@@ -68,8 +68,7 @@ pub fn run(args: &AuditArgs) -> i32 {
         }
     };
     let out = &mut io::stdout().lock();
-    // A closed pipe (`| head`) must not affect the exit status.
-    let _ = print(&report, out).and_then(|()| out.flush());
+    super::output::report_write_error("audit verify", print(&report, out).and_then(|()| out.flush()));
     i32::from(!report.findings.is_empty())
 }
 

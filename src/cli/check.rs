@@ -88,8 +88,7 @@ pub fn run(args: &CheckArgs) -> i32 {
             .and_then(|()| writeln!(out)),
         false => report.print(out),
     };
-    // A closed pipe (`| head`) must not affect the exit status.
-    let _ = written.and_then(|()| out.flush());
+    output::report_write_error("check", written.and_then(|()| out.flush()));
     report.exit_code()
 }
 
@@ -101,8 +100,8 @@ fn print_directories(loaded: &LoadedConfig) -> i32 {
         let _ = output::stderr().write_all(errors.as_bytes());
         return EXIT_BAD_CONFIG;
     };
-    let _ = writeln!(output::stdout(), "{}\n{}", data.display(), logs.display());
-    0
+    let written = writeln!(output::stdout(), "{}\n{}", data.display(), logs.display());
+    i32::from(output::report_write_error("check", written))
 }
 
 /// The complete result of `check`, which is printed as text or as JSON.

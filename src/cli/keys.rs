@@ -27,7 +27,7 @@ pub fn run(args: &KeysArgs) -> i32 {
         eprintln!("oxkeeper keys: no key contains {part:?}");
         return 1;
     }
-    // Write errors are ignored, because the reader may close the pipe early (`| head`).
-    let _ = output::stdout().write_all(text.as_bytes());
-    0
+    let mut out = output::stdout();
+    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    i32::from(output::report_write_error("keys", written))
 }

@@ -46,6 +46,23 @@ pub fn stderr() -> impl Write {
     Escaping(io::stderr().lock())
 }
 
+/// Reports on standard error that `command` could not write its output, if `written` is an error. Returns
+/// whether it reported anything.
+///
+/// A closed pipe is not reported, because the reader has chosen to stop reading (`| head`). A command whose
+/// purpose is its output should fail if this returns `true`. A command whose exit status is a verdict keeps
+/// that status, so that a script can still act on it when the disk is full.
+pub fn report_write_error(command: &str, written: io::Result<()>) -> bool {
+    match written {
+        Err(e) if e.kind() != io::ErrorKind::BrokenPipe => {
+            // Standard error may be on the same full disk, where `eprintln!` would panic.
+            let _ = writeln!(stderr(), "oxkeeper {command}: cannot write the output: {e}");
+            true
+        }
+        _ => false,
+    }
+}
+
 /// What standard output is connected to. This determines whether znode data is escaped when it is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Destination {
@@ -107,5 +124,12 @@ mod tests {
         let mut out = Escaping(Vec::new());
         out.write_all(b"a\tb\n\x1b[2J\x9b").unwrap();
         assert_eq!(String::from_utf8(out.0).unwrap(), "a\tb\n\\u001b[2J\u{fffd}");
+    }
+
+    #[test]
+    fn a_closed_pipe_is_not_a_write_error() {
+        assert!(!report_write_error("test", Ok(())));
+        assert!(!report_write_error("test", Err(io::ErrorKind::BrokenPipe.into())));
+        assert!(report_write_error("test", Err(io::ErrorKind::StorageFull.into())));
     }
 }

@@ -20,7 +20,7 @@ use crate::storage::log::format::{END, HEADER, MAGIC};
 use crate::txn;
 
 use super::dump::log::line;
-use super::output::Destination;
+use super::output::{self, Destination};
 
 const USAGE: &str = "\
 usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)
@@ -70,15 +70,22 @@ pub fn run(words: &[String]) -> i32 {
         println!("{USAGE}");
         return i32::from(!flags.help);
     };
-    let mut out = BufWriter::new(flags.destination.stdout());
+    execute(file, &flags, &mut io::stdin().lock(), &mut BufWriter::new(flags.destination.stdout()))
+}
+
+/// Chops or dumps `file`, flushes `out`, and returns the exit status.
+fn execute(file: &Path, flags: &TxnlogOptions, answers: &mut dyn BufRead, out: &mut dyn Write) -> i32 {
     let done = match flags.zxid.filter(|_| flags.chop) {
-        Some(zxid) => chop(file, zxid, &mut out).map(drop),
-        None => dump(file, &flags, &mut io::stdin().lock(), &mut out),
+        Some(zxid) => chop(file, zxid, out).map(drop),
+        None => dump(file, flags, answers, out),
     };
     let flushed = out.flush();
-    match (done, flushed) {
-        (Ok(()), _) => 0,
-        (Err((code, why)), _) => {
+    match done {
+        Ok(()) => {
+            let is_incomplete = output::report_write_error("txnlog", flushed);
+            if is_incomplete { FAILED } else { 0 }
+        }
+        Err((code, why)) => {
             eprintln!("{why}");
             code
         }

@@ -98,8 +98,7 @@ pub fn run(args: &StatusArgs) -> i32 {
         });
     match report {
         Ok(report) => {
-            // Ignore write errors, so that a closed pipe does not change the exit code.
-            let _ = print(&report, args.json);
+            output::report_write_error("status", print(&report, args.json));
             report.exit_code()
         }
         Err(why) => {

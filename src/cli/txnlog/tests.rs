@@ -115,3 +115,15 @@ fn flags_match_txn_log_toolkit() {
     assert_eq!(parse(&["--zxid"]), Err("Missing argument for option: z".to_owned()));
     assert!(RawLogReader::open(Path::new("/nowhere/log.1")).is_err_and(|(code, _)| code == FAILED));
 }
+
+#[test]
+fn a_dump_fails_if_the_final_flush_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = copy_zookeeper_log(dir.path());
+    let mut whole = Vec::new();
+    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut whole), 0);
+    // The buffer holds the whole dump, so only the flush finds out that the destination is too small.
+    let mut full_disk = [0; 8];
+    let mut out = BufWriter::with_capacity(2 * whole.len(), &mut full_disk[..]);
+    assert_eq!(execute(&path, &flags(&[]), &mut io::empty(), &mut out), FAILED);
+}
