@@ -60,22 +60,18 @@ pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, CommandError> 
             sanitize(&change.path)
         )));
     }
-    let mut undo = match args.undo.as_deref().filter(|_| !args.dry_run) {
-        Some(path) => Some(AclUndoFile::create(path)?),
-        None => None,
-    };
     let connection = args.connection.resolve(args.config.as_deref(), property)?;
     let server = connection.connect_string();
     let session = connection.open(&server)?;
+    let undo = args.undo.as_deref().filter(|_| !args.dry_run).map(AclUndoFile::create);
+    let mut undo = undo.transpose().inspect_err(|_| session.close())?;
     let mut done = ApplyCounts::default();
     // If a batch fails, still print the summary and the undo command, because some ACLs may have been changed
     // already.
-    let mut result = Ok(());
-    for some in changes.chunks(WALK_AHEAD) {
-        result = apply_batch(&session, some, undo.as_mut(), &mut done);
-        if result.is_err() {
-            break;
-        }
+    let result =
+        changes.chunks(WALK_AHEAD).try_for_each(|some| apply_batch(&session, some, undo.as_mut(), &mut done));
+    if let (Err(_), Some(undo)) = (&result, undo) {
+        undo.remove_if_empty();
     }
     session.close();
     let would = if args.dry_run { "would be " } else { "" };
@@ -176,6 +172,13 @@ impl AclUndoFile {
         Ok(AclUndoFile { file, path: path.to_owned() })
     }
 
+    /// Removes the file if nothing was saved in it, so that the failed command can be repeated.
+    fn remove_if_empty(self) {
+        if self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+            let _ = std::fs::remove_file(&self.path);
+        }
+    }
+
     /// Appends the reverse of each change to the file, and syncs it.
     fn save(&mut self, todo: &[(&AclChange, Vec<Acl>, i32)]) -> Result<(), CommandError> {
         let back = |(change, now, _): &(&AclChange, Vec<Acl>, i32)| {
@@ -186,5 +189,48 @@ impl AclUndoFile {
         let text: String = todo.iter().map(back).collect();
         let kept = self.file.write_all(text.as_bytes()).and_then(|()| self.file.sync_data());
         kept.map_err(|e| CommandError::io("cannot write the undo file", &self.path, &e))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+    use std::net::TcpListener;
+
+    #[derive(Parser)]
+    struct CommandLine {
+        #[command(flatten)]
+        args: ApplyArgs,
+    }
+
+    #[test]
+    fn a_failure_to_open_the_session_leaves_no_undo_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name: &str| dir.path().join(name).display().to_string();
+        let change = AclChange { path: "/a".to_owned(), acl: vec![Acl::open()], was: None };
+        std::fs::write(file("plan"), change.to_line()).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let line = CommandLine::parse_from([
+            "apply".to_owned(),
+            file("plan"),
+            format!("--undo={}", file("undo")),
+            format!("--server={}", listener.local_addr().unwrap()),
+            format!("--auth-file={}", file("missing")),
+        ]);
+        assert!(matches!(run(&line.args, &[]), Err(CommandError::Client(_))));
+        assert!(!dir.path().join("undo").exists());
+    }
+
+    #[test]
+    fn an_undo_file_is_removed_only_while_it_is_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("undo");
+        AclUndoFile::create(&path).unwrap().remove_if_empty();
+        let mut undo = AclUndoFile::create(&path).unwrap();
+        let change = AclChange { path: "/a".to_owned(), acl: vec![Acl::open()], was: None };
+        undo.save(&[(&change, vec![Acl::open()], 0)]).unwrap();
+        undo.remove_if_empty();
+        assert!(path.exists());
     }
 }

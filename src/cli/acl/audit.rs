@@ -10,10 +10,10 @@ use clap::Args;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Find ACLs that are too open, or that no client can use
 ///
@@ -58,15 +58,9 @@ pub fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandErr
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
     let mut survey = AclSurvey::new(args.principals.as_deref().map(read_principals).transpose()?);
-    let mut plan = match &args.plan {
-        Some(path) => {
-            let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-            Some(BufWriter::new(file.map_err(|e| CommandError::io("cannot create the plan file", path, &e))?))
-        }
-        None => None,
-    };
+    let mut plan = args.plan.as_deref().map(PlanFile::create).transpose()?;
     let mut planned = 0;
-    let forbidden = args.tree.visit(property, &args.path, &mut |seen| {
+    let visited = args.tree.visit(property, &args.path, &mut |seen| {
         if !(seen.ephemeral && args.no_ephemerals) {
             survey.add(seen.path, seen.acl);
         }
@@ -76,15 +70,15 @@ pub fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandErr
         {
             let acl = restricted_acl(seen.acl, owner);
             let change = AclChange { path: seen.path.to_owned(), acl, was: Some(seen.acl.to_vec()) };
-            writeln!(plan, "{}", change.to_line())?;
+            plan.add(&change)?;
             planned += 1;
         }
         Ok(())
-    })?;
-    if let (Some(plan), Some(path)) = (&mut plan, &args.plan) {
-        let synced = plan.flush().and_then(|()| plan.get_ref().sync_all());
-        synced.map_err(|e| CommandError::io("cannot write the plan file", path, &e))?;
-    }
+    });
+    let forbidden = match plan {
+        Some(plan) => plan.finish(visited)?,
+        None => visited?,
+    };
     let totals = survey.finish();
     if args.json {
         print_json(&totals, forbidden, planned)?;
@@ -94,8 +88,43 @@ pub fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandErr
     Ok(totals.problems.is_empty() && forbidden == 0)
 }
 
+/// The file given to `--plan`.
+struct PlanFile<'a> {
+    out: BufWriter<File>,
+    path: &'a Path,
+}
+
+impl<'a> PlanFile<'a> {
+    fn create(path: &'a Path) -> Result<PlanFile<'a>, CommandError> {
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+        let file = file.map_err(|e| CommandError::io("cannot create the plan file", path, &e))?;
+        Ok(PlanFile { out: BufWriter::new(file), path })
+    }
+
+    fn add(&mut self, change: &AclChange) -> Result<(), CommandError> {
+        writeln!(self.out, "{}", change.to_line()).map_err(|e| self.write_error(&e))
+    }
+
+    /// Syncs the plan and passes on the result of the audit. If either has failed, removes the file: an
+    /// incomplete plan could be applied by mistake, and would keep the command from being repeated.
+    fn finish<T>(mut self, audited: Result<T, CommandError>) -> Result<T, CommandError> {
+        let finished = audited.and_then(|value| {
+            let synced = self.out.flush().and_then(|()| self.out.get_ref().sync_all());
+            synced.map(|()| value).map_err(|e| self.write_error(&e))
+        });
+        if finished.is_err() {
+            let _ = std::fs::remove_file(self.path);
+        }
+        finished
+    }
+
+    fn write_error(&self, e: &std::io::Error) -> CommandError {
+        CommandError::io("cannot write the plan file", self.path, e)
+    }
+}
+
 /// Reads the file given to `--principals`, skipping empty lines and comments.
-fn read_principals(path: &std::path::Path) -> Result<BTreeSet<String>, CommandError> {
+fn read_principals(path: &Path) -> Result<BTreeSet<String>, CommandError> {
     let text = std::fs::read_to_string(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
     let lines = text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
     Ok(lines.map(str::to_owned).collect())
@@ -149,4 +178,23 @@ fn print_text(
         )?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Acl;
+
+    #[test]
+    fn a_plan_that_cannot_be_written_is_named_and_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("close.jsonl");
+        let mut plan = PlanFile::create(&path).unwrap();
+        // Every write to a read-only handle fails.
+        plan.out = BufWriter::with_capacity(0, File::open(&path).unwrap());
+        let added = plan.add(&AclChange { path: "/a".to_owned(), acl: vec![Acl::open()], was: None });
+        let message = plan.finish(added).unwrap_err().to_string();
+        assert!(message.contains("close.jsonl"), "{message}");
+        assert!(!path.exists());
+    }
 }
