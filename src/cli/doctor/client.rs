@@ -65,7 +65,7 @@ pub fn run(
             .add_finding(Finding::warning(Doc::KdcUnreachable, what).with_remedy("oxkeeper doctor kerberos"));
     }
     let rule = java_service_rule(properties);
-    for server in servers.iter().take(MAX_SERVERS) {
+    for server in report.limit_items(&servers, MAX_SERVERS, "servers") {
         ServiceNameCheck { server, realm, keytab_principals: held.as_deref(), kdc, rule: &rule, here }
             .run(report);
     }

@@ -63,7 +63,7 @@ pub fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorReport) -> 
         report.add_finding(Finding::error(Doc::NoKdc, what).with_remedy(cure));
         return None;
     }
-    let probes = probe_all(named, realm, true);
+    let probes = probe_all(report.limit_items(&named, MAX_KDCS, "KDCs"), realm);
     let alive: Vec<Kdc> = probes.iter().filter_map(reachable_kdc).collect();
     for probe in &probes {
         report_probe(probe, !alive.is_empty(), here, realm, report);
@@ -79,18 +79,24 @@ pub fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
     configured_kdcs(here, realm).is_empty() && here.krb5.bool_setting("dns_lookup_kdc", true)
 }
 
-/// Returns a KDC of `realm` that answers over TCP, without reporting on any of them. The result is cached.
+/// Returns a KDC of `realm` that answers, without reporting on any of them. The result is cached.
 pub fn find(here: &DoctorContext, realm: &str) -> Option<Kdc> {
     if let Some(found) = here.kdc_cache.borrow().get(realm) {
         return *found;
     }
-    let found = probe_all(configured_kdcs(here, realm), realm, false).iter().find_map(reachable_kdc);
+    let mut named = configured_kdcs(here, realm);
+    named.truncate(MAX_KDCS);
+    // Prefer a KDC that answers over TCP, because a large ticket does not fit into a datagram.
+    let found = probe_all(&named, realm)
+        .iter()
+        .filter_map(reachable_kdc)
+        .min_by_key(|kdc| matches!(kdc.transport, KdcTransport::Udp));
     here.kdc_cache.borrow_mut().insert(realm.to_owned(), found);
     found
 }
 
 fn configured_kdcs(here: &DoctorContext, realm: &str) -> Vec<KdcEntry> {
-    here.krb5.all(&["realms", realm, "kdc"]).filter_map(parse_kdc_entry).take(MAX_KDCS).collect()
+    here.krb5.all(&["realms", realm, "kdc"]).filter_map(parse_kdc_entry).collect()
 }
 
 /// Parses `host`, `host:port` or `[::1]:port`, optionally prefixed with `tcp/` or `udp/`. Returns `None` for
@@ -111,16 +117,16 @@ fn parse_kdc_entry(text: &str) -> Option<KdcEntry> {
     Some(KdcEntry { host: host.to_owned(), port })
 }
 
-/// Probes all KDCs in parallel over TCP, and also over UDP if `udp` is set.
-fn probe_all(named: Vec<KdcEntry>, realm: &str, udp: bool) -> Vec<KdcProbe> {
+/// Probes all KDCs in parallel over both TCP and UDP.
+fn probe_all(named: &[KdcEntry], realm: &str) -> Vec<KdcProbe> {
     std::thread::scope(|scope| {
         let running: Vec<_> =
-            named.into_iter().map(|named| scope.spawn(move || probe(named, realm, udp))).collect();
+            named.iter().map(|named| scope.spawn(move || probe(named.clone(), realm))).collect();
         running.into_iter().filter_map(|thread| thread.join().ok()).collect()
     })
 }
 
-fn probe(named: KdcEntry, realm: &str, udp: bool) -> KdcProbe {
+fn probe(named: KdcEntry, realm: &str) -> KdcProbe {
     let address = addresses(&named.host, named.port, TIMEOUT).map(|found| {
         // Prefer IPv4, because KDCs rarely listen on both address families.
         found.iter().find(|a| a.is_ipv4()).or(found.first()).copied()
@@ -141,13 +147,10 @@ fn probe(named: KdcEntry, realm: &str, udp: bool) -> KdcProbe {
         if first.answer.is_ok() { first } else { ask(kdc, KdcTransport::Udp, message, half) }
     };
     std::thread::scope(|scope| {
-        let small = udp.then(|| scope.spawn(|| twice(&short)));
-        let large = udp.then(|| scope.spawn(|| twice(&long)));
+        let small = scope.spawn(|| twice(&short));
+        let large = scope.spawn(|| twice(&long));
         let tcp = Some(ask(kdc, KdcTransport::Tcp, &short, TIMEOUT));
-        let join = |thread: Option<std::thread::ScopedJoinHandle<'_, KdcProbeResult>>| {
-            thread.and_then(|t| t.join().ok())
-        };
-        KdcProbe { named, address, tcp, udp: join(small), udp_long: join(large) }
+        KdcProbe { named, address, tcp, udp: small.join().ok(), udp_long: large.join().ok() }
     })
 }
 
@@ -254,5 +257,28 @@ mod tests {
         assert_eq!(of("::1"), Some(("::1".into(), 88)));
         assert_eq!(of("kdc:x"), None);
         assert_eq!(of("https://proxy/KdcProxy"), None);
+    }
+
+    #[test]
+    fn a_kdc_that_answers_only_over_udp_is_found() {
+        /// A `KRB-ERROR` that has only an error code: 6, unknown client.
+        const ERROR: [u8; 9] = [0x7e, 7, 0x30, 5, 0xa6, 3, 2, 1, 6];
+        // The TCP port with the same number is reserved, but never answers.
+        let bind = || {
+            let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            std::net::UdpSocket::bind(tcp.local_addr().unwrap()).ok().map(|udp| (tcp, udp))
+        };
+        let (_tcp, udp) = (0..100).find_map(|_| bind()).unwrap();
+        let address = udp.local_addr().unwrap();
+        std::thread::spawn(move || {
+            while let Ok((_, client)) = udp.recv_from(&mut [0; 4096]) {
+                let _ = udp.send_to(&ERROR, client);
+            }
+        });
+        let dir = tempfile::tempdir().unwrap();
+        let conf = dir.path().join("krb5.conf");
+        std::fs::write(&conf, format!("[realms]\nZK.TEST = {{\nkdc = {address}\n}}\n")).unwrap();
+        let kdc = find(&DoctorContext::new(None, &[], Some(conf)), "ZK.TEST").unwrap();
+        assert!(matches!(kdc.transport, KdcTransport::Udp));
     }
 }

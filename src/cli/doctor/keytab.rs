@@ -66,7 +66,7 @@ pub fn run(
         Some(name) => vec![qualified(name, here)],
         None => keytab.principals(),
     };
-    for name in names.iter().take(MAX_PRINCIPALS) {
+    for name in report.limit_items(&names, MAX_PRINCIPALS, "principals") {
         let entries: Vec<&KeytabEntry> = keytab.entries.iter().filter(|e| e.principal() == *name).collect();
         if entries.is_empty() {
             report_missing_principal(name, &keytab, &file, report);

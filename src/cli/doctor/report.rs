@@ -84,6 +84,17 @@ impl DoctorReport {
         self.facts.push(Fact { name: name.into(), value: value.into() });
     }
 
+    /// Returns at most the first `limit` of `items`, and adds a fact if any were left out. `what` names the
+    /// items, in the plural.
+    pub fn limit_items<'a, T>(&mut self, items: &'a [T], limit: usize, what: &str) -> &'a [T] {
+        let (kept, skipped) = items.split_at(limit.min(items.len()));
+        if !skipped.is_empty() {
+            let value = format!("{}; only the first {limit} were checked", skipped.len());
+            self.add_fact(format!("{what} not checked"), value);
+        }
+        kept
+    }
+
     /// Adds a line for the operator to copy. These lines are printed at the end of the report.
     pub fn add_snippet(&mut self, line: impl Into<String>) {
         self.paste.push(line.into());
@@ -104,8 +115,7 @@ impl DoctorReport {
                 .and_then(|()| writeln!(out)),
             false => self.print(out),
         };
-        // Ignore write errors: a closed pipe, as with `| head`, must not change the exit status.
-        let _ = written.and_then(|()| out.flush());
+        crate::cli::output::report_write_error("doctor", written.and_then(|()| out.flush()));
         if self.is_healthy() { 0 } else { EXIT_PROBLEM_FOUND }
     }
 
@@ -171,5 +181,15 @@ mod tests {
         );
         assert!(text.ends_with("a          1\nlong name  2\n"), "{text}");
         assert_eq!(serde_json::to_value(&report).unwrap()["findings"][0]["code"], "KRB_SKEW");
+    }
+
+    #[test]
+    fn items_beyond_a_limit_are_counted() {
+        let mut report = DoctorReport::default();
+        assert_eq!(report.limit_items(&[1, 2], 2, "servers"), [1, 2]);
+        assert!(report.facts.is_empty());
+        assert_eq!(report.limit_items(&[1, 2, 3], 2, "servers"), [1, 2]);
+        assert_eq!(report.facts[0].name, "servers not checked");
+        assert_eq!(report.facts[0].value, "1; only the first 2 were checked");
     }
 }

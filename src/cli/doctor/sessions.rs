@@ -64,7 +64,7 @@ pub fn run(
     // A session without SASL is worth a warning only if the server has a keytab or other sessions do use
     // SASL.
     let logins = here.keytab().is_some() || told.sessions.iter().any(|row| row.mechanism.is_some());
-    for row in told.sessions.iter().take(MAX_LISTED_SESSIONS) {
+    for row in report.limit_items(&told.sessions, MAX_LISTED_SESSIONS, "sessions") {
         report_session(row, told.now_ms, logins, report);
     }
     report_refusals(&told, report);

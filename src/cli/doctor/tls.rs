@@ -7,7 +7,7 @@
 //! * The server's certificate is deliberately not verified, so that an invalid one can be examined. Its
 //!   contents are only reported, never trusted.
 
-use std::net::TcpStream;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
 use std::time::Duration;
 
 use clap::Args;
@@ -20,6 +20,8 @@ use super::context::DoctorContext;
 use super::kdc::now;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
+use crate::client::HostPort;
+use crate::config::Settings;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::kerberos::kdc::addresses;
 use crate::tls::certificate::Certificate;
@@ -39,7 +41,7 @@ const VERSIONS: [(SslVersion, &str); 2] = [(SslVersion::TLS1_2, "TLS 1.2"), (Ssl
 #[command(after_help = "Examples:
   oxkeeper doctor tls --config /etc/oxkeeper/zoo.cfg")]
 pub struct TlsArgs {
-    /// Server to check [default: the secureClientPort in --config, on localhost]
+    /// Server to check [default: the TLS ports in --config]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,
 }
@@ -56,27 +58,57 @@ pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut DoctorReport) -> R
         ));
     }
     let settings = &here.settings;
-    let port = settings.client.secure_client_port.filter(|_| here.config.is_some());
-    let unified =
-        settings.client.client_port.filter(|_| settings.client.port_unification && here.config.is_some());
+    let ports = if here.config.is_some() { configured_ports(settings) } else { Vec::new() };
     if here.config.is_some() {
         check_stores(&settings.tls.client, "ssl.", report);
         let others = [(&settings.tls.quorum, "ssl.quorum."), (&settings.metrics.tls, "metricsProvider.ssl.")];
         for (side, prefix) in others.into_iter().filter(|(side, _)| side.key_store.location.is_some()) {
             check_stores(side, prefix, report);
         }
-        if port.is_none() && unified.is_none() && args.server.is_none() {
+        if ports.is_empty() && args.server.is_none() {
             report.add_finding(Finding::warning(
                 Doc::TlsOff,
                 "neither secureClientPort nor client.portUnification is set",
             ));
         }
     }
-    let local = |port: Option<u16>| port.map(|port| format!("localhost:{port}"));
-    for server in args.server.clone().into_iter().chain(local(port)).chain(local(unified)) {
-        check_port(&server, report);
+    if let Some(server) = &args.server {
+        check_port(server, &[], report);
+    }
+    for port in &ports {
+        check_port(&port.to_string(), &host_aliases(settings, port), report);
     }
     Ok(())
+}
+
+/// Returns the addresses at which this machine reaches the server's TLS ports.
+fn configured_ports(settings: &Settings) -> Vec<HostPort> {
+    let client = &settings.client;
+    let secure = (client.secure_client_port, &client.secure_client_port_address);
+    let unified = (client.client_port.filter(|_| client.port_unification), &client.client_port_address);
+    [secure, unified]
+        .into_iter()
+        .filter_map(|(port, bound)| Some(HostPort { host: connect_host(bound.as_deref()), port: port? }))
+        .collect()
+}
+
+/// Returns the host to connect to for a port that is bound to `bound`.
+fn connect_host(bound: Option<&str>) -> String {
+    let host = bound.unwrap_or("localhost").trim_matches(['[', ']']);
+    match host.parse() {
+        Ok(IpAddr::V4(Ipv4Addr::UNSPECIFIED)) => Ipv4Addr::LOCALHOST.to_string(),
+        Ok(IpAddr::V6(Ipv6Addr::UNSPECIFIED)) => Ipv6Addr::LOCALHOST.to_string(),
+        _ => host.to_owned(),
+    }
+}
+
+/// Returns the other names by which clients may reach `port`. A certificate is usually issued for the host in
+/// the member's server line, and rarely for the address that the port is bound to.
+fn host_aliases<'a>(settings: &'a Settings, port: &HostPort) -> Vec<&'a str> {
+    let member = settings.quorum.my_id.and_then(|id| settings.quorum.ensemble.members.get(&id));
+    let hosts = member.into_iter().flat_map(|member| &member.addresses).map(|address| address.host.as_str());
+    let is_loopback = port.host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    hosts.chain(is_loopback.then_some("localhost")).collect()
 }
 
 /// Loads the configured stores as the server would, and checks when their certificates expire.
@@ -123,14 +155,16 @@ fn check_expiry(what: &str, ends: i64, report: &mut DoctorReport) {
     }
 }
 
-/// Tries a handshake with each TLS version, and checks the certificate that `server` presents.
-fn check_port(server: &str, report: &mut DoctorReport) {
+/// Tries a handshake with each TLS version, and checks the certificate that `server` presents. It must be
+/// valid for the host in `server`, for its IP address, or for one of `aliases`.
+fn check_port(server: &str, aliases: &[&str], report: &mut DoctorReport) {
     let Some((host, port)) = server.rsplit_once(':').and_then(|(h, p)| Some((h, p.parse().ok()?))) else {
         return report.add_finding(Finding::error(
             Doc::ServerUnreachable,
             format!("{server}: expected an address of the form host:port"),
         ));
     };
+    let host = host.trim_matches(['[', ']']);
     let address = match addresses(host, port, TIMEOUT) {
         Ok(found) => found.first().copied(),
         Err(why) => {
@@ -164,16 +198,18 @@ fn check_port(server: &str, report: &mut DoctorReport) {
             let hosts = describe_hosts(&certificate);
             report.add_fact(format!("{server} certificate"), format!("{subject}; issued for {hosts}"));
             check_expiry(&format!("{server} certificate"), ends, report);
-            let asked = [host.to_owned(), address.ip().to_string()];
+            let ip = address.ip().to_string();
+            let asked = [aliases, &[host, ip.as_str()]].concat();
             if !asked
                 .iter()
                 .filter_map(|host| server_name(host))
                 .any(|host| is_valid_for_host(&certificate, &host, true))
             {
                 let what = format!("{server} presents a certificate for {hosts}");
+                let name =
+                    asked.iter().find(|name| name.parse::<IpAddr>().is_err()).unwrap_or(&"<host name>");
                 let cure = format!(
-                    "reissue the certificate with the subject alternative name DNS:{host} or IP:{}",
-                    address.ip()
+                    "reissue the certificate with the subject alternative name DNS:{name} or IP:{ip}"
                 );
                 report.add_finding(Finding::warning(Reason::TlsHost, what).with_remedy(cure));
             }
@@ -235,4 +271,35 @@ fn peer_certificate(ssl: &SslRef) -> Option<PeerCertificate> {
     let (subject, ends) =
         Certificate::read(&der).map(|read| (read.name().unwrap_or_default(), read.not_after)).ok()?;
     Some((subject, ends, CertificateDer::from(der)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::connection::probe::parse_members;
+
+    #[test]
+    fn a_port_is_reached_at_the_address_that_it_is_bound_to() {
+        let mut settings = Settings::default();
+        settings.client.secure_client_port = Some(2281);
+        for (bound, expected) in [
+            (None, "localhost:2281"),
+            (Some("192.0.2.7"), "192.0.2.7:2281"),
+            (Some("0.0.0.0"), "127.0.0.1:2281"),
+            (Some("::"), "[::1]:2281"),
+        ] {
+            settings.client.secure_client_port_address = bound.map(str::to_owned);
+            assert_eq!(configured_ports(&settings)[0].to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_certificate_may_name_the_host_in_the_server_line() {
+        let mut settings = Settings::default();
+        settings.quorum.ensemble = parse_members("server.1=zk1:2888:3888\nserver.2=zk2:2888:3888").unwrap();
+        settings.quorum.my_id = Some(2);
+        let aliases = |host: &str| host_aliases(&settings, &HostPort { host: host.to_owned(), port: 2281 });
+        assert_eq!(aliases("192.0.2.7"), ["zk2"]);
+        assert_eq!(aliases("127.0.0.1"), ["zk2", "localhost"]);
+    }
 }
