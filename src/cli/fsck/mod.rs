@@ -18,7 +18,7 @@ use crate::cli::output;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
-use crate::storage::names::{self, Dirs};
+use crate::storage::names::{self, Dirs, SnapshotFile};
 use crate::storage::recover::{StorageRules, examine, lock_dirs};
 use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::types::Zxid;
@@ -53,6 +53,9 @@ pub fn run(args: &FsckArgs) -> i32 {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
     let mut out = output::stdout();
+    if args.backup.is_some() && !args.repair {
+        eprintln!("warning: --backup has no effect without --repair; no copy is made");
+    }
     let backup = args.backup.as_deref().filter(|_| args.repair);
     match check(&RealDisk::new(), &dirs, backup, &mut out, &mut Progress::to_stderr()) {
         Ok(true) => 0,
@@ -113,12 +116,19 @@ fn check<D: Disk>(
         lock_dirs(disk, dirs)?;
     }
     // The snapshots are checked first, because a gap in a log is not damage if an intact snapshot covers it.
-    let (mut whole, bases) = check_snapshots(disk, dirs, out, progress)?;
-    whole &= check_logs(disk, dirs, &bases, out, progress)?;
-    whole &= check_startup(disk, dirs, out)?;
+    let (damaged_snapshots, bases) = check_snapshots(disk, dirs, out, progress)?;
+    let logs_intact = check_logs(disk, dirs, &bases, out, progress)?;
+    let starts = check_startup(disk, dirs, out)?;
+    let whole = damaged_snapshots.is_empty() && logs_intact && starts;
     match backup {
         Some(backup) if !whole => {
-            Ok(repair::repair(disk, dirs, backup, out)? && check_startup(disk, dirs, out)?)
+            if !repair::repair(disk, dirs, backup, &damaged_snapshots, out)? {
+                return Ok(false);
+            }
+            if !logs_intact && !check_logs(disk, dirs, &bases, out, progress)? {
+                writeln!(out, "note: the logs that are still damaged were kept, because a server can start")?;
+            }
+            check_startup(disk, dirs, out)
         }
         Some(_) => {
             writeln!(out, "Nothing to repair.")?;
@@ -132,15 +142,16 @@ fn file_name_of(path: &Path) -> String {
     path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-/// Verifies every snapshot and prints a line for each. Returns whether none is damaged, and the zxids of the
+/// Verifies every snapshot and prints a line for each. Returns the damaged ones, and the zxids of the
 /// intact ones.
 fn check_snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     out: &mut dyn Write,
     progress: &mut Progress,
-) -> std::result::Result<(bool, Vec<Zxid>), FsckError> {
-    let (mut whole, mut bases) = (true, Vec::new());
+) -> std::result::Result<(Vec<SnapshotFile>, Vec<Zxid>), FsckError> {
+    let mut damaged = Vec::new();
+    let mut bases = Vec::new();
     for snapshot in names::snapshots(disk, &dirs.snap())?.iter().rev() {
         progress.begin(&snapshot.path, 0);
         let mut load = FsckLoader::for_snapshot(progress);
@@ -157,12 +168,12 @@ fn check_snapshots<D: Disk>(
             }
             (None, FileCondition::Damaged(e)) => {
                 writeln!(out, "{label}: DAMAGED: {e}")?;
-                whole = false;
+                damaged.push(snapshot.clone());
             }
             (None, FileCondition::Intact) => {}
         }
     }
-    Ok((whole, bases))
+    Ok((damaged, bases))
 }
 
 /// Verifies every log and prints a line for each. Returns whether none is damaged. `bases` holds the zxids of

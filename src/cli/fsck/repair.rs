@@ -12,7 +12,7 @@ use super::{FsckError, file_name_of};
 use crate::disk::{Disk, DiskFile};
 use crate::storage::error::DamageLocation;
 use crate::storage::log::format::HEADER;
-use crate::storage::names::{self, Dirs, log_zxid, snapshot_zxid};
+use crate::storage::names::{self, Dirs, SnapshotFile, log_zxid, snapshot_zxid};
 use crate::storage::recover::{StorageRules, examine};
 use crate::storage::{Result, StorageError};
 use std::io::Write;
@@ -23,12 +23,13 @@ type RepairResult<T> = std::result::Result<T, FsckError>;
 /// Size in bytes of the buffer used to copy a file.
 const COPY_BUFFER_SIZE: usize = 1 << 20;
 
-/// Backs up all files, then discards damaged data until a server would start. Returns `false` if that cannot
-/// be achieved.
+/// Backs up all files, then discards damaged data until a server would start, and finally removes the rest of
+/// `damaged_snapshots`. Returns `false` if a server still would not start.
 pub(super) fn repair<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     backup: &Path,
+    damaged_snapshots: &[SnapshotFile],
     out: &mut dyn Write,
 ) -> RepairResult<bool> {
     copy_all(disk, dirs, backup, out)?;
@@ -36,7 +37,12 @@ pub(super) fn repair<D: Disk>(
     let mut last_place = None;
     for _ in 0..=most {
         let e = match examine(disk, dirs, &StorageRules::default(), &mut FsckLoader::new()) {
-            Ok(_) => return Ok(true),
+            Ok(examined) => {
+                // A snapshot that was reported because of a transient read error may have loaded this time.
+                let loaded = examined.snapshot.map(|info| info.zxid);
+                let unused = damaged_snapshots.iter().filter(|snapshot| Some(snapshot.zxid) != loaded);
+                return remove_snapshots(disk, dirs, unused, out).map(|()| true);
+            }
             Err(e) => e,
         };
         // Stop if the error does not point to a file, or if it points to the same location as last time,
@@ -50,6 +56,24 @@ pub(super) fn repair<D: Disk>(
         last_place = Some(place);
     }
     Ok(false)
+}
+
+/// Removes those of `snapshots` that still exist. The marks are kept, because a server would start without
+/// these snapshots, so no transaction is lost with them.
+fn remove_snapshots<'a, D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    snapshots: impl Iterator<Item = &'a SnapshotFile>,
+    out: &mut dyn Write,
+) -> RepairResult<()> {
+    for SnapshotFile { path, .. } in snapshots {
+        if disk.exists(path).map_err(|e| StorageError::io("cannot access", path, &e))? {
+            remove(disk, path, out)?;
+        }
+    }
+    let dir = dirs.snap();
+    let _names = disk.sync_dir(&dir).map_err(|e| StorageError::io("cannot sync", &dir, &e))?;
+    Ok(())
 }
 
 /// Discards the damage at `place`. A damaged snapshot is removed. A damaged log is truncated at the damage,
@@ -103,7 +127,7 @@ fn truncate<D: Disk>(disk: &D, path: &Path, at: u64, out: &mut dyn Write) -> Rep
 }
 
 /// Copies the `version-2` directories and the `oxkeeper` directory into the new directory `backup`, and syncs
-/// the copies.
+/// the copies. `backup` has the layout of `dataDir`, and `backup/log` that of a separate `dataLogDir`.
 fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) -> RepairResult<()> {
     if disk.exists(backup).map_err(|e| StorageError::io("cannot access", backup, &e))? {
         let what = format!("{} already exists", backup.display());
@@ -113,16 +137,18 @@ fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) 
         )
         .into());
     }
-    let mut pairs = vec![(dirs.snap(), backup.join("version-2")), (dirs.oxkeeper(), backup.join("oxkeeper"))];
+    let backup_log = if dirs.are_separate() { backup.join("log") } else { backup.to_owned() };
+    let copies = Dirs::new(backup, &backup_log);
+    let mut pairs = vec![(dirs.snap(), copies.snap()), (dirs.oxkeeper(), copies.oxkeeper())];
     if dirs.are_separate() {
-        pairs.push((dirs.log(), backup.join("log").join("version-2")));
+        pairs.push((dirs.log(), copies.log()));
     }
     for (from, to) in pairs {
         if disk.exists(&from).map_err(|e| StorageError::io("cannot access", &from, &e))? {
             copy_folder(disk, &from, &to)?;
         }
     }
-    for dir in [backup.parent().unwrap_or(Path::new(".")), backup] {
+    for dir in [backup.parent().unwrap_or(Path::new(".")), backup, copies.data_log()] {
         // The parent of a relative path with a single component is the empty path.
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
         let _names = disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))?;

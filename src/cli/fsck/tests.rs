@@ -78,6 +78,37 @@ fn damage_is_reported_and_repair_keeps_a_copy() {
 }
 
 #[test]
+fn repair_removes_a_damaged_snapshot_that_does_not_block_the_start() {
+    let (disk, _) = server();
+    let bytes = disk.read_small(Path::new("/z/version-2/snapshot.0"), 1 << 20).unwrap();
+    let newer = Path::new("/z/version-2/snapshot.3");
+    disk.create_new(newer).unwrap().write_all_at(&bytes, 0).unwrap();
+    disk.damage(newer, |f| f[60] ^= 1);
+    let (whole, text) = run_fsck(&disk, None);
+    assert!(!whole && text.contains("snapshot.3: DAMAGED") && text.contains("last zxid 0x6"), "{text}");
+    let (whole, text) = run_fsck(&disk, Some("/backup"));
+    assert!(whole, "{text}");
+    assert!(disk.exists(Path::new("/backup/version-2/snapshot.3")).unwrap());
+    let (whole, text) = run_fsck(&disk, None);
+    assert!(whole && text.contains("last zxid 0x6"), "{text}");
+}
+
+#[test]
+fn the_backup_of_a_separate_log_directory_keeps_the_marks_next_to_the_logs() {
+    let disk = MemDisk::new();
+    let dirs = Dirs::new(Path::new("/data"), Path::new("/logs"));
+    let mut rules = StorageRules::default();
+    rules.log.pre_alloc_size = 4096;
+    let mut storage = recover(&disk, &dirs, &rules, &mut FsckLoader::new()).unwrap().storage;
+    storage.append(&[create(1)]).unwrap();
+    storage.sync_marks().unwrap();
+    assert!(repair::repair(&disk, &dirs, Path::new("/backup"), &[], &mut Vec::new()).unwrap());
+    for copy in ["/backup/version-2/snapshot.0", "/backup/log/version-2/log.1", "/backup/log/oxkeeper"] {
+        assert!(disk.exists(Path::new(copy)).unwrap(), "{copy}");
+    }
+}
+
+#[test]
 fn a_backup_is_never_overwritten() {
     let (disk, _) = server();
     disk.damage(Path::new("/z/version-2/log.4"), |f| f[30] ^= 1);
