@@ -111,7 +111,7 @@ impl fmt::Display for ClientError {
                 write!(f, "authentication failed ({why}); check scheme and credentials, then connect anew")
             }
             ClientError::Closed => f.write_str("this session was closed; connect anew"),
-            ClientError::Path { path, problem } => write!(f, "{path:?} is no znode path: {problem:?}"),
+            ClientError::Path { path, problem } => write!(f, "{path:?} is no znode path: {problem}"),
             ClientError::Config(why) => f.write_str(why),
             ClientError::Protocol(why) => {
                 write!(f, "the server broke the protocol: {why}; is this a ZooKeeper port?")

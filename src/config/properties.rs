@@ -78,6 +78,16 @@ impl BadProperties {
     }
 }
 
+impl std::fmt::Display for BadProperties {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(line) = self.line() {
+            write!(f, "line {line}: ")?;
+        }
+        let (message, remedy) = self.explain();
+        write!(f, "{message}; {remedy}")
+    }
+}
+
 /// Parses a properties file.
 ///
 /// # Errors

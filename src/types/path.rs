@@ -4,19 +4,25 @@
 //! `..` components, and none of the characters that ZooKeeper forbids.
 
 /// The reason why a string is not a valid znode path.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PathError {
     /// The path is empty.
+    #[error("the path is empty")]
     Empty,
     /// The path does not start with `/`.
+    #[error("the path must start with /")]
     NoSlash,
     /// The path ends with `/` and is not the root.
+    #[error("the path must not end with /")]
     TrailingSlash,
     /// The path contains `//`.
+    #[error("the path must not contain //")]
     EmptyComponent,
     /// The path has a `.` or `..` component.
+    #[error("the path must not have a . or .. component")]
     Relative,
     /// The path contains a character that is not allowed in znode names.
+    #[error("the path must not contain the character {0:?}")]
     Character(char),
 }
 

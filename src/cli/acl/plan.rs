@@ -62,7 +62,7 @@ impl AclChange {
     }
 
     fn from_line(line: Line) -> Result<AclChange, String> {
-        path::validate(&line.path).map_err(|e| format!("invalid znode path: {e:?}"))?;
+        path::validate(&line.path).map_err(|e| format!("invalid znode path: {e}"))?;
         let acl = parse_entries(&line.acl)?;
         line.acl.iter().try_for_each(|entry| check_scheme(&entry.scheme))?;
         if acl.is_empty() {

@@ -39,9 +39,8 @@ pub fn restore<D: Disk>(
 ) -> Result<bool, CommandError> {
     let target = args.to.as_deref().unwrap_or(subtree);
     for path in [subtree, target] {
-        path::validate(path).map_err(|e| {
-            CommandError::Usage(format!("{} is not a valid znode path: {e:?}", sanitize(path)))
-        })?;
+        path::validate(path)
+            .map_err(|e| CommandError::Usage(format!("{} is not a valid znode path: {e}", sanitize(path))))?;
     }
     let base = ReplayRange {
         snapshot: snapshot_file(point.snapshot),

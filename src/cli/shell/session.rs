@@ -83,7 +83,7 @@ pub fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 fn read_members(file: &str) -> Result<String, ShellError> {
     let wrong = |why: String| ShellError::usage(format!("Error processing {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| wrong(e.to_string()))?;
-    let entries = parse_properties(&bytes).map_err(|e| wrong(format!("{e:?}")))?;
+    let entries = parse_properties(&bytes).map_err(|e| wrong(e.to_string()))?;
     let mut lines = Vec::new();
     for entry in entries {
         let kind = entry.key.split('.').next().unwrap_or_default();

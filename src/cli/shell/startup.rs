@@ -200,7 +200,7 @@ fn read_client_file(file: &str) -> Result<ClientFile, ClientError> {
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
     let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
     let entries =
-        parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e:?}")))?;
+        parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e}")))?;
     for entry in entries {
         let line = entry.line;
         match entry.key.as_str() {

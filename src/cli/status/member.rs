@@ -103,7 +103,7 @@ fn read_properties(path: &Path) -> BTreeMap<String, String> {
     match parse_properties(&bytes) {
         Ok(entries) => entries.into_iter().map(|e| (e.key, e.value)).collect(),
         Err(e) => {
-            complain(format!("{e:?}"));
+            complain(e.to_string());
             BTreeMap::new()
         }
     }
