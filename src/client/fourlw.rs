@@ -10,15 +10,17 @@ use crate::limits::FOUR_LETTER_ANSWER;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// The answer of `host:port` to `word`; each address, each step within `limit`.
+/// Sends `word` to `host:port` and returns the answer. For each address of the host, `limit` covers the
+/// connection and the whole answer.
 pub fn four_letter_word(host: &str, port: u16, word: &str, limit: Duration) -> io::Result<String> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in (host, port).to_socket_addrs()? {
+        let deadline = Instant::now() + limit;
         match TcpStream::connect_timeout(&address, limit) {
-            Ok(stream) => return ask(stream, word, limit),
+            Ok(stream) => return ask(stream, word, deadline),
             Err(e) => last = e,
         }
     }
@@ -59,13 +61,27 @@ pub fn plain(text: &str) -> String {
     text.trim().escape_debug().take(200).collect()
 }
 
-fn ask(mut stream: TcpStream, word: &str, limit: Duration) -> io::Result<String> {
-    stream.set_read_timeout(Some(limit))?;
-    stream.set_write_timeout(Some(limit))?;
+fn ask(mut stream: TcpStream, word: &str, deadline: Instant) -> io::Result<String> {
+    let time_left = || match deadline.saturating_duration_since(Instant::now()) {
+        Duration::ZERO => Err(io::Error::from(io::ErrorKind::TimedOut)),
+        left => Ok(left),
+    };
+    stream.set_write_timeout(Some(time_left()?))?;
     stream.write_all(word.as_bytes())?;
     stream.shutdown(Shutdown::Write)?;
+    let mut input = stream.take(FOUR_LETTER_ANSWER as u64 + 1024);
     let mut answer = Vec::new();
-    stream.take(FOUR_LETTER_ANSWER as u64 + 1024).read_to_end(&mut answer)?;
+    let mut chunk = [0; 4096];
+    loop {
+        // A socket's timeout applies to each read, so it has to shrink as the deadline approaches.
+        input.get_ref().set_read_timeout(Some(time_left()?))?;
+        match input.read(&mut chunk) {
+            Ok(0) => break,
+            Ok(n) => answer.extend(chunk.iter().take(n)),
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(e),
+        }
+    }
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
@@ -89,5 +105,22 @@ mod tests {
         assert_eq!(answer, "Mode: standalone\n");
         assert_eq!(server.join().unwrap(), b"srvr");
         assert!(four_letter_word("127.0.0.1", port, "srvr", Duration::from_secs(1)).is_err());
+    }
+
+    #[test]
+    fn an_answer_that_trickles_in_is_cut_off_at_the_limit() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept()?;
+            stream.read_to_end(&mut Vec::new())?;
+            for _ in 0..500 {
+                stream.write_all(b"x")?;
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            io::Result::Ok(())
+        });
+        let error = four_letter_word("127.0.0.1", port, "srvr", Duration::from_millis(200)).unwrap_err();
+        assert!(matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock), "{error}");
     }
 }

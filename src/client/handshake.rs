@@ -64,6 +64,7 @@ pub async fn establish(
     let mut out = Vec::new();
     request.encode(&mut out);
     stream.write_all(&out).await.map_err(lost)?;
+    stream.flush().await.map_err(lost)?;
     let mut input = BytesMut::new();
     let frame = read_frame(&mut stream, &mut input, config.max_buffer, server).await?;
     let response = ConnectResponse::decode(&frame)?;
@@ -126,6 +127,7 @@ async fn converse(
         wire::request(&mut out, round, OpCode::Sasl.number(), &record);
         let lost = |e: std::io::Error| ClientError::ConnectionLost(format!("{server}: {e}"));
         stream.write_all(&out).await.map_err(lost)?;
+        stream.flush().await.map_err(lost)?;
         let reply = wire::parse_reply(read_frame(stream, input, config.max_buffer, server).await?)?;
         if reply.header.err != 0 {
             let code = Code::from_number(reply.header.err);

@@ -39,6 +39,8 @@ pub struct Online {
     write: WriteHalf<Box<dyn ByteStream>>,
     out: Vec<u8>,
     written: usize,
+    /// Whether the stream may still buffer bytes that were written to it, as TLS does when the socket is full.
+    needs_flush: bool,
     input: BytesMut,
     pending: VecDeque<Pending>,
     /// Positions in the session's identities whose replies are awaited, in order.
@@ -74,6 +76,7 @@ impl Online {
             write,
             out: Vec::new(),
             written: 0,
+            needs_flush: false,
             input: BytesMut::with_capacity(8 * 1024),
             pending: VecDeque::new(),
             auths: VecDeque::new(),
@@ -136,8 +139,10 @@ pub async fn serve(s: &mut Session, c: &mut Online) -> Ending {
                 Ok(_) => if let Err(ending) = receive(s, c) { return ending },
                 Err(e) => return Ending::Lost(ClientError::ConnectionLost(e.to_string())),
             },
-            n = c.write.write(c.out.get(c.written..).unwrap_or_default()), if unwritten > 0 => match n {
-                Ok(n) => sent(c, n),
+            n = write_or_flush(&mut c.write, c.out.get(c.written..).unwrap_or_default()),
+                if unwritten > 0 || c.needs_flush => match n {
+                Ok(Some(n)) => sent(c, n),
+                Ok(None) => c.needs_flush = false,
                 Err(e) => return Ending::Lost(ClientError::ConnectionLost(e.to_string())),
             },
             n = s.commands.recv_many(&mut batch, CLIENT_BATCH), if may_take => {
@@ -161,6 +166,16 @@ pub async fn serve(s: &mut Session, c: &mut Online) -> Ending {
     }
 }
 
+/// Writes some of `bytes` and returns their number. If `bytes` is empty, flushes and returns `None`.
+///
+/// Both share one branch of the `select!` in [`serve`], so that replies are still read while a flush waits.
+async fn write_or_flush(
+    stream: &mut WriteHalf<Box<dyn ByteStream>>,
+    bytes: &[u8],
+) -> std::io::Result<Option<usize>> {
+    if bytes.is_empty() { stream.flush().await.map(|()| None) } else { stream.write(bytes).await.map(Some) }
+}
+
 fn closed_by_peer(s: &Session, c: &Online) -> Ending {
     if c.closing {
         return Ending::Over(ClientError::Closed);
@@ -172,6 +187,7 @@ fn closed_by_peer(s: &Session, c: &Online) -> Ending {
 fn sent(c: &mut Online, n: usize) {
     c.last_sent = Instant::now();
     c.written += n;
+    c.needs_flush = true;
     if c.written == c.out.len() {
         c.out.clear();
         c.written = 0;
@@ -255,6 +271,7 @@ async fn ask_writable(connector: Arc<dyn Connector>, server: HostPort, found: mp
     let asking = async {
         let mut stream = connector.connect(&server).await.ok()?;
         stream.write_all(b"isro").await.ok()?;
+        stream.flush().await.ok()?;
         let mut answer = [0u8; 2];
         stream.read_exact(&mut answer).await.ok()?;
         (&answer == b"rw").then_some(())

@@ -264,3 +264,37 @@ async fn a_connection_that_is_reset_while_it_closes_is_closed() {
     let again = tokio::time::timeout(Duration::from_millis(100), listener.accept()).await;
     assert!(again.is_err(), "nobody wants another connection");
 }
+
+/// Opens connections that hold back written bytes until they are flushed, as TLS may.
+struct BufferingConnector;
+
+impl Connector for BufferingConnector {
+    fn connect<'a>(
+        &'a self,
+        server: &'a HostPort,
+    ) -> stream::Boxed<'a, std::io::Result<Box<dyn stream::ByteStream>>> {
+        Box::pin(async move {
+            let socket = TcpStream::connect((server.host.as_str(), server.port)).await?;
+            Ok(Box::new(tokio::io::BufWriter::new(socket)) as Box<dyn stream::ByteStream>)
+        })
+    }
+}
+
+#[tokio::test]
+async fn the_handshake_and_requests_are_flushed() {
+    let (listener, mut config) = listen().await;
+    config.connector = std::sync::Arc::new(BufferingConnector);
+    let server = async {
+        let (mut served, _) = Served::grant(&listener).await;
+        let (xid, op, _) = served.request().await;
+        assert_eq!(op, OpCode::Delete);
+        served.error(xid, Code::NoNode).await;
+        served
+    };
+    let client = async {
+        let (zk, _events) = Client::connect(config).await.unwrap();
+        zk.delete("/b", -1).await
+    };
+    let (_served, deleted) = tokio::join!(server, client);
+    assert_eq!(deleted, Err(ClientError::Refused { code: Code::NoNode, path: "/b".into() }));
+}
