@@ -139,7 +139,10 @@ fn translate_quantifier(
     out: &mut String,
 ) -> Result<(), PatternError> {
     if first == '{' {
-        let inside: String = chars.by_ref().take_while(|c| *c != '}').collect();
+        let inside: String = std::iter::from_fn(|| chars.next_if(|c| *c != '}')).collect();
+        if chars.next().is_none() {
+            return Err("a {n,m} quantifier has no closing brace".to_owned());
+        }
         let mut numbers = inside.splitn(2, ',');
         let low = numbers.next().unwrap_or_default();
         let number =
@@ -350,6 +353,8 @@ mod tests {
             r"[\W]",
             r"\u12",
             "a{",
+            "a{2",
+            "a{2,",
             "a{x}",
             "a)(b",
             r"\",
