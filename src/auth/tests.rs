@@ -5,7 +5,7 @@ use super::*;
 fn providers() -> Providers {
     Providers {
         digest: Some(DigestAlgorithm::Sha1),
-        super_digest: Some(crate::config::Secret::new("super:UdxDQl4f9v5oITwcAsO9bmWgHSI=")),
+        super_digest: Some(crate::config::Secret::new("super:D/InIHSb7yEEbrWz8b9l71RjZJU=")),
         sasl: true,
         ..Default::default()
     }
@@ -18,10 +18,10 @@ fn localhost() -> IpAddr {
 #[test]
 fn a_super_digest_adds_super_beside_the_digest() {
     let p = providers();
-    match p.authenticate("digest", b"super:test", localhost(), &[]) {
-        AuthOutcome::Added(ids) => {
-            assert!(ids.iter().any(|i| i.scheme == "digest" && i.id.starts_with("super:")));
-        }
+    let both = vec![Id::new("super", ""), Id::new("digest", "super:D/InIHSb7yEEbrWz8b9l71RjZJU=")];
+    assert_eq!(p.authenticate("digest", b"super:test", localhost(), &[]), AuthOutcome::Added(both));
+    match p.authenticate("digest", b"super:wrong", localhost(), &[]) {
+        AuthOutcome::Added(ids) => assert!(matches!(&ids[..], [id] if id.scheme == "digest"), "{ids:?}"),
         other => panic!("{other:?}"),
     }
     let address = AuthOutcome::Added(vec![Id::new("ip", "127.0.0.1")]);
