@@ -47,6 +47,9 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     match store.parse2(password.reveal()) {
         Ok(parsed) => entries(parsed),
         Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
+        // A MAC that was added above matches any password, so a wrong password shows up as a decryption
+        // failure.
+        Err(e) if sealed.is_some() && is_decryption_failure(&e) => Err(BadStore::Password),
         Err(_) if FIPS => Err(BadStore::Unsupported(
             "is encrypted with legacy algorithms, which the FIPS build does not support",
             "recreate the store with keytool from Java 17 or later, or with `openssl pkcs12 -export`",
@@ -61,8 +64,7 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
         Err(_) => match store.parse2(password.reveal()) {
             Ok(parsed) => entries(parsed),
             Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-            // A MAC that was added above matches any password, so a wrong password shows up as a decryption
-            // failure.
+            // With every cipher available, a wrong password is the likely cause if there was no MAC to verify.
             Err(_) if sealed.is_some() => Err(BadStore::Password),
             Err(_) => Err(BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")),
         },
@@ -140,6 +142,13 @@ fn mac_key(password: &Secret) -> Result<Zeroizing<Vec<u8>>, ErrorStack> {
 /// Returns whether OpenSSL failed to verify the MAC, which indicates a wrong password.
 fn is_mac_failure(errors: &openssl::error::ErrorStack) -> bool {
     errors.errors().iter().any(|e| e.reason().is_some_and(|r| r.contains("mac verify failure")))
+}
+
+/// Returns whether a cipher was available but produced invalid padding or invalid DER, which indicates a
+/// wrong password.
+fn is_decryption_failure(errors: &ErrorStack) -> bool {
+    let mut reasons = errors.errors().iter().filter_map(|e| e.reason());
+    reasons.any(|reason| reason.contains("cipherfinal error") || reason == "decode error")
 }
 
 /// Loads OpenSSL's legacy provider on the first call, and returns whether it is available. It stays loaded
@@ -271,6 +280,10 @@ mod tests {
         let entries = parse(&bare, &Secret::new("pw")).unwrap();
         assert_eq!((entries.keys[0].chain.clone(), entries.trusted.len()), (vec![der], 0));
         assert_eq!(parse(&bare, &Secret::new("no")).unwrap_err(), BadStore::Password);
+        // The wrong password must be recognized without the legacy provider, which may not be installed.
+        let sealed = with_mac(&bare, &Secret::new("no")).unwrap().unwrap();
+        let failure = Pkcs12::from_der(&sealed).unwrap().parse2("no").err().unwrap();
+        assert!(is_decryption_failure(&failure), "{failure}");
     }
 
     #[test]
