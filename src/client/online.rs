@@ -39,7 +39,7 @@ pub struct Online {
     write: WriteHalf<Box<dyn ByteStream>>,
     out: Vec<u8>,
     written: usize,
-    /// Whether the stream may still buffer bytes that were written to it, as TLS does when the socket is full.
+    /// Whether the stream may still hold back written bytes, as TLS does when the socket is full.
     needs_flush: bool,
     input: BytesMut,
     pending: VecDeque<Pending>,

@@ -64,7 +64,7 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
         Err(_) => match store.parse2(password.reveal()) {
             Ok(parsed) => entries(parsed),
             Err(e) if is_mac_failure(&e) => Err(BadStore::Password),
-            // With every cipher available, a wrong password is the likely cause if there was no MAC to verify.
+            // With every cipher available, a store without a MAC most likely has another password.
             Err(_) if sealed.is_some() => Err(BadStore::Password),
             Err(_) => Err(BadStore::Malformed("is a PKCS#12 file that OpenSSL cannot open")),
         },
