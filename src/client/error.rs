@@ -123,7 +123,7 @@ impl fmt::Display for ClientError {
             }
             ClientError::Closed => f.write_str("the session has been closed; open a new session"),
             ClientError::Path { path, problem } => {
-                write!(f, "{path:?} is not a valid znode path: {problem:?}")
+                write!(f, "{path:?} is not a valid znode path: {problem}")
             }
             ClientError::Config(why) => f.write_str(why),
             ClientError::Protocol(why) => {

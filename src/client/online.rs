@@ -46,6 +46,8 @@ pub struct ClientConnection {
     /// Encoded frames to send. The first `written` bytes have already been written to the socket.
     out: Vec<u8>,
     written: usize,
+    /// Whether the stream may still hold back written bytes, as TLS does when the socket is full.
+    needs_flush: bool,
     /// Received bytes that have not been handled yet.
     input: BytesMut,
     /// The requests that are waiting for a reply, oldest first.
@@ -93,6 +95,7 @@ impl ClientConnection {
             write,
             out: Vec::new(),
             written: 0,
+            needs_flush: false,
             input: BytesMut::with_capacity(8 * 1024),
             pending: VecDeque::new(),
             auths: VecDeque::new(),
@@ -165,8 +168,10 @@ pub async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionE
                 Ok(_) => if let Err(ending) = receive(s, c) { return ending },
                 Err(e) => return ConnectionEnd::Lost(ClientError::ConnectionLost(e.to_string())),
             },
-            n = c.write.write(c.out.get(c.written..).unwrap_or_default()), if unwritten > 0 => match n {
-                Ok(n) => on_written(c, n),
+            n = write_or_flush(&mut c.write, c.out.get(c.written..).unwrap_or_default()),
+                if unwritten > 0 || c.needs_flush => match n {
+                Ok(Some(n)) => on_written(c, n),
+                Ok(None) => c.needs_flush = false,
                 Err(e) => return ConnectionEnd::Lost(ClientError::ConnectionLost(e.to_string())),
             },
             n = s.commands.recv_many(&mut batch, CLIENT_BATCH), if may_take => {
@@ -191,6 +196,16 @@ pub async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionE
     }
 }
 
+/// Writes some of `bytes` and returns their number. If `bytes` is empty, flushes and returns `None`.
+///
+/// Both share one branch of the `select!` in [`serve`], so that replies are still read while a flush waits.
+async fn write_or_flush(
+    stream: &mut WriteHalf<Box<dyn ByteStream>>,
+    bytes: &[u8],
+) -> std::io::Result<Option<usize>> {
+    if bytes.is_empty() { stream.flush().await.map(|()| None) } else { stream.write(bytes).await.map(Some) }
+}
+
 /// Handles the end of the input stream. This is expected once the client has sent `closeSession`.
 fn closed_by_peer(s: &SessionTask, c: &ClientConnection) -> ConnectionEnd {
     if c.closing {
@@ -206,6 +221,7 @@ fn closed_by_peer(s: &SessionTask, c: &ClientConnection) -> ConnectionEnd {
 fn on_written(c: &mut ClientConnection, n: usize) {
     c.last_sent = Instant::now();
     c.written += n;
+    c.needs_flush = true;
     if c.written == c.out.len() {
         c.out.clear();
         c.written = 0;
@@ -312,6 +328,7 @@ async fn probe_read_write(connector: Arc<dyn Connector>, server: HostPort, found
     let asking = async {
         let mut stream = connector.connect(&server).await.ok()?;
         stream.write_all(b"isro").await.ok()?;
+        stream.flush().await.ok()?;
         let mut answer = [0u8; 2];
         stream.read_exact(&mut answer).await.ok()?;
         (&answer == b"rw").then_some(())

@@ -16,7 +16,6 @@ mod inside;
 mod live;
 mod make;
 mod model;
-#[allow(dead_code)]
 mod run;
 mod watching;
 
