@@ -206,9 +206,9 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Returns the time at which a connection is closed unless it shows activity, in milliseconds on the
-    /// monotonic clock.
-    pub fn deadline_ms<V: Service<Client = C>>(&self, service: &V, entry: &ConnectionEntry<C>) -> u64 {
-        let limit = service.session_timeout(&entry.client).map_or(self.sessionless_ms, millis);
+    /// monotonic clock. `session_timeout` is `None` for a connection without a session.
+    pub fn deadline_ms(&self, entry: &ConnectionEntry<C>, session_timeout: Option<Duration>) -> u64 {
+        let limit = session_timeout.map_or(self.sessionless_ms, millis);
         self.round_up_deadline(entry.last_active_ms.load(Ordering::Relaxed).saturating_add(limit))
     }
 
@@ -231,7 +231,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
             if pardon || service.is_busy(&entry.client) {
                 entry.last_active_ms.fetch_max(now_ms, Ordering::Relaxed);
             }
-            let deadline = self.deadline_ms(service, &entry);
+            let deadline = self.deadline_ms(&entry, service.session_timeout(&entry.client));
             if deadline <= now_ms {
                 kill.push(entry);
                 // Killing only signals the task. Keep the connection scheduled until it has really left the

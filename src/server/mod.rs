@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`runtime`] | starts and stops the threads: core loop, disk and snapshots |
+//! | [`state`] | whether the server is serving, and the handles to the running core |
 //! | [`clients`] | the client ports, their TLS, and the handling of client connections |
 //! | [`auth`] | SASL authentication, and limits on clients that have not authenticated |
 //! | [`ensemble`] | the connections and files of an ensemble member |
@@ -25,6 +26,7 @@ pub mod ensemble;
 mod failure;
 pub mod lifecycle;
 pub mod runtime;
+pub mod state;
 pub mod telemetry;
 
 use std::sync::Arc;
@@ -40,7 +42,7 @@ use crate::os::signal::{ShutdownSignal, SignalRequest, Signals};
 use crate::tls::fips;
 pub use failure::ServerFailure;
 use lifecycle::reload::ReloadedConfig;
-use lifecycle::{reload, systemd, warnings};
+use lifecycle::{systemd, warnings};
 use runtime::{start, stop};
 
 /// Runs a server until a signal asks it to stop. On SIGHUP, `again` is called to reread the configuration.
@@ -64,7 +66,7 @@ pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> ReloadedConfig) ->
     let mut signals = Signals::new().map_err(system)?;
     let (failed, mut failures) = mpsc::unbounded_channel();
     let mut starting = start::Starting::listen(settings, open_files, failed)?;
-    if manager.notify.as_ref().is_some_and(|notify| !starting.front.watchdog.enable(notify)) {
+    if manager.notify.as_ref().is_some_and(|notify| !starting.watchdog.enable(notify)) {
         warn!(
             "the systemd watchdog interval is too short and may expire while the server is idle: set \
              WatchdogSec=10 or more"
@@ -123,7 +125,7 @@ fn serve_until_shutdown(
 ) -> Result<ShutdownSignal, Option<ServerFailure>> {
     if let Some(notify) = &manager.notify {
         let told =
-            systemd::report_status(Arc::clone(&running.front), Arc::clone(notify), manager.ready_with_quorum);
+            systemd::report_status(Arc::clone(&running.state), Arc::clone(notify), manager.ready_with_quorum);
         running.tasks.push(tokio::spawn(told));
     }
     loop {
@@ -150,14 +152,14 @@ fn reload(
     info!("received SIGHUP: reloading TLS keys, keytab and configuration");
     // The notification that ends a reload also declares the service ready. Skip both notifications if
     // readiness requires a quorum and the server is not serving.
-    let was_ready = !manager.ready_with_quorum || running.front.serving().is_some();
+    let was_ready = !manager.ready_with_quorum || running.state.serving().is_some();
     let notify = manager.notify.as_deref().filter(|_| was_ready);
     if let Some(notify) = notify {
         notify.reloading();
     }
-    reload::apply(&running.front, running.auth.as_deref(), again);
+    running.reloader.apply(running.auth.as_deref(), again);
     if let Some(notify) = notify {
-        notify.ready(&systemd::status(&running.front));
+        notify.ready(&systemd::status(&running.state));
     }
 }
 

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use crate::limits::ACTION_TIMEOUT_MS;
 use crate::replica::Input;
 use crate::replica::member::MemberInput;
-use crate::server::clients::front::Front;
 use crate::server::runtime::CoreMessage;
+use crate::server::state::ServerState;
 use crate::types::{ServerId, SessionId};
 
 const ACTION_TIMEOUT: Duration = Duration::from_millis(ACTION_TIMEOUT_MS);
@@ -25,8 +25,8 @@ pub fn parse_session(text: &str) -> Option<SessionId> {
 
 /// Closes a session, regardless of which member its client is connected to, and waits until the session is
 /// gone.
-pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
-    let serving = front.serving().ok_or("the server is not serving")?;
+pub fn end_session(state: &ServerState, id: SessionId) -> Result<(), String> {
+    let serving = state.serving().ok_or("the server is not serving")?;
     let lives = || serving.shared.store().sessions.contains_key(&id.0);
     if !lives() {
         return Err(format!("there is no session {id}"));
@@ -37,9 +37,9 @@ pub fn end_session(front: &Front, id: SessionId) -> Result<(), String> {
 
 /// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
 /// Waits until another member is the leader.
-pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
-    let status = front.ensemble_status().ok_or("this server is not a member of an ensemble")?;
-    let core = front.core().ok_or("the server has not finished starting")?;
+pub fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<(), String> {
+    let status = state.ensemble_status().ok_or("this server is not a member of an ensemble")?;
+    let core = state.core().ok_or("the server has not finished starting")?;
     let deadline = Instant::now() + ACTION_TIMEOUT;
     let epoch = status.role().epoch;
     let outcome = status.subscribe_to_transfer();

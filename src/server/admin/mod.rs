@@ -3,6 +3,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | [`context`] | the handles to the rest of the server |
 //! | `site` | routes and authorizes requests |
 //! | [`identity`] | authenticates users and determines their roles |
 //! | `initiator` | determines whether a request comes from a script, one of this server's pages or another site |
@@ -25,6 +26,7 @@
 
 mod actions;
 mod browse;
+pub mod context;
 mod ensemble_view;
 pub mod identity;
 mod initiator;
@@ -49,7 +51,6 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-use super::clients::front::Front;
 use super::clients::key_reload;
 use super::failure::ServerFailure;
 use crate::auth::Providers;
@@ -61,10 +62,13 @@ use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
 use crate::kerberos::{self, GssapiConfig};
 use crate::limits::HISTORY_EVERY_MS;
+use crate::metrics::Metrics;
+use crate::net::election::Inquiries;
 use crate::net::http::{HttpListener, HttpSecurity, serve};
 use crate::net::{self, ListenAddress};
 use crate::os::clock;
 use crate::tls::{ServerTls, TlsRole};
+use context::AdminContext;
 use identity::Authenticator;
 use site::AdminSite;
 use snapshots::SnapshotCommands;
@@ -81,14 +85,16 @@ const REPLAY_CACHE: &str = "krb5.http.rcache2";
 /// Returns an error if an explicitly configured port, key store or keytab cannot be used.
 pub fn open(
     settings: &Settings,
-    front: &Arc<Front>,
+    context: &Arc<AdminContext>,
+    inquiries: &Arc<Inquiries>,
     providers: &Providers,
     names: &Arc<NamePolicy>,
 ) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
     let admin = &settings.admin;
     // The consoles of other members query this one, so it answers their inquiries even if it has no admin
     // server itself.
-    let answer_inquiries = |is_open| reports::answer_inquiries(front, settings, providers, is_open);
+    let answer_inquiries =
+        |is_open| reports::answer_inquiries(inquiries, context, settings, providers, is_open);
     if !admin.enable_server {
         answer_inquiries(false);
         return Ok(Vec::new());
@@ -121,8 +127,8 @@ pub fn open(
     let open = !admin.auth.is_configured && is_loopback(local.ip());
     answer_inquiries(open);
     let site = AdminSite {
-        console: pages::Console::new(settings, front),
-        front: Arc::clone(front),
+        console: pages::Console::new(settings, inquiries),
+        context: Arc::clone(context),
         authenticator: Authenticator::new(
             &admin.auth,
             providers,
@@ -138,18 +144,18 @@ pub fn open(
     let whom = if open { "all users of this machine" } else { "users who have a role in admin.auth.*" };
     info!(address = %local, commands = admin.command_url, "the admin server is open to {whom}");
     let mut tasks = vec![serve(listener, Arc::new(site)).map_err(failed)?];
-    tasks.push(tokio::spawn(record_history(Arc::clone(front))));
+    tasks.push(tokio::spawn(record_history(Arc::clone(context.metrics()))));
     if let Some(tls) = tls {
-        front.register_http_tls("admin", &tls);
-        tasks.push(tokio::spawn(key_reload::reload(Arc::clone(front), "admin", tls)));
+        context.keys().register_http_tls("admin", &tls);
+        tasks.push(tokio::spawn(key_reload::reload(Arc::clone(context.metrics()), "admin", tls)));
     }
     Ok(tasks)
 }
 
 /// Periodically samples the metrics that the console's charts display.
-async fn record_history(front: Arc<Front>) {
+async fn record_history(metrics: Arc<Metrics>) {
     loop {
-        front.metrics.history.sample(&front.metrics, clock::mono());
+        metrics.history.sample(&metrics, clock::mono());
         tokio::time::sleep(Duration::from_millis(HISTORY_EVERY_MS)).await;
     }
 }

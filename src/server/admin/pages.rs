@@ -7,11 +7,13 @@
 //! * Every list is bounded, and the shared state is locked only for one znode or one bounded step at a time.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use maud::{Markup, html};
 
 use super::actions;
 use super::browse;
+use super::context::AdminContext;
 use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lines};
 use super::identity::{AuthenticatedUser, is_basic};
 use super::limit_use::limit_lines;
@@ -38,9 +40,9 @@ use crate::auth::{AclCaller, Identities, Providers};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
 use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
+use crate::net::election::Inquiries;
 use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
-use crate::server::clients::front::Front;
 use crate::types::decision::ZnodeAuditRecords;
 use crate::types::{ServerRole, SessionId};
 
@@ -94,9 +96,9 @@ pub struct Console {
 }
 
 impl Console {
-    pub fn new(settings: &Settings, front: &Front) -> Console {
+    pub fn new(settings: &Settings, inquiries: &Arc<Inquiries>) -> Console {
         Console {
-            members: MemberQuerier::new(front.inquiries.clone()),
+            members: MemberQuerier::new(Arc::clone(inquiries)),
             sites: SiteMap::new(&settings.quorum.ensemble, &settings.quorum.second_site),
             has_confidential_links: settings.quorum.ssl_quorum && settings.tls.quorum.hostname_verification,
         }
@@ -106,7 +108,7 @@ impl Console {
 /// The context for handling one request to the console.
 pub struct ConsoleRequest<'a> {
     pub console: &'a Console,
-    pub front: &'a Front,
+    pub context: &'a AdminContext,
     pub source: &'a LiveSource<'a>,
     pub request: &'a HttpRequest,
     /// The user, if the request is authenticated.
@@ -155,8 +157,8 @@ impl ConsoleRequest<'_> {
     /// Returns the page, together with the outcome if the action was attempted.
     pub fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
         let outcome = (self.request.method == Method::POST).then(|| match action {
-            Action::EndSession(id) => actions::end_session(self.front, id),
-            Action::Transfer(to) => actions::transfer(self.front, Some(to)),
+            Action::EndSession(id) => actions::end_session(self.context.state(), id),
+            Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)),
         });
         let content =
             outcome.as_ref().map_or_else(|| action.confirmation(), |outcome| action.outcome(outcome));
@@ -181,7 +183,7 @@ impl ConsoleRequest<'_> {
     fn frame<'a>(&'a self, title: &'a str, at: &'a str) -> Frame<'a> {
         let mode = self.source.serving().then(|| self.source.server().mode);
         let role = mode.map_or("not serving", ServerRole::as_str);
-        let server = match self.front.ensemble_status() {
+        let server = match self.context.state().ensemble_status() {
             Some(status) => format!("member {}, {role}", status.me.0),
             None => role.to_owned(),
         };
@@ -198,7 +200,7 @@ impl ConsoleRequest<'_> {
     }
 
     fn ask_members(&self, facts: &MemberFacts, question: &ReportRequest) -> MemberAnswers {
-        let port = u16::try_from(self.front.facts.client_port()).ok().filter(|port| *port > 0);
+        let port = u16::try_from(self.context.facts().client_port()).ok().filter(|port| *port > 0);
         self.console.members.ask(facts, port, question)
     }
 
@@ -208,13 +210,13 @@ impl ConsoleRequest<'_> {
                 let (view, problems) = self.ensemble(&facts);
                 (Some(view), problems)
             }
-            None => (None, problems(self.front, clock::wall_ms() / 1000)),
+            None => (None, problems(self.context, clock::wall_ms() / 1000)),
         };
         Overview {
             now: clock::now(),
             problems,
             ensemble,
-            history: self.front.metrics.history.points(),
+            history: self.context.metrics().history.points(),
             server: self.source.server(),
             gauges: self.source.gauges(),
             expiries: self.expiries(),
@@ -226,7 +228,7 @@ impl ConsoleRequest<'_> {
         let me = facts.me.0.cast_unsigned();
         // Take this member's report first. An unresponsive member delays the queries, and a report taken
         // afterwards would make this member appear to be ahead of the others.
-        let own = reports::status(self.front);
+        let own = reports::status(self.context);
         let votes = |id: &u64| {
             facts.ensemble.members.get(id).is_some_and(|member| member.role == MemberKind::Participant)
         };
@@ -253,7 +255,7 @@ impl ConsoleRequest<'_> {
             left_ms: ends.saturating_mul(1000) - now,
         };
         let mut expiries: Vec<UpcomingExpiry> =
-            self.front.certificate_expiries().into_iter().map(certificate).collect();
+            self.context.keys().certificate_expiries().into_iter().map(certificate).collect();
         if let SessionsStatus::Tracker { global, .. } = self.source.sessions()
             && let Some((at, _)) = global.buckets.first()
         {
@@ -278,7 +280,7 @@ impl ConsoleRequest<'_> {
             ids: Vec::new(),
         };
         let mut page = SessionsPage { can_end_sessions: self.is_operator(), ..SessionsPage::default() };
-        let Some(shared) = self.front.shared() else { return page };
+        let Some(shared) = self.context.state().shared() else { return page };
         page.total = shared.store().sessions.len() as u64;
         let mut reports;
         (reports, page.missing) = self.session_reports(&query);
@@ -302,7 +304,7 @@ impl ConsoleRequest<'_> {
     fn session_reports(&self, query: &SessionQuery) -> (session_lists::SessionReports, Vec<(u64, String)>) {
         let facts = self.source.member();
         let me = facts.as_ref().map(|facts| facts.me.0.cast_unsigned());
-        let mut reports = vec![(me, reports::sessions(self.front, query))];
+        let mut reports = vec![(me, reports::sessions(self.context, query))];
         let mut missing = Vec::new();
         let question = ReportRequest::Sessions { viewer: self.viewer(), query: query.clone() };
         for (id, answer) in facts.iter().flat_map(|facts| self.ask_members(facts, &question)) {
@@ -330,12 +332,13 @@ impl ConsoleRequest<'_> {
     }
 
     fn usage(&self) -> Markup {
-        let rules = self.front.fair_share.rules();
+        let rules = self.context.fair_share().rules();
         let demand = ClientLoad {
-            clients: self.front.metrics.principals.most_frequent(CONSOLE_USAGE),
-            prefixes: self.front.metrics.prefixes.most_frequent(CONSOLE_USAGE),
+            clients: self.context.metrics().principals.most_frequent(CONSOLE_USAGE),
+            prefixes: self.context.metrics().prefixes.most_frequent(CONSOLE_USAGE),
             limits: self
-                .front
+                .context
+                .state()
                 .shared()
                 .map(|shared| limit_lines(&rules, shared, self.providers))
                 .unwrap_or_default(),
@@ -347,7 +350,7 @@ impl ConsoleRequest<'_> {
     fn tree(&self, path: &str) -> Markup {
         let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
         let caller = AclCaller { providers: self.providers, identities: &identities };
-        let shared = self.front.serving().map(|serving| &serving.shared);
+        let shared = self.context.state().serving().map(|serving| &serving.shared);
         let found = self.parameter("find").map(str::trim).zip(shared).map(|(part, shared)| {
             let found = search(shared, caller, path, part);
             SearchResults { substring: part, paths: found.paths, truncated: found.is_truncated }
@@ -363,7 +366,7 @@ impl ConsoleRequest<'_> {
     /// Returns the audit records of a znode. They name users regardless of the znode's ACL, so only operators
     /// may see them.
     fn audit_records(&self, path: &str) -> Option<ZnodeAuditRecords> {
-        let file = self.front.audit().filter(|_| self.is_operator())?.trail().file()?;
+        let file = self.context.audit().filter(|_| self.is_operator())?.trail().file()?;
         of_znode(file, path, CONSOLE_USAGE).ok()
     }
 }

@@ -12,16 +12,16 @@
 //! * A probe needs no authentication, so its response contains nothing but a short status text.
 
 use crate::net::http::{Reply, StatusCode};
-use crate::server::clients::front::Front;
+use crate::server::state::ServerState;
 use crate::types::ServerRole;
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
-pub fn probe(path: &str, front: &Front) -> Option<Reply> {
-    let mode = front.serving().filter(|_| !front.is_draining()).map(|_| {
-        front.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
+pub fn probe(path: &str, state: &ServerState) -> Option<Reply> {
+    let mode = state.serving().filter(|_| !state.is_draining()).map(|_| {
+        state.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     });
     let (well, word) = match path {
-        "/livez" if front.is_stopped() => (false, "stopped"),
+        "/livez" if state.is_stopped() => (false, "stopped"),
         "/livez" => (true, "alive"),
         "/readyz" => match mode {
             None => (false, "not serving"),

@@ -3,11 +3,12 @@
 //! Each problem comes with a remedy. The underlying values are also exported as metrics, and the thresholds
 //! here should match those of the alerts on these metrics.
 
+use super::context::AdminContext;
 use crate::admin::console::report::ReportedProblem;
 use crate::admin::console::units;
 use crate::disk::Disk as _;
+use crate::metrics::Metrics;
 use crate::os::disk::RealDisk;
-use crate::server::clients::front::Front;
 use crate::types::usage::is_near_max_buffer;
 
 /// A certificate is reported if it expires within this many seconds.
@@ -20,43 +21,44 @@ const MAX_OUTSTANDING_REQUESTS: usize = 1000;
 const SITE_LAG_WARNING_SECONDS: u64 = 10;
 
 /// Returns all known problems of this server. `now` is the Unix time in seconds.
-pub fn problems(front: &Front, now: i64) -> Vec<ReportedProblem> {
+pub fn problems(context: &AdminContext, now: i64) -> Vec<ReportedProblem> {
     let mut all = Vec::new();
     let mut add = |what: String, remedy: &str| all.push(ReportedProblem::new(what, remedy));
-    for (port, end) in front.certificate_expiries() {
+    for (port, end) in context.keys().certificate_expiries() {
         if end - now < CERTIFICATE_WARNING_SECONDS {
             let days = (end - now).max(0) / 86_400;
             let what = format!("the certificate of the {port} port expires in {days} days");
             add(what, "replace the certificate in its file; the server loads it without a restart");
         }
     }
-    for (dir, path) in [("dataDir", &front.facts.snapshots), ("dataLogDir", &front.facts.logs)] {
+    for (dir, path) in [("dataDir", &context.facts().snapshots), ("dataLogDir", &context.facts().logs)] {
         let Ok(Some(space)) = RealDisk::new().space(path) else { continue };
         if space.free < space.total / 100 * MIN_FREE_DISK_PERCENT {
             let what = format!("the disk that holds {dir} has only {} free", units::bytes(space.free));
             add(what, "free up space; writes fail once the disk is full");
         }
     }
-    problems_from_metrics(front).for_each(|(what, cure)| add(what.to_owned(), cure));
-    let large = front.shared().map(|shared| shared.store().tree.large_znodes(1)).unwrap_or_default();
+    problems_from_metrics(context.metrics()).for_each(|(what, cure)| add(what.to_owned(), cure));
+    let large =
+        context.state().shared().map(|shared| shared.store().tree.large_znodes(1)).unwrap_or_default();
     if large
         .data
         .iter()
         .chain(&large.lists)
-        .any(|znode| is_near_max_buffer(znode.bytes, front.facts.max_buffer))
+        .any(|znode| is_near_max_buffer(znode.bytes, context.facts().max_buffer))
     {
         add(
             "a znode or a list of children has reached 80 % of jute.maxbuffer".to_owned(),
             "the Usage page lists the largest znodes",
         );
     }
-    if let lag @ SITE_LAG_WARNING_SECONDS.. = front.metrics.own.site_lag_seconds.get() {
+    if let lag @ SITE_LAG_WARNING_SECONDS.. = context.metrics().own.site_lag_seconds.get() {
         add(
             format!("this member is {lag} s behind the active site"),
             "check the network between the sites and the secondSite.bandwidth setting",
         );
     }
-    let under_way = front.shared().map_or(0, |shared| shared.outstanding());
+    let under_way = context.state().shared().map_or(0, |shared| shared.outstanding());
     if under_way > MAX_OUTSTANDING_REQUESTS {
         add(
             format!("{under_way} requests are waiting to be processed"),
@@ -67,8 +69,8 @@ pub fn problems(front: &Front, now: i64) -> Vec<ReportedProblem> {
 }
 
 /// Returns the description and the remedy of each problem that is indicated by a non-zero metric.
-fn problems_from_metrics(front: &Front) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let own = &front.metrics.own;
+fn problems_from_metrics(metrics: &Metrics) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let own = &metrics.own;
     let switches = [
         (
             own.site_unconfirmed.get(),
@@ -113,7 +115,7 @@ fn problems_from_metrics(front: &Front) -> impl Iterator<Item = (&'static str, &
             "run chmod 600 on the files that the log names",
         ),
         (
-            front.metrics.unrecoverable_error_count.get(),
+            metrics.unrecoverable_error_count.get(),
             "the storage has failed",
             "check the log; this server no longer acknowledges writes",
         ),

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use super::context::AdminContext;
 use super::identity::Authenticator;
 use super::problems::problems;
 use crate::admin::StatusSource as _;
@@ -21,10 +22,9 @@ use crate::admin::console::report::{
 use crate::auth::Providers;
 use crate::config::Settings;
 use crate::limits::CONSOLE_PAGE_ROWS;
-use crate::net::election::Protection;
+use crate::net::election::{Inquiries, Protection};
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase};
-use crate::server::clients::front::Front;
 use crate::server::telemetry::ended_sessions::identity_of;
 use crate::server::telemetry::source::WordSource;
 use crate::types::version::FULL_VERSION;
@@ -67,7 +67,13 @@ impl Disclosure {
 
 /// Installs the handler that answers inquiries from other members. `is_open` says whether this member's
 /// console can be used without authentication.
-pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Providers, is_open: bool) {
+pub fn answer_inquiries(
+    inquiries: &Inquiries,
+    context: &Arc<AdminContext>,
+    settings: &Settings,
+    providers: &Providers,
+    is_open: bool,
+) {
     let admin = &settings.admin;
     let tls = &settings.tls.quorum;
     let disclosure = Disclosure {
@@ -77,17 +83,16 @@ pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Pro
         certificates_name_members: tls.hostname_verification && tls.client_hostname_verification,
     };
     let roles = Authenticator::new(&admin.auth, providers, None, None);
-    // The front owns the handler, so a strong reference would create a cycle.
-    let weak = Arc::downgrade(front);
-    front.inquiries.answer_with(Arc::new(move |question: &[u8], link| {
-        let front = weak.upgrade()?;
+    // If the admin server is disabled, the handler is the only owner of the context.
+    let context = Arc::clone(context);
+    inquiries.answer_with(Arc::new(move |question: &[u8], link| {
         let answer = match serde_json::from_slice(question).ok()? {
-            ReportRequest::Status => ConsoleResponse::Status(status(&front)),
+            ReportRequest::Status => ConsoleResponse::Status(status(&context)),
             ReportRequest::Sessions { viewer, query } => {
                 let ids: Vec<Id> =
                     viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
                 match disclosure.check(link, &viewer, roles.role(ids.iter()).is_some()) {
-                    Ok(()) => ConsoleResponse::Sessions(sessions(&front, &query)),
+                    Ok(()) => ConsoleResponse::Sessions(sessions(&context, &query)),
                     Err(why) => ConsoleResponse::Withheld(why),
                 }
             }
@@ -97,31 +102,31 @@ pub fn answer_inquiries(front: &Arc<Front>, settings: &Settings, providers: &Pro
 }
 
 /// Returns this member's status report.
-pub fn status(front: &Front) -> MemberReport {
-    let source = WordSource::of_port(front, false);
+pub fn status(context: &AdminContext) -> MemberReport {
+    let source = WordSource::of_port(context.monitor(), false);
     let server = source.server();
-    let ensemble = front.ensemble_status();
+    let ensemble = context.state().ensemble_status();
     let role = ensemble.map_or(ServerRole::Looking, |ensemble| ensemble.role().role);
     let learners = ensemble.map(|ensemble| ensemble.learners()).unwrap_or_default();
     MemberReport {
         role: role.as_str().to_owned(),
         serves: source.serving() && server.mode != ServerRole::ReadOnly,
         zxid: server.zxid.0,
-        connections: front.connection_count() as u64,
+        connections: context.state().listeners().connection_count() as u64,
         mean_latency_ms: server.avg_latency,
         version: without_date(FULL_VERSION).to_owned(),
         learners: learners
             .iter()
             .map(|learner| (learner.server.0.cast_unsigned(), learner.acked.0))
             .collect(),
-        problems: problems(front, clock::wall_ms() / 1000),
+        problems: problems(context, clock::wall_ms() / 1000),
     }
 }
 
 /// Returns the first rows of this member's sessions that match `query`.
-pub fn sessions(front: &Front, query: &SessionQuery) -> SessionReport {
+pub fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionReport {
     if query.list == SessionList::Live {
-        return SessionReport { connected: connected(front, query), ended: Vec::new() };
+        return SessionReport { connected: connected(context, query), ended: Vec::new() };
     }
     let ids = query.ids.get(..REPORTED_ROWS).unwrap_or(&query.ids);
     let is_wanted = |session: &EndedSession| {
@@ -131,12 +136,12 @@ pub fn sessions(front: &Front, query: &SessionQuery) -> SessionReport {
         let texts = [&session.client, &session.identity, &session.ephemeral].map(Option::as_deref);
         query.is_on_or_after_page(session.position()) && query.matches(session.id, &texts)
     };
-    let ended = front.ended_sessions.page(query.list == SessionList::Closed, REPORTED_ROWS, is_wanted);
+    let ended = context.ended_sessions().page(query.list == SessionList::Closed, REPORTED_ROWS, is_wanted);
     SessionReport { connected: Vec::new(), ended }
 }
 
-fn connected(front: &Front, query: &SessionQuery) -> Vec<ConnectedSession> {
-    let Some(shared) = front.shared() else { return Vec::new() };
+fn connected(context: &AdminContext, query: &SessionQuery) -> Vec<ConnectedSession> {
+    let Some(shared) = context.state().shared() else { return Vec::new() };
     let position = |conn: &Conn| PageCursor::new(0, conn.session_id().0);
     let mut conns = shared.connections();
     conns.retain(|conn| conn.phase() == ConnPhase::Established && query.is_on_or_after_page(position(conn)));

@@ -34,12 +34,13 @@ use tracing::{info, warn};
 use super::actions;
 use crate::error::{Code, ExitCode};
 use crate::limits::{RESCUE_LINE, RESCUE_MINUTES, RESCUE_POLL_MS, RESCUE_TIMEOUT_MS};
+use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
 use crate::replica::{Conn, ConnPhase};
-use crate::server::clients::front::Front;
 use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
+use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::sessions::Sessions;
 use crate::types::decision::{AuditSubject, Decision, Operation, Outcome};
@@ -51,7 +52,12 @@ use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 /// # Errors
 ///
 /// Returns an error that names the path if the socket cannot be bound.
-pub fn open(path: &Path, front: Arc<Front>, audit: Option<Auditor>) -> Result<JoinHandle<()>, ServerFailure> {
+pub fn open(
+    path: &Path,
+    state: Arc<ServerState>,
+    metrics: Arc<Metrics>,
+    audit: Option<Auditor>,
+) -> Result<JoinHandle<()>, ServerFailure> {
     let listener = bind(path).map_err(|e| {
         let cure = "choose a path in a directory that the server's user can write to, such as \
              /run/oxkeeper/rescue.sock";
@@ -61,7 +67,7 @@ pub fn open(path: &Path, front: Arc<Front>, audit: Option<Auditor>) -> Result<Jo
         )
     })?;
     info!(path = %path.display(), "the rescue socket is open to root on this machine");
-    let server = Arc::new(RescueServer { front, audit });
+    let server = Arc::new(RescueServer { state, metrics, audit });
     Ok(tokio::spawn(async move {
         loop {
             match listener.accept().await {
@@ -174,7 +180,8 @@ fn ensure_waiting(caller: &UnixStream) -> Result<(), String> {
 }
 
 struct RescueServer {
-    front: Arc<Front>,
+    state: Arc<ServerState>,
+    metrics: Arc<Metrics>,
     audit: Option<Auditor>,
 }
 
@@ -221,9 +228,8 @@ impl RescueServer {
         }
         let stream = reader.into_inner().into_inner();
         let answer = match Verb::split(&line) {
-            Some((Verb::Sessions, _)) => {
-                serde_json::to_string(&Sessions::of(&self.front)).map_err(|e| e.to_string().into())
-            }
+            Some((Verb::Sessions, _)) => serde_json::to_string(&Sessions::of(&self.state, &self.metrics))
+                .map_err(|e| e.to_string().into()),
             Some((Verb::Transfer, to)) => match self.transfer(to, &stream).await {
                 Ok(()) => Ok("the leadership has been transferred".to_owned()),
                 Err(why) => Err(why.into()),
@@ -262,10 +268,10 @@ impl RescueServer {
             }
         };
         self.audit_begin(SessionId::NONE, &[("step", "transfer")]).await?;
-        let front = Arc::clone(&self.front);
+        let state = Arc::clone(&self.state);
         // Check the caller only now, because writing the audit record may have blocked on the disk.
         let outcome = match ensure_waiting(caller) {
-            Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&front, to))
+            Ok(()) => tokio::task::spawn_blocking(move || actions::transfer(&state, to))
                 .await
                 .unwrap_or_else(|e| Err(e.to_string())),
             Err(why) => Err(why),
@@ -314,10 +320,10 @@ impl RescueServer {
     ) -> Result<PromotionReport, RequestError> {
         let refused = |why: &str| RequestError::Refused(why.to_owned());
         let status = self
-            .front
+            .state
             .ensemble_status()
             .ok_or_else(|| refused("this server is not a member of an ensemble"))?;
-        let core = self.front.core().ok_or_else(|| refused("the server has not finished starting"))?;
+        let core = self.state.core().ok_or_else(|| refused("the server has not finished starting"))?;
         ensure_waiting(caller)?;
         let report = status.request_promotion(|| {
             core.push(CoreMessage::Member(MemberInput::Promote(asked)));
@@ -333,7 +339,7 @@ impl RescueServer {
         let minutes = ask.minutes.to_string();
         let extra = [("step", "begin"), ("minutes", minutes.as_str())];
         self.audit_begin(ask.session, &extra).await?;
-        let serving = self.front.serving().ok_or("the server is not serving")?;
+        let serving = self.state.serving().ok_or("the server is not serving")?;
         let holds =
             |conn: &Arc<Conn>| conn.session_id() == ask.session && conn.phase() == ConnPhase::Established;
         let conn = serving.shared.connections().into_iter().find(holds);
@@ -342,7 +348,7 @@ impl RescueServer {
         if !conn.grant_super() {
             return Err(format!("session {} has super rights already", ask.session));
         }
-        self.front.metrics.own.rescue_sessions.inc();
+        self.metrics.own.rescue_sessions.inc();
         warn!(session = %ask.session, peer = %conn.peer, minutes, "rescue: granted temporary superuser rights to the session");
         self.audit_result(ask.session, "root", Outcome::Ok, &extra).await;
         Ok((conn, ask.minutes))
@@ -359,7 +365,7 @@ impl RescueServer {
             sleep(left.min(Duration::from_millis(RESCUE_POLL_MS))).await;
         }
         conn.revoke_super();
-        self.front.metrics.own.rescue_sessions.dec();
+        self.metrics.own.rescue_sessions.dec();
         warn!(session = %conn.session_id(), "rescue: the session's superuser rights have ended");
         self.audit_result(conn.session_id(), "root", Outcome::Ok, &[("step", "end")]).await;
     }
@@ -420,7 +426,7 @@ async fn send_answer(mut stream: UnixStream, text: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::{Metrics, Provider};
+    use crate::metrics::Provider;
     use crate::types::ConnId;
 
     #[test]
@@ -465,10 +471,8 @@ mod tests {
 
     fn server() -> RescueServer {
         let settings = crate::config::Settings::default();
-        let facts = crate::server::telemetry::status::Facts::new(&settings);
-        let tls = crate::server::clients::tls::SecureClients::new(&settings).expect("no TLS");
-        let front = Front::new(&settings, Arc::new(Metrics::new(Provider::Default)), facts, tls);
-        RescueServer { front: Arc::new(front), audit: None }
+        let metrics = Arc::new(Metrics::new(Provider::Default));
+        RescueServer { state: Arc::new(ServerState::new(&settings)), metrics, audit: None }
     }
 
     #[tokio::test]
@@ -478,13 +482,13 @@ mod tests {
         let conn = Conn::new(ConnId(1), peer, false, clock::now(), Arc::new(NoopWaker));
         let is_super = || conn.identities().iter().any(|id| id.scheme == "super");
         assert!(conn.grant_super() && is_super());
-        server.front.metrics.own.rescue_sessions.inc();
+        server.metrics.own.rescue_sessions.inc();
         let begun = clock::mono();
         server.revoke_when_due(Arc::clone(&conn), Duration::from_millis(30)).await;
         assert!(clock::mono().since(begun) >= Duration::from_millis(30), "the rights must not end early");
         assert!(!is_super(), "the rights must end although the connection is still open");
         assert_eq!(conn.phase(), ConnPhase::Fresh);
-        assert_eq!(server.front.metrics.own.rescue_sessions.get(), 0);
+        assert_eq!(server.metrics.own.rescue_sessions.get(), 0);
     }
 
     #[tokio::test]

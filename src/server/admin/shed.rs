@@ -11,11 +11,11 @@ use crate::admin::json::{self, JsonObject};
 use crate::net::KillReason;
 use crate::net::http::{HttpRequest, Reply, StatusCode};
 use crate::os::entropy;
-use crate::server::clients::front::Front;
+use crate::server::clients::listeners::ClientListeners;
 
 /// Closes the percentage of connections that the request body specifies. Returns the HTTP reply and the
 /// detail text for the audit record.
-pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
+pub fn shed(mut asked: HttpRequest, listeners: &ClientListeners) -> (Reply, String) {
     let mut body = String::new();
     let read = asked.body.read_to_string(&mut body);
     let percentage = read.ok().and_then(|_| percentage(&body));
@@ -25,7 +25,7 @@ pub fn shed(mut asked: HttpRequest, front: &Front) -> (Reply, String) {
         return (Reply::json(StatusCode::BAD_REQUEST, json::print(&fields)), why.to_owned());
     };
     let mut closed = 0_usize;
-    for registry in [&front.plain, &front.secure] {
+    for registry in listeners.registries() {
         let all = registry.all();
         let count = all.len() * percentage / 100;
         // Start at a random position, so that the connections at the start of the list are not always the

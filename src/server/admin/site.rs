@@ -18,6 +18,7 @@ use maud::{PreEscaped, html};
 use tracing::{info, warn};
 
 use super::actions::parse_session;
+use super::context::AdminContext;
 use super::identity::{AuthenticatedUser, Authenticator, BASIC_CHALLENGE, is_basic, is_logged_out};
 use super::initiator::RequestInitiator;
 use super::pages::{self, Console, ConsoleRequest, Page};
@@ -31,13 +32,12 @@ use crate::auth::sasl::AuthRefusal;
 use crate::error::Code;
 use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, TransferMode, header};
 use crate::os::clock;
-use crate::server::clients::front::Front;
 use crate::types::ServerId;
 
 /// The request handler of the admin server.
 pub struct AdminSite {
     /// The running server.
-    pub front: Arc<Front>,
+    pub context: Arc<AdminContext>,
     pub console: Console,
     pub authenticator: Authenticator,
     /// The value of `admin.commandURL`, without a trailing slash.
@@ -188,7 +188,7 @@ impl AdminSite {
     /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
     /// ZooKeeper, such a user may take and restore snapshots.
     fn root_role(&self, known: &AuthenticatedUser, needed: AdminRole) -> Option<AdminRole> {
-        let serving = self.front.serving().filter(|_| needed == AdminRole::Restore)?;
+        let serving = self.context.state().serving().filter(|_| needed == AdminRole::Restore)?;
         self.authenticator.owns_root(known, &serving.shared).then_some(AdminRole::Restore)
     }
 
@@ -205,7 +205,7 @@ impl AdminSite {
                 let (cause, detail) = (refusal.reason.cause(), refusal.detail.escape_debug().to_string());
                 let who = refusal.who.as_deref().unwrap_or("unknown").escape_debug().to_string();
                 warn!(peer = %asked.peer, reason = %refusal.reason, who, detail, "admin server: authentication failed: {cause}");
-                if let Some(audit) = self.front.audit() {
+                if let Some(audit) = self.context.audit() {
                     audit.refused_at(asked.peer.ip(), "admin", refusal);
                 }
                 "Not authenticated"
@@ -237,7 +237,7 @@ impl AdminSite {
     }
 
     fn audit_result(&self, user: Option<&str>, peer: IpAddr, place: &Route<'_>, code: Code, detail: &str) {
-        if let Some(audit) = self.front.audit() {
+        if let Some(audit) = self.context.audit() {
             audit.admin(user, Some(peer), audit_name(place), code, detail);
         }
     }
@@ -251,16 +251,16 @@ impl AdminSite {
         place: &Route<'_>,
         detail: &str,
     ) -> Option<Reply> {
-        let why = self.front.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
+        let why = self.context.audit()?.begin_admin(user, Some(peer), audit_name(place), detail).err()?;
         Some(refuse(StatusCode::SERVICE_UNAVAILABLE, place, &why.to_string()))
     }
 
     /// Answers a request that has been authorized.
     fn respond(&self, asked: HttpRequest, place: &Route<'_>, known: Option<&AuthenticatedUser>) -> Reply {
-        let source = LiveSource::new(&self.front, &self.config);
+        let source = LiveSource::new(&self.context, &self.config);
         let visit = ConsoleRequest {
             console: &self.console,
-            front: &self.front,
+            context: &self.context,
             source: &source,
             request: &asked,
             user: known,
@@ -327,7 +327,7 @@ impl AdminSite {
         if let Some(fields) = answers::not_serving(command, name, source) {
             return Reply::json(StatusCode::OK, json::print(&fields));
         }
-        let words = self.front.words();
+        let words = self.context.monitor().words();
         let mut permit = None;
         // Expensive commands share their rate limiter with the four-letter words.
         if command.is_expensive() {
@@ -347,9 +347,11 @@ impl AdminSite {
             return refusal;
         }
         let (reply, detail) = match command {
-            Command::Snapshot => self.snapshots.take(&asked, &self.front),
-            Command::RestoreSnapshot => self.snapshots.restore(asked, &self.front),
-            Command::ShedConnections => super::shed::shed(asked, &self.front),
+            Command::Snapshot => self.snapshots.take(&asked, self.context.state(), self.context.metrics()),
+            Command::RestoreSnapshot => {
+                self.snapshots.restore(asked, self.context.state(), self.context.metrics())
+            }
+            Command::ShedConnections => super::shed::shed(asked, self.context.state().listeners()),
             command => {
                 let parameter = |name: &str| asked.parameter(name).map(str::to_owned);
                 let fields = answers::answer(command, &parameter, source, words);
@@ -458,16 +460,16 @@ impl HttpHandler for AdminSite {
         if *method != Method::GET && *method != Method::HEAD {
             return None;
         }
-        super::probes::probe(path, &self.front)
+        super::probes::probe(path, self.context.state())
     }
 
     fn plaintext_accepted(&self) {
-        self.front.metrics.insecure_admin_count.inc();
+        self.context.metrics().insecure_admin_count.inc();
     }
 
     fn tls_refused(&self, peer: std::net::SocketAddr, refusal: &AuthRefusal) {
-        self.front.metrics.tls.refused(refusal.reason);
-        if let Some(audit) = self.front.audit() {
+        self.context.metrics().tls.refused(refusal.reason);
+        if let Some(audit) = self.context.audit() {
             audit.refused_at(peer.ip(), "tls", refusal);
         }
     }

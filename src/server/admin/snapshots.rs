@@ -11,9 +11,10 @@ use crate::admin::answers::finish;
 use crate::admin::json::{self, Json, JsonObject};
 use crate::admin::rate::RateLimiter;
 use crate::config::Settings;
+use crate::metrics::Metrics;
 use crate::net::http::{HeaderName, HttpRequest, Reply, ReplyBody, StatusCode};
 use crate::os::clock;
-use crate::server::clients::front::Front;
+use crate::server::state::ServerState;
 
 const LAST_ZXID: HeaderName = HeaderName::from_static("last_zxid");
 const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
@@ -71,20 +72,20 @@ impl SnapshotCommands {
     }
 
     /// Takes a snapshot, and sends it in the response body unless the request has `streaming=false`.
-    pub fn take(&self, asked: &HttpRequest, front: &Front) -> AuditedReply {
+    pub fn take(&self, asked: &HttpRequest, state: &ServerState, metrics: &Metrics) -> AuditedReply {
         let name = "snapshot";
         if let Some(refusal) = self.check_preconditions(name, &self.snapshot) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
-                front.metrics.snapshot_rate_limited_count.inc();
+                metrics.snapshot_rate_limited_count.inc();
             }
             return refusal;
         }
         let streaming = asked.parameter("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
-        let taken = match front.snapshots() {
+        let taken = match state.snapshots() {
             Some(service) => service.take().and_then(|written| {
                 let opened = File::open(&written.path).and_then(|file| Ok((file.metadata()?.len(), file)));
                 // Count only a failure to open the file. The snapshot thread counts its own failures.
-                let opened = opened.inspect_err(|_| front.metrics.snapshot_error_count.inc());
+                let opened = opened.inspect_err(|_| metrics.snapshot_error_count.inc());
                 opened.map(|(size, file)| (written.zxid, size, file)).map_err(|e| format!("disk: {e}"))
             }),
             None => Err("the server is not serving yet".to_owned()),
@@ -107,9 +108,9 @@ impl SnapshotCommands {
     }
 
     /// Replaces the entire database with the snapshot in the request body.
-    pub fn restore(&self, mut asked: HttpRequest, front: &Front) -> AuditedReply {
+    pub fn restore(&self, mut asked: HttpRequest, state: &ServerState, metrics: &Metrics) -> AuditedReply {
         let name = "restore";
-        let Some(service) = front.snapshots() else {
+        let Some(service) = state.snapshots() else {
             let why = "the server is not serving yet";
             return answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(why));
         };
@@ -122,7 +123,7 @@ impl SnapshotCommands {
         }
         if let Some(refusal) = self.check_preconditions(name, &self.restore) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
-                front.metrics.restore_rate_limited_count.inc();
+                metrics.restore_rate_limited_count.inc();
             }
             return refusal;
         }
@@ -130,7 +131,7 @@ impl SnapshotCommands {
         match service.restore(&mut asked.body) {
             Ok(zxid) => {
                 let millis = clock::mono().since(begun).as_millis();
-                front.metrics.restore_time.record(i64::try_from(millis).unwrap_or(i64::MAX));
+                metrics.restore_time.record(i64::try_from(millis).unwrap_or(i64::MAX));
                 let (reply, _) = answer(
                     name,
                     StatusCode::OK,
@@ -140,7 +141,7 @@ impl SnapshotCommands {
                 (reply, format!("last zxid {zxid}"))
             }
             Err(why) => {
-                front.metrics.restore_error_count.inc();
+                metrics.restore_error_count.inc();
                 answer(name, StatusCode::INTERNAL_SERVER_ERROR, JsonObject::new(), Some(&why))
             }
         }

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use super::context::AdminContext;
 use crate::admin::{
     AdminSource, ConfStatus, ConnectionVisitor, DataWatchCounts, DirSizes, ExpiryBuckets, ItemVisitor,
     MemberFacts, MonitorStatus, ObserverRow, ServerStatus, SessionsStatus, StatusSource, UsageFacts,
@@ -19,7 +20,6 @@ use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::config::quorum::Ensemble;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::metrics::{Gauges, Metrics};
-use crate::server::clients::front::Front;
 use crate::server::ensemble::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
 use crate::tree::{SessionScan, UsageScan};
@@ -99,16 +99,17 @@ fn without_secret(line: &str) -> String {
 
 /// The data source that reads from the running server.
 pub struct LiveSource<'a> {
+    context: &'a AdminContext,
     plain: WordSource<'a>,
     secure: WordSource<'a>,
     config: &'a RedactedConfig,
 }
 
 impl<'a> LiveSource<'a> {
-    /// Creates a source that reports on `front`. `told` is the redacted configuration.
-    pub fn new(front: &'a Front, told: &'a RedactedConfig) -> LiveSource<'a> {
-        let [plain, secure] = [false, true].map(|secure| WordSource::of_port(front, secure));
-        LiveSource { plain, secure, config: told }
+    /// Creates a source that reports on the running server. `told` is the redacted configuration.
+    pub fn new(context: &'a AdminContext, told: &'a RedactedConfig) -> LiveSource<'a> {
+        let [plain, secure] = [false, true].map(|secure| WordSource::of_port(context.monitor(), secure));
+        LiveSource { context, plain, secure, config: told }
     }
 }
 
@@ -118,9 +119,9 @@ impl AdminSource for LiveSource<'_> {
     }
 
     fn member(&self) -> Option<MemberFacts> {
-        let ensemble_status = self.plain.front.ensemble_status()?;
+        let ensemble_status = self.context.state().ensemble_status()?;
         let role = ensemble_status.role();
-        let port = self.plain.front.facts.client_port();
+        let port = self.context.facts().client_port();
         Some(MemberFacts {
             me: ensemble_status.me,
             leader: role.leader,
@@ -131,7 +132,7 @@ impl AdminSource for LiveSource<'_> {
     }
 
     fn observers(&self) -> Vec<ObserverRow> {
-        let Some(ensemble_status) = self.plain.front.ensemble_status() else { return Vec::new() };
+        let Some(ensemble_status) = self.context.state().ensemble_status() else { return Vec::new() };
         let observers = ensemble_status.learners().into_iter().filter(|learner| learner.observer);
         let row = |learner: LearnerSummary| ObserverRow {
             address: learner.address,
@@ -159,12 +160,12 @@ impl AdminSource for LiveSource<'_> {
             truncated: cut,
             largest,
             large,
-            max_buffer: self.plain.front.facts.max_buffer,
+            max_buffer: self.context.facts().max_buffer,
         })
     }
 
     fn last_snapshot(&self) -> Option<(Zxid, i64)> {
-        newest_snapshot(&self.plain.front.facts.snapshots)
+        newest_snapshot(&self.context.facts().snapshots)
     }
 
     fn initial_configuration(&self) -> String {
@@ -251,7 +252,7 @@ impl StatusSource for LiveSource<'_> {
     fn monitor(&self) -> MonitorStatus {
         let monitor = self.plain.monitor();
         // An ensemble member that currently has no role must not be reported as a standalone server.
-        match (self.plain.front.ensemble_status(), self.serving()) {
+        match (self.context.state().ensemble_status(), self.serving()) {
             (Some(_), false) => MonitorStatus { mode: ServerRole::ReadOnly, ..monitor },
             _ => monitor,
         }

@@ -8,30 +8,37 @@
 
 use tracing::warn;
 
-use super::front::Front;
+use super::tls::SecureClients;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::auth::x509_identities;
+use crate::metrics::Metrics;
 use crate::net::ClientEndpoint;
 use crate::replica::Conn;
+use crate::server::telemetry::audit::Auditor;
 use crate::tls::X509Identity;
 
 /// Handles a successful handshake: marks the connection as encrypted, and adds the identities of the client's
 /// certificate if it presented one.
-pub fn secured(front: &Front, conn: &Conn, identity: Option<&X509Identity>) {
+pub fn secured(tls: &SecureClients, audit: Option<&Auditor>, conn: &Conn, identity: Option<&X509Identity>) {
     conn.set_encrypted();
     if let Some(identity) = identity {
-        conn.add_identities(x509_identities(&identity.name, front.tls.super_user.as_deref()));
-        if let Some(audit) = front.audit() {
+        conn.add_identities(x509_identities(&identity.name, tls.super_user.as_deref()));
+        if let Some(audit) = audit {
             audit.authenticated(conn, "x509", Some(&identity.name), None);
         }
     }
 }
 
 /// Handles a failed handshake: audits it, counts it in the metrics, and logs it if the rate limit allows.
-pub fn refused(front: &Front, peer: ClientEndpoint, refusal: &AuthRefusal) {
-    let metrics = &front.metrics;
-    if let Some(audit) = front.audit() {
+pub fn refused(
+    tls: &SecureClients,
+    metrics: &Metrics,
+    audit: Option<&Auditor>,
+    peer: ClientEndpoint,
+    refusal: &AuthRefusal,
+) {
+    if let Some(audit) = audit {
         audit.refused_at(peer.ip, "tls", refusal);
     }
     metrics.tls.refused(refusal.reason);
@@ -42,7 +49,7 @@ pub fn refused(front: &Front, peer: ClientEndpoint, refusal: &AuthRefusal) {
         metrics.unsuccessful_handshake.inc();
         metrics.stats.auth_failed.inc();
     }
-    if front.tls.admit_log_line() {
+    if tls.admit_log_line() {
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
         let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());

@@ -11,25 +11,27 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use super::front::Front;
+use super::keys::TlsKeys;
 use super::tls::CLIENT;
 use crate::limits::TLS_RELOAD_MS;
+use crate::metrics::Metrics;
 use crate::tls::{ReloadOutcome, ServerTls};
 
 /// Polls the TLS files of the client ports until the task is aborted. Returns at once if the client ports
 /// have no TLS or reloading is disabled.
-pub async fn reload_loop(front: Arc<Front>) {
-    if let Some(tls) = front.tls.tls.clone().filter(|_| front.tls.reload) {
-        reload(front, CLIENT, tls).await;
+pub async fn reload_loop(keys: Arc<TlsKeys>, metrics: Arc<Metrics>) {
+    if let Some(tls) = keys.clients().tls.clone().filter(|_| keys.clients().reload) {
+        reload(metrics, CLIENT, tls).await;
     }
 }
 
 /// Polls the TLS files of one port until the task is aborted.
-pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) {
+pub async fn reload(metrics: Arc<Metrics>, port: &'static str, tls: Arc<ServerTls>) {
     loop {
         tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
-        let (front, tls) = (Arc::clone(&front), Arc::clone(&tls));
-        if tokio::task::spawn_blocking(move || reload_if_changed(&front, port, &tls)).await.is_err() {
+        let metrics = Arc::clone(&metrics);
+        let tls = Arc::clone(&tls);
+        if tokio::task::spawn_blocking(move || reload_if_changed(&metrics, port, &tls)).await.is_err() {
             return;
         }
     }
@@ -37,20 +39,20 @@ pub async fn reload(front: Arc<Front>, port: &'static str, tls: Arc<ServerTls>) 
 
 /// Checks the TLS files of all client and HTTP ports now, and reloads those that have changed. This blocks on
 /// file I/O.
-pub fn reload_all(front: &Front) {
-    if let Some(tls) = &front.tls.tls {
-        reload_if_changed(front, CLIENT, tls);
+pub fn reload_all(keys: &TlsKeys, metrics: &Metrics) {
+    if let Some(tls) = &keys.clients().tls {
+        reload_if_changed(metrics, CLIENT, tls);
     }
-    for (port, tls) in front.http_tls_ports() {
-        reload_if_changed(front, port, &tls);
+    for (port, tls) in keys.http_tls_ports() {
+        reload_if_changed(metrics, port, &tls);
     }
 }
 
-fn reload_if_changed(front: &Front, port: &str, tls: &ServerTls) {
+fn reload_if_changed(metrics: &Metrics, port: &str, tls: &ServerTls) {
     match tls.poll() {
         ReloadOutcome::Unchanged => {}
         ReloadOutcome::Reloaded(notices) => {
-            front.metrics.tls.reloaded();
+            metrics.tls.reloaded();
             notices.iter().for_each(|notice| warn!(port, "tls: {notice}"));
             info!(
                 port,
@@ -59,7 +61,7 @@ fn reload_if_changed(front: &Front, port: &str, tls: &ServerTls) {
             );
         }
         ReloadOutcome::Failed(e) => {
-            front.metrics.tls.reload_failed();
+            metrics.tls.reload_failed();
             warn!(port, "{e}; the previously loaded keys and certificates remain in use");
         }
     }
@@ -72,9 +74,8 @@ mod tests {
     use super::*;
     use crate::config::Settings;
     use crate::config::settings::ClientAuth;
-    use crate::metrics::{Metrics, Provider};
+    use crate::metrics::Provider;
     use crate::server::clients::tls::SecureClients;
-    use crate::server::telemetry::status::Facts;
     use crate::tls::TlsRole;
 
     /// Writes a private key and a certificate that expires in `year`.
@@ -92,9 +93,9 @@ mod tests {
     fn a_reload_replaces_the_keys_of_http_ports_unless_the_new_ones_are_invalid() {
         let home = tempfile::tempdir().expect("a directory");
         let settings = Settings::default();
-        let metrics = Arc::new(Metrics::new(Provider::Prometheus));
+        let metrics = Metrics::new(Provider::Prometheus);
         let clients = SecureClients::new(&settings).expect("no TLS");
-        let front = Front::new(&settings, metrics, Facts::new(&settings), clients);
+        let keys = TlsKeys::new(clients);
         for port in ["admin", "metrics"] {
             let key = home.path().join(port);
             write(&key, 2050);
@@ -103,17 +104,17 @@ mod tests {
             side.key_store.location = Some(key.clone());
             side.key_store.kind = Some(crate::config::settings::StoreKind::Pem);
             let (tls, _) = ServerTls::new(&side, TlsRole::Http { prefix: "ssl." }).expect("good keys");
-            front.register_http_tls(port, &Arc::new(tls));
+            keys.register_http_tls(port, &Arc::new(tls));
         }
-        let years = |front: &Front| -> Vec<(&str, i64)> {
-            let ends = front.certificate_expiries().into_iter();
+        let years = |keys: &TlsKeys| -> Vec<(&str, i64)> {
+            let ends = keys.certificate_expiries().into_iter();
             ends.map(|(port, end)| (port, 1970 + (end + 86_400) / 31_556_952)).collect()
         };
-        assert_eq!(years(&front), [("admin", 2050), ("metrics", 2050)]);
+        assert_eq!(years(&keys), [("admin", 2050), ("metrics", 2050)]);
         write(&home.path().join("admin"), 2060);
         std::fs::write(home.path().join("metrics"), "no keys").expect("written");
-        reload_all(&front);
-        assert_eq!(years(&front), [("admin", 2060), ("metrics", 2050)]);
-        assert_eq!(front.metrics.tls.reloads(), (1, 1));
+        reload_all(&keys, &metrics);
+        assert_eq!(years(&keys), [("admin", 2060), ("metrics", 2050)]);
+        assert_eq!(metrics.tls.reloads(), (1, 1));
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{error, info};
 
-use super::front::Front;
+use super::service::ClientService;
 use super::tls::SecureClients;
 use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
@@ -121,7 +121,11 @@ impl BoundPort {
     /// # Errors
     ///
     /// Returns an error if the socket cannot be registered with the runtime.
-    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
+    pub fn open(
+        self,
+        settings: &Settings,
+        service: &Arc<ClientService>,
+    ) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
         let BoundPort { config: asked, listener, port } = self;
         let listener = listener.register().map_err(|e| cannot_listen(&asked.at, asked.secure, &e))?;
         let address = asked.at.host.as_deref().unwrap_or("*");
@@ -133,15 +137,15 @@ impl BoundPort {
         info!(version = FULL_VERSION, address, port, speaks, "listening");
         let max_frame = settings.limits.jute_maxbuffer;
         let shared = Arc::new(net::ListenerContext {
-            service: Arc::clone(front),
-            registry: Arc::clone(if asked.secure { &front.secure } else { &front.plain }),
-            limits: Arc::new(ConnectionLimits { max_frame, large: front.large_request_budget().cloned() }),
+            service: Arc::clone(service),
+            registry: Arc::clone(service.listeners().registry(asked.secure)),
+            limits: Arc::new(ConnectionLimits { max_frame, large: service.large_request_budget().cloned() }),
             secure: asked.secure,
             security: asked.wire,
             keep_alive: settings.client.client_tcp_keep_alive,
         });
         // A server line can specify only the plaintext port, so a reconfiguration never moves the TLS port.
-        let moves = (!asked.secure).then(|| front.subscribe_client_port_moves());
+        let moves = (!asked.secure).then(|| service.listeners().subscribe_client_port_moves());
         let accepting = tokio::spawn(accept_and_follow_moves(asked.at, listener, Arc::clone(&shared), moves));
         Ok(vec![accepting, tokio::spawn(sweep_loop(shared))])
     }
@@ -151,7 +155,7 @@ impl BoundPort {
 async fn accept_and_follow_moves(
     mut here: ListenAddress,
     listener: Listener,
-    shared: Arc<net::ListenerContext<Front>>,
+    shared: Arc<net::ListenerContext<ClientService>>,
     moves: Option<watch::Receiver<Option<ClientAddress>>>,
 ) {
     let mut accepting = JoinSet::new();
@@ -174,7 +178,7 @@ async fn accept_and_follow_moves(
             Ok(listener) => {
                 accepting.shutdown().await;
                 accepting.spawn(accept_loop(listener, Arc::clone(&shared)));
-                shared.service.facts.set_client_port(to.port);
+                shared.service.record_client_port(to.port);
                 info!(from = %display_address(&here), to = %display_address(&to), "the client port has moved to the address in the new configuration");
                 here = to;
             }

@@ -25,17 +25,17 @@ use crate::net::peering::PeerAuth;
 use crate::net::quorum::{LinkOut, LinkPort, Links};
 use crate::os::clock;
 use crate::replica::member::{LastCopyWarning, LinkItem, Member, MemberOutput, RoleChange};
-use crate::server::clients::front::Front;
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
+use crate::server::state::ServerState;
 use crate::storage::LogReader;
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.
 pub struct MemberIo<D: Disk> {
     /// The election and quorum connections. `None` once the member has stopped during shutdown.
     pub net: Option<(ElectionNetwork, Links)>,
-    /// The service that handles client connections.
-    pub front: Arc<Front>,
+    /// The serving state, through which the member closes client connections and moves the client port.
+    pub server: Arc<ServerState>,
     /// The member's status, published for other threads.
     pub status: Arc<EnsembleStatus>,
     /// Authenticates other members.
@@ -146,7 +146,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         if let Some(client) = &own.client
             && before.is_none_or(|before| before.client != own.client)
         {
-            self.front.move_client_port(client);
+            self.server.listeners().move_client_port(client);
         }
     }
 
@@ -202,8 +202,8 @@ impl<D: Disk + Sync> MemberIo<D> {
         self.metrics.record_role_change(change, clock::mono());
         // The status was updated first, so no new client is admitted while the existing ones are being
         // closed. Connections that the node holds through the election stay open.
-        if !serving && !self.front.shared().is_some_and(|shared| shared.is_holding()) {
-            self.front.kill_all(KillReason::NotServing);
+        if !serving && !self.server.shared().is_some_and(|shared| shared.is_holding()) {
+            self.server.listeners().kill_all(KillReason::NotServing);
         }
         if role == ServerRole::Stopped && self.shutting_down {
             // Closing the connections shows the other members at once that this one is gone, so they need not

@@ -4,7 +4,7 @@
 //! ```text
 //! clients  ---> core loop: EnsembleMember ---> disk thread: log, epochs, snapshot installs
 //! election <-->     |   ^                 <--- proofs of durability
-//! quorum   <--> MemberIo   EnsembleStatus ---> four-letter words, metrics, front
+//! quorum   <--> MemberIo   EnsembleStatus ---> four-letter words, metrics, client service
 //! ```
 //!
 //! | module | purpose |

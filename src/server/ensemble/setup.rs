@@ -179,19 +179,19 @@ pub fn member(
     begin: MemberStart,
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
-    let (settings, front) = (&starting.settings, &starting.front);
+    let settings = &starting.settings;
     let me = own_server_id(&settings.quorum)?;
     let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble));
     let auth = PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
     let auth = Arc::new(auth);
     let guarded = Arc::clone(&auth);
-    front.register_certificate("quorum", move || guarded.own_not_after());
+    starting.keys.register_certificate("quorum", move || guarded.own_not_after());
     starting.tasks.push(tokio::spawn(Arc::clone(&auth).watch()));
     let net = connect(starting, me, &auth, handles)?;
     let config = config(settings, me, starting.replica.clone());
     let io = MemberIo {
         net: Some(net),
-        front: Arc::clone(front),
+        server: Arc::clone(&starting.state),
         status,
         auth,
         active: Arc::new(settings.quorum.ensemble.clone()),
@@ -200,7 +200,7 @@ pub fn member(
         fallback: fallback_config(settings),
         save_error: None,
         log: handles.log.clone(),
-        metrics: MemberMetrics::new(Arc::clone(&front.metrics), clock::mono()),
+        metrics: MemberMetrics::new(Arc::clone(&starting.metrics), clock::mono()),
         learners: LearnerTracker::default(),
         shutting_down: false,
         has_sites: !settings.quorum.second_site.is_empty(),
@@ -225,7 +225,7 @@ fn connect(
     });
     let election =
         ElectionNetwork::start(ElectionConfig::of(settings, me), Arc::clone(auth), told).map_err(bound)?;
-    election.enable_inquiries(&starting.front.inquiries);
+    election.enable_inquiries(&starting.inquiries);
     let store = MemberStore {
         medium: RealDisk::new(),
         dirs: starting.dirs.clone(),
@@ -233,7 +233,7 @@ fn connect(
         tree: starting.replica.tree,
         disk: Arc::clone(&handles.disk),
     };
-    let metrics = Arc::clone(&starting.front.metrics);
+    let metrics = Arc::clone(&starting.metrics);
     let (executor, counted) = (Arc::clone(&handles.executor), Arc::clone(&metrics));
     let told = Arc::new(move |event| match event {
         // A few packets are handled on the thread that read them if the core loop is idle, which saves waking

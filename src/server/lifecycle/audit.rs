@@ -7,12 +7,13 @@ use crate::auth::Providers;
 use crate::config::Settings;
 use crate::error::ExitCode;
 use crate::kerberos;
+use crate::metrics::Metrics;
 use crate::os::process;
-use crate::server::clients::front::Front;
 use crate::server::failure::ServerFailure;
+use crate::server::state::ServerState;
 use crate::server::telemetry::audit::{AuditBarrier, Auditor};
 
-/// Opens the audit log if it is enabled, and attaches it to `front`. With `audit.required`, the server
+/// Opens the audit log if it is enabled. With `audit.required`, the server
 /// suspends service whenever the log cannot be written.
 ///
 /// # Errors
@@ -21,28 +22,29 @@ use crate::server::telemetry::audit::{AuditBarrier, Auditor};
 pub fn open(
     settings: &Settings,
     providers: &Providers,
-    front: Front,
-) -> Result<(Arc<Front>, Option<Auditor>), ServerFailure> {
+    state: &Arc<ServerState>,
+    metrics: &Arc<Metrics>,
+) -> Result<Option<Auditor>, ServerFailure> {
     if !settings.audit.enable {
-        return Ok((Arc::new(front), None));
+        return Ok(None);
     }
     let account = kerberos::config::own_principal(settings)
         .or_else(|| process::environment().user_name)
         .unwrap_or_else(|| "<NA>".to_owned());
     let hold = Arc::new(AuditBarrier::default());
-    let trail = Trail::start(&settings.audit, account, Arc::clone(&front.metrics), Arc::clone(&hold) as _)
+    let trail = Trail::start(&settings.audit, account, Arc::clone(metrics), Arc::clone(&hold) as _)
         .map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
     let required = settings.audit.required.then(|| Arc::clone(&hold));
-    let audit = Auditor::new(Arc::new(trail), providers.clone(), required.clone());
-    let front = Arc::new(front.with_audit(audit.clone(), required));
+    let audit = Auditor::new(Arc::new(trail), providers.clone(), required);
     if settings.audit.required {
-        // `front` owns `hold`, so a strong reference in the callback would form a cycle.
-        let held = Arc::downgrade(&front);
+        // `state` can reach `hold` through the core loop, so a strong reference in the callback would form a
+        // cycle.
+        let held = Arc::downgrade(state);
         hold.on_service(move |may| {
-            if let Some(front) = held.upgrade() {
-                if may { front.resume() } else { front.suspend() }
+            if let Some(state) = held.upgrade() {
+                if may { state.resume() } else { state.suspend() }
             }
         });
     }
-    Ok((front, Some(audit)))
+    Ok(Some(audit))
 }

@@ -7,14 +7,21 @@
 //! * A reload never closes a connection or ends a session.
 //! * Every changed setting that needs a restart is named in the log.
 
+use std::sync::Arc;
+
 use tracing::{info, warn};
 
 use crate::config::Settings;
 use crate::config::keys::by_name;
 use crate::error::Code;
 use crate::net::peering::PeerAuth;
-use crate::server::clients::front::Front;
+use crate::server::auth::logins::SaslAuthenticator;
+use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::key_reload;
+use crate::server::clients::keys::TlsKeys;
+use crate::server::state::ServerState;
+use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
 pub const RELOADABLE_KEYS: [&str; 5] =
@@ -29,38 +36,78 @@ pub struct ReloadedConfig {
     pub changed: Vec<String>,
 }
 
-/// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on file I/O.
-pub fn apply(front: &Front, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
-    let Some(audit) = front.audit() else { return apply_changes(front, auth, &read()) };
-    // The audit record must come first, because reading the configuration already changes the log level.
-    if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
-        return warn!("reload: nothing was changed, because {why}");
-    }
-    let fresh = read();
-    apply_changes(front, auth, &fresh);
-    let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
-    audit.admin(None, None, "reload", code, &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")));
+/// Applies a reload to the components whose settings or keys can change at run time.
+pub struct Reloader {
+    state: Arc<ServerState>,
+    admission: Arc<AdmissionControl>,
+    keys: Arc<TlsKeys>,
+    monitor: Arc<ServerMonitor>,
+    logins: Option<Arc<SaslAuthenticator>>,
+    audit: Option<Auditor>,
 }
 
-/// Applies the new settings. The stores and the keytab are checked even if the configuration has errors.
-fn apply_changes(front: &Front, auth: Option<&PeerAuth>, fresh: &ReloadedConfig) {
-    match &fresh.settings {
-        None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
-        Some(settings) => {
-            front.apply_settings(settings);
-            log_changed_keys(&fresh.changed);
+impl Reloader {
+    pub fn new(
+        state: Arc<ServerState>,
+        admission: Arc<AdmissionControl>,
+        keys: Arc<TlsKeys>,
+        monitor: Arc<ServerMonitor>,
+        logins: Option<Arc<SaslAuthenticator>>,
+        audit: Option<Auditor>,
+    ) -> Reloader {
+        Reloader { state, admission, keys, monitor, logins, audit }
+    }
+
+    /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on
+    /// file I/O.
+    pub fn apply(&self, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
+        let Some(audit) = &self.audit else { return self.apply_changes(auth, &read()) };
+        // The audit record must come first, because reading the configuration already changes the log level.
+        if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {
+            return warn!("reload: nothing was changed, because {why}");
+        }
+        let fresh = read();
+        self.apply_changes(auth, &fresh);
+        let code = if fresh.settings.is_some() { Code::Ok } else { Code::BadArguments };
+        audit.admin(
+            None,
+            None,
+            "reload",
+            code,
+            &format!("SIGHUP; changed keys: [{}]", fresh.changed.join(", ")),
+        );
+    }
+
+    /// Applies the new settings. The stores and the keytab are checked even if the configuration has errors.
+    fn apply_changes(&self, auth: Option<&PeerAuth>, fresh: &ReloadedConfig) {
+        match &fresh.settings {
+            None => warn!("reload: the configuration has errors; the previous settings stay in effect"),
+            Some(settings) => {
+                self.apply_settings(settings);
+                log_changed_keys(&fresh.changed);
+            }
+        }
+        key_reload::reload_all(&self.keys, self.monitor.metrics());
+        if let Some(auth) = auth {
+            auth.reload_tls();
+        }
+        match self.logins.as_ref().and_then(|logins| logins.describe_keytab()) {
+            None => {}
+            Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),
+            Some(Err(why)) => warn!("reload: {why}"),
+        }
+        info!("reloaded");
+    }
+
+    /// Applies the settings in [`RELOADABLE_KEYS`].
+    fn apply_settings(&self, settings: &Settings) {
+        self.state.listeners().apply_settings(settings);
+        self.monitor.apply_settings(settings);
+        self.admission.apply_settings(settings);
+        if let Some(shared) = self.state.shared() {
+            shared.config().subtree_limits.set(&settings.fair_share);
         }
     }
-    key_reload::reload_all(front);
-    if let Some(auth) = auth {
-        auth.reload_tls();
-    }
-    match front.logins().and_then(|logins| logins.describe_keytab()) {
-        None => {}
-        Some(Ok(keys)) => info!("reload: the keytab holds {keys}"),
-        Some(Err(why)) => warn!("reload: {why}"),
-    }
-    info!("reloaded");
 }
 
 fn is_reloadable(key: &str) -> bool {

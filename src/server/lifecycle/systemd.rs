@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::limits::{READY_POLL_MS, STATUS_POLL_MS, STATUS_POLLS_PER_UPDATE};
 use crate::os::notify::Notify;
-use crate::server::clients::front::Front;
+use crate::server::state::ServerState;
 use crate::types::ServerRole;
 
 /// The two parts of the status line.
@@ -22,13 +22,13 @@ struct StatusLine {
 }
 
 impl StatusLine {
-    fn of(front: &Front) -> StatusLine {
-        let role = match front.ensemble_status() {
+    fn of(state: &ServerState) -> StatusLine {
+        let role = match state.ensemble_status() {
             None => "standalone".to_owned(),
             Some(ensemble_status) => {
                 let (me, now) = (ensemble_status.me.0, ensemble_status.role());
                 let leader = now.leader.map(|leader| leader.0).unwrap_or(me);
-                match (now.role, front.has_role()) {
+                match (now.role, state.has_role()) {
                     (ServerRole::Leader, true) => format!("server {me}: leader in epoch {}", now.epoch),
                     (ServerRole::Follower, true) => {
                         format!("server {me}: follower of {leader} in epoch {}", now.epoch)
@@ -42,10 +42,10 @@ impl StatusLine {
             }
         };
         let held =
-            if front.is_suspended() { ", service suspended: the audit log cannot be written" } else { "" };
-        let zxid = front.shared().map(|shared| shared.store().tree.last_zxid().to_string());
+            if state.is_suspended() { ", service suspended: the audit log cannot be written" } else { "" };
+        let zxid = state.shared().map(|shared| shared.store().tree.last_zxid().to_string());
         let zxid = zxid.as_deref().unwrap_or("unknown");
-        let figures = format!("zxid {zxid}, {} connections", front.connection_count());
+        let figures = format!("zxid {zxid}, {} connections", state.listeners().connection_count());
         StatusLine { role: format!("{role}{held}"), counters: figures }
     }
 
@@ -55,27 +55,27 @@ impl StatusLine {
 }
 
 /// Returns the current status line.
-pub fn status(front: &Front) -> String {
-    StatusLine::of(front).line()
+pub fn status(state: &ServerState) -> String {
+    StatusLine::of(state).line()
 }
 
 /// Reports readiness, and then keeps the status line up to date until the task is aborted. If `ready_with_quorum`
 /// is set, readiness waits until clients are served.
-pub async fn report_status(front: Arc<Front>, notify: Arc<Notify>, with_quorum: bool) {
-    let mut told = StatusLine::of(&front);
-    if with_quorum && front.serving().is_none() {
+pub async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, with_quorum: bool) {
+    let mut told = StatusLine::of(&state);
+    if with_quorum && state.serving().is_none() {
         notify.status(&told.line());
-        while front.serving().is_none() {
+        while state.serving().is_none() {
             tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
         }
-        told = StatusLine::of(&front);
+        told = StatusLine::of(&state);
     }
     notify.ready(&told.line());
     let mut look = tokio::time::interval(Duration::from_millis(STATUS_POLL_MS));
     let mut quiet = 0;
     loop {
         look.tick().await;
-        let now = StatusLine::of(&front);
+        let now = StatusLine::of(&state);
         quiet += 1;
         // Report a new role immediately, but new counters only occasionally, to keep the load on systemd low.
         if now.role != told.role || (now != told && quiet >= STATUS_POLLS_PER_UPDATE) {

@@ -42,11 +42,12 @@ use super::state_machine::StateMachine;
 use super::throttle::RequestThrottle;
 use crate::disk::Disk;
 use crate::limits::{CORE_TICK_MS, SENT_BY_CORE, WOKEN_AT_ONCE, WRITTEN_BY_CORE};
-use crate::metrics::Step;
+use crate::metrics::{Metrics, Step};
 use crate::net::{KillReason, LargeGuard};
 use crate::os::clock;
 use crate::replica::{Conn, DiskDone, DiskOp, StorageState};
-use crate::server::clients::front::Front;
+use crate::server::lifecycle::watchdog::Watchdog;
+use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 
 /// The state machine, and the handles through which the core loop reaches other threads.
@@ -62,8 +63,11 @@ pub struct Core<M, D: Disk> {
     pub behind: Arc<AtomicBool>,
     /// All client input passes through the throttle before it reaches the state machine.
     pub throttle: RequestThrottle,
-    /// The service that handles client connections.
-    pub front: Arc<Front>,
+    /// The serving state, which the loop changes during a restore and after a fatal error.
+    pub state: Arc<ServerState>,
+    pub metrics: Arc<Metrics>,
+    /// Sends keep-alive notifications to the service manager's watchdog.
+    pub watchdog: Watchdog,
     /// Called at most once, with the reason, when the server cannot continue.
     pub on_failure: Box<dyn FnMut(String) + Send>,
 }
@@ -99,7 +103,7 @@ pub struct CoreLoop<M, D: Disk> {
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
     pub fn new(core: Core<M, D>) -> CoreLoop<M, D> {
-        let timing = BatchTiming::new(Arc::clone(&core.front.metrics), core.machine.node().last_proposed());
+        let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.node().last_proposed());
         let mut first = CoreLoop {
             core,
             timing,
@@ -182,7 +186,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
             CoreMessage::Restore(restoring) => {
                 // Close all connections and admit no new ones. The restore runs once the requests in flight
                 // have completed.
-                self.core.front.set_restoring(true);
+                self.core.state.set_restoring(true);
                 self.restoring = Some(restoring);
             }
             CoreMessage::Finish => self.finishing = true,
@@ -216,11 +220,11 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Stops serving after a fatal error and requests a shutdown. Only the first call has an effect.
     fn fail(&mut self, why: &str) {
         if !std::mem::replace(&mut self.failed, true) {
-            self.core.front.metrics.unrecoverable_error_count.inc();
+            self.core.metrics.unrecoverable_error_count.inc();
             error!("{why}");
             error!("writes can no longer be made durable; {}", M::ON_FAILURE);
-            self.core.front.stop();
-            self.core.front.kill_all(KillReason::NotServing);
+            self.core.state.stop();
+            self.core.state.listeners().kill_all(KillReason::NotServing);
             (self.core.on_failure)(why.to_owned());
         }
     }
@@ -309,7 +313,7 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         };
         match outcome {
             RestoreOutcome::Failed(why) => self.fail(&why),
-            RestoreOutcome::Replaced | RestoreOutcome::Refused => self.core.front.set_restoring(false),
+            RestoreOutcome::Replaced | RestoreOutcome::Refused => self.core.state.set_restoring(false),
         }
     }
 
@@ -324,7 +328,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
         let mut batch = std::mem::take(&mut self.batch);
         self.closed = self.core.inbox.take(&mut batch, Some(Duration::ZERO)) == TakeOutcome::Closed;
         let now = clock::now();
-        self.core.front.watchdog.beat(now.mono);
+        self.core.watchdog.beat(now.mono);
         self.timing.begin(now.mono);
         let messages = self.handle_messages(&mut batch, now);
         self.batch = batch;
@@ -358,7 +362,7 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
 
     fn is_finished(&self) -> bool {
         // Requests in flight cannot complete after a failure or without a role, so do not wait for them.
-        let over = self.is_idle() || self.failed || !self.core.front.has_role();
+        let over = self.is_idle() || self.failed || !self.core.state.has_role();
         self.dirty_conns.is_empty() && (self.closed && self.backlog.is_empty() || self.finishing && over)
     }
 }

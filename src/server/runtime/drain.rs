@@ -8,29 +8,33 @@
 use std::time::Duration;
 
 use crate::limits::{DRAIN_BUSY_MS, DRAIN_INTERVAL_MS, DRAIN_MIN_CONNECTIONS, DRAIN_STEP_MS};
-use crate::net::{KillReason, Service};
+use crate::net::KillReason;
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase};
-use crate::server::clients::front::Front;
+use crate::server::clients::admission::AdmissionControl;
+use crate::server::state::ServerState;
 
 /// Returns whether the member has enough clients to make draining useful, and other members can take them
 /// over.
-pub(super) fn is_worthwhile(front: &Front) -> bool {
-    let Some(status) = front.ensemble_status() else { return false };
-    let has_quorum = front.serving().is_some() && status.role().leader.is_some();
-    has_quorum && status.ensemble().voters() > 1 && front.connection_count() >= DRAIN_MIN_CONNECTIONS
+pub(super) fn is_worthwhile(state: &ServerState) -> bool {
+    let Some(status) = state.ensemble_status() else { return false };
+    let has_quorum = state.serving().is_some() && status.role().leader.is_some();
+    has_quorum
+        && status.ensemble().voters() > 1
+        && state.listeners().connection_count() >= DRAIN_MIN_CONNECTIONS
 }
 
 /// Closes the connections that have a session, within `limit`.
-pub(super) fn close_connections(front: &Front, limit: Duration) {
-    let mut connections = front.plain.all();
-    connections.extend(front.secure.all());
+pub(super) fn close_connections(state: &ServerState, admission: &AdmissionControl, limit: Duration) {
+    let [plain, secure] = state.listeners().registries();
+    let mut connections = plain.all();
+    connections.extend(secure.all());
     connections.retain(|entry| entry.client.phase() != ConnPhase::Fresh);
     let mut schedule = Schedule::new(connections, limit);
     let begun = clock::mono();
     loop {
         let elapsed = clock::mono().since(begun);
-        let is_busy = |conn: &Conn| front.is_busy(conn) || conn.outgoing_len() > 0;
+        let is_busy = |conn: &Conn| admission.is_busy(conn) || conn.outgoing_len() > 0;
         for entry in schedule.take_due(elapsed, |entry| is_busy(&entry.client)) {
             entry.waker().kill(KillReason::Shutdown);
         }

@@ -13,22 +13,22 @@ use std::sync::Arc;
 use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use super::state_machine::StateMachine;
 use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request, StorageState};
-use crate::server::clients::front::Front;
+use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 use crate::zab::Proposal;
 
 /// The state machine of a standalone server.
 pub struct Standalone {
     node: Node,
-    front: Arc<Front>,
+    server: Arc<ServerState>,
     appends: Vec<Proposal>,
     failed: bool,
 }
 
 impl Standalone {
     /// Wraps a node that holds the recovered database.
-    pub fn new(node: Node, front: Arc<Front>) -> Standalone {
-        Standalone { node, front, appends: Vec::new(), failed: false }
+    pub fn new(node: Node, server: Arc<ServerState>) -> Standalone {
+        Standalone { node, server, appends: Vec::new(), failed: false }
     }
 
     fn set_storage_state(&mut self, state: StorageState) {
@@ -64,7 +64,7 @@ impl StateMachine for Standalone {
     }
 
     fn handle_timeout(&mut self, now: Now) {
-        if self.front.is_suspended() {
+        if self.server.is_suspended() {
             // Clients cannot keep their sessions alive now, so complete pending work without expiring any.
             self.node.drain_requests(now);
         } else {
@@ -73,7 +73,7 @@ impl StateMachine for Standalone {
     }
 
     fn poll_timeout(&self) -> Instant {
-        match self.failed || self.front.is_suspended() {
+        match self.failed || self.server.is_suspended() {
             // Work in progress must complete even while service is suspended, because a restore may be
             // waiting for it.
             true if (self.node.is_behind() || self.node.is_admitting()) && !self.failed => Instant::default(),

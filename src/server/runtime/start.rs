@@ -44,25 +44,34 @@ use crate::error::ExitCode;
 use crate::kerberos;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS, PROGRESS_LOGGED_MS};
 use crate::metrics::{Metrics, Provider};
+use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::{clock, entropy};
 use crate::replica::member::MemberStart;
 use crate::replica::{Node, ReplicaConfig};
 use crate::server::admin;
+use crate::server::admin::context::AdminContext;
 use crate::server::admin::rescue;
 use crate::server::auth::access;
-use crate::server::clients::front::{Front, Serving};
+use crate::server::auth::logins::Mechanisms;
+use crate::server::clients::admission::AdmissionControl;
 use crate::server::clients::key_reload;
+use crate::server::clients::keys::TlsKeys;
 use crate::server::clients::ports::ClientPort;
+use crate::server::clients::service::ClientService;
 use crate::server::clients::tls::SecureClients;
 use crate::server::ensemble::{self, EnsembleStatus};
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::audit;
+use crate::server::lifecycle::reload::Reloader;
 use crate::server::lifecycle::warnings;
+use crate::server::lifecycle::watchdog::Watchdog;
+use crate::server::state::{ServerState, Serving};
 use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::ended_sessions::EndedSessions;
+use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::observer::Observer;
 use crate::server::telemetry::scrape::port::MetricsPorts;
-use crate::server::telemetry::status::Facts;
 use crate::storage::{Dirs, LogReader, StorageError, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
@@ -88,12 +97,85 @@ pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
 /// A server that is listening on its ports but not serving yet.
 pub struct Starting {
     pub(in crate::server) settings: Settings,
-    pub(in crate::server) front: Arc<Front>,
+    pub(in crate::server) state: Arc<ServerState>,
+    pub(in crate::server) keys: Arc<TlsKeys>,
+    pub(in crate::server) metrics: Arc<Metrics>,
+    /// Sends and answers the inquiries that the consoles of the members exchange.
+    pub(in crate::server) inquiries: Arc<Inquiries>,
+    pub(in crate::server) watchdog: Watchdog,
     pub(in crate::server) tasks: Vec<JoinHandle<()>>,
     pub(in crate::server) failed: UnboundedSender<ServerFailure>,
     pub(in crate::server) replica: ReplicaConfig,
     pub(in crate::server) dirs: Dirs,
     pub(in crate::server) audit: Option<Auditor>,
+    admission: Arc<AdmissionControl>,
+    ended_sessions: Arc<EndedSessions>,
+    reloader: Reloader,
+}
+
+/// The components that several parts of the server share. This exists only during [`Starting::listen`], which
+/// gives each part the components that it needs.
+struct Components {
+    state: Arc<ServerState>,
+    admission: Arc<AdmissionControl>,
+    keys: Arc<TlsKeys>,
+    monitor: Arc<ServerMonitor>,
+    ended_sessions: Arc<EndedSessions>,
+    audit: Option<Auditor>,
+}
+
+impl Components {
+    /// Creates the components, without an audit log.
+    fn new(settings: &Settings, tls: SecureClients, metrics: &Arc<Metrics>) -> Components {
+        let state = Arc::new(ServerState::new(settings));
+        let admission = Arc::new(AdmissionControl::new(settings));
+        let keys = Arc::new(TlsKeys::new(tls));
+        let monitor = Arc::new(ServerMonitor::new(
+            settings,
+            Arc::clone(&state),
+            Arc::clone(&admission),
+            Arc::clone(&keys),
+            Arc::clone(metrics),
+        ));
+        Components { state, admission, keys, monitor, ended_sessions: Arc::default(), audit: None }
+    }
+
+    fn client_service(&self, settings: &Settings, sasl: Option<Mechanisms>) -> Arc<ClientService> {
+        let service = ClientService::new(
+            settings,
+            Arc::clone(&self.state),
+            Arc::clone(&self.admission),
+            Arc::clone(&self.keys),
+            Arc::clone(&self.monitor),
+            self.audit.clone(),
+        );
+        Arc::new(match sasl {
+            Some(mechanisms) => service.with_sasl(mechanisms),
+            None => service,
+        })
+    }
+
+    fn admin_context(&self) -> Arc<AdminContext> {
+        Arc::new(AdminContext::new(
+            Arc::clone(&self.state),
+            Arc::clone(&self.admission),
+            Arc::clone(&self.keys),
+            Arc::clone(&self.monitor),
+            Arc::clone(&self.ended_sessions),
+            self.audit.clone(),
+        ))
+    }
+
+    fn reloader(&self, service: &ClientService) -> Reloader {
+        Reloader::new(
+            Arc::clone(&self.state),
+            Arc::clone(&self.admission),
+            Arc::clone(&self.keys),
+            Arc::clone(&self.monitor),
+            service.logins().cloned(),
+            self.audit.clone(),
+        )
+    }
 }
 
 /// The data that was recovered from disk.
@@ -135,40 +217,44 @@ impl Starting {
         let plain = ClientPort::plain(&settings, &tls).map(ClientPort::bind).transpose()?;
         let secure = ClientPort::secure(&settings, &tls).map(ClientPort::bind).transpose()?;
         let scraped = MetricsPorts::bind(&settings)?;
-        let provider = match &settings.metrics {
-            metrics if metrics.prometheus => Provider::Prometheus,
-            metrics if metrics.null_provider => Provider::Null,
-            _ => Provider::Default,
-        };
-        let metrics = Arc::new(Metrics::new(provider));
-        let facts = Facts::new(&settings);
+        let metrics = Arc::new(Metrics::new(metrics_provider(&settings)));
+        let mut components = Components::new(&settings, tls, &metrics);
+        let facts = components.monitor.facts();
         facts.set_bound_ports(plain.as_ref().map(|b| b.port), secure.as_ref().map(|b| b.port));
         warn_if_file_limit_is_low(&settings, open_files);
-        let mut replica = match settings.quorum.is_distributed() {
-            true => ReplicaConfig::member(
-                &settings,
-                ensemble::setup::own_server_id(&settings.quorum)?,
-                entropy::seed(),
-            ),
-            false => ReplicaConfig::standalone(&settings, entropy::seed()),
-        };
+        let mut replica = replica_config(&settings)?;
         replica.providers.default_realm = names.default_realm().map(str::to_owned);
         warnings::warn_all(&settings, &metrics)?;
-        let mut front = Front::new(&settings, Arc::clone(&metrics), facts, tls);
-        if let Some(mechanisms) = access::mechanisms(&settings, &names, &metrics)? {
-            front = front.with_sasl(mechanisms);
-        }
-        let (front, audit) = audit::open(&settings, &replica.providers, front)?;
-        let mut tasks = vec![tokio::spawn(key_reload::reload_loop(Arc::clone(&front)))];
+        let sasl = access::mechanisms(&settings, &names, &metrics)?;
+        components.audit = audit::open(&settings, &replica.providers, &components.state, &metrics)?;
+        let service = components.client_service(&settings, sasl);
+        let key_polling = key_reload::reload_loop(Arc::clone(&components.keys), Arc::clone(&metrics));
+        let mut tasks = vec![tokio::spawn(key_polling)];
         for bound in [plain, secure].into_iter().flatten() {
-            tasks.extend(bound.open(&settings, &front)?);
+            tasks.extend(bound.open(&settings, &service)?);
         }
-        tasks.push(tokio::spawn(Arc::clone(&front).close_unauthenticated()));
-        tasks.push(tokio::spawn(Arc::clone(&front).release_delayed()));
-        tasks.extend(admin::open(&settings, &front, &replica.providers, &names)?);
-        tasks.extend(scraped.open(&settings, &front)?);
-        let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
-        Ok(Starting { settings, front, tasks, failed, replica, dirs, audit })
+        tasks.push(tokio::spawn(Arc::clone(&service).close_unauthenticated()));
+        tasks.push(tokio::spawn(Arc::clone(&service).release_delayed()));
+        let inquiries = Arc::default();
+        let context = components.admin_context();
+        tasks.extend(admin::open(&settings, &context, &inquiries, &replica.providers, &names)?);
+        tasks.extend(scraped.open(&settings, &components.monitor, &components.keys)?);
+        Ok(Starting {
+            dirs: Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir),
+            reloader: components.reloader(&service),
+            state: components.state,
+            admission: components.admission,
+            keys: components.keys,
+            ended_sessions: components.ended_sessions,
+            audit: components.audit,
+            watchdog: Watchdog::default(),
+            settings,
+            metrics,
+            inquiries,
+            tasks,
+            failed,
+            replica,
+        })
     }
 
     /// Starts recovering the database on a blocking thread, so that ports and signals are still handled
@@ -180,7 +266,7 @@ impl Starting {
         rules.self_repair = ensemble::setup::own_server_id(&self.settings.quorum)
             .is_ok_and(|me| ensemble::setup::can_self_repair(&self.settings, me));
         let window = self.settings.storage.commit_log_count as usize;
-        let metrics = Arc::clone(&self.front.metrics);
+        let metrics = Arc::clone(&self.metrics);
         info!(data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering");
         tokio::task::spawn_blocking(move || {
             let begun = clock::mono();
@@ -245,7 +331,7 @@ impl Starting {
             rules: StorageRules::of(&settings.storage),
             branch: handles.branch.clone(),
         };
-        let machine = Standalone::new(node, Arc::clone(&self.front));
+        let machine = Standalone::new(node, Arc::clone(&self.state));
         // Connections do not run the core loop themselves here. They must not block on the disk, whereas the
         // core thread can write the log inline.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
@@ -285,8 +371,7 @@ impl Starting {
         ensemble: Option<Arc<EnsembleStatus>>,
     ) -> Result<RunningServer, ServerFailure> {
         let Handles { executor, disk, branch, .. } = handles;
-        let Starting { settings, front, mut tasks, failed, dirs, audit, .. } = self;
-        let metrics = Arc::clone(&front.metrics);
+        let Starting { settings, state, metrics, mut tasks, failed, dirs, audit, .. } = self;
         let (inbox, snapshots) = (Arc::clone(&executor.inbox), Arc::new(Queue::default()));
         let (ending, waiting) = (Arc::new(AtomicBool::new(false)), Arc::new(SnapshotWaiters::default()));
         let shared = machine.node().shared();
@@ -315,13 +400,15 @@ impl Starting {
             disk: Arc::clone(&disk),
             snapshots: Arc::clone(&snapshots),
             behind: Arc::clone(&snapshot_thread.core_behind),
-            throttle: RequestThrottle::new(&settings.throttle, metrics),
-            front: Arc::clone(&front),
+            throttle: RequestThrottle::new(&settings.throttle, Arc::clone(&metrics)),
+            state: Arc::clone(&state),
+            metrics: Arc::clone(&metrics),
+            watchdog: self.watchdog,
             on_failure: Box::new(move |why| drop(failed.send(ServerFailure::new(ExitCode::Unexpected, why)))),
         };
         let requests = SnapshotRequests { snapshots: Arc::clone(&snapshots), waiting, restorer };
         // Requests that arrive before the core thread has started simply wait in its inbox.
-        front.start_serving(Serving {
+        state.start_serving(Serving {
             shared,
             core: Arc::clone(&inbox),
             fast_path: short,
@@ -333,18 +420,19 @@ impl Starting {
             VitalThread::spawn("log", move || disk_thread.run()).map_err(spawn_failure)?,
             VitalThread::spawn("snapshots", move || snapshot_thread.run()).map_err(spawn_failure)?,
         );
-        tasks.extend(finish_startup(&settings, &front, audit.as_ref())?);
-        let trail = audit.map(|audit| Arc::clone(audit.trail()));
+        tasks.extend(finish_startup(&settings, &state, metrics, audit.as_ref())?);
         let drain_limit = settings.quorum.shutdown_drain;
         Ok(RunningServer {
-            front,
+            state,
+            admission: self.admission,
+            reloader: self.reloader,
             tasks,
             inbox,
             log: disk,
             snapshots,
             shutting_down: ending,
             threads,
-            trail,
+            audit,
             auth: None,
             drain_limit,
         })
@@ -352,13 +440,8 @@ impl Starting {
 
     /// Creates the observer that turns the node's events into metrics, audit records and log lines.
     pub(in crate::server) fn observer(&self) -> Arc<Observer> {
-        let ended_sessions = Arc::clone(&self.front.ended_sessions);
-        Arc::new(Observer::new(
-            Arc::clone(&self.front.metrics),
-            self.audit.clone(),
-            ended_sessions,
-            &self.settings,
-        ))
+        let ended_sessions = Arc::clone(&self.ended_sessions);
+        Arc::new(Observer::new(Arc::clone(&self.metrics), self.audit.clone(), ended_sessions, &self.settings))
     }
 }
 
@@ -376,7 +459,7 @@ pub struct Handles<M> {
 
 impl<M: StateMachine> Handles<M> {
     fn new(mut worker: MemberWorker<RealDisk>, starting: &Starting) -> Result<Handles<M>, ServerFailure> {
-        let (metrics, settings) = (Arc::clone(&starting.front.metrics), starting.settings.storage.clone());
+        let (metrics, settings) = (Arc::clone(&starting.metrics), starting.settings.storage.clone());
         let inbox: Arc<Queue<CoreMessage>> = Arc::default();
         let core = Arc::clone(&inbox);
         let tell = move |done| {
@@ -393,6 +476,22 @@ impl<M: StateMachine> Handles<M> {
     }
 }
 
+fn metrics_provider(settings: &Settings) -> Provider {
+    match &settings.metrics {
+        metrics if metrics.prometheus => Provider::Prometheus,
+        metrics if metrics.null_provider => Provider::Null,
+        _ => Provider::Default,
+    }
+}
+
+fn replica_config(settings: &Settings) -> Result<ReplicaConfig, ServerFailure> {
+    if !settings.quorum.is_distributed() {
+        return Ok(ReplicaConfig::standalone(settings, entropy::seed()));
+    }
+    let me = ensemble::setup::own_server_id(&settings.quorum)?;
+    Ok(ReplicaConfig::member(settings, me, entropy::seed()))
+}
+
 fn spawn_failure(e: io::Error) -> ServerFailure {
     ServerFailure::new(ExitCode::Unexpected, format!("cannot start a thread: {e}"))
 }
@@ -400,14 +499,15 @@ fn spawn_failure(e: io::Error) -> ServerFailure {
 /// Records the startup in the audit log, and opens the rescue socket if one is configured.
 fn finish_startup(
     settings: &Settings,
-    front: &Arc<Front>,
+    state: &Arc<ServerState>,
+    metrics: Arc<Metrics>,
     audit: Option<&Auditor>,
 ) -> Result<Option<JoinHandle<()>>, ServerFailure> {
     if let Some(audit) = audit {
         audit.trail().server(Operation::ServerStart, |_| {});
     }
     let path = settings.safety.rescue_socket.as_ref();
-    path.map(|path| rescue::open(path, Arc::clone(front), audit.cloned())).transpose()
+    path.map(|path| rescue::open(path, Arc::clone(state), metrics, audit.cloned())).transpose()
 }
 
 fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {

@@ -29,21 +29,25 @@ use super::message::CoreMessage;
 use super::queue::Queue;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
-use crate::audit::Trail;
 use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
 use crate::net::peering::PeerAuth;
 use crate::os::clock;
 use crate::replica::member::MemberInput;
-use crate::server::clients::front::Front;
+use crate::server::clients::admission::AdmissionControl;
 use crate::server::ensemble::EnsembleStatus;
+use crate::server::lifecycle::reload::Reloader;
+use crate::server::state::ServerState;
+use crate::server::telemetry::audit::Auditor;
 use crate::types::ServerRole;
 use crate::types::decision::{Operation, Outcome};
 
 /// A running server, with the handles that are needed to stop it.
 pub struct RunningServer {
-    /// The service that handles client connections.
-    pub front: Arc<Front>,
+    pub state: Arc<ServerState>,
+    /// Reports which connections are busy during a drain.
+    pub admission: Arc<AdmissionControl>,
+    pub reloader: Reloader,
     /// Background tasks, such as accept loops and periodic sweeps. They are aborted at shutdown.
     pub tasks: Vec<JoinHandle<()>>,
     /// The core loop's inbox.
@@ -56,7 +60,7 @@ pub struct RunningServer {
     /// The core, disk and snapshot threads, in that order.
     pub threads: (VitalThread, VitalThread, VitalThread),
     /// The audit log.
-    pub trail: Option<Arc<Trail>>,
+    pub audit: Option<Auditor>,
     /// Authenticates other members. `None` on a standalone server.
     pub auth: Option<Arc<PeerAuth>>,
     /// `shutdownDrainMs`.
@@ -75,7 +79,7 @@ pub enum StopCause {
 impl RunningServer {
     /// Shuts the server down gracefully, in the order described in the module documentation.
     pub fn stop(self, cause: StopCause) {
-        if cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.front) {
+        if cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.state) {
             spawn_shutdown_timer(self.drain_limit);
             self.drain();
         } else {
@@ -84,9 +88,9 @@ impl RunningServer {
         let (core, log, snapshots) = &self.threads;
         self.tasks.iter().for_each(JoinHandle::abort);
         self.give_up_role();
-        self.front.stop();
+        self.state.stop();
         // Writes that are waiting for their audit records must reach the core loop before `Finish` does.
-        if let Some(audit) = self.front.audit() {
+        if let Some(audit) = &self.audit {
             audit.flush_writes();
         }
         self.shutting_down.store(true, Ordering::Relaxed);
@@ -94,13 +98,13 @@ impl RunningServer {
         self.inbox.push(CoreMessage::Finish);
         core.wait(Duration::from_millis(FINISH_MS));
         self.inbox.close();
-        self.front.kill_all(KillReason::Shutdown);
+        self.state.listeners().kill_all(KillReason::Shutdown);
         // The disk thread stops only now, because the core loop needed it to complete the last writes.
         self.log.finish();
         self.wait_for_connections();
         log.wait(Duration::from_millis(FLUSH_MS));
         snapshots.wait(Duration::from_millis(FLUSH_MS));
-        if let Some(trail) = &self.trail {
+        if let Some(trail) = self.audit.as_ref().map(Auditor::trail) {
             trail.server(Operation::ServerStop, |decision| decision.outcome = Outcome::Invoked);
             trail.stop(Duration::from_millis(FLUSH_MS));
         }
@@ -109,19 +113,20 @@ impl RunningServer {
     /// Moves the clients to other members while this one is still serving. The ports stay open, so that
     /// health probes and four-letter words are still answered.
     fn drain(&self) {
-        let Some(status) = self.front.ensemble_status() else { return };
+        let Some(status) = self.state.ensemble_status() else { return };
         let begun = clock::mono();
-        self.front.begin_draining();
+        self.state.begin_draining();
         if status.role().role == ServerRole::Leader {
             self.become_follower(status, self.drain_limit.min(Duration::from_millis(HAND_OVER_MS)));
         }
         // Check again, because the quorum may have been lost meanwhile. No other member could then take the
         // clients.
-        if drain::is_worthwhile(&self.front) {
-            let connections = self.front.connection_count();
+        if drain::is_worthwhile(&self.state) {
+            let connections = self.state.listeners().connection_count();
             info!(connections, "closing client connections gradually");
             drain::close_connections(
-                &self.front,
+                &self.state,
+                &self.admission,
                 self.drain_limit.saturating_sub(clock::mono().since(begun)),
             );
         }
@@ -146,7 +151,7 @@ impl RunningServer {
     /// Makes a member give up its role. A leader first transfers the leadership, so that the clients of other
     /// members do not have to wait for an election.
     fn give_up_role(&self) {
-        let Some(ensemble_status) = self.front.ensemble_status() else { return };
+        let Some(ensemble_status) = self.state.ensemble_status() else { return };
         let outcome = ensemble_status.subscribe_to_transfer();
         self.inbox.push(CoreMessage::Member(MemberInput::Stop));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
@@ -160,7 +165,7 @@ impl RunningServer {
     fn wait_for_connections(&self) {
         let begun = clock::mono();
         let patience = Duration::from_millis(FLUSH_MS);
-        while self.front.connection_count() > 0 && clock::mono().since(begun) < patience {
+        while self.state.listeners().connection_count() > 0 && clock::mono().since(begun) < patience {
             std::thread::sleep(Duration::from_millis(2));
         }
     }

@@ -56,6 +56,13 @@ impl Auditor {
         Auditor { trail, providers: Arc::new(providers), hold }
     }
 
+    /// Returns the barrier that holds back replies until their audit records have been written, or `None` if
+    /// auditing is not required.
+    #[inline]
+    pub fn barrier(&self) -> Option<&AuditBarrier> {
+        self.hold.as_deref()
+    }
+
     /// Returns the underlying audit log.
     pub fn trail(&self) -> &Arc<Trail> {
         &self.trail

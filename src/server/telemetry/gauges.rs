@@ -3,9 +3,9 @@
 //! Locks on the shared state are held only long enough to read a few numbers, so that monitoring does not
 //! delay requests.
 
-use crate::metrics::Gauges;
+use super::monitor::ServerMonitor;
+use crate::metrics::{Gauges, Metrics};
 use crate::os::{clock, process};
-use crate::server::clients::front::Front;
 use crate::server::ensemble::EnsembleStatus;
 use crate::types::ServerRole;
 
@@ -14,7 +14,7 @@ fn int(n: impl TryInto<i64>) -> i64 {
 }
 
 /// Adds the gauges that only an ensemble member has. Which ones it has depends on its role.
-fn add_ensemble_gauges(gauges: &mut Gauges, front: &Front, ensemble_status: &EnsembleStatus) {
+fn add_ensemble_gauges(gauges: &mut Gauges, metrics: &Metrics, ensemble_status: &EnsembleStatus) {
     let mode = ensemble_status.mode();
     let Some(status) = ensemble_status.status().filter(|_| mode != ServerRole::ReadOnly) else { return };
     gauges.quorum_size = Some(int(status.quorum_size));
@@ -22,7 +22,7 @@ fn add_ensemble_gauges(gauges: &mut Gauges, front: &Front, ensemble_status: &Ens
         gauges.synced_observers = Some(int(status.synced_observers));
     }
     if mode == ServerRole::Leader {
-        let sizes = front.metrics.stats.proposals.read();
+        let sizes = metrics.stats.proposals.read();
         gauges.synced_observers = Some(int(status.synced_observers));
         gauges.learners = Some(int(status.learners));
         gauges.synced_followers = Some(int(status.synced_followers));
@@ -36,19 +36,19 @@ fn add_ensemble_gauges(gauges: &mut Gauges, front: &Front, ensemble_status: &Ens
 }
 
 /// Returns the current values of all gauges.
-pub fn gauges(front: &Front) -> Gauges {
-    let stats = &front.metrics.stats;
+pub fn gauges(monitor: &ServerMonitor) -> Gauges {
+    let stats = &monitor.metrics().stats;
     let mut gauges = Gauges {
-        num_alive_connections: int(front.connection_count()),
-        connection_drop_probability: front.drop_chance(),
-        outstanding_tls_handshake: int(front.tls.handshakes()),
-        uptime: int(clock::mono().since(front.facts.started).as_millis()),
+        num_alive_connections: int(monitor.state().listeners().connection_count()),
+        connection_drop_probability: monitor.admission().drop_chance(),
+        outstanding_tls_handshake: int(monitor.keys().clients().handshakes()),
+        uptime: int(clock::mono().since(monitor.facts().started).as_millis()),
         ..Gauges::from_stats(stats)
     };
-    gauges.set_process(&process::figures(), front.facts.exports_process);
-    let Some(serving) = front.serving() else { return gauges };
-    if let Some(ensemble_status) = front.ensemble_status() {
-        add_ensemble_gauges(&mut gauges, front, ensemble_status);
+    gauges.set_process(&process::figures(), monitor.facts().exports_process);
+    let Some(serving) = monitor.state().serving() else { return gauges };
+    if let Some(ensemble_status) = monitor.state().ensemble_status() {
+        add_ensemble_gauges(&mut gauges, monitor.metrics(), ensemble_status);
     }
     let shared = &serving.shared;
     gauges.outstanding_requests = int(shared.outstanding());

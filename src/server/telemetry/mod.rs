@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`observer`] | turns the node's events into metrics, audit records and log lines |
 //! | [`request_metrics`] | request latencies, queue sizes and slow operations |
+//! | [`monitor`] | the view of the running server from which reports are produced |
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
@@ -14,6 +15,7 @@ pub mod audit;
 pub mod ended_sessions;
 pub mod gauges;
 pub mod log_limit;
+pub mod monitor;
 pub mod observer;
 pub mod request_metrics;
 pub mod scrape;

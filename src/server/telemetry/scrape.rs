@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use parking_lot::Mutex;
 
 use super::gauges::gauges;
+use super::monitor::ServerMonitor;
 use crate::config::Settings;
 use crate::disk::Disk as _;
 use crate::kerberos::keytab::{self, Keytab};
@@ -27,7 +28,6 @@ use crate::os::{clock, process};
 use crate::replica::Shared;
 use crate::server::clients::fair_share::FairShare;
 use crate::server::clients::fair_share::meter::ActiveLimit;
-use crate::server::clients::front::Front;
 use crate::tree::UsageScan;
 use crate::types::{Instant, ServerRole, Subtree};
 
@@ -39,7 +39,7 @@ type NewestKey = (String, u32, i64);
 
 /// Renders the metrics for each scrape.
 pub struct Scraper {
-    front: Arc<Front>,
+    monitor: Arc<ServerMonitor>,
     window: Mutex<QuantileWindow>,
     keytab: Option<PathBuf>,
     keytab_max_age: Option<i64>,
@@ -54,43 +54,44 @@ pub struct Scraper {
 
 impl Scraper {
     /// Creates a scraper. It works even before the server has begun to serve.
-    pub fn new(settings: &Settings, front: Arc<Front>) -> Scraper {
+    pub fn new(settings: &Settings, monitor: Arc<ServerMonitor>) -> Scraper {
         let storage = &settings.storage;
         Scraper {
-            window: Mutex::new(QuantileWindow::new(front.facts.started)),
+            window: Mutex::new(QuantileWindow::new(monitor.facts().started)),
             keytab: keytab_of(settings),
             keytab_max_age: settings.metrics.keytab_max_age_days.map(|days| i64::from(days) * DAY),
             keytab_cache: Mutex::default(),
             dirs: [("data", storage.data_dir.clone()), ("log", storage.data_log_dir.clone())],
             audited: settings.audit.enable,
             machine: settings.metrics.jvm_aliases.then(|| process::environment().memory_limit),
-            front,
+            monitor,
         }
     }
 
     /// Returns the server's metrics.
     pub fn metrics(&self) -> &Metrics {
-        &self.front.metrics
+        self.monitor.metrics()
     }
 
     /// Returns all metrics in the Prometheus text format.
     pub fn text(&self) -> String {
-        let (gauges, beyond) = (gauges(&self.front), self.server_facts());
-        self.window.lock().exposition(&self.front.metrics, &gauges, &beyond, clock::mono())
+        let (gauges, beyond) = (gauges(&self.monitor), self.server_facts());
+        self.window.lock().exposition(self.monitor.metrics(), &gauges, &beyond, clock::mono())
     }
 
     /// Collects the values that are exported in addition to the gauges, such as certificate expiry and disk
     /// space.
     pub fn server_facts(&self) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
-        let serving = self.front.serving();
+        let serving = self.monitor.state().serving();
         let mode = self
-            .front
+            .monitor
+            .state()
             .ensemble_status()
             .map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode());
         ServerFacts {
             certificates: {
-                let ends = self.front.certificate_expiries().into_iter();
+                let ends = self.monitor.keys().certificate_expiries().into_iter();
                 ends.map(|(port, end)| (port, end - seconds)).collect()
             },
             keytab: self.keytab_keys(seconds),
@@ -98,8 +99,8 @@ impl Scraper {
             world_writable: serving.map(|serving| serving.shared.store().tree.world_writable()),
             subtrees: serving.map(|serving| subtrees(&serving.shared)).unwrap_or_default(),
             large: serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default(),
-            max_buffer: self.front.facts.max_buffer,
-            limits: limits(&self.front.fair_share),
+            max_buffer: self.monitor.facts().max_buffer,
+            limits: limits(self.monitor.admission().fair_share()),
             audit_enabled: self.audited,
             serving: serving.is_some(),
             mode: mode.as_str(),
@@ -195,14 +196,19 @@ fn newest_keys(keytab: &Keytab) -> Vec<NewestKey> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::status::Facts;
     use super::*;
+    use crate::server::clients::admission::AdmissionControl;
+    use crate::server::clients::keys::TlsKeys;
     use crate::server::clients::tls::SecureClients;
+    use crate::server::state::ServerState;
 
     fn scraper(settings: &Settings) -> Scraper {
         let metrics = Arc::new(Metrics::new(crate::metrics::Provider::Prometheus));
         let tls = SecureClients::new(settings).expect("no TLS");
-        Scraper::new(settings, Arc::new(Front::new(settings, metrics, Facts::new(settings), tls)))
+        let state = Arc::new(ServerState::new(settings));
+        let admission = Arc::new(AdmissionControl::new(settings));
+        let monitor = ServerMonitor::new(settings, state, admission, Arc::new(TlsKeys::new(tls)), metrics);
+        Scraper::new(settings, Arc::new(monitor))
     }
 
     #[test]
@@ -222,7 +228,7 @@ mod tests {
         settings.storage.data_log_dir = home.path().join("none");
         settings.metrics.jvm_aliases = true;
         let scraper = scraper(&settings);
-        scraper.front.register_certificate("quorum", || Some(5));
+        scraper.monitor.keys().register_certificate("quorum", || Some(5));
         let text = scraper.text();
         for line in ["oxkeeper_serving 0", "oxkeeper_audit_enabled 0", "oxkeeper_mode{mode=\"standalone\"} 1"]
         {

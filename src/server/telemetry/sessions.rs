@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::SESSIONS_LISTED;
+use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::replica::ConnPhase;
-use crate::server::clients::front::Front;
+use crate::server::state::ServerState;
 
 /// One connection with a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,8 +47,8 @@ pub struct Sessions {
 
 impl Sessions {
     /// Builds the report from the server's current connections.
-    pub(in crate::server) fn of(front: &Front) -> Sessions {
-        let serving = front.serving();
+    pub(in crate::server) fn of(state: &ServerState, metrics: &Metrics) -> Sessions {
+        let serving = state.serving();
         let all = serving.map(|s| s.shared.connections()).unwrap_or_default();
         let all: Vec<_> = all.into_iter().filter(|conn| conn.phase() == ConnPhase::Established).collect();
         let rows = all.iter().take(SESSIONS_LISTED).map(|conn| {
@@ -61,7 +62,7 @@ impl Sessions {
                 ticket_ends: login.as_ref().and_then(|l| l.expires_at),
             }
         });
-        let refusals = front.metrics.logins.refusals();
+        let refusals = metrics.logins.refusals();
         Sessions {
             now_ms: clock::wall_ms(),
             sessions: rows.collect(),

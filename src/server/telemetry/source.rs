@@ -11,22 +11,23 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
 
+use super::monitor::ServerMonitor;
 use crate::admin::{
     ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
     ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, ServerStatus, SessionsStatus, StatusSource, envi,
 };
 use crate::metrics::{Gauges, Metrics};
-use crate::net::{Flow, Registry, Service as _};
+use crate::net::{Flow, Registry};
 use crate::os::{clock, process};
 use crate::proto::OpCode;
 use crate::replica::{Conn, ConnPhase, Shared};
-use crate::server::clients::front::Front;
+use crate::server::clients::listeners::session_timeout;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
 use crate::watch::ListingEntry;
 
 /// A view of the running server from one of its client ports.
 pub struct WordSource<'a> {
-    pub(in crate::server) front: &'a Front,
+    monitor: &'a ServerMonitor,
     /// The connection that sent the command, if it came from a client port.
     requester: Option<&'a Conn>,
     /// Whether connections are listed for the secure port instead of the plain one.
@@ -35,22 +36,22 @@ pub struct WordSource<'a> {
 
 impl<'a> WordSource<'a> {
     /// Creates the view for a command that was sent on the connection `asking`.
-    pub fn new(front: &'a Front, asking: &'a Conn) -> WordSource<'a> {
-        WordSource { front, requester: Some(asking), secure: asking.secure }
+    pub fn new(monitor: &'a ServerMonitor, asking: &'a Conn) -> WordSource<'a> {
+        WordSource { monitor, requester: Some(asking), secure: asking.secure }
     }
 
     /// Creates the view for a command that did not arrive on a client port. `secure` selects the port whose
     /// connections are listed.
-    pub fn of_port(front: &'a Front, secure: bool) -> WordSource<'a> {
-        WordSource { front, requester: None, secure }
+    pub fn of_port(monitor: &'a ServerMonitor, secure: bool) -> WordSource<'a> {
+        WordSource { monitor, requester: None, secure }
     }
 
     fn registry(&self) -> &Registry<Conn> {
-        if self.secure { &self.front.secure } else { &self.front.plain }
+        self.monitor.state().listeners().registry(self.secure)
     }
 
     pub(in crate::server) fn shared(&self) -> Option<&Shared> {
-        self.front.serving().map(|s| &*s.shared)
+        self.monitor.state().serving().map(|s| &*s.shared)
     }
 
     /// Returns the sessions without expiry times, because only the leader tracks those.
@@ -63,13 +64,16 @@ impl<'a> WordSource<'a> {
     }
 
     fn mode(&self) -> ServerRole {
-        self.front.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
+        self.monitor
+            .state()
+            .ensemble_status()
+            .map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     }
 
     fn row(&self, conn: &Conn) -> ConnectionRow {
         let stats = &conn.stats;
-        let reads =
-            self.requester.is_none_or(|asking| asking.id != conn.id) && self.front.flow(conn) == Flow::Read;
+        let reads = self.requester.is_none_or(|asking| asking.id != conn.id)
+            && self.monitor.admission().flow(self.monitor.state(), conn) == Flow::Read;
         let writes = conn.outgoing_len() > 0;
         let replies = stats.replies.load(Relaxed);
         let session = conn.session().map(|session| ConnectionSession {
@@ -144,16 +148,16 @@ impl StatusSource for WordSource<'_> {
     }
 
     fn server(&self) -> ServerStatus {
-        let mut status = ServerStatus::from_stats(self.mode(), &self.front.metrics.stats);
-        status.connections = self.front.connection_count();
+        let mut status = ServerStatus::from_stats(self.mode(), &self.monitor.metrics().stats);
+        status.connections = self.monitor.state().listeners().connection_count();
         if status.mode == ServerRole::Leader {
-            status.proposal_sizes = Some(self.front.metrics.stats.proposals.read());
+            status.proposal_sizes = Some(self.monitor.metrics().stats.proposals.read());
         }
         if let Some(shared) = self.shared() {
             status.outstanding = shared.outstanding() as u64;
             let store = shared.store();
             // Until its first transaction, a new leader reports the zxid at which its epoch starts.
-            let led = self.front.ensemble_status().filter(|_| status.mode == ServerRole::Leader);
+            let led = self.monitor.state().ensemble_status().filter(|_| status.mode == ServerRole::Leader);
             let begin = led.map_or(Zxid::ZERO, |ensemble_status| Zxid::new(ensemble_status.role().epoch, 0));
             status.zxid = store.tree.last_zxid().max(begin);
             status.node_count = store.tree.node_count() as u64;
@@ -162,8 +166,8 @@ impl StatusSource for WordSource<'_> {
     }
 
     fn conf(&self) -> ConfStatus {
-        let mut conf = self.front.facts.conf();
-        if let Some(ensemble_status) = self.front.ensemble_status() {
+        let mut conf = self.monitor.facts().conf();
+        if let Some(ensemble_status) = self.monitor.state().ensemble_status() {
             conf.server_id = ensemble_status.me.0;
             if let Some(quorum) = &mut conf.quorum {
                 quorum.participant = self.mode() != ServerRole::Observer;
@@ -176,7 +180,7 @@ impl StatusSource for WordSource<'_> {
     }
 
     fn dirs(&self) -> DirSizes {
-        self.front.facts.sizes()
+        self.monitor.facts().sizes()
     }
 
     fn environment(&self) -> Vec<(&'static str, String)> {
@@ -224,7 +228,7 @@ impl StatusSource for WordSource<'_> {
         let now = clock::now();
         let registry = self.registry();
         ExpiryBuckets::group(registry.all().iter().map(|entry| {
-            let deadline = signed(registry.deadline_ms(self.front, entry));
+            let deadline = signed(registry.deadline_ms(entry, session_timeout(&entry.client)));
             let at = now.wall_ms + deadline - signed(now.mono.millis());
             (at, (entry.client.peer, entry.client.session_id()))
         }))
@@ -270,7 +274,7 @@ impl StatusSource for WordSource<'_> {
 
     fn monitor(&self) -> MonitorStatus {
         let mode = self.mode();
-        let ensemble_status = self.front.ensemble_status().filter(|_| mode != ServerRole::ReadOnly);
+        let ensemble_status = self.monitor.state().ensemble_status().filter(|_| mode != ServerRole::ReadOnly);
         MonitorStatus {
             mode,
             peer_state: ensemble_status.map(|ensemble_status| ensemble_status.peer_state()),
@@ -283,15 +287,15 @@ impl StatusSource for WordSource<'_> {
     }
 
     fn metrics(&self) -> &Metrics {
-        &self.front.metrics
+        self.monitor.metrics()
     }
 
     fn gauges(&self) -> Gauges {
-        super::gauges::gauges(self.front)
+        super::gauges::gauges(self.monitor)
     }
 
     fn reset_server_stats(&self) {
-        self.front.metrics.reset();
+        self.monitor.metrics().reset();
     }
 
     fn reset_connection_stats(&self) {

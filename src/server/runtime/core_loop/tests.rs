@@ -11,10 +11,8 @@ use crate::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use crate::limits::{CORE_BUDGET_MS, LOG_BATCH_BYTES};
 use crate::replica::member::MemberInput;
 use crate::replica::{Input, Node, NoopObserver, ReplicaConfig, Request, Wake};
-use crate::server::clients::tls::SecureClients;
 use crate::server::runtime::disk_thread::DiskThread;
 use crate::server::runtime::executor::Submit;
-use crate::server::telemetry::status::Facts;
 use crate::storage::{Dirs, StorageRules};
 use crate::tree::TreeConfig;
 use crate::types::{ConnId, ServerId, SessionId, Zxid};
@@ -110,8 +108,6 @@ impl Rig {
         let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone());
         let config = ReplicaConfig::standalone(&settings, 1);
         let node = Node::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
-        let tls = SecureClients::new(&settings).expect("no keys");
-        let front = Front::new(&settings, Arc::clone(&metrics), Facts::new(&settings), tls);
         let (inbox, seen, due) = (Arc::new(Queue::default()), Arc::default(), Arc::default());
         let core = CoreLoop::new(Core {
             machine: Recorder { node, seen: Arc::clone(&seen), due: Arc::clone(&due) },
@@ -119,8 +115,10 @@ impl Rig {
             disk: Arc::new(disk),
             snapshots: Arc::default(),
             behind: Arc::default(),
-            throttle: RequestThrottle::new(&settings.throttle, metrics),
-            front: Arc::new(front),
+            throttle: RequestThrottle::new(&settings.throttle, Arc::clone(&metrics)),
+            state: Arc::new(ServerState::new(&settings)),
+            metrics,
+            watchdog: Watchdog::default(),
             on_failure: Box::new(|why| panic!("{why}")),
         });
         seen.lock().clear();

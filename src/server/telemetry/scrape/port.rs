@@ -23,9 +23,10 @@ use crate::net::http::{
     HttpHandler, HttpListener, HttpRequest, HttpSecurity, Method, Reply, ReplyBody, StatusCode, header, serve,
 };
 use crate::net::{self, ListenAddress};
-use crate::server::clients::front::Front;
 use crate::server::clients::key_reload;
+use crate::server::clients::keys::TlsKeys;
 use crate::server::failure::ServerFailure;
+use crate::server::telemetry::monitor::ServerMonitor;
 use crate::tls::{ServerTls, TlsRole};
 
 /// The only path that is served.
@@ -71,12 +72,17 @@ impl MetricsPorts {
     /// # Errors
     ///
     /// Fails if a socket cannot be registered with the runtime.
-    pub fn open(self, settings: &Settings, front: &Arc<Front>) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
+    pub fn open(
+        self,
+        settings: &Settings,
+        monitor: &Arc<ServerMonitor>,
+        keys: &TlsKeys,
+    ) -> Result<Vec<JoinHandle<()>>, ServerFailure> {
         let mut tasks = Vec::new();
         if self.listeners.is_empty() {
             return Ok(tasks);
         }
-        let scraper = Arc::new(Scraper::new(settings, Arc::clone(front)));
+        let scraper = Arc::new(Scraper::new(settings, Arc::clone(monitor)));
         for listener in self.listeners {
             let system = |e| ServerFailure::new(ExitCode::Unexpected, format!("cannot serve metrics: {e}"));
             if let Ok(address) = listener.local_addr() {
@@ -85,8 +91,8 @@ impl MetricsPorts {
             tasks.push(serve(listener, Arc::clone(&scraper) as Arc<dyn HttpHandler>).map_err(system)?);
         }
         if let Some(tls) = self.tls {
-            front.register_http_tls("metrics", &tls);
-            tasks.push(tokio::spawn(key_reload::reload(Arc::clone(front), "metrics", tls)));
+            keys.register_http_tls("metrics", &tls);
+            tasks.push(tokio::spawn(key_reload::reload(Arc::clone(monitor.metrics()), "metrics", tls)));
         }
         Ok(tasks)
     }

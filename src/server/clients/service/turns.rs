@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tracing::warn;
 
-use super::Front;
+use super::ClientService;
 use crate::limits::{BUSY_RETRY_MS, OUTGOING_HIGH_WATER, RELEASED_AT_ONCE};
 use crate::net::{CloseReason, FrameOutcome, Service as _};
 use crate::os::clock;
@@ -42,11 +42,11 @@ enum QueueBlocked {
     Closed,
 }
 
-impl Front {
+impl ClientService {
     /// Counts a new connection toward its client's limits, and returns whether it is within them. This is
     /// called before the connection gets a session.
     pub(super) fn admit_connection(&self, conn: &Arc<Conn>, now: Now) -> bool {
-        let client = self.fair_share.client(conn.id);
+        let client = self.fair_share().client(conn.id);
         let mut state = client.lock();
         state.keep_alive.replied(now.mono);
         self.update_meters(&mut state, conn, now, true)
@@ -55,9 +55,9 @@ impl Front {
     /// Updates the connection's meters to match its current identities. Returns false if the connection
     /// exceeds a limit on the number of connections.
     fn update_meters(&self, state: &mut ClientState, conn: &Arc<Conn>, now: Now, connects: bool) -> bool {
-        let Some(serving) = self.serving_for(conn) else { return true };
+        let Some(serving) = self.state.serving_for(conn) else { return true };
         let providers = &serving.shared.config().providers;
-        let rules = self.fair_share.rules();
+        let rules = self.fair_share().rules();
         let Err(meter) = state.update_meters(&rules, conn.identities(), providers, connects) else {
             return true;
         };
@@ -79,7 +79,7 @@ impl Front {
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> FrameOutcome {
-        let client = self.fair_share.client(conn.id);
+        let client = self.fair_share().client(conn.id);
         let mut state = client.lock();
         state.keep_alive.heard(now.mono);
         // Pings and SASL requests skip the queue.
@@ -103,7 +103,7 @@ impl Front {
         conn.touch(now.mono);
         client.push(&mut state, body, now.mono);
         if !std::mem::replace(&mut state.is_scheduled, true) {
-            self.fair_share.schedule(now.mono, conn);
+            self.fair_share().schedule(now.mono, conn);
         }
         FrameOutcome::Accepted
     }
@@ -129,7 +129,7 @@ impl Front {
         if request::is_free(op) {
             return Ok(Turn::Now);
         }
-        let asked = request::demand_of(body, self.fair_share.rules().has_paths());
+        let asked = request::demand_of(body, self.fair_share().rules().has_paths());
         Ok(client.decide_turn(state, &asked, || self.watch_usage(conn), now.mono))
     }
 
@@ -137,7 +137,8 @@ impl Front {
         // Read `in_flight` before the watch count. A request sets its watch before it is answered, so with
         // the opposite order, a request that completed between the two reads would be missing from both.
         let is_idle = conn.in_flight() == 0;
-        let registered = self.shared().map_or(0, |shared| shared.with_watches(|all| all.count_of(conn.id)));
+        let registered =
+            self.state.shared().map_or(0, |shared| shared.with_watches(|all| all.count_of(conn.id)));
         WatchUsage { is_idle, registered: registered as u64 }
     }
 
@@ -162,7 +163,7 @@ impl Front {
     /// Refuses a request that would set too many watches. The node produces the error, so that it keeps its
     /// position among the connection's replies.
     fn refuse_watch(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
-        let Some(serving) = self.serving_for(conn) else { return };
+        let Some(serving) = self.state.serving_for(conn) else { return };
         match accept(&serving.shared, conn, body, now.mono, now, true) {
             Accepted::ToCore(input) => batch.push(CoreMessage::Input(input)),
             Accepted::Answered | Accepted::Sasl { .. } => {}
@@ -175,7 +176,7 @@ impl Front {
     /// A queued closeSession request is still executed, so that the session's locks are released immediately.
     /// This matters for the C client, which waits only briefly for the reply before it disconnects.
     pub(super) fn drop_queue(&self, conn: &Arc<Conn>) {
-        let Some(client) = self.fair_share.forget(conn.id) else { return };
+        let Some(client) = self.fair_share().forget(conn.id) else { return };
         let mut state = client.lock();
         if let Some(close) = state.queued_close() {
             let mut batch = Vec::new();
@@ -188,10 +189,10 @@ impl Front {
     /// Releases queued requests when their turn comes. This runs for as long as the server does.
     pub async fn release_delayed(self: Arc<Self>) {
         // Start the over-limit thread only when the first request has been queued.
-        self.fair_share.wait_for_earlier_deadline().await;
+        self.fair_share().wait_for_earlier_deadline().await;
         match OverLimitExecutor::start() {
             Ok(executor) => {
-                let executor = self.fair_share.executor.get_or_init(|| executor);
+                let executor = self.fair_share().executor.get_or_init(|| executor);
                 // Dropping the `JoinSet` aborts the release loop, so the loop stops when this task is
                 // aborted.
                 let mut task = JoinSet::new();
@@ -210,13 +211,13 @@ impl Front {
 
     async fn release_loop(self: Arc<Self>) {
         loop {
-            let pause = self.fair_share.next_due().map_or(IDLE_SLEEP, |at| at.since(clock::mono()));
+            let pause = self.fair_share().next_due().map_or(IDLE_SLEEP, |at| at.since(clock::mono()));
             if !pause.is_zero() {
                 // Sleep until the next connection is due, or until another one is scheduled for an earlier
                 // time.
-                let _ = tokio::time::timeout(pause, self.fair_share.wait_for_earlier_deadline()).await;
+                let _ = tokio::time::timeout(pause, self.fair_share().wait_for_earlier_deadline()).await;
             }
-            while let Some(conn) = self.fair_share.take_due(clock::mono()) {
+            while let Some(conn) = self.fair_share().take_due(clock::mono()) {
                 self.release(&conn);
                 tokio::task::yield_now().await;
             }
@@ -226,7 +227,7 @@ impl Front {
     /// Passes on a batch of a connection's queued requests, keeps its session alive, and schedules the queue
     /// again if it is not empty.
     fn release(&self, conn: &Arc<Conn>) {
-        let Some(client) = self.fair_share.existing_client(conn.id) else { return };
+        let Some(client) = self.fair_share().existing_client(conn.id) else { return };
         let Some(timeout) = self.session_timeout(conn) else { return };
         let now = clock::now();
         let mut batch = Vec::new();
@@ -246,7 +247,7 @@ impl Front {
         self.submit(batch);
         state.is_scheduled = state.has_waiting();
         if state.is_scheduled {
-            self.fair_share.schedule(next, conn);
+            self.fair_share().schedule(next, conn);
         }
         drop(state);
         conn.wake(); // Let the connection send its replies and resume reading.
@@ -320,7 +321,9 @@ impl Front {
 
     /// Holds back queued requests under the same conditions that stop the server from reading the socket.
     fn check_backpressure(&self, client: &LimitedClient, conn: &Conn, now: Now) -> Result<(), QueueBlocked> {
-        if self.must_hold(conn) || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER {
+        if self.admission.must_hold(&self.state, conn)
+            || client.unsent() + conn.outgoing_len() >= OUTGOING_HIGH_WATER
+        {
             return Err(QueueBlocked::Until(now.mono + Duration::from_millis(BUSY_RETRY_MS)));
         }
         Ok(())

@@ -1,7 +1,7 @@
-//! Implements [`Service`] for [`Front`]: processes the frames that arrive on client connections, and provides
-//! the replies to send.
+//! The layer between the client connections and the core. [`ClientService`] processes the frames that arrive
+//! on client connections, and provides the replies to send.
 //!
-//! The per-client limits are applied in the sibling module `turns`.
+//! The per-client limits are applied in the submodule `turns`.
 //!
 //! # Invariants
 //!
@@ -9,39 +9,44 @@
 //!   in which they arrived, in one batch per read from the socket.
 //! * If authentication is required, an unauthenticated client takes a slot in `UnauthenticatedSessions`
 //!   before its session is requested from the core.
-//! * The server stops reading from a connection that has requests in flight while the outstanding requests of
-//!   all clients exceed either this server's share of `globalOutstandingLimit` or
-//!   [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES).
+
+mod turns;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::super::handshakes;
-use super::Front;
+use super::admission::{AdmissionControl, ConnectDecision};
+use super::fair_share::FairShare;
+use super::handshakes;
+use super::keys::TlsKeys;
+use super::listeners::{self, ClientListeners};
 use crate::admin::{Word, WordResponse};
+use crate::auth::enforce::Enforcement;
 use crate::auth::sasl::AuthRefusal;
+use crate::config::Settings;
 use crate::error::Code;
-use crate::limits::READ_SAMPLE;
+use crate::limits::{CLOSED_APART_MS, READ_SAMPLE, WITHOUT_LOGIN_SWEEP_MS};
+use crate::metrics::Metrics;
 use crate::net::{
-    ClientEndpoint, CloseReason, ConnectKind, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus,
+    ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, LargeBudget, NetEvent, OutputStatus,
     Service, TaskWaker, WordAnswer,
 };
-use crate::os::{clock, entropy};
-use crate::proto::ConnectRequest;
+use crate::os::clock;
 use crate::replica::{
-    Accepted, Conn, ConnPhase, Input, Shared, accept, meets_auth_requirement, note_refusal, prepare,
+    Accepted, Conn, ConnPhase, Input, Shared, Wake, accept, meets_auth_requirement, note_refusal, prepare,
     without_sasl,
 };
-use crate::server::auth::logins::SaslRequest;
+use crate::server::auth::logins::{Mechanisms, SaslAuthenticator, SaslRequest};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::clients::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
+use crate::server::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::source::WordSource;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
@@ -62,34 +67,120 @@ fn next_frame_is_sampled() -> bool {
     })
 }
 
-impl Front {
+impl Wake for TaskWaker {
+    fn wake(&self) {
+        TaskWaker::wake(self);
+    }
+
+    fn send(&self) {
+        TaskWaker::send(self);
+    }
+}
+
+/// The service that handles the connections of both client ports.
+pub struct ClientService {
+    state: Arc<ServerState>,
+    admission: Arc<AdmissionControl>,
+    keys: Arc<TlsKeys>,
+    /// Supplies the answers to four-letter words.
+    monitor: Arc<ServerMonitor>,
+    metrics: Arc<Metrics>,
+    /// Audits the events that happen outside the node, such as TLS handshakes.
+    audit: Option<Auditor>,
+    /// The sessions that have not authenticated yet. This is present only if authentication is required.
+    unauthenticated: Option<Arc<UnauthenticatedSessions>>,
+    logins: Option<Arc<SaslAuthenticator>>,
+}
+
+impl ClientService {
+    /// Creates a service without SASL. It rejects clients whenever the server is not serving.
+    pub fn new(
+        settings: &Settings,
+        state: Arc<ServerState>,
+        admission: Arc<AdmissionControl>,
+        keys: Arc<TlsKeys>,
+        monitor: Arc<ServerMonitor>,
+        audit: Option<Auditor>,
+    ) -> ClientService {
+        let metrics = Arc::clone(monitor.metrics());
+        let unauthenticated = Enforcement::of(&settings.auth)
+            .is_secure()
+            .then(|| Arc::new(UnauthenticatedSessions::new(&settings.auth)));
+        ClientService { state, admission, keys, monitor, metrics, audit, unauthenticated, logins: None }
+    }
+
+    /// Enables SASL authentication. This must be called within the runtime that serves connections.
+    pub fn with_sasl(mut self, mechanisms: Mechanisms) -> ClientService {
+        self.logins = Some(Arc::new(SaslAuthenticator::new(mechanisms, self.unauthenticated.clone())));
+        self
+    }
+
+    /// Returns the SASL authenticator, if SASL is configured.
+    pub fn logins(&self) -> Option<&Arc<SaslAuthenticator>> {
+        self.logins.as_ref()
+    }
+
+    /// Periodically closes the connections that have not authenticated in time. This runs until its task is
+    /// aborted, and returns at once if authentication is not required.
+    pub async fn close_unauthenticated(self: Arc<Self>) {
+        let Some(unauthenticated) = self.unauthenticated.clone() else { return };
+        let mut pause = WITHOUT_LOGIN_SWEEP_MS;
+        loop {
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+            let due = unauthenticated.take_overdue(clock::mono());
+            // Overdue connections are closed in small batches, so that other clients' requests never queue
+            // behind thousands of closes. After a non-empty batch there may be more, so check again soon.
+            pause = if due.is_empty() { WITHOUT_LOGIN_SWEEP_MS } else { CLOSED_APART_MS };
+            if let Some(serving) = self.state.running() {
+                for conn in due.into_iter().filter(|conn| !meets_auth_requirement(&serving.shared, conn)) {
+                    note_refusal(&serving.shared, &conn, "", &unauthenticated.timeout_refusal());
+                    conn.close_after_flush();
+                    conn.wake();
+                }
+            }
+            self.metrics.logins.set_without_login(unauthenticated.count());
+        }
+    }
+
+    pub(super) fn listeners(&self) -> &ClientListeners {
+        self.state.listeners()
+    }
+
+    /// Records that the plaintext port has moved, so that the new port number is reported.
+    pub(super) fn record_client_port(&self, port: u16) {
+        self.monitor.facts().set_client_port(port);
+    }
+
+    #[inline]
+    pub(super) fn large_request_budget(&self) -> Option<&Arc<LargeBudget>> {
+        self.admission.large_request_budget()
+    }
+
+    #[inline]
+    fn fair_share(&self) -> &FairShare {
+        self.admission.fair_share()
+    }
+
     /// Returns the audit log if auditing is required. Messages for the core then have to be submitted through
     /// it.
     #[inline]
     fn required_audit(&self) -> Option<&Auditor> {
-        self.audit_hold.as_ref().and(self.audit.as_ref())
-    }
-
-    /// Returns the shared state if this server is an ensemble member, which needs a lease to send to its
-    /// clients. Returns `None` on a standalone server, which can therefore skip reading the clock.
-    #[inline]
-    fn shared_if_leased(&self) -> Option<&Shared> {
-        self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
+        self.audit.as_ref().filter(|audit| audit.barrier().is_some())
     }
 
     /// Answers a four-letter word, and records it as an administrative action if it changes something.
     fn audited_word(&self, conn: &Conn, word: Word, answer: impl FnOnce() -> WordResponse) -> WordResponse {
         let changes_state = matches!(word, Word::Crst | Word::Srst | Word::Stmk);
-        let Some(audit) = self.audit().filter(|_| changes_state) else { return answer() };
+        let Some(audit) = self.audit.as_ref().filter(|_| changes_state) else { return answer() };
         let address = Some(conn.peer.ip());
-        let code = if !self.words.allows(word) {
+        let code = if !self.monitor.words().allows(word) {
             Code::NoAuth
         } else if let Err(why) = audit.begin_admin(None, address, word.name(), "four-letter word") {
             return WordResponse {
                 text: format!("{} is not executed because {why}.\n", word.name()),
                 permit: None,
             };
-        } else if word.needs_serving() && self.serving().is_none() {
+        } else if word.needs_serving() && self.state.serving().is_none() {
             Code::SystemError
         } else {
             Code::Ok
@@ -99,37 +190,17 @@ impl Front {
         answer
     }
 
-    /// Consults the connection throttle, and returns whether it admits this connect request.
-    fn throttle_admits(&self, body: &[u8], now: Now) -> bool {
-        let Some(throttle) = &self.throttle else {
-            self.count(NetEvent::Admitted { deficit: 0 });
-            return true;
-        };
-        // The throttle has different weights for local sessions, global sessions and resumed sessions.
-        let kind = match ConnectRequest::decode(body).map(|r| r.session_id) {
-            Ok(0) | Err(_) if self.local_sessions => ConnectKind::Local,
-            Ok(0) | Err(_) => ConnectKind::Global,
-            Ok(_) => ConnectKind::Renew,
-        };
-        let mut throttle = throttle.lock();
-        let passes = throttle.admit(kind, now.mono, entropy::fraction());
-        if passes {
-            self.count(NetEvent::Admitted { deficit: throttle.deficit() });
-        }
-        passes
-    }
-
     /// Processes one frame without applying per-client limits. The frame is answered immediately, added to
     /// `batch` for the core, or passed to the SASL authenticator.
     #[inline]
-    pub(super) fn dispatch(
+    fn dispatch(
         &self,
         conn: &Arc<Conn>,
         body: &[u8],
         now: Now,
         batch: &mut Vec<CoreMessage>,
     ) -> FrameOutcome {
-        let Some(serving) = self.serving_for(conn) else {
+        let Some(serving) = self.state.serving_for(conn) else {
             return FrameOutcome::Close(CloseReason::NotServing);
         };
         // A large listing is encoded in several steps, and other connections get to run between them.
@@ -138,7 +209,7 @@ impl Front {
         }
         // `None` means that no budget is configured, and `Some(None)` that the budget has no room for this
         // request.
-        let guard = match self.large_request_budget.as_ref().map(|large| large.reserve(body.len())) {
+        let guard = match self.large_request_budget().map(|large| large.reserve(body.len())) {
             Some(None) => {
                 self.count(NetEvent::LargeRejected);
                 return FrameOutcome::Close(CloseReason::LargeRequests);
@@ -181,28 +252,11 @@ impl Front {
         }
     }
 
-    /// Returns whether the next request of a connection has to wait for a reason other than a per-client
-    /// limit.
-    #[inline]
-    pub(super) fn must_hold(&self, conn: &Conn) -> bool {
-        match conn.phase() {
-            ConnPhase::Connecting | ConnPhase::Closed => true,
-            ConnPhase::Fresh => false,
-            ConnPhase::Established if conn.is_logging_in() || conn.awaits_long_answer() => true,
-            ConnPhase::Established => {
-                let limit = || self.outstanding_limit.load(Relaxed);
-                // A connection with nothing in flight may always send one request, so that an overloaded
-                // server does not starve any client.
-                conn.in_flight() > 0 && self.running().is_some_and(|s| s.shared.is_full(limit()))
-            }
-        }
-    }
-
     /// Accepts a frame. On an ensemble member, a sample of the reads is timed for the
     /// `read_final_proc_time_ms` metric.
     #[inline]
     fn accept_timed(&self, shared: &Arc<Shared>, conn: &Arc<Conn>, body: &[u8], now: Now) -> Accepted {
-        if self.ensemble_status().is_none() || !next_frame_is_sampled() {
+        if self.state.ensemble_status().is_none() || !next_frame_is_sampled() {
             return accept(shared, conn, body, now.mono, now, false);
         }
         let begun = clock::mono();
@@ -242,7 +296,7 @@ impl Front {
     }
 }
 
-impl Service for Front {
+impl Service for ClientService {
     type Client = Conn;
     type Batch = Vec<CoreMessage>;
 
@@ -261,16 +315,16 @@ impl Service for Front {
     }
 
     fn tls_established(&self, conn: &Arc<Conn>, identity: Option<&X509Identity>) {
-        handshakes::secured(self, conn, identity);
+        handshakes::secured(self.keys.clients(), self.audit.as_ref(), conn, identity);
     }
 
     fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal) {
-        handshakes::refused(self, peer, refusal);
+        handshakes::refused(self.keys.clients(), &self.metrics, self.audit.as_ref(), peer, refusal);
     }
 
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes {
         match Word::parse(bytes) {
-            Some(word) => FirstBytes::Word(self.words.argument_len(word)),
+            Some(word) => FirstBytes::Word(self.monitor.words().argument_len(word)),
             None => FirstBytes::Length,
         }
     }
@@ -278,9 +332,9 @@ impl Service for Front {
     fn answer_word(&self, conn: &Arc<Conn>, word: [u8; 4], argument: &[u8]) -> WordAnswer {
         let Some(word) = Word::parse(word) else { return WordAnswer::default() };
         self.metrics.stats.packets_received.inc();
-        let source = WordSource::new(self, conn);
-        let answer =
-            self.audited_word(conn, word, || self.words.answer(word, argument, &source, clock::mono()));
+        let source = WordSource::new(&self.monitor, conn);
+        let answer = self
+            .audited_word(conn, word, || self.monitor.words().answer(word, argument, &source, clock::mono()));
         WordAnswer {
             bytes: answer.text.into_bytes(),
             guard: answer.permit.map(|permit| Box::new(permit) as Box<dyn Send>),
@@ -288,14 +342,15 @@ impl Service for Front {
     }
 
     fn is_serving(&self) -> bool {
-        self.serving().is_some() && !self.is_draining()
+        self.state.serving().is_some() && !self.state.is_draining()
     }
 
     fn connect(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) -> FrameOutcome {
-        if !self.throttle_admits(body, now) {
-            return FrameOutcome::Close(CloseReason::Throttled);
+        match self.admission.admit_connect(body, now) {
+            ConnectDecision::Admitted { deficit } => self.count(NetEvent::Admitted { deficit }),
+            ConnectDecision::Throttled => return FrameOutcome::Close(CloseReason::Throttled),
         }
-        if self.fair_share.is_on() && !self.admit_connection(conn, now) {
+        if self.fair_share().is_on() && !self.admit_connection(conn, now) {
             return FrameOutcome::Close(CloseReason::Throttled);
         }
         self.dispatch(conn, body, now, batch)
@@ -307,14 +362,14 @@ impl Service for Front {
         if conn.renew_spent_acl_budget() {
             return FrameOutcome::Deferred;
         }
-        if self.fair_share.is_on() {
+        if self.fair_share().is_on() {
             return self.dispatch_with_limits(conn, body, now, batch);
         }
         self.dispatch(conn, body, now, batch)
     }
 
     fn submit(&self, mut batch: Vec<CoreMessage>) {
-        if let Some(serving) = self.running() {
+        if let Some(serving) = self.state.running() {
             if let Some(audit) = self.required_audit() {
                 return audit.submit(batch, &serving.core);
             }
@@ -335,21 +390,17 @@ impl Service for Front {
 
     #[inline]
     fn flow(&self, conn: &Conn) -> Flow {
-        let hold = self.must_hold(conn)
-            || self.fair_share.is_on()
-                && self.fair_share.existing_client(conn.id).is_some_and(|c| c.is_full());
-        if hold { Flow::Hold } else { Flow::Read }
+        self.admission.flow(&self.state, conn)
     }
 
     #[inline]
     fn is_over_limit(&self, conn: &Conn) -> bool {
-        self.fair_share.is_on()
-            && self.fair_share.existing_client(conn.id).is_some_and(|client| client.has_waiting())
+        self.admission.is_over_limit(conn)
     }
 
     #[inline]
     fn target_runtime(&self, conn: &Conn) -> Option<Handle> {
-        self.fair_share.executor.get()?.destination(self.is_over_limit(conn))
+        self.fair_share().executor.get()?.destination(self.is_over_limit(conn))
     }
 
     fn outgoing_len(&self, conn: &Conn) -> usize {
@@ -358,8 +409,8 @@ impl Service for Front {
 
     #[inline]
     fn note_unsent(&self, conn: &Conn, bytes: usize) {
-        if self.fair_share.is_on()
-            && let Some(client) = self.fair_share.existing_client(conn.id)
+        if self.fair_share().is_on()
+            && let Some(client) = self.fair_share().existing_client(conn.id)
         {
             client.set_unsent(bytes);
         }
@@ -370,16 +421,17 @@ impl Service for Front {
     }
 
     fn take_outgoing(&self, conn: &Arc<Conn>, into: &mut Vec<u8>) -> OutputStatus {
-        let may_send = || self.shared_if_leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
-        let taken = match &self.audit_hold {
+        let may_send =
+            || self.state.shared_if_leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
+        let taken = match self.audit.as_ref().and_then(Auditor::barrier) {
             None => conn.take_chunk(into, may_send),
             Some(hold) => hold.take_outgoing(conn, into, may_send),
         };
         match taken {
             Some(taken) => {
-                if self.fair_share.is_on()
+                if self.fair_share().is_on()
                     && !into.is_empty()
-                    && let Some(client) = self.fair_share.existing_client(conn.id)
+                    && let Some(client) = self.fair_share().existing_client(conn.id)
                 {
                     client.record_reply_bytes(into.len());
                 }
@@ -394,19 +446,16 @@ impl Service for Front {
     }
 
     fn session_timeout(&self, conn: &Conn) -> Option<Duration> {
-        conn.session().map(|s| Duration::from_millis(u64::from(s.timeout_ms())))
+        listeners::session_timeout(conn)
     }
 
     fn is_busy(&self, conn: &Conn) -> bool {
-        conn.in_flight() > 0
-            || conn.phase() == ConnPhase::Connecting
-            || conn.is_logging_in()
-            || self.is_over_limit(conn)
+        self.admission.is_busy(conn)
     }
 
     fn check_frame_length(&self, conn: &Conn, length: usize) -> Option<CloseReason> {
         let unauthenticated = self.unauthenticated.as_ref()?;
-        let serving = self.serving_for(conn)?;
+        let serving = self.state.serving_for(conn)?;
         if meets_auth_requirement(&serving.shared, conn) || unauthenticated.has_room(conn, length) {
             return None;
         }
@@ -417,7 +466,7 @@ impl Service for Front {
 
     fn closed(&self, conn: &Arc<Conn>, _why: &CloseReason) {
         self.drop_queue(conn);
-        if let Some(shared) = self.shared_if_leased() {
+        if let Some(shared) = self.state.shared_if_leased() {
             shared.stop_waiting_for_lease(conn);
         }
         if let Some(logins) = &self.logins {
@@ -428,7 +477,7 @@ impl Service for Front {
         }
         // A connection that never sent a connect request is unknown to the core.
         if conn.phase() != ConnPhase::Fresh
-            && let Some(serving) = self.running()
+            && let Some(serving) = self.state.running()
         {
             let gone = CoreMessage::Input(Input::Disconnected { conn: Arc::clone(conn) });
             match self.required_audit() {

@@ -1,0 +1,69 @@
+//! The parts of the running server that the admin server reports on and controls.
+
+use std::sync::Arc;
+
+use crate::metrics::Metrics;
+use crate::server::clients::admission::AdmissionControl;
+use crate::server::clients::fair_share::FairShare;
+use crate::server::clients::keys::TlsKeys;
+use crate::server::state::ServerState;
+use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::ended_sessions::EndedSessions;
+use crate::server::telemetry::monitor::ServerMonitor;
+use crate::server::telemetry::status::Facts;
+
+/// The admin server's handles to the rest of the server. It is assembled once, at startup.
+pub struct AdminContext {
+    state: Arc<ServerState>,
+    admission: Arc<AdmissionControl>,
+    keys: Arc<TlsKeys>,
+    monitor: Arc<ServerMonitor>,
+    ended_sessions: Arc<EndedSessions>,
+    audit: Option<Auditor>,
+}
+
+impl AdminContext {
+    pub fn new(
+        state: Arc<ServerState>,
+        admission: Arc<AdmissionControl>,
+        keys: Arc<TlsKeys>,
+        monitor: Arc<ServerMonitor>,
+        ended_sessions: Arc<EndedSessions>,
+        audit: Option<Auditor>,
+    ) -> AdminContext {
+        AdminContext { state, admission, keys, monitor, ended_sessions, audit }
+    }
+
+    pub(super) fn state(&self) -> &ServerState {
+        &self.state
+    }
+
+    pub(super) fn fair_share(&self) -> &FairShare {
+        self.admission.fair_share()
+    }
+
+    pub(super) fn keys(&self) -> &TlsKeys {
+        &self.keys
+    }
+
+    pub(super) fn monitor(&self) -> &ServerMonitor {
+        &self.monitor
+    }
+
+    pub(super) fn metrics(&self) -> &Arc<Metrics> {
+        self.monitor.metrics()
+    }
+
+    pub(super) fn facts(&self) -> &Facts {
+        self.monitor.facts()
+    }
+
+    pub(super) fn ended_sessions(&self) -> &EndedSessions {
+        &self.ended_sessions
+    }
+
+    /// Returns the audit log, if auditing is enabled.
+    pub(super) fn audit(&self) -> Option<&Auditor> {
+        self.audit.as_ref()
+    }
+}

@@ -1,0 +1,74 @@
+//! The view of the running server from which gauges, four-letter words and the metrics endpoint are produced.
+
+use std::sync::Arc;
+
+use super::status::Facts;
+use crate::admin::{FourLetterWords, Whitelist};
+use crate::config::Settings;
+use crate::metrics::Metrics;
+use crate::server::clients::admission::AdmissionControl;
+use crate::server::clients::keys::TlsKeys;
+use crate::server::state::ServerState;
+
+/// Everything that is needed to report on the server. It works even before the server has begun to serve.
+///
+/// Only the `telemetry` module can reach the observed components through it. Code that acts on one of them
+/// holds that component itself.
+pub struct ServerMonitor {
+    state: Arc<ServerState>,
+    admission: Arc<AdmissionControl>,
+    keys: Arc<TlsKeys>,
+    metrics: Arc<Metrics>,
+    facts: Facts,
+    words: FourLetterWords,
+}
+
+impl ServerMonitor {
+    pub fn new(
+        settings: &Settings,
+        state: Arc<ServerState>,
+        admission: Arc<AdmissionControl>,
+        keys: Arc<TlsKeys>,
+        metrics: Arc<Metrics>,
+    ) -> ServerMonitor {
+        let words = FourLetterWords::new(whitelist(settings));
+        ServerMonitor { state, admission, keys, metrics, facts: Facts::new(settings), words }
+    }
+
+    /// Applies the whitelist of four-letter words after a reload, and updates the settings that are reported.
+    pub fn apply_settings(&self, settings: &Settings) {
+        self.words.set_whitelist(whitelist(settings));
+        self.facts.set_max_client_cnxns(settings.client.max_client_cnxns);
+    }
+
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.metrics
+    }
+
+    /// Returns the mostly static information about the server.
+    pub fn facts(&self) -> &Facts {
+        &self.facts
+    }
+
+    /// Returns the handler of the four-letter words. The admin commands share its trace mask and rate
+    /// limiter.
+    pub fn words(&self) -> &FourLetterWords {
+        &self.words
+    }
+
+    pub(super) fn state(&self) -> &ServerState {
+        &self.state
+    }
+
+    pub(super) fn admission(&self) -> &AdmissionControl {
+        &self.admission
+    }
+
+    pub(super) fn keys(&self) -> &TlsKeys {
+        &self.keys
+    }
+}
+
+fn whitelist(settings: &Settings) -> Whitelist {
+    Whitelist::new(&settings.fourlw, settings.session.readonlymode_enabled)
+}
