@@ -299,8 +299,10 @@ where
             self.leftover.extend(head, self.expected_frame_len);
             arrived = rest;
             self.parse_leftover(now, &mut batch);
-            if !self.needs_more_input() {
-                // The frame is complete but must wait. The remaining bytes are appended to it below.
+            if !self.needs_more_input() || !self.can_process_frames() {
+                // The frame must wait, and the remaining bytes are appended to it below. This includes an
+                // incomplete frame under backpressure: `parse` does not update `expected_frame_len` then, so
+                // the loop might make no progress.
                 break;
             }
         }
@@ -351,12 +353,15 @@ where
     fn parse(&mut self, bytes: &[u8], now: Now, batch: &mut V::Batch) -> usize {
         let mut used = 0;
         self.frame_deferred = false;
-        if let ConnectionStage::Initial = self.stage {
-            match self.detect_word(bytes) {
+        match self.stage {
+            ConnectionStage::Initial => match self.detect_word(bytes) {
                 WordDetection::Word => return bytes.len(), // Discard anything that follows the word.
                 WordDetection::Partial => return 0,
                 WordDetection::Length => self.stage = ConnectionStage::Connect,
-            }
+            },
+            // If the word was split over two reads, the bytes that follow it arrive in a separate call.
+            ConnectionStage::Word(_) | ConnectionStage::Answered(_) => return bytes.len(),
+            ConnectionStage::Connect | ConnectionStage::Open => {}
         }
         while self.can_process_frames() {
             let rest = bytes.get(used..).unwrap_or_default();

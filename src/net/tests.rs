@@ -208,6 +208,28 @@ async fn frames_wait_during_a_hold_and_resume_in_order() {
 }
 
 #[tokio::test]
+async fn an_incomplete_frame_waits_during_a_hold() {
+    let mut rig = TestConnection::connected(10_000).await;
+    let first = frame(&b"hold".repeat(25));
+    let second = frame(b"hold");
+    let third = frame(&[b'x'; 1000]);
+    rig.client_stream.write_all(&first[..10]).await.expect("written");
+    tokio::task::yield_now().await;
+    rig.client_stream.write_all(&[&first[10..], &second[..2]].concat()).await.expect("written");
+    assert_eq!(rig.reply().await, first[4..]);
+    // The hold has kept the connection from seeing the second frame's length. It therefore buffers the start
+    // of the third frame too, which is incomplete when the second hold begins.
+    rig.client().held.store(false, Relaxed);
+    rig.client().wake();
+    rig.client_stream.write_all(&[&second[2..], &third[..500]].concat()).await.expect("written");
+    assert_eq!(rig.reply().await, b"hold");
+    rig.client().held.store(false, Relaxed);
+    rig.client().wake();
+    rig.client_stream.write_all(&third[500..]).await.expect("written");
+    assert_eq!(rig.reply().await, third[4..]);
+}
+
+#[tokio::test]
 async fn lengths_outside_the_limit_close_without_a_reply() {
     for length in [MAX_FRAME as i32 + 1, i32::MAX, -1, i32::from_be_bytes(*b"GET ")] {
         let mut rig = TestConnection::connected(1000).await;
@@ -261,6 +283,17 @@ async fn a_word_is_answered_and_the_connection_closed() {
             assert_eq!(rig.end().await, (answer.to_vec(), CloseReason::Word.to_string()));
         }
     }
+}
+
+#[tokio::test]
+async fn bytes_after_a_split_word_are_discarded() {
+    let mut rig = TestConnection::over(Echo::default(), 100, None);
+    rig.client_stream.write_all(b"ru").await.expect("written");
+    tokio::task::yield_now().await;
+    rig.client_stream.write_all(&[b"ok".to_vec(), frame(b"core")].concat()).await.expect("written");
+    let service = Arc::clone(&rig.service);
+    assert_eq!(rig.end().await, (b"ruok".to_vec(), CloseReason::Word.to_string()));
+    assert!(service.submitted.lock().is_empty());
 }
 
 #[tokio::test]

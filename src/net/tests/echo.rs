@@ -17,6 +17,7 @@ use std::time::Duration;
 /// * `late` is deferred twice and accepted on the third offer.
 /// * `long` is answered with 300 KiB, in chunks.
 /// * `many` is answered with 300 KiB at once.
+/// * `hold` holds the connection after the reply.
 /// * `junk` closes the connection without a reply.
 /// * `bye!` closes the connection after the reply.
 #[derive(Default)]
@@ -104,6 +105,10 @@ impl Service for Echo {
                 client.answer(&vec![b'l'; 300 << 10]);
                 let mut rest = client.rest.lock();
                 std::mem::swap(&mut *client.outgoing.lock(), &mut *rest);
+            }
+            Some(b"hold") => {
+                client.answer(body);
+                client.held.store(true, Relaxed);
             }
             Some(b"junk") => return FrameOutcome::Close(CloseReason::Ended("junk")),
             Some(b"bye!") => {
