@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::limits::{
@@ -17,6 +18,9 @@ use crate::limits::{
 pub(super) struct ConnectionDeadline {
     idle: Duration,
     state: Mutex<DeadlineState>,
+    /// Interrupts the sleep in `expired` when the deadline moves to an earlier time. A later deadline needs
+    /// no notification, because it is seen when that sleep ends.
+    shortened: Notify,
 }
 
 #[derive(Debug)]
@@ -30,12 +34,17 @@ impl ConnectionDeadline {
     /// Starts the timeout for the first request's headers. `idle` is the time allowed between two requests.
     pub fn new(idle: Duration) -> ConnectionDeadline {
         let deadline = Instant::now() + Duration::from_millis(HTTP_HEAD_MS);
-        ConnectionDeadline { idle, state: Mutex::new(DeadlineState { deadline, has_request: false }) }
+        let state = Mutex::new(DeadlineState { deadline, has_request: false });
+        ConnectionDeadline { idle, state, shortened: Notify::new() }
     }
 
     fn reset(&self, limit: Duration) {
-        let mut now = self.state.lock();
-        *now = DeadlineState { deadline: Instant::now() + limit, has_request: true };
+        let deadline = Instant::now() + limit;
+        let mut state = self.state.lock();
+        if deadline < state.deadline {
+            self.shortened.notify_one();
+        }
+        *state = DeadlineState { deadline, has_request: true };
     }
 
     /// Starts the timeout for handling a request whose headers have been read. A streamed request gets a much
@@ -62,12 +71,27 @@ impl ConnectionDeadline {
     pub async fn expired(&self) -> bool {
         loop {
             let deadline = self.state.lock().deadline;
-            tokio::time::sleep_until(deadline).await;
+            let _ = tokio::time::timeout_at(deadline, self.shortened.notified()).await;
             // The deadline may have been reset during the sleep, so check it again.
             let now = self.state.lock();
             if now.deadline <= Instant::now() {
                 return now.has_request;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_shortened_deadline_interrupts_the_wait() {
+        let deadline = ConnectionDeadline::new(Duration::ZERO);
+        deadline.request_started(true);
+        let mut expired = std::pin::pin!(deadline.expired());
+        assert!(tokio::time::timeout(Duration::ZERO, &mut expired).await.is_err());
+        deadline.reply_finished();
+        assert_eq!(tokio::time::timeout(Duration::from_secs(60), expired).await, Ok(true));
     }
 }
