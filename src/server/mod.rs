@@ -186,7 +186,10 @@ fn shut_down(
             Err(failure) => &failure.text,
         });
     }
-    running.stop(if result.is_ok() { stop::StopCause::Signal } else { stop::StopCause::Failure });
+    running.stop(match &result {
+        Ok(()) => stop::StopCause::Signal,
+        Err(failure) => stop::StopCause::Failure(failure.code),
+    });
     runtime.shutdown_background();
     match &result {
         Ok(()) => info!("server stopped"),

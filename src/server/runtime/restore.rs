@@ -55,8 +55,11 @@ impl SnapshotService for SnapshotRequests {
         let (told, written) = channel();
         // Register first, so that the snapshot thread finds this caller when it picks up the request.
         self.waiting.push(told);
-        self.snapshots.push(());
-        written.recv().unwrap_or_else(|_| Err("the server is shutting down".to_owned()))
+        let shutting_down = || Err("the server is shutting down".to_owned());
+        if !self.snapshots.push(()) {
+            return shutting_down();
+        }
+        written.recv().unwrap_or_else(|_| shutting_down())
     }
 
     fn restore(&self, body: &mut dyn Read) -> Result<Zxid, String> {
@@ -211,4 +214,17 @@ fn encode_snapshot(
     }
     drop(tree.end_snapshot(cursor));
     outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_request_fails_during_shutdown() {
+        let requests =
+            SnapshotRequests { snapshots: Arc::default(), waiting: Arc::default(), restorer: None };
+        requests.snapshots.close();
+        assert!(requests.take().is_err());
+    }
 }

@@ -14,8 +14,10 @@
 //!
 //! # Invariants
 //!
-//! * Even if a step hangs, the process exits with status 0 after [`SHUTDOWN_DEADLINE_MS`] plus the time allowed for
-//!   draining. This is safe because every acknowledged write is already on disk.
+//! * Even if a step hangs, the process exits after [`SHUTDOWN_DEADLINE_MS`] plus the time allowed for
+//!   draining, with the same status as after a complete shutdown. This is safe because every acknowledged
+//!   write is already on disk.
+//! * The waits in step 6 are cut short if necessary, so that step 7 has [`FLUSH_MS`] before that deadline.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +32,7 @@ use super::queue::Queue;
 use super::snapshots::LogService;
 use super::vital::VitalThread;
 use crate::audit::Trail;
+use crate::error::ExitCode;
 use crate::limits::{DRAIN_STEP_MS, FINISH_MS, FLUSH_MS, HAND_OVER_MS, SHUTDOWN_DEADLINE_MS};
 use crate::net::KillReason;
 use crate::net::peering::PeerAuth;
@@ -37,8 +40,11 @@ use crate::os::clock;
 use crate::replica::member::MemberInput;
 use crate::server::clients::front::Front;
 use crate::server::ensemble::EnsembleStatus;
-use crate::types::ServerRole;
 use crate::types::decision::{Operation, Outcome};
+use crate::types::{Instant, ServerRole};
+
+// The waits in steps 3 to 5 are never cut short, so they must leave enough time for step 7.
+const _: () = assert!(HAND_OVER_MS + FLUSH_MS + FINISH_MS <= SHUTDOWN_DEADLINE_MS - FLUSH_MS);
 
 /// A running server, with the handles that are needed to stop it.
 pub struct RunningServer {
@@ -69,17 +75,28 @@ pub enum StopCause {
     /// An operator asked for it. The server is healthy and can take its time.
     Signal,
     /// A fatal error occurred. The server stops without draining.
-    Failure,
+    Failure(ExitCode),
+}
+
+impl StopCause {
+    fn exit_code(self) -> ExitCode {
+        match self {
+            StopCause::Signal => ExitCode::Finished,
+            StopCause::Failure(code) => code,
+        }
+    }
 }
 
 impl RunningServer {
     /// Shuts the server down gracefully, in the order described in the module documentation.
     pub fn stop(self, cause: StopCause) {
-        if cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.front) {
-            spawn_shutdown_timer(self.drain_limit);
+        let drains =
+            cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.front);
+        let drain_limit = if drains { self.drain_limit } else { Duration::ZERO };
+        let deadline = clock::mono() + drain_limit + Duration::from_millis(SHUTDOWN_DEADLINE_MS);
+        spawn_shutdown_timer(deadline, cause.exit_code());
+        if drains {
             self.drain();
-        } else {
-            spawn_shutdown_timer(Duration::ZERO);
         }
         let (core, log, snapshots) = &self.threads;
         self.tasks.iter().for_each(JoinHandle::abort);
@@ -97,9 +114,10 @@ impl RunningServer {
         self.front.kill_all(KillReason::Shutdown);
         // The disk thread stops only now, because the core loop needed it to complete the last writes.
         self.log.finish();
-        self.wait_for_connections();
-        log.wait(Duration::from_millis(FLUSH_MS));
-        snapshots.wait(Duration::from_millis(FLUSH_MS));
+        let timeout = || flush_timeout(deadline.since(clock::mono()));
+        self.wait_for_connections(timeout());
+        log.wait(timeout());
+        snapshots.wait(timeout());
         if let Some(trail) = &self.trail {
             trail.server(Operation::ServerStop, |decision| decision.outcome = Outcome::Invoked);
             trail.stop(Duration::from_millis(FLUSH_MS));
@@ -157,24 +175,44 @@ impl RunningServer {
     }
 
     /// Waits for the connections to send their last replies and close.
-    fn wait_for_connections(&self) {
+    fn wait_for_connections(&self, patience: Duration) {
         let begun = clock::mono();
-        let patience = Duration::from_millis(FLUSH_MS);
         while self.front.connection_count() > 0 && clock::mono().since(begun) < patience {
             std::thread::sleep(Duration::from_millis(2));
         }
     }
 }
 
-/// Spawns a thread that terminates the process if the shutdown takes too long.
-fn spawn_shutdown_timer(drain_limit: Duration) {
+/// Returns the timeout for one wait in step 6, given the time that is `remaining` until the process is
+/// terminated. The last [`FLUSH_MS`] are reserved for the audit log.
+fn flush_timeout(remaining: Duration) -> Duration {
+    let flush = Duration::from_millis(FLUSH_MS);
+    remaining.saturating_sub(flush).min(flush)
+}
+
+/// Spawns a thread that terminates the process with the status `code` if it is still running at `deadline`.
+fn spawn_shutdown_timer(deadline: Instant, code: ExitCode) {
     let watch = move || {
-        std::thread::sleep(drain_limit + Duration::from_millis(SHUTDOWN_DEADLINE_MS));
+        std::thread::sleep(deadline.since(clock::mono()));
         error!("shutdown is taking too long; exiting without waiting for it to complete");
         std::thread::sleep(Duration::from_millis(100)); // Allow time for the log line to be written.
-        crate::kerberos::exit_immediately(0);
+        crate::kerberos::exit_immediately(code as u8);
     };
     if let Err(e) = std::thread::Builder::new().name("last-resort".to_owned()).spawn(watch) {
         warn!("cannot start the thread that enforces the shutdown timeout: {e}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_waits_leave_time_for_the_audit_log() {
+        let timeout_ms = |remaining_ms| flush_timeout(Duration::from_millis(remaining_ms)).as_millis() as u64;
+        assert_eq!(
+            [SHUTDOWN_DEADLINE_MS, FLUSH_MS + 200, FLUSH_MS, 0].map(timeout_ms),
+            [FLUSH_MS, 200, 0, 0]
+        );
     }
 }
