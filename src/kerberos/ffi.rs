@@ -275,15 +275,14 @@ impl ThreadContext {
         // SAFETY: `context` is a writable local. `krb5_init_context` stores a new context in it on success,
         // and leaves it null on failure.
         let code = unsafe { krb5_init_context(&mut context) };
-        (code == 0 && !context.is_null()).then_some(ThreadContext(context))
+        (code == 0 && !context.is_null()).then(|| ThreadContext(context))
     }
 }
 
 impl Drop for ThreadContext {
     fn drop(&mut self) {
         // SAFETY: `self.0` was set by `krb5_init_context` in `new`. The type is not `Clone` and the context
-        // is freed nowhere else, so it is freed exactly once. If initialization failed, `new` drops a wrapper
-        // around a null pointer, which `krb5_free_context` ignores.
+        // is freed nowhere else, so it is freed exactly once.
         unsafe { krb5_free_context(self.0) }
     }
 }

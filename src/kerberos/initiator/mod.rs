@@ -19,14 +19,14 @@ pub use credentials::of_module;
 pub use service::ServiceRule;
 
 use super::digest_md5::mechanism::{DIGEST_MD5, DigestLogin, NAME as DIGEST_NAME};
-use super::digest_md5::{DigestCredentials as DigestPair, DigestNames, forbidden_by_fips};
+use super::digest_md5::{DigestCredentials, DigestNames, forbidden_by_fips};
 use super::krb5_conf::Krb5Conf;
 use super::tickets::{TicketOffer, TicketSource, Tickets, ValidTicket};
 use super::{auth_error, krb5_ffi};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Secret;
-use mechanism::{GSSAPI_CLIENT, GssLogin, GssapiParameters as GssPair, NAME as GSSAPI_NAME, TargetName};
+use mechanism::{GSSAPI_CLIENT, GssLogin, GssapiParameters, NAME as GSSAPI_NAME, TargetName};
 use rsasl::callback::{Context, Request, SessionCallback, SessionData};
 use rsasl::prelude::{
     Mechanism, MessageSent, Registry, SASLClient, SASLConfig, Session, SessionError, State,
@@ -136,7 +136,7 @@ impl Initiator {
                     return Err(AuthRefusal::new(Reason::DigestFips, text).with_peer_name(user));
                 }
                 let names = self.config.names;
-                let pair = DigestPair { user: user.clone(), password: password.clone(), names };
+                let pair = DigestCredentials { user: user.clone(), password: password.clone(), names };
                 (ClientCallback::Digest(pair), DIGEST_NAME)
             }
             (None, _) => return Err(AuthRefusal::new(Reason::KrbOther, "no credentials are configured")),
@@ -155,7 +155,7 @@ impl Initiator {
         ready: &ValidTicket,
         rule: &ServiceRule,
         host: &str,
-    ) -> Result<GssPair, AuthRefusal> {
+    ) -> Result<GssapiParameters, AuthRefusal> {
         let credential = krb5_ffi::initiator(ready.cache())
             .map_err(|e| AuthRefusal::new(Reason::KrbOther, format!("the ticket cannot be used: {e}")))?;
         let conf = Krb5Conf::of_process();
@@ -164,7 +164,7 @@ impl Initiator {
         // given, and then the canonical name if the KDC does not know the first.
         if rule.wants_canonical() && rule.realm.is_none() && conf.canonicalizes_as_fallback() {
             let service = TargetName::HostBased(format!("{}@{host}", rule.username));
-            return Ok(GssPair { credential, service, mutual });
+            return Ok(GssapiParameters { credential, service, mutual });
         }
         // If the host name cannot be canonicalized, use it as given.
         let canonical = if rule.wants_canonical() { krb5_ffi::canonical_host(host).ok() } else { None };
@@ -173,14 +173,14 @@ impl Initiator {
         let own = ready.principal.rsplit_once('@').map_or("", |(_, realm)| realm);
         let realm_of = |host: &str| conf.realm_of(host).unwrap_or(own).to_owned();
         let service = TargetName::Principal(rule.name(host, canonical.as_deref(), realm_of));
-        Ok(GssPair { credential, service, mutual })
+        Ok(GssapiParameters { credential, service, mutual })
     }
 }
 
 /// The rsasl callback that supplies the credentials to the selected mechanism.
 enum ClientCallback {
-    Gss(GssPair),
-    Digest(DigestPair),
+    Gss(GssapiParameters),
+    Digest(DigestCredentials),
 }
 
 impl SessionCallback for ClientCallback {

@@ -170,28 +170,32 @@ impl Krb5Context {
         // SAFETY: `raw` is a writable local. The pointer stored in it is used only if the call succeeds.
         match unsafe { krb5_init_context(&mut raw) } {
             0 => Ok(Krb5Context(raw)),
-            code => Err(error(null_mut(), code)),
+            code => Err(error(None, code)),
         }
     }
 
     fn check(&self, code: i32) -> Result<(), KrbError> {
-        if code == 0 { Ok(()) } else { Err(error(self.0, code)) }
+        if code == 0 { Ok(()) } else { Err(error(Some(self), code)) }
     }
 
     /// Takes ownership of the object `raw` if `code` indicates success.
     ///
+    /// # Safety
+    ///
     /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
     /// that frees that kind of object.
-    fn own(&self, code: i32, raw: *mut c_void, free: FreeFn) -> Result<Owned<'_>, KrbError> {
+    unsafe fn own(&self, code: i32, raw: *mut c_void, free: FreeFn) -> Result<Owned<'_>, KrbError> {
         self.check(code)?;
         Ok(Owned { context: self, raw, free })
     }
 
     /// Copies and frees the C string `raw` if `code` indicates success.
     ///
+    /// # Safety
+    ///
     /// `code` and `raw` must come from the same libkrb5 call on this context, and `free` must be the function
     /// that `krb5.h` specifies for that call's result.
-    fn take_string(
+    unsafe fn take_string(
         &self,
         code: i32,
         raw: *mut c_char,
@@ -200,7 +204,7 @@ impl Krb5Context {
         self.check(code)?;
         // SAFETY: `check` has confirmed that the call which produced `raw` succeeded, so `raw` is a
         // NUL-terminated string that libkrb5 allocated for us. It is copied before it is freed, and is not
-        // used afterwards. Each caller passes the matching `free` function, and the context is valid.
+        // used afterwards. The caller guarantees that `free` matches, and the context is valid.
         unsafe {
             let text = CStr::from_ptr(raw).to_string_lossy().into_owned();
             free(self.0, raw);
@@ -213,7 +217,8 @@ impl Krb5Context {
         // SAFETY: The context is valid, `name` is a `CString` that outlives the call, and `raw` is a writable
         // local.
         let code = unsafe { krb5_parse_name(self.0, name.as_ptr(), &mut raw) };
-        self.own(code, raw, free_principal)
+        // SAFETY: `code` and `raw` come from the call above, which returns a principal.
+        unsafe { self.own(code, raw, free_principal) }
     }
 
     /// Returns the text form of `principal`, which must be a principal of this context.
@@ -222,7 +227,8 @@ impl Krb5Context {
         // SAFETY: The context is valid. Every caller passes a principal of this context, and the borrow keeps
         // it alive. `raw` is a writable local.
         let code = unsafe { krb5_unparse_name(self.0, principal.raw, &mut raw) };
-        self.take_string(code, raw, krb5_free_unparsed_name)
+        // SAFETY: `code` and `raw` come from the call above, which returns an unparsed name.
+        unsafe { self.take_string(code, raw, krb5_free_unparsed_name) }
     }
 
     /// Opens the ticket cache with this name, or the user's default cache if `name` is `None`.
@@ -238,7 +244,8 @@ impl Krb5Context {
             // SAFETY: The context is valid, and `raw` is a writable local.
             None => unsafe { krb5_cc_default(self.0, &mut raw) },
         };
-        self.own(code, raw, close_cache)
+        // SAFETY: `code` and `raw` come from the call above, which returns a cache handle.
+        unsafe { self.own(code, raw, close_cache) }
     }
 
     /// Returns the client principal of `cache`, which must be a cache handle of this context.
@@ -247,7 +254,8 @@ impl Krb5Context {
         // SAFETY: The context is valid. Every caller passes a handle from `open_cache` on this context, and
         // the borrow keeps it open. `raw` is a writable local.
         let code = unsafe { krb5_cc_get_principal(self.0, cache.raw, &mut raw) };
-        self.own(code, raw, free_principal)
+        // SAFETY: `code` and `raw` come from the call above, which returns a principal.
+        unsafe { self.own(code, raw, free_principal) }
     }
 
     /// Stores a ticket in a new in-memory cache. `creds` must have been filled by a successful call on this
@@ -262,13 +270,16 @@ impl Krb5Context {
         // SAFETY: The context is valid, and the cache type is a static C string. libkrb5 does not use the
         // hint, so it may be null. `raw` is a writable local.
         let code = unsafe { krb5_cc_new_unique(self.0, c"MEMORY".as_ptr(), null(), &mut raw) };
-        let cache = self.own(code, raw, close_cache)?;
+        // SAFETY: `code` and `raw` come from the call above, which returns a cache handle.
+        let cache = unsafe { self.own(code, raw, close_cache) }?;
         let mut name = null_mut();
         // SAFETY: The context is valid, `cache` is the open handle created above, and `name` is a writable
         // local.
         let code = unsafe { krb5_cc_get_full_name(self.0, cache.raw, &mut name) };
         // From here on, an early return drops `kept` and thereby destroys the new cache.
-        let kept = MemoryCache(self.take_string(code, name, krb5_free_string)?);
+        //
+        // SAFETY: `code` and `name` come from the call above, which returns a plain string.
+        let kept = MemoryCache(unsafe { self.take_string(code, name, krb5_free_string) }?);
         // SAFETY: The context is valid, and `cache` is the open handle created above. `owner.raw` is the
         // client principal of `creds`. It is valid, because both callers pass credentials that a successful
         // call has filled, and `creds` is borrowed for the whole function. libkrb5 copies it.
@@ -280,12 +291,13 @@ impl Krb5Context {
     }
 }
 
-/// Looks up the message for an error code. `context` must be null, or the valid context of the call that
-/// failed.
-fn error(context: *mut c_void, code: i32) -> KrbError {
-    // SAFETY: The two callers pass either a valid context or, if creating one failed, null. MIT Kerberos
-    // accepts a null context in both functions. A non-null `raw` is a NUL-terminated string. It is copied
-    // before it is freed, with the same context, and is not used afterwards.
+/// Looks up the message for an error code. `context` is the context of the call that failed, or `None` if
+/// creating a context failed.
+fn error(context: Option<&Krb5Context>, code: i32) -> KrbError {
+    let context = context.map_or(null_mut(), |context| context.0);
+    // SAFETY: `context` is valid or null, and MIT Kerberos accepts a null context in both functions. A
+    // non-null `raw` is a NUL-terminated string. It is copied before it is freed, with the same context, and
+    // is not used afterwards.
     unsafe {
         let raw = krb5_get_error_message(context, code);
         let text = match raw.is_null() {
@@ -311,6 +323,12 @@ fn c_text(text: &str) -> Result<CString, KrbError> {
 pub struct MemoryCache(String);
 
 impl MemoryCache {
+    /// Returns a cache that holds no tickets.
+    #[cfg(test)]
+    pub(super) fn empty() -> MemoryCache {
+        MemoryCache("MEMORY:empty".to_owned())
+    }
+
     /// Returns the name of the cache, which can be passed to [`initiator`], [`renew`] or `read_tgt`.
     pub fn name(&self) -> &str {
         &self.0
@@ -344,7 +362,8 @@ pub fn default_realm() -> Result<String, KrbError> {
     let mut raw = null_mut();
     // SAFETY: `context` is valid until the end of this function, and `raw` is a writable local.
     let code = unsafe { krb5_get_default_realm(context.0, &mut raw) };
-    context.take_string(code, raw, krb5_free_default_realm)
+    // SAFETY: `code` and `raw` come from the call above, which returns the default realm.
+    unsafe { context.take_string(code, raw, krb5_free_default_realm) }
 }
 
 /// Returns the canonical name of a host, following the settings `dns_canonicalize_hostname` and `rdns` in
@@ -364,7 +383,9 @@ pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     let code = unsafe {
         krb5_sname_to_principal(context.0, host.as_ptr(), c"host".as_ptr(), HOST_BASED_SERVICE, &mut raw)
     };
-    let principal = context.principal_name(&context.own(code, raw, free_principal)?)?;
+    // SAFETY: `code` and `raw` come from the call above, which returns a principal.
+    let service = unsafe { context.own(code, raw, free_principal) }?;
+    let principal = context.principal_name(&service)?;
     let name = principal.rsplit_once('@').map_or(principal.as_str(), |(name, _realm)| name);
     Ok(name.strip_prefix("host/").unwrap_or(name).to_owned())
 }
@@ -412,7 +433,8 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
     // SAFETY: `context` is valid until the end of this function, `name` is a `CString` that outlives the
     // call, and `raw` is a writable local.
     let code = unsafe { krb5_kt_resolve(context.0, name.as_ptr(), &mut raw) };
-    let keytab = context.own(code, raw, close_keytab)?;
+    // SAFETY: `code` and `raw` come from the call above, which returns a keytab handle.
+    let keytab = unsafe { context.own(code, raw, close_keytab) }?;
     let mut creds = Creds::empty(&context);
     // SAFETY: `context` is valid. `client` is a principal and `keytab` an open keytab handle, both created
     // above with this context and alive until the end of this function. `creds` is empty, and owns whatever

@@ -68,7 +68,6 @@ pub const HOST_BASED_SERVICE: i32 = 3;
 
 // Contexts, principals, caches and keytabs are only ever passed back to the library, so they are all declared
 // as `void` pointers.
-#[allow(clashing_extern_declarations)]
 #[link(name = "krb5")]
 unsafe extern "C" {
     pub fn krb5_init_context(context: *mut *mut c_void) -> i32;

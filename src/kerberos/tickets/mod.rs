@@ -206,7 +206,7 @@ impl SharedTickets {
         match plan {
             TicketAction::Keep => {}
             TicketAction::Renew => self.renew(state, ours, now)?,
-            TicketAction::Login => state.own = Some(self.login()?),
+            TicketAction::Login => self.login_or_keep(state, now)?,
             TicketAction::Expired => return Err(expired_refusal(known, now)),
         }
         self.best(state, foreign).ok_or_else(|| expired_refusal(None, now))
@@ -300,6 +300,21 @@ impl SharedTickets {
         }
     }
 
+    /// Replaces the in-memory ticket with a new one from the KDC. The KDC may be down temporarily, so a
+    /// failure is only logged for as long as the current ticket is valid.
+    fn login_or_keep(&self, state: &mut TicketState, now: i64) -> Result<(), AuthRefusal> {
+        let is_valid = state.own.as_ref().is_some_and(|(_, own)| now < own.end);
+        match self.login() {
+            Ok(own) => state.own = Some(own),
+            Err(refusal) if is_valid => {
+                let detail = refusal.detail;
+                tracing::warn!(detail, "cannot obtain a new ticket; using the current one until it expires");
+            }
+            Err(refusal) => return Err(refusal),
+        }
+        Ok(())
+    }
+
     /// Renews the ticket: the in-memory one if `ours` is true, and the external one otherwise.
     ///
     /// If renewal fails and the source is a keytab, a new ticket is requested instead. An error is returned
@@ -313,18 +328,9 @@ impl SharedTickets {
         };
         match krb5_ffi::renew(from.as_deref()) {
             Ok((cache, tgt)) => state.own = Some((Arc::new(cache), tgt)),
-            Err(e) => match (&self.source, &state.own) {
-                (TicketSource::Keytab { .. }, _) => {
-                    // The KDC may be down temporarily, so keep using the current ticket for as long as it is
-                    // valid.
-                    let alive = state.own.as_ref().is_some_and(|(_, own)| now < own.end);
-                    match self.login() {
-                        Ok(own) => state.own = Some(own),
-                        Err(refusal) if !alive => return Err(refusal),
-                        Err(_) => {}
-                    }
-                }
-                (TicketSource::Cache { name, .. }, _) => {
+            Err(e) => match &self.source {
+                TicketSource::Keytab { .. } => self.login_or_keep(state, now)?,
+                TicketSource::Cache { name, .. } => {
                     tracing::warn!(cause = %e, cache = %cache_name(name.as_deref()), "a ticket could not be renewed");
                 }
             },
@@ -421,5 +427,16 @@ mod tests {
         let refusal = Tickets::new(source).ready().unwrap_err();
         assert_eq!(refusal.reason, Reason::KrbKeytab, "{refusal:?}");
         assert!(refusal.detail.contains("/nonexistent/keytab"), "{refusal:?}");
+    }
+
+    #[test]
+    fn a_ticket_that_cannot_be_replaced_is_used_until_it_expires() {
+        let source =
+            TicketSource::Keytab { path: "/nonexistent/keytab".into(), principal: "a@NOWHERE".into() };
+        let tickets = SharedTickets { source, state: Mutex::default() };
+        let tgt = Tgt { principal: "a@NOWHERE".into(), start: 1000, end: 2000, renew_till: None };
+        let mut state = TicketState { own: Some((Arc::new(MemoryCache::empty()), tgt)) };
+        assert_eq!(tickets.refresh(&mut state, 1999).unwrap().ends, 2000);
+        assert_eq!(tickets.refresh(&mut state, 2000).unwrap_err().reason, Reason::KrbKeytab);
     }
 }
