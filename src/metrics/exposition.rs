@@ -18,6 +18,7 @@ use super::gauges::{GAUGES, Gauges};
 use super::histogram::HistogramCheckpoint;
 use super::kinds::{Detail, Summary};
 use super::logins;
+use super::oxkeeper;
 use super::server_facts::OWN;
 use super::table::{Kind, Metrics};
 use super::tls;
@@ -178,12 +179,13 @@ fn gauge_families(gauges: &Gauges) -> Vec<MetricFamily> {
 }
 
 /// Builds a metric family. The help text is the metric's description if it is a `process_*` metric or is
-/// listed in `OWN`, and its name otherwise.
+/// listed in `OWN` or the `oxkeeper` module, and its name otherwise.
 pub(super) fn family(name: &str, kind: MetricType, samples: Vec<Metric>) -> MetricFamily {
     let mut family = MetricFamily::default();
     family.set_name(name.to_owned());
     let of_process = GAUGES.iter().find(|row| row.name == name && name.starts_with("process_"));
-    let of_ours = || OWN.iter().find(|row| row.name == name).map(|row| row.meaning);
+    let of_ours =
+        || OWN.iter().find(|row| row.name == name).map(|row| row.meaning).or_else(|| oxkeeper::meaning(name));
     family.set_help(of_process.map(|row| row.meaning).or_else(of_ours).unwrap_or(name).to_owned());
     family.set_field_type(kind);
     family.set_metric(samples);
@@ -327,6 +329,13 @@ mod tests {
         assert_eq!(series(&text), java);
         let help = "# HELP process_open_fds Open file descriptors.";
         assert!(text.lines().any(|l| l == help));
+    }
+
+    #[test]
+    fn oxkeepers_own_metrics_have_a_description() {
+        for (metric, meaning) in oxkeeper::Own::default().all().into_iter().zip(oxkeeper::meanings()) {
+            assert_eq!(own_family(metric).help(), *meaning);
+        }
     }
 
     #[test]

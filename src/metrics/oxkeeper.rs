@@ -56,6 +56,14 @@ macro_rules! own {
             &[$($meaning,)*]
         }
 
+        /// Returns the description of the metric that is exported as `name`.
+        pub fn meaning(name: &str) -> Option<&'static str> {
+            match name.strip_prefix("oxkeeper_")? {
+                $(stringify!($field) => Some($meaning),)*
+                _ => None,
+            }
+        }
+
         impl Own {
             /// Returns the name, the kind and the current value of each metric.
             pub fn all(&self) -> Vec<(&'static str, Kind, u64)> {

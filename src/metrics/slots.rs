@@ -237,12 +237,10 @@ impl Pool {
 #[cold]
 fn renew(block: &Block, generation: u64, shared: bool) {
     if shared {
-        // Several threads may notice the reset at the same time, and a thread clears the block only if its
-        // exchange succeeds. Values that other threads record during the clear may be lost, which
+        // Several threads may notice the reset at the same time, and only the one that advances the
+        // generation clears the block. Values that other threads record during the clear may be lost, which
         // `Pool::reset` permits.
-        let old = block.generation.load(Relaxed);
-        let won = block.generation.compare_exchange(old, generation, AcqRel, Relaxed);
-        if won.is_ok() {
+        if block.generation.fetch_max(generation, AcqRel) < generation {
             block.clear();
         }
     } else {
@@ -373,5 +371,7 @@ mod tests {
         renew(block, pool.generation.load(Relaxed), true);
         shared.add(0, 1);
         assert_eq!(pool.sum(0), 1);
+        renew(block, pool.generation.load(Relaxed), true);
+        assert_eq!(pool.sum(0), 1, "a second thread that noticed the same reset clears nothing");
     }
 }

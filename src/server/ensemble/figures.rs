@@ -98,6 +98,8 @@ impl MemberMetrics {
             }
             // Synchronization is complete, and the member serves.
             role => {
+                // The commits of the new epoch are counted from its start.
+                self.committed = self.committed.max(Zxid::new(change.epoch, 0));
                 if let Some(ms) = took(self.syncing_since.take()) {
                     match role {
                         ServerRole::Follower => metrics.follower_sync_time.record_ms(ms),
@@ -241,7 +243,7 @@ impl MemberMetrics {
                 self.metrics.commit_count.add(u64::from(more));
             }
         }
-        self.committed = upto;
+        self.committed = self.committed.max(upto);
     }
 }
 
@@ -306,5 +308,16 @@ mod tests {
         figures.record_commits(Zxid::new(2, 3));
         assert_eq!((metrics.proposal_count.get(), metrics.commit_count.get()), (1, 3));
         assert_eq!(metrics.stats.proposals.read().last, 40);
+    }
+
+    #[test]
+    fn the_first_commits_of_an_epoch_are_counted() {
+        let metrics = Arc::new(Metrics::default());
+        let mut figures = MemberMetrics::new(metrics.clone(), Instant::default());
+        let leading = RoleChange { epoch: 2, ..change(ServerRole::Leader, true) };
+        figures.record_role_change(&leading, Instant::default());
+        figures.record_commits(Zxid::new(1, 50));
+        figures.record_commits(Zxid::new(2, 3));
+        assert_eq!(metrics.commit_count.get(), 3);
     }
 }
