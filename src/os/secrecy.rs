@@ -10,6 +10,8 @@ use std::path::Path;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getuid, set_dumpable_behavior, setrlimit};
 use tracing::error;
 
+use super::log;
+
 /// Disables core dumps for this process, and prevents users other than root from reading its memory.
 ///
 /// # Errors
@@ -32,8 +34,9 @@ pub fn install_redacting_panic_hook(tell: bool) {
         let place = info.location().map(ToString::to_string).unwrap_or_default();
         let text = panic_text(info.payload(), tell);
         // Write to standard error as well, because the panic may have come from the logging code.
-        eprintln!("bug: the thread {name} panicked at {place}: {text}");
+        eprintln!("{}bug: the thread {name} panicked at {place}: {text}", log::critical_prefix());
         error!("bug: the thread {name} panicked at {place}: {text}");
+        log::flush_after_panic();
     }));
 }
 

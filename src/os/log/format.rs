@@ -9,6 +9,7 @@ use std::fmt;
 
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
@@ -36,6 +37,28 @@ impl LogFormat {
         // enough.
         rustix::fs::fstat(std::io::stderr())
             .is_ok_and(|stat| stream == format!("{}:{}", stat.st_dev, stat.st_ino))
+    }
+
+    /// Returns the line which reports that `lost` lines were dropped. It is not logged as an event, because
+    /// an event could be dropped too.
+    pub(super) fn dropped_lines_warning(self, lost: u64) -> String {
+        let message = format!("{lost} log lines were dropped because they could not be written fast enough");
+        match self {
+            LogFormat::Text => format!("{} WARN  os::log: {message}\n", java_iso8601(clock::wall_ms())),
+            LogFormat::Journal => format!("<{}>WARN  os::log: {message}\n", priority(Level::WARN)),
+            LogFormat::Json => {
+                let mut timestamp = String::new();
+                // Writing to a string cannot fail.
+                let _ = SystemTime.format_time(&mut Writer::new(&mut timestamp));
+                let line = serde_json::json!({
+                    "timestamp": timestamp,
+                    "level": "WARN",
+                    "message": message,
+                    "target": "oxkeeper::os::log",
+                });
+                format!("{line}\n")
+            }
+        }
     }
 }
 
@@ -128,5 +151,14 @@ mod tests {
     #[test]
     fn journald_gets_its_level_and_no_time() {
         assert_eq!(logged(LogFormat::Journal), "<4>WARN  net: refused x\\ny peer=10.0.0.1:7 what=\"a b\"\n");
+    }
+
+    #[test]
+    fn dropped_lines_are_reported_in_the_format_of_the_log() {
+        assert!(LogFormat::Journal.dropped_lines_warning(5).starts_with("<4>WARN  os::log: 5 log lines"));
+        let line = LogFormat::Json.dropped_lines_warning(5);
+        let event: serde_json::Value = serde_json::from_str(&line).expect("JSON");
+        assert_eq!(event["level"], "WARN");
+        assert!(event["message"].as_str().expect("a message").starts_with("5 log lines"));
     }
 }

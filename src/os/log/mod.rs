@@ -25,7 +25,7 @@ pub use rolling::RollingFile;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -33,6 +33,9 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use sink::LogQueue;
+
+/// The format and the queue of the installed log, for the panic hooks.
+static INSTALLED: OnceLock<(LogFormat, Arc<LogQueue>)> = OnceLock::new();
 
 /// The logging configuration.
 #[derive(Debug, Clone)]
@@ -132,7 +135,7 @@ pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
         (None, None) if LogFormat::journal_is_listening() => LogFormat::Journal,
         (None, _) => LogFormat::Text,
     };
-    let queue = sink::start(file).map_err(|e| LogError::System(e.to_string()))?;
+    let queue = sink::start(file, format).map_err(|e| LogError::System(e.to_string()))?;
     let writer = Arc::clone(&queue);
     let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.line());
     let registry = tracing_subscriber::registry().with(filter);
@@ -141,7 +144,8 @@ pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
         format => registry.with(layer.event_format(format)).try_init(),
     };
     installed.map_err(|e| LogError::System(e.to_string()))?;
-    std::panic::set_hook(Box::new(panic_hook(format, Arc::clone(&queue))));
+    INSTALLED.get_or_init(|| (format, Arc::clone(&queue)));
+    std::panic::set_hook(Box::new(panic_hook));
     // Problems with the log level can only be reported now that the logger is installed.
     log_level_warnings(&options.level);
     Ok(LogGuard { queue, filter: handle })
@@ -153,18 +157,27 @@ fn log_level_warnings(level: &LogLevel) {
     }
 }
 
-/// Returns a panic hook that flushes the log and then reports the panic on standard error, so that the report
-/// follows the lines that led up to it.
-fn panic_hook(format: LogFormat, queue: Arc<LogQueue>) -> impl Fn(&std::panic::PanicHookInfo<'_>) {
-    move |info| {
+/// Flushes the log and then reports a panic on standard error, so that the report follows the lines that led
+/// up to it. A server replaces this hook with one that hides user data (see the `secrecy` module).
+fn panic_hook(info: &std::panic::PanicHookInfo<'_>) {
+    flush_after_panic();
+    let thread = std::thread::current();
+    let name = thread.name().unwrap_or("unnamed").to_owned();
+    let mark = critical_prefix();
+    let trace = std::backtrace::Backtrace::capture();
+    let info = info.to_string();
+    let info = crate::types::text::escape_lines(&info);
+    eprintln!("{mark}FATAL: bug: thread {name} panicked: {info}; the server is exiting\n{trace}");
+}
+
+/// Waits briefly for the queued lines to be written. A panic aborts the process, which would lose them.
+pub(super) fn flush_after_panic() {
+    if let Some((_, queue)) = INSTALLED.get() {
         queue.flush(Duration::from_millis(200));
-        let thread = std::thread::current();
-        let name = thread.name().unwrap_or("unnamed").to_owned();
-        // journald reads the prefix `<2>` as the priority "critical".
-        let mark = if format == LogFormat::Journal { "<2>" } else { "" };
-        let trace = std::backtrace::Backtrace::capture();
-        let info = info.to_string();
-        let info = crate::types::text::escape_lines(&info);
-        eprintln!("{mark}FATAL: bug: thread {name} panicked: {info}; the server is exiting\n{trace}");
     }
+}
+
+/// Returns the prefix that gives a line journald's priority "critical", or nothing for the other formats.
+pub(super) fn critical_prefix() -> &'static str {
+    if matches!(INSTALLED.get(), Some((LogFormat::Journal, _))) { "<2>" } else { "" }
 }

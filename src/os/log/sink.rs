@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::format::LogFormat;
 use super::rolling::RollingFile;
 use crate::limits::LOG_QUEUE;
 use crate::types::text::escape_lines;
@@ -103,7 +104,7 @@ impl Write for LineWriter {
 
 /// Starts the writer thread and returns its queue. The thread writes to `file`, or to standard error if that
 /// is `None`.
-pub fn start(mut file: Option<RollingFile>) -> io::Result<Arc<LogQueue>> {
+pub fn start(mut file: Option<RollingFile>, format: LogFormat) -> io::Result<Arc<LogQueue>> {
     let queue = Arc::new(LogQueue::default());
     let lines = Arc::clone(&queue);
     let work = move || {
@@ -111,11 +112,7 @@ pub fn start(mut file: Option<RollingFile>) -> io::Result<Arc<LogQueue>> {
             let (text, lost) = lines.next_batch();
             let _ = write_out(file.as_mut(), text.as_bytes());
             if lost > 0 {
-                let note = format!(
-                    "WARN  os::log: {lost} log lines were dropped because they could not be written \
-                     fast enough\n"
-                );
-                let _ = write_out(file.as_mut(), note.as_bytes());
+                let _ = write_out(file.as_mut(), format.dropped_lines_warning(lost).as_bytes());
             }
         }
     };
@@ -151,7 +148,8 @@ mod tests {
     fn a_flush_waits_for_the_file() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("log");
-        let queue = start(Some(RollingFile::open(&path, 1 << 20, 1).expect("a file"))).expect("a thread");
+        let queue = start(Some(RollingFile::open(&path, 1 << 20, 1).expect("a file")), LogFormat::Text)
+            .expect("a thread");
         for i in 0..100 {
             let _ = writeln!(queue.line(), "line {i}");
         }
