@@ -11,6 +11,7 @@ use super::stream::{Boxed, ByteStream, Connector, Tcp};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::TlsSide;
 use crate::tls::{ClientTls, TlsRole};
+use crate::types::text::escape;
 use std::io;
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ impl Connector for TlsConnector {
 /// A refusal in one sentence with its cure.
 fn told(refusal: &AuthRefusal) -> io::Error {
     let AuthRefusal { reason, detail, .. } = refusal;
-    io::Error::other(format!("{reason}: {}; {} ({})", reason.cause(), reason.remedy(), detail.escape_debug()))
+    io::Error::other(format!("{reason}: {}; {} ({})", reason.cause(), reason.remedy(), escape(detail)))
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use super::{ElectionContext, ElectionEvent, notifications};
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol};
 use crate::types::ServerId;
+use crate::types::text::escape;
 use crate::zab::dialling::DialStep;
 
 /// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
@@ -105,7 +106,7 @@ async fn handshake(shared: &Arc<ElectionContext>, to: ServerId, dialled: Dialled
     shared.peers.history(to).connected(&dialled);
     notifications::set_socket_options(&dialled.stream, config);
     let refused = |refusal: crate::auth::sasl::AuthRefusal| {
-        let detail = refusal.detail.escape_debug();
+        let detail = escape(&refusal.detail);
         format!("{}: {}: {detail}; {}", dialled.to, refusal.reason, refusal.reason.remedy())
     };
     let mut conn = shared.auth.encrypt_dialled(dialled.stream, &dialled.host).await.map_err(refused)?;

@@ -16,6 +16,7 @@ use crate::limits::REFUSALS_LOGGED_PER_SECOND;
 use crate::os::clock;
 use crate::peer::BadPacket;
 use crate::types::ServerId;
+use crate::types::text::escape;
 
 /// The rate-limited connection log of one port.
 #[derive(Debug)]
@@ -49,7 +50,7 @@ impl PeerConnectionLog {
         }
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());
+        let (cause, cure, detail) = (reason.cause(), reason.remedy(), escape(detail).into_owned());
         warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {cure}");
     }
 
@@ -71,14 +72,14 @@ impl PeerConnectionLog {
     /// appears only in this server's log.
     pub fn hung_up(&self, member: Option<ServerId>, why: &str) {
         if self.allow_line() {
-            info!(port = self.port, "closed the connection to {}: {}", named(member), why.escape_debug());
+            info!(port = self.port, "closed the connection to {}: {}", named(member), escape(why));
         }
     }
 
     /// Logs that the connection to a member ended without this server having asked for that.
     pub fn ended(&self, member: Option<ServerId>, why: &str) {
         if self.allow_line() {
-            info!(port = self.port, "the connection to {} ended: {}", named(member), why.escape_debug());
+            info!(port = self.port, "the connection to {} ended: {}", named(member), escape(why));
         }
     }
 

@@ -20,6 +20,7 @@ use crate::auth::sasl::AuthRefusal;
 use crate::net::peering::PeerConnection;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
+use crate::types::text::escape;
 use crate::types::{LinkId, ServerId};
 use crate::zab::dialling::leader_pauses;
 
@@ -60,7 +61,7 @@ async fn log_in(shared: &LinksContext, connected: Connected) -> Result<PeerConne
 }
 
 fn refused(at: SocketAddr, refusal: &AuthRefusal) -> String {
-    let detail = refusal.detail.escape_debug();
+    let detail = escape(&refusal.detail);
     format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.remedy())
 }
 

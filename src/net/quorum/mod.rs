@@ -152,10 +152,9 @@ impl LinksContext {
         LinkId(self.next_accepted_id.fetch_add(2, Ordering::Relaxed))
     }
 
-    /// Registers a new link. `learns` says that the peer is a learner, in which case the link's outbox
-    /// records queue metrics.
-    fn register(&self, link: LinkId, member: Option<ServerId>, learns: bool) {
-        let learner = member.filter(|_| learns);
+    /// Registers a new link. If the peer is a learner, the link's outbox records queue metrics.
+    fn register(&self, link: LinkId, member: Option<ServerId>, peer_is_learner: bool) {
+        let learner = member.filter(|_| peer_is_learner);
         let meter = learner.map(|learner| QueueMeter::new(Arc::clone(&self.metrics), learner));
         let outbox = Arc::new(LinkOutbox::measured(meter));
         self.links.lock().insert(link, LinkEntry { member, outbox, tasks: Vec::new(), unanswered: None });

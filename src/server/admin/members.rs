@@ -26,6 +26,9 @@ use crate::net::election::{Inquiries, InquiryError};
 /// Timeout for `srvr`, which is the fallback for members that do not support inquiries.
 const SRVR_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The reason that is shown for a member if its query could not be started.
+const NOT_ASKED: &str = "it was not asked, because this server is too busy to start another query";
+
 /// Limits the number of query threads across all page requests.
 static QUERY_THREADS: Semaphore = Semaphore::const_new(INQUIRY_THREADS);
 
@@ -69,17 +72,17 @@ impl MemberQuerier {
         let (sender, receiver) = mpsc::channel();
         let mut answers = MemberAnswers::new();
         for (&id, member) in facts.ensemble.members.iter().filter(|(id, _)| id.cast_signed() != facts.me.0) {
-            // Record a timeout in advance. It is overwritten if the member's answer arrives in time.
-            answers.insert(id, Err(NoAnswer::Failed(InquiryError::TimedOut.to_string())));
+            answers.insert(id, Err(NoAnswer::Failed(NOT_ASKED.to_owned())));
             let Ok(permit) = QUERY_THREADS.try_acquire() else { continue };
             let port = client_port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
             let srvr = client_address(member, port).filter(|_| matches!(question, ReportRequest::Status));
             let (members, member, encoded, sender) =
                 (self.clone(), member.clone(), Arc::clone(&encoded), sender.clone());
             // Each query gets its own thread, because a DNS lookup may block for longer than the page waits.
-            let _ = thread::Builder::new().name("ask-member".to_owned()).spawn(move || {
+            let spawned = thread::Builder::new().name("ask-member".to_owned()).spawn(move || {
                 let _permit = permit;
                 let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
+                    let _ = sender.send((id, Err(NoAnswer::Failed(NOT_ASKED.to_owned()))));
                     return;
                 };
                 let answer = match (runtime.block_on(members.inquire(id, &member, &encoded)), srvr) {
@@ -90,6 +93,10 @@ impl MemberQuerier {
                 let _ = sender.send((id, answer));
                 drop(sender);
             });
+            if spawned.is_ok() {
+                // Record a timeout in advance. It is overwritten if the member's answer arrives in time.
+                answers.insert(id, Err(NoAnswer::Failed(InquiryError::TimedOut.to_string())));
+            }
         }
         // With this sender dropped, the loop below ends as soon as the last thread has finished.
         drop(sender);

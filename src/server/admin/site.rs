@@ -33,6 +33,7 @@ use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, Tran
 use crate::os::clock;
 use crate::server::clients::front::Front;
 use crate::types::ServerId;
+use crate::types::text::escape;
 
 /// The request handler of the admin server.
 pub struct AdminSite {
@@ -202,7 +203,7 @@ impl AdminSite {
         let text = match refusal {
             None => "Auth info is missing for the command",
             Some(refusal) => {
-                let (cause, detail) = (refusal.reason.cause(), refusal.detail.escape_debug().to_string());
+                let (cause, detail) = (refusal.reason.cause(), escape(&refusal.detail).into_owned());
                 let who = refusal.who.as_deref().unwrap_or("unknown").escape_debug().to_string();
                 warn!(peer = %asked.peer, reason = %refusal.reason, who, detail, "admin server: authentication failed: {cause}");
                 if let Some(audit) = self.front.audit() {

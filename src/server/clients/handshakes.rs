@@ -15,6 +15,7 @@ use crate::auth::x509_identities;
 use crate::net::ClientEndpoint;
 use crate::replica::Conn;
 use crate::tls::X509Identity;
+use crate::types::text::escape;
 
 /// Handles a successful handshake: marks the connection as encrypted, and adds the identities of the client's
 /// certificate if it presented one.
@@ -45,7 +46,7 @@ pub fn refused(front: &Front, peer: ClientEndpoint, refusal: &AuthRefusal) {
     if front.tls.admit_log_line() {
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());
+        let (cause, cure, detail) = (reason.cause(), reason.remedy(), escape(detail).into_owned());
         warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {cure}");
     }
 }

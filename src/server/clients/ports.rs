@@ -162,9 +162,10 @@ async fn accept_and_follow_moves(
     };
     while moves.changed().await.is_ok() {
         let wanted = moves.borrow_and_update().clone();
-        let Some(to) = wanted.map(|to| to_listen_address(&here, to)).filter(|to| *to != here) else {
+        let Some(to) = wanted.map(|to| to_listen_address(&here, to)) else { continue };
+        if to == here && !accepting.is_empty() {
             continue;
-        };
+        }
         if to.port == here.port {
             // The port number is unchanged, so the old listener could conflict with the new one. Close it
             // first.
@@ -179,18 +180,25 @@ async fn accept_and_follow_moves(
                 here = to;
             }
             Err(e) => {
+                let mut previous = "clients are still served at the previous address".to_owned();
+                // If the old listener was closed to make way for the new one, open it again.
+                if accepting.is_empty() {
+                    match listen(&here).await {
+                        Ok(listener) => _ = accepting.spawn(accept_loop(listener, Arc::clone(&shared))),
+                        Err(e) => {
+                            previous = format!(
+                                "new clients cannot connect, because the previous address {} cannot be \
+                                 reopened either ({e})",
+                                display_address(&here)
+                            );
+                        }
+                    }
+                }
                 error!(
                     "config: cannot listen on {}, the client address in the new configuration: {e}; \
-                     clients are still served at the previous address: free the new address, or \
-                     reconfigure this server again",
+                     {previous}: free the new address, or reconfigure this server again",
                     display_address(&to)
                 );
-                // If the old listener was closed to make way for the new one, open it again.
-                if accepting.is_empty()
-                    && let Ok(listener) = listen(&here).await
-                {
-                    accepting.spawn(accept_loop(listener, Arc::clone(&shared)));
-                }
             }
         }
     }
