@@ -77,6 +77,10 @@ impl MemberMetrics {
         let took = |since: Option<Instant>| since.map(|since| (now - since).as_millis() as u64);
         let metrics = &self.metrics;
         self.role = change.role;
+        if change.role == ServerRole::Leader {
+            // The commits of the new epoch are counted from its start.
+            self.committed = self.committed.max(Zxid::new(change.epoch, 0));
+        }
         match change.role {
             ServerRole::Stopped => {
                 (self.unavailable_since, self.looking_since, self.syncing_since) = (None, None, None)
@@ -98,8 +102,6 @@ impl MemberMetrics {
             }
             // Synchronization is complete, and the member serves.
             role => {
-                // The commits of the new epoch are counted from its start.
-                self.committed = self.committed.max(Zxid::new(change.epoch, 0));
                 if let Some(ms) = took(self.syncing_since.take()) {
                     match role {
                         ServerRole::Follower => metrics.follower_sync_time.record_ms(ms),
