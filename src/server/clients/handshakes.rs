@@ -17,6 +17,7 @@ use crate::net::ClientEndpoint;
 use crate::replica::Conn;
 use crate::server::telemetry::audit::Auditor;
 use crate::tls::X509Identity;
+use crate::types::text::escape;
 
 /// Handles a successful handshake: marks the connection as encrypted, and adds the identities of the client's
 /// certificate if it presented one.
@@ -52,7 +53,7 @@ pub fn refused(
     if tls.admit_log_line() {
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.remedy(), detail.escape_debug().to_string());
+        let (cause, cure, detail) = (reason.cause(), reason.remedy(), escape(detail).into_owned());
         warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {cure}");
     }
 }

@@ -77,6 +77,10 @@ impl MemberMetrics {
         let took = |since: Option<Instant>| since.map(|since| (now - since).as_millis() as u64);
         let metrics = &self.metrics;
         self.role = change.role;
+        if change.role == ServerRole::Leader {
+            // The commits of the new epoch are counted from its start.
+            self.committed = self.committed.max(Zxid::new(change.epoch, 0));
+        }
         match change.role {
             ServerRole::Stopped => {
                 (self.unavailable_since, self.looking_since, self.syncing_since) = (None, None, None)
@@ -241,7 +245,7 @@ impl MemberMetrics {
                 self.metrics.commit_count.add(u64::from(more));
             }
         }
-        self.committed = upto;
+        self.committed = self.committed.max(upto);
     }
 }
 
@@ -306,5 +310,16 @@ mod tests {
         figures.record_commits(Zxid::new(2, 3));
         assert_eq!((metrics.proposal_count.get(), metrics.commit_count.get()), (1, 3));
         assert_eq!(metrics.stats.proposals.read().last, 40);
+    }
+
+    #[test]
+    fn the_first_commits_of_an_epoch_are_counted() {
+        let metrics = Arc::new(Metrics::default());
+        let mut figures = MemberMetrics::new(metrics.clone(), Instant::default());
+        let leading = RoleChange { epoch: 2, ..change(ServerRole::Leader, true) };
+        figures.record_role_change(&leading, Instant::default());
+        figures.record_commits(Zxid::new(1, 50));
+        figures.record_commits(Zxid::new(2, 3));
+        assert_eq!(metrics.commit_count.get(), 3);
     }
 }
