@@ -3,7 +3,7 @@
 //! It parses untrusted input, so it never panics and never allocates. Malformed input yields `None`. Only
 //! definite lengths are accepted, as RFC 4120 requires, and a length may take at most four bytes.
 
-use crate::types::der;
+use crate::types::{calendar, der};
 
 /// A cursor over consecutive DER elements. Reading an element returns another cursor over its contents.
 #[derive(Clone, Copy, Debug)]
@@ -80,18 +80,8 @@ impl<'a> DerReader<'a> {
         let mut take = |n: usize| (0..n).fold(0, |sum, _| sum * 10 + number.next().unwrap_or(0));
         let (year, month, day) = (take(4), take(2), take(2));
         let (hour, minute, second) = (take(2), take(2), take(2));
-        Some(days_since_epoch(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
+        calendar::unix_seconds(year, month, day, hour, minute, second)
     }
-}
-
-/// Converts a Gregorian date to the number of days since 1970-01-01.
-fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    // Count years from March, so that a leap day is the last day of its year. An era is the 400-year cycle of
-    // the calendar, which has 146,097 days. There are 719,468 days from 0000-03-01 to 1970-01-01.
-    let year = if month <= 2 { year - 1 } else { year };
-    let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use super::name::{InvalidSubject, rfc2253};
+use crate::types::calendar;
 use crate::types::der::{
     BOOLEAN, Der, Element, GENERALIZED_TIME, INTEGER, Malformed, OCTET_STRING, OID, SEQUENCE, SET, UTC_TIME,
 };
@@ -259,7 +260,7 @@ fn parse_time(element: Element<'_>) -> Result<i64, Malformed> {
     if !rest.is_empty() || !in_range {
         return Err(Malformed);
     }
-    Ok(days_since_epoch(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
+    calendar::unix_seconds(year, month, day, hour, minute, second).ok_or(Malformed)
 }
 
 /// Parses the first `n` bytes as a decimal number, and returns it with the remaining bytes.
@@ -268,17 +269,6 @@ fn parse_digits(digits: &[u8], n: usize) -> Result<(i64, &[u8]), Malformed> {
     let value =
         digits.iter().try_fold(0i64, |sum, d| d.is_ascii_digit().then(|| sum * 10 + i64::from(d - b'0')));
     Ok((value.ok_or(Malformed)?, rest))
-}
-
-/// Returns the number of days from 1970-01-01 to the given date in the Gregorian calendar.
-fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    // Years are counted from March, so that the leap day is the last day of a year. An era is the 400-year
-    // cycle of the calendar, which has 146,097 days.
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
 #[cfg(test)]
@@ -346,11 +336,12 @@ mod tests {
 
     #[test]
     fn dates_are_counted_by_the_gregorian_calendar() {
-        assert_eq!(days_since_epoch(1970, 1, 1), 0);
-        assert_eq!(days_since_epoch(2000, 3, 1), 11_017);
-        assert_eq!(days_since_epoch(1900, 3, 1) - days_since_epoch(1900, 2, 28), 1);
         let at = |tag, value| parse_time(Element { tag, value, whole: value });
         assert_eq!(at(UTC_TIME, b"700101000000Z"), Ok(0));
+        assert_eq!(at(UTC_TIME, b"000301000000Z"), Ok(11_017 * 86_400));
+        assert_eq!(at(GENERALIZED_TIME, b"19000228000000Z"), Ok(-25_509 * 86_400));
+        assert_eq!(at(GENERALIZED_TIME, b"19000301000000Z"), Ok(-25_508 * 86_400));
+        assert_eq!(at(GENERALIZED_TIME, b"99991231235959Z"), Ok(253_402_300_799));
         assert_eq!(at(GENERALIZED_TIME, b"19700101000001Z"), Ok(1));
         for bad in
             [&b"700101000000"[..], b"7001010000Z", b"701301000000Z", b"70010100000xZ", b"7001010000000Z"]

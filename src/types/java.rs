@@ -6,6 +6,8 @@
 use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
+use super::calendar::UtcTime;
+
 /// Formats a number like Java's `Double.toString`.
 ///
 /// The result has the fewest digits that parse back to the same number, and at least one digit after the
@@ -85,42 +87,26 @@ pub fn java_ip(ip: IpAddr) -> String {
     }
 }
 
-/// Weekday names, starting with Thursday because 1 January 1970 was a Thursday.
-const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// Formats a time like Java's `Date.toString` in UTC: `Fri Nov 20 08:14:32 UTC 2026`. `millis` is in
 /// milliseconds since the Unix epoch.
 pub fn java_date(millis: i64) -> String {
-    let seconds = millis.div_euclid(1000);
-    let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let (year, month, date) = civil_from_days(day);
-    let name = |table: &[&'static str], i: i64| {
-        usize::try_from(i).ok().and_then(|i| table.get(i).copied()).unwrap_or("?")
-    };
-    format!(
-        "{} {} {date:02} {:02}:{:02}:{:02} UTC {year}",
-        name(&DAYS, day.rem_euclid(7)),
-        name(&MONTHS, month - 1),
-        second / 3600,
-        second / 60 % 60,
-        second % 60
-    )
+    let UtcTime { year, month, day, weekday, hour, minute, second } =
+        UtcTime::from_unix_seconds(millis.div_euclid(1000));
+    let weekday = DAYS[weekday as usize];
+    let month = MONTHS[month as usize - 1];
+    format!("{weekday} {month} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
 }
 
 /// Formats a time like logback's `%d{ISO8601}` in UTC: `2026-11-20 08:14:32,123`.
 pub fn java_iso8601(millis: i64) -> String {
-    let seconds = millis.div_euclid(1000);
-    let (day, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let (year, month, date) = civil_from_days(day);
-    format!(
-        "{year:04}-{month:02}-{date:02} {:02}:{:02}:{:02},{:03}",
-        second / 3600,
-        second / 60 % 60,
-        second % 60,
-        millis.rem_euclid(1000)
-    )
+    let UtcTime { year, month, day, hour, minute, second, .. } =
+        UtcTime::from_unix_seconds(millis.div_euclid(1000));
+    let fraction = millis.rem_euclid(1000);
+    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02},{fraction:03}")
 }
 
 /// Formats a time as RFC 3339 in UTC, the format that `restore --at` accepts: `2026-11-20T08:14:32.123Z`.
@@ -132,23 +118,6 @@ pub fn rfc3339(millis: i64) -> String {
 /// Converts a time from the notation of [`java_iso8601`] to that of [`rfc3339`].
 pub fn iso8601_to_rfc3339(time: &str) -> String {
     format!("{}Z", time.replace(' ', "T").replace(',', "."))
-}
-
-/// Converts days since the Unix epoch to a Gregorian (year, month, day), where month and day start at 1.
-///
-/// The calculation uses 400-year eras and years that begin on 1 March, which puts the leap day at the end of
-/// the year.
-fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let shifted = days.saturating_add(719_468);
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let date = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (year, month, date)
 }
 
 #[cfg(test)]
@@ -220,6 +189,7 @@ mod tests {
             (951_782_400_000, "Tue Feb 29 00:00:00 UTC 2000"),
             (-1, "Wed Dec 31 23:59:59 UTC 1969"),
             (4_107_542_400_000, "Mon Mar 01 00:00:00 UTC 2100"),
+            (i64::MAX, "Sun Aug 17 07:12:55 UTC 292278994"),
         ] {
             assert_eq!(java_date(millis), text);
         }

@@ -4,6 +4,7 @@
 //! they are parsed once, where the input arrives, and cannot be mixed up afterwards.
 
 pub mod acl;
+pub mod calendar;
 pub mod decision;
 pub mod der;
 pub mod generation;

@@ -18,11 +18,11 @@ use crate::storage::StorageError;
 use crate::storage::log::follows;
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
+use crate::types::calendar;
 use crate::types::java::rfc3339;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::str::FromStr;
-use tz::UtcDateTime;
 
 const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the backup with oxkeeper backup --config ZOO_CFG --to DIR \
      (the directory of this backup, or a new directory together with --all) and try again. To restore \
@@ -72,9 +72,8 @@ pub fn before(text: &str) -> Result<PointSpec, &'static str> {
 fn parse_time(text: &str) -> Option<i64> {
     let number = |from: usize, to: usize| {
         let digits = text.get(from..to).filter(|d| d.bytes().all(|b| b.is_ascii_digit()))?;
-        digits.parse::<u32>().ok()
+        digits.parse::<i64>().ok()
     };
-    let small = |from, to| u8::try_from(number(from, to)?).ok();
     // Check the separators. A space is accepted in place of the `T`.
     let marks: String = text.chars().take(19).filter(|c| !c.is_ascii_digit()).collect();
     if !["--T::", "-- ::"].contains(&marks.as_str()) {
@@ -102,17 +101,18 @@ fn parse_time(text: &str) -> Option<i64> {
             sign * (hours.parse::<u8>().ok()? as i64 * 60 + minutes.parse::<u8>().ok()? as i64)
         }
     };
-    let year = i32::try_from(number(0, 4)?).ok()?;
-    let at = UtcDateTime::new(
-        year,
-        small(5, 7)?,
-        small(8, 10)?,
-        small(11, 13)?,
-        small(14, 16)?,
-        small(17, 19)?,
-        0,
-    );
-    Some((at.ok()?.unix_time() - offset * 60) * 1000 + millis)
+    let year = number(0, 4)?;
+    let month = number(5, 7)?;
+    let day = number(8, 10)?;
+    let hour = number(11, 13)?;
+    let minute = number(14, 16)?;
+    let second = number(17, 19)?;
+    // Second 60 is a leap second.
+    if !calendar::is_valid_date(year, month, day) || hour > 23 || minute > 59 || second > 60 {
+        return None;
+    }
+    let seconds = calendar::unix_seconds(year, month, day, hour, minute, second)?;
+    Some((seconds - offset * 60) * 1000 + millis)
 }
 
 /// A restore point, together with the archive members that are needed to reach it.
@@ -351,6 +351,7 @@ mod tests {
             "2026-11-20",
             "2026-11-20T08:14:32",
             "2026-13-20T08:14:32Z",
+            "2026-02-30T08:14:32Z",
             "0x-5",
             "2026-11-20T08:14:32.Z",
             "2026-11-20T08:14:32+8",

@@ -2,6 +2,7 @@
 //! shortest form.
 
 use super::super::der::tag;
+use crate::types::calendar::UtcTime;
 
 pub(super) fn element(tag: u8, inside: &[u8]) -> Vec<u8> {
     let mut out = vec![tag];
@@ -66,18 +67,7 @@ pub(super) fn name(kind: i64, name: &str) -> Vec<u8> {
 
 /// Encodes seconds since the Unix epoch as a `KerberosTime`.
 pub(super) fn time(seconds: i64) -> Vec<u8> {
-    let (days, rest) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // This is the inverse of `days_since_epoch` in `der.rs`. Years are counted from March, so that a leap day
-    // is the last day of its year, and an era is the 400-year cycle of the calendar.
-    let shifted = days + 719_468;
-    let (era, of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let moved = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * moved + 2) / 5 + 1;
-    let month = if moved < 10 { moved + 3 } else { moved - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
+    let UtcTime { year, month, day, hour, minute, second, .. } = UtcTime::from_unix_seconds(seconds);
     let text = format!("{year:04}{month:02}{day:02}{hour:02}{minute:02}{second:02}Z");
     element(tag::TIME, text.as_bytes())
 }
