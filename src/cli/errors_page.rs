@@ -2,8 +2,8 @@
 //! page is up to date.
 //!
 //! Exit codes, error codes and reason codes come from their tables in the code. Messages are extracted from
-//! the source text, by searching for calls that take both a message and a remedy. Placeholders such as
-//! `{path}` are copied to the page unchanged.
+//! the source text, by searching for calls that take both a message and a remedy. A template such as
+//! `{path:?}` appears on the page as `<path>`, or as `…` if the source has no useful name for the value.
 //!
 //! The search only follows string literals and plain `let` bindings. It misses a message that is passed to
 //! the call through a tuple.
@@ -40,15 +40,20 @@ const KINDS: &[(&str, &str)] = &[
     ("anything else", "the message itself says what to do, after a colon or a semicolon"),
 ];
 
+/// Variable names that would mean nothing to an operator.
+const VAGUE_NAMES: &[&str] =
+    &["by", "cure", "it", "near", "needs", "odd", "off", "other", "self", "text", "what", "why"];
+
 /// Returns the complete page as Markdown.
 fn page() -> String {
     let mut out = String::from(
-        "# Errors and their remedies\n\nThis page is generated from the code (`OXKEEPER_WRITE_DOCS=1 \
-         cargo test --lib errors_page`). Many messages begin with a prefix that names the source of the \
-         problem: client, peer, disk, config, refused or bug. `{}` marks a value that is filled in at \
-         run time. `oxkeeper doctor` can diagnose most authentication failures automatically. The \
-         message tables are not exhaustive and show one remedy per message; the actual message gives \
-         the remedy that applies.\n",
+        "# Errors and their remedies\n\n<!-- Generated. To update: OXKEEPER_WRITE_DOCS=1 cargo test --lib \
+         errors_page -->\n\nLook up an exit code, an error code or a message here to find out what it means \
+         and what to do. Many messages begin with a prefix that names the source of the problem: client, \
+         peer, disk, config, refused or bug. `oxkeeper doctor` can diagnose most authentication failures \
+         automatically.\n\nIn the message tables, a name in angle brackets, such as `<path>`, or `…` stands \
+         for a value that the actual message fills in. These tables are not exhaustive and show one remedy \
+         per message; the actual message gives the remedy that applies.\n",
     );
     let row = |out: &mut String, cells: &[&str]| {
         let cells: Vec<String> = cells.iter().map(|text| cell(text)).collect();
@@ -194,7 +199,8 @@ fn arguments(text: &str) -> Vec<String> {
     args
 }
 
-/// Returns the string literals in an expression, unescaped as they would be printed.
+/// Returns the string literals in an expression, unescaped as they would be printed, and with placeholders
+/// instead of templates.
 fn literals(expression: &str) -> Vec<String> {
     let (mut found, mut i) = (Vec::new(), 0);
     while let Some(at) = expression[i..].find('"') {
@@ -205,10 +211,59 @@ fn literals(expression: &str) -> Vec<String> {
         for part in body.split("\\\n") {
             text += if text.is_empty() { part } else { part.trim_start() };
         }
-        found.push(text.replace("\\\"", "\"").replace("\\\\", "\\").replace("{{", "{").replace("}}", "}"));
         i += at + len;
+        // The first element is the empty text between the literal and the comma after it.
+        let values = arguments(&expression[i..]);
+        found.push(fill_templates(&text.replace("\\\"", "\"").replace("\\\\", "\\"), &values[1..]));
     }
     found
+}
+
+/// Replaces each template in a format string by a placeholder. `values` are the arguments that follow the
+/// string, as source text.
+fn fill_templates(format: &str, values: &[String]) -> String {
+    let mut out = String::new();
+    let mut positional = values.iter();
+    let mut rest = format;
+    while let Some(c) = rest.chars().next() {
+        if rest.starts_with("{{") || rest.starts_with("}}") {
+            out.push(c);
+            rest = &rest[2..];
+        } else if let Some((template, after)) = rest.strip_prefix('{').and_then(|r| r.split_once('}')) {
+            let capture = template.split(':').next().unwrap_or_default();
+            let value = match capture.parse::<usize>() {
+                Ok(index) => values.get(index).map(String::as_str),
+                Err(_) if capture.is_empty() => positional.next().map(String::as_str),
+                Err(_) => Some(capture),
+            };
+            out += &value.and_then(value_name).map_or_else(|| "…".to_owned(), |name| format!("<{name}>"));
+            rest = after;
+        } else {
+            out.push(c);
+            rest = &rest[c.len_utf8()..];
+        }
+    }
+    out
+}
+
+/// Derives a name for an operator from an expression: its last variable or field, such as `path` for
+/// `self.path.display()`. Returns `None` if the expression computes something, or if the name is vague.
+fn value_name(expression: &str) -> Option<String> {
+    let expression = expression.split('"').next()?.trim().trim_start_matches(['&', '*']);
+    if expression.ends_with(".len()") {
+        return Some("count".to_owned());
+    }
+    if expression.contains(['+', '-', '*', '/', '|', '{', '[', ',']) {
+        return None;
+    }
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let name = expression
+        .split_inclusive(|c| !is_word(c))
+        .filter(|token| !token.ends_with(['(', '!', ':']))
+        .map(|token| token.trim_end_matches(|c| !is_word(c)))
+        .rfind(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()))?
+        .to_lowercase();
+    (name.len() > 1 && !VAGUE_NAMES.contains(&name.as_str())).then(|| name.replace('_', "-"))
 }
 
 /// Returns the string literals in an argument. If the argument is a variable, returns those in the last `let`
@@ -259,15 +314,34 @@ fn the_committed_page_is_up_to_date() {
 
 #[test]
 fn messages_and_remedies_are_extracted_from_source_text() {
-    let code = r#"let what = format!("{} is; not {x}", 1);
+    let code = r#"let what = format!("{} is; not {key}", 1);
         let cure = "do \
             this";
         Err(StorageError::directory(what, cure))"#;
     let mut found = BTreeMap::new();
     let at = code.find("StorageError").unwrap();
     extract_messages(code, at, "StorageError::directory(", 0, 1, &mut found);
-    assert_eq!(found.into_iter().collect::<Vec<_>>(), [("{} is; not {x}".to_owned(), "do this".to_owned())]);
+    assert_eq!(found.into_iter().collect::<Vec<_>>(), [("… is; not <key>".to_owned(), "do this".to_owned())]);
     assert_eq!(arguments(r#"a(b, c), "x, \")", d) rest"#), ["a(b, c)", r#" "x, \")""#, " d"]);
+}
+
+#[test]
+fn templates_become_placeholders() {
+    for (code, text) in [
+        (r#"format!("{} in {data_dir:?}", self.path.display())"#, "<path> in <data-dir>"),
+        (r#"format!("{:#x} of {}: {why}", zxid.0, files.len())"#, "<zxid> of <count>: …"),
+        (r#"format!("{1} or {0:>8}", clip(&name), n - 1)"#, "… or <name>"),
+        (r#"format!("${{{}}} {e}", key)"#, "${<key>} …"),
+    ] {
+        assert_eq!(literals(code), [text]);
+    }
+}
+
+#[test]
+fn the_page_has_no_raw_templates() {
+    let page = page();
+    let raw: Vec<&str> = page.lines().filter(|line| line.contains(['{', '}'])).collect();
+    assert!(raw.is_empty(), "{raw:#?}");
 }
 
 #[test]

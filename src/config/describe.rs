@@ -126,8 +126,10 @@ pub fn text(part: &str) -> String {
 
 const INTRODUCTION: &str = "# Configuration keys
 
+<!-- Generated from the tables in src/config/keys. Do not edit. -->
+
 This page lists every configuration key of Apache ZooKeeper 3.9.5 and how Oxkeeper treats it, along with the keys
-that Oxkeeper adds. It is generated from the same table as the output of `oxkeeper keys`.
+that Oxkeeper adds. To look up keys on the command line, run `oxkeeper keys`.
 
 Set a key in zoo.cfg under the name shown below. Unless it is marked \"zoo.cfg only\", you can also set it as the
 system property `-Dzookeeper.<key>=...`: on the command line, in `JVMFLAGS` or `SERVER_JVMFLAGS`, or in a `java.env`

@@ -47,7 +47,9 @@ pub fn markdown() -> String {
         out,
         "# Metrics
 
-This page is generated from the tables in `src/metrics`. Do not edit it.
+<!-- Generated from the tables in src/metrics. Do not edit. -->
+
+This page lists the metrics that a server exports, and explains how to collect them.
 
 To export metrics to Prometheus, set
 `metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider`. The server then serves them at
