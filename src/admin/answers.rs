@@ -17,7 +17,7 @@ use std::ops::ControlFlow;
 use super::command::Command;
 use super::facts::AdminSource;
 use super::fourlw::{FourLetterWords, NOT_SERVING};
-use super::json::{Json, JsonObject};
+use super::json::{JavaDouble, JsonObject};
 use super::members;
 use super::status::{ConnectionRow, ConnectionVisitor, ListItem, SessionsStatus};
 use crate::limits::{CONSOLE_ROWS, CONSOLE_USAGE, FOUR_LETTER_ANSWER, USAGE_DEPTH};
@@ -31,11 +31,11 @@ const DIGEST_VERSION: i32 = 2;
 
 /// Completes a response by appending the `command` and `error` fields, unless `data` already has them.
 pub fn finish(command: &str, mut data: JsonObject, error: Option<&str>) -> JsonObject {
-    if data.get("command").is_none() {
+    if !data.contains("command") {
         data.push("command", command);
     }
-    if data.get("error").is_none() {
-        data.push("error", error.map_or(Json::Null, Json::from));
+    if !data.contains("error") {
+        data.push("error", error);
     }
     data
 }
@@ -85,12 +85,10 @@ pub fn answer(
         Command::SetTraceMask => set_trace_mask(parameter("traceMask"), words, &mut data),
         Command::Hash => {
             let row = |(zxid, digest): (crate::types::Zxid, u64)| {
-                Json::from(
-                    JsonObject::new()
-                        .with("zxid", zxid.0)
-                        .with("digest", digest.cast_signed())
-                        .with("digest_version", DIGEST_VERSION),
-                )
+                JsonObject::new()
+                    .with("zxid", zxid.0)
+                    .with("digest", digest.cast_signed())
+                    .with("digest_version", DIGEST_VERSION)
             };
             data.put("digests", source.digests().into_iter().map(row).collect::<Vec<_>>());
         }
@@ -202,7 +200,7 @@ fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, d
         put(&mut row, part.path, part.below);
         row.push("writes", part.writes);
         row.push("sessions", part.sessions);
-        Json::from(row)
+        row
     });
     data.push("below", rows.collect::<Vec<_>>());
     for (name, znodes) in [("largest_data", usage.large.data), ("longest_lists", usage.large.lists)] {
@@ -211,7 +209,7 @@ fn usage(parameter: &dyn Fn(&str) -> Option<String>, source: &dyn AdminSource, d
                 .with("path", znode.path)
                 .with("bytes", znode.bytes)
                 .with("children", znode.children);
-            Json::from(row.with("near_max_buffer", is_near_max_buffer(znode.bytes, usage.max_buffer)))
+            row.with("near_max_buffer", is_near_max_buffer(znode.bytes, usage.max_buffer))
         });
         data.push(name, rows.collect::<Vec<_>>());
     }
@@ -240,7 +238,7 @@ fn connections(source: &dyn AdminSource, brief: bool, data: &mut JsonObject) {
         let mut rows = Vec::new();
         list(&mut |row| {
             room.reserve(CONNECTION_BYTES)?;
-            rows.push(Json::from(connection(row, brief)));
+            rows.push(connection(row, brief));
             ControlFlow::Continue(())
         });
         rows
@@ -333,7 +331,7 @@ fn dump(source: &dyn AdminSource, data: &mut JsonObject) {
             if room.reserve(ELEMENT_OVERHEAD_BYTES * (1 + sessions.len())).is_break() {
                 break;
             }
-            let ids = sessions.iter().map(|id| Json::from(id.0)).collect::<Vec<_>>();
+            let ids = sessions.iter().map(|id| id.0).collect::<Vec<_>>();
             expiry.push(time.to_string(), ids);
         }
     }
@@ -348,7 +346,7 @@ fn dump(source: &dyn AdminSource, data: &mut JsonObject) {
 /// whether the keys are sessions or paths, and every later item of that kind starts a new group.
 fn grouped(name: &str, list: impl FnOnce(super::ItemVisitor<'_>), data: &mut JsonObject) {
     let mut room = ListBudget::new();
-    let mut groups: Vec<(String, Vec<Json>)> = Vec::new();
+    let mut groups: Vec<(String, Vec<serde_json::Value>)> = Vec::new();
     let mut heads_are_sessions = None;
     list(&mut |item| {
         let (is_session, text) = match item {
@@ -358,8 +356,8 @@ fn grouped(name: &str, list: impl FnOnce(super::ItemVisitor<'_>), data: &mut Jso
         room.reserve(ELEMENT_OVERHEAD_BYTES + text.len())?;
         match groups.last_mut() {
             Some((_, group)) if heads_are_sessions != Some(is_session) => group.push(match item {
-                ListItem::Session(id) => Json::from(id.0),
-                ListItem::Path(_) => Json::from(text),
+                ListItem::Session(id) => id.0.into(),
+                ListItem::Path(_) => text.into(),
             }),
             _ => {
                 heads_are_sessions = Some(is_session);
@@ -386,7 +384,7 @@ fn monitor(source: &dyn AdminSource, data: &mut JsonObject) {
     }
     mntr::lines(source.metrics(), &source.gauges(), &mut |key, value| match value {
         Value::Int(value) => data.push(key, value),
-        Value::Double(value) => data.push(key, value),
+        Value::Double(value) => data.push(key, JavaDouble(value)),
     });
 }
 

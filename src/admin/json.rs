@@ -1,33 +1,25 @@
-//! A small JSON writer that reproduces the output of ZooKeeper's admin server.
+//! Makes `serde_json` reproduce the output of ZooKeeper's admin server.
 //!
-//! Fields keep their insertion order, objects are indented by two spaces, and numbers are formatted as in
-//! Java.
+//! A response is built as a [`JsonObject`], whose fields can be anything that implements `Serialize`.
+//! `serde_json::Map` would not do: it sorts its keys, merges duplicates, and cannot hold the `NaN` that
+//! ZooKeeper prints for the quantiles of an empty summary.
 //!
 //! # Invariants
 //!
 //! * The output matches Jackson's default pretty printer byte for byte.
 //! * Quotes, backslashes and control characters in strings and field names are always escaped.
 
-use std::fmt::Write as _;
+use std::io::{self, Write};
+
+use serde::{Serialize, Serializer};
+use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
 
 use crate::types::java::java_double;
-
-/// A JSON value.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Json {
-    Null,
-    Bool(bool),
-    Int(i64),
-    /// A floating-point number, formatted like a Java `double`.
-    Double(f64),
-    Text(String),
-    List(Vec<Json>),
-    Object(JsonObject),
-}
+use crate::types::text::is_control;
 
 /// A JSON object whose fields keep their insertion order.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct JsonObject(Vec<(String, Json)>);
+pub struct JsonObject(Vec<(String, Fragment)>);
 
 impl JsonObject {
     /// Creates an empty object.
@@ -36,160 +28,167 @@ impl JsonObject {
     }
 
     /// Appends a field. If the field already exists, it keeps its position and its value is replaced.
-    pub fn put(&mut self, name: impl Into<String>, value: impl Into<Json>) {
-        let (name, value) = (name.into(), value.into());
-        match self.0.iter_mut().find(|(n, _)| *n == name) {
-            Some((_, old)) => *old = value,
-            None => self.0.push((name, value)),
+    pub fn put(&mut self, name: impl Into<String>, value: impl Serialize) {
+        let name = name.into();
+        match self.0.iter_mut().find(|(existing, _)| *existing == name) {
+            Some((_, old)) => *old = Fragment(print(&value)),
+            None => self.push(name, value),
         }
     }
 
     /// Appends a field without checking for a duplicate name. This avoids the linear search of `put`, which
     /// matters for objects with many fields.
-    pub fn push(&mut self, name: impl Into<String>, value: impl Into<Json>) {
-        self.0.push((name.into(), value.into()));
+    pub fn push(&mut self, name: impl Into<String>, value: impl Serialize) {
+        self.0.push((name.into(), Fragment(print(&value))));
     }
 
     /// Sets a field like `put` and returns the object, so that calls can be chained.
     #[must_use]
-    pub fn with(mut self, name: &str, value: impl Into<Json>) -> JsonObject {
+    pub fn with(mut self, name: &str, value: impl Serialize) -> JsonObject {
         self.put(name, value);
         self
     }
 
-    /// Returns the value of the field `name`.
-    pub fn get(&self, name: &str) -> Option<&Json> {
-        self.0.iter().find(|(n, _)| n == name).map(|(_, value)| value)
+    /// Returns whether the object has a field with this name.
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.iter().any(|(existing, _)| existing == name)
     }
 }
 
-impl From<bool> for Json {
-    fn from(value: bool) -> Json {
-        Json::Bool(value)
+impl Serialize for JsonObject {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
     }
 }
 
-impl From<i64> for Json {
-    fn from(value: i64) -> Json {
-        Json::Int(value)
+/// A number that may be `NaN` or infinite. It is printed as in Java, whereas a plain `f64` that is not finite
+/// becomes `null`.
+#[derive(Debug, Clone, Copy)]
+pub struct JavaDouble(pub f64);
+
+impl Serialize for JavaDouble {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Fragment(java_double(self.0)).serialize(serializer)
     }
 }
 
-impl From<i32> for Json {
-    fn from(value: i32) -> Json {
-        Json::Int(value.into())
+/// A value that has already been printed.
+///
+/// `serde_json`'s `RawValue` rejects `NaN`, so a fragment reaches [`JacksonFormatter`] as a byte string
+/// instead. Responses contain no other byte strings.
+#[derive(Debug, Clone, PartialEq)]
+struct Fragment(String);
+
+impl Serialize for Fragment {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0.as_bytes())
     }
 }
 
-impl From<u64> for Json {
-    fn from(value: u64) -> Json {
-        Json::Int(i64::try_from(value).unwrap_or(i64::MAX))
+/// Serializes a value to pretty-printed JSON.
+pub fn print(value: &impl Serialize) -> String {
+    let mut text = Vec::new();
+    let mut serializer = serde_json::Serializer::with_formatter(&mut text, JacksonFormatter::default());
+    value.serialize(&mut serializer).expect("a response has only plain values and string keys");
+    String::from_utf8(text).expect("JSON is UTF-8")
+}
+
+/// The layout of Jackson's default pretty printer: each field of an object is on its own line, indented by
+/// two spaces per object, and an array adds neither line breaks nor indentation.
+#[derive(Default)]
+struct JacksonFormatter {
+    /// The number of open objects.
+    depth: usize,
+    /// Whether the innermost open object has a complete field.
+    has_field: bool,
+}
+
+impl JacksonFormatter {
+    fn new_line<W: ?Sized + Write>(&self, out: &mut W) -> io::Result<()> {
+        out.write_all(b"\n")?;
+        (0..self.depth).try_for_each(|_| out.write_all(b"  "))
     }
 }
 
-impl From<usize> for Json {
-    fn from(value: usize) -> Json {
-        Json::Int(i64::try_from(value).unwrap_or(i64::MAX))
+impl Formatter for JacksonFormatter {
+    /// Caps the number at the largest Java `long`.
+    fn write_u64<W: ?Sized + Write>(&mut self, out: &mut W, value: u64) -> io::Result<()> {
+        self.write_i64(out, i64::try_from(value).unwrap_or(i64::MAX))
     }
-}
 
-impl From<f64> for Json {
-    fn from(value: f64) -> Json {
-        Json::Double(value)
+    fn write_f64<W: ?Sized + Write>(&mut self, out: &mut W, value: f64) -> io::Result<()> {
+        out.write_all(java_double(value).as_bytes())
     }
-}
 
-impl From<&str> for Json {
-    fn from(value: &str) -> Json {
-        Json::Text(value.to_owned())
+    /// Escapes the control characters that JSON itself allows, because responses are read on terminals.
+    fn write_string_fragment<W: ?Sized + Write>(&mut self, out: &mut W, text: &str) -> io::Result<()> {
+        text.chars().try_for_each(|c| {
+            if is_control(c) {
+                write!(out, "\\u{:04X}", u32::from(c))
+            } else {
+                out.write_all(c.encode_utf8(&mut [0; 4]).as_bytes())
+            }
+        })
     }
-}
 
-impl From<String> for Json {
-    fn from(value: String) -> Json {
-        Json::Text(value)
-    }
-}
-
-impl From<Vec<Json>> for Json {
-    fn from(value: Vec<Json>) -> Json {
-        Json::List(value)
-    }
-}
-
-impl From<JsonObject> for Json {
-    fn from(value: JsonObject) -> Json {
-        Json::Object(value)
-    }
-}
-
-/// Serializes an object to pretty-printed JSON.
-pub fn print(fields: &JsonObject) -> String {
-    let mut text = String::new();
-    object(fields, 0, &mut text);
-    text
-}
-
-fn value(json: &Json, depth: usize, out: &mut String) {
-    match json {
-        Json::Null => out.push_str("null"),
-        Json::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
-        Json::Int(value) => drop(write!(out, "{value}")),
-        Json::Double(value) => out.push_str(&java_double(*value)),
-        Json::Text(value) => quoted(value, out),
-        Json::List(values) => list(values, depth, out),
-        Json::Object(fields) => object(fields, depth, out),
-    }
-}
-
-/// Writes an array on one line, as Jackson does. Only the objects inside it span several lines.
-fn list(values: &[Json], depth: usize, out: &mut String) {
-    out.push('[');
-    for (n, element) in values.iter().enumerate() {
-        out.push_str(if n == 0 { " " } else { ", " });
-        value(element, depth, out);
-    }
-    out.push_str(" ]");
-}
-
-fn object(fields: &JsonObject, depth: usize, out: &mut String) {
-    if fields.0.is_empty() {
-        return out.push_str("{ }");
-    }
-    let line = |depth: usize, out: &mut String| {
-        out.push('\n');
-        (0..depth).for_each(|_| out.push_str("  "));
-    };
-    out.push('{');
-    for (n, (name, field)) in fields.0.iter().enumerate() {
-        if n > 0 {
-            out.push(',');
-        }
-        line(depth + 1, out);
-        quoted(name, out);
-        out.push_str(" : ");
-        value(field, depth + 1, out);
-    }
-    line(depth, out);
-    out.push('}');
-}
-
-fn quoted(text: &str, out: &mut String) {
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            c if crate::types::text::is_control(c) => drop(write!(out, "\\u{:04X}", u32::from(c))),
-            c => out.push(c),
+    /// Uses upper-case hexadecimal digits, as Jackson does.
+    fn write_char_escape<W: ?Sized + Write>(&mut self, out: &mut W, escape: CharEscape) -> io::Result<()> {
+        match escape {
+            CharEscape::AsciiControl(byte) => write!(out, "\\u{byte:04X}"),
+            other => CompactFormatter.write_char_escape(out, other),
         }
     }
-    out.push('"');
+
+    /// Writes a [`Fragment`], indented to the current depth. Line feeds in strings are escaped, so every line
+    /// feed in a fragment belongs to its layout.
+    fn write_byte_array<W: ?Sized + Write>(&mut self, out: &mut W, fragment: &[u8]) -> io::Result<()> {
+        for (n, line) in fragment.split(|byte| *byte == b'\n').enumerate() {
+            if n > 0 {
+                self.new_line(out)?;
+            }
+            out.write_all(line)?;
+        }
+        Ok(())
+    }
+
+    fn begin_array_value<W: ?Sized + Write>(&mut self, out: &mut W, first: bool) -> io::Result<()> {
+        out.write_all(if first { b" " } else { b", " })
+    }
+
+    fn end_array<W: ?Sized + Write>(&mut self, out: &mut W) -> io::Result<()> {
+        out.write_all(b" ]")
+    }
+
+    fn begin_object<W: ?Sized + Write>(&mut self, out: &mut W) -> io::Result<()> {
+        self.depth += 1;
+        self.has_field = false;
+        out.write_all(b"{")
+    }
+
+    fn begin_object_key<W: ?Sized + Write>(&mut self, out: &mut W, first: bool) -> io::Result<()> {
+        if !first {
+            out.write_all(b",")?;
+        }
+        self.new_line(out)
+    }
+
+    fn begin_object_value<W: ?Sized + Write>(&mut self, out: &mut W) -> io::Result<()> {
+        out.write_all(b" : ")
+    }
+
+    fn end_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.has_field = true;
+        Ok(())
+    }
+
+    fn end_object<W: ?Sized + Write>(&mut self, out: &mut W) -> io::Result<()> {
+        self.depth -= 1;
+        if !self.has_field {
+            return out.write_all(b" }");
+        }
+        self.new_line(out)?;
+        out.write_all(b"}")
+    }
 }
 
 #[cfg(test)]
@@ -198,20 +197,32 @@ mod tests {
 
     #[test]
     fn output_matches_jackson() {
-        let inner = JsonObject::new().with("a", 1).with("b", 0.5).with("none", Json::Null);
-        let list = vec![Json::from(1), Json::from("x\"\\\n\u{1}é")];
-        let rows = vec![Json::from(inner.clone()), Json::from(JsonObject::new())];
+        let inner = JsonObject::new().with("a", 1).with("b", 0.5).with("none", None::<i32>);
+        let list = (1, "x\"\\\n\u{1}é");
+        let rows = vec![inner.clone(), JsonObject::new()];
         let fields = JsonObject::new()
             .with("inner", inner)
             .with("list", list)
             .with("rows", rows)
-            .with("empty", Vec::new())
+            .with("empty", Vec::<i32>::new())
             .with("on", true);
         let expected = "{\n  \"inner\" : {\n    \"a\" : 1,\n    \"b\" : 0.5,\n    \"none\" : null\n  },\n  \
              \"list\" : [ 1, \"x\\\"\\\\\\n\\u0001é\" ],\n  \"rows\" : [ {\n    \"a\" : 1,\n    \"b\" : 0.5,\n    \
              \"none\" : null\n  }, { } ],\n  \"empty\" : [ ],\n  \"on\" : true\n}";
         assert_eq!(print(&fields), expected);
         assert!(serde_json::from_str::<serde_json::Value>(&print(&fields)).is_ok());
+    }
+
+    #[test]
+    fn numbers_are_printed_as_in_java() {
+        let numbers = (1e7, u64::MAX, JavaDouble(f64::NAN), JavaDouble(f64::NEG_INFINITY));
+        assert_eq!(print(&numbers), "[ 1.0E7, 9223372036854775807, NaN, -Infinity ]");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_in_names_and_values() {
+        let fields = JsonObject::new().with("\u{1b}\u{9b}", "\u{8}\u{c}\u{7f}\u{202e}/");
+        assert_eq!(print(&fields), "{\n  \"\\u001B\\u009B\" : \"\\b\\f\\u007F\\u202E/\"\n}");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! no ZAB phase.
 
 use super::facts::AdminSource;
-use super::json::{Json, JsonObject};
+use super::json::JsonObject;
 use crate::config::quorum::{ConfiguredMember, MemberKind};
 use crate::types::ServerRole;
 
@@ -14,8 +14,8 @@ fn host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn string_list(texts: impl IntoIterator<Item = String>) -> Vec<Json> {
-    texts.into_iter().map(Json::from).collect()
+fn string_list(texts: impl IntoIterator<Item = String>) -> Vec<String> {
+    texts.into_iter().collect()
 }
 
 /// Adds the fields of the `leader` command.
@@ -71,7 +71,7 @@ pub(super) fn observers(source: &dyn AdminSource, data: &mut JsonObject) {
             .with("packets_sent", row.sent)
             .with("requests", row.received)
             .with("last_zxid", row.last_zxid.0);
-        Json::from(fields)
+        fields
     });
     data.put("observers", rows.collect::<Vec<_>>());
 }
@@ -84,8 +84,8 @@ fn addresses(all: &[(String, u16)]) -> JsonObject {
         let any = if host.contains(':') { "::" } else { "0.0.0.0" };
         host_port(any, *port)
     }));
-    let one = all.first().map_or(Json::Null, |(host, port)| Json::from(host_port(host, *port)));
-    let ports = all.iter().map(|(_, port)| Json::from(i64::from(*port))).collect::<Vec<_>>();
+    let one = all.first().map(|(host, port)| host_port(host, *port));
+    let ports = all.iter().map(|(_, port)| *port).collect::<Vec<_>>();
     JsonObject::new()
         .with("empty", all.is_empty())
         .with("all_addresses", shown())
@@ -115,7 +115,7 @@ pub(super) fn zab_state(source: &dyn AdminSource, data: &mut JsonObject) {
     data.put("is_leader", status.mode == ServerRole::Leader);
     data.put("quorum_address", addresses(&ports(|a| a.quorum_port)));
     data.put("election_address", addresses(&ports(|a| a.election_port)));
-    data.put("client_address", member.client_address.map_or(Json::Null, Json::from));
+    data.put("client_address", member.client_address);
     data.put("voting", mine.is_some_and(|m| m.role == MemberKind::Participant));
     data.put("last_zxid", format!("0x{:x}", status.zxid.0));
     data.put("zab_epoch", status.zxid.0 >> 32);

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use crate::admin::answers::finish;
-use crate::admin::json::{self, Json, JsonObject};
+use crate::admin::json::{self, JsonObject};
 use crate::admin::rate::RateLimiter;
 use crate::config::Settings;
 use crate::net::http::{HeaderName, HttpRequest, Reply, ReplyBody, StatusCode};
@@ -134,7 +134,7 @@ impl SnapshotCommands {
                 let (reply, _) = answer(
                     name,
                     StatusCode::OK,
-                    JsonObject::new().with("last_zxid", Json::Int(zxid.0)),
+                    JsonObject::new().with("last_zxid", zxid.0),
                     None,
                 );
                 (reply, format!("last zxid {zxid}"))
