@@ -24,6 +24,8 @@ mod steps;
 mod threads;
 mod watches;
 
+use crate::types::Frequency;
+
 pub use crowds::*;
 pub use election::*;
 pub use fair_share::*;
@@ -80,10 +82,10 @@ pub const REFUSED_LOGINS_KEPT: u32 = 3;
 
 /// Number of failed authentications that an address may accumulate before its further attempts go to the slow
 /// queue (see [`GSS_SLOW_QUEUE`]).
-pub const REFUSALS_IN_A_ROW: f64 = 200.0;
+pub const REFUSALS_IN_A_ROW: u64 = 200;
 
 /// Rate at which an address's count of failed authentications decreases, per second.
-pub const REFUSALS_FORGIVEN: f64 = 50.0;
+pub const REFUSALS_FORGIVEN: u64 = 50;
 
 /// Maximum number of addresses whose failed authentications are tracked. When the table is full, the
 /// addresses with the lowest counts are dropped.
@@ -241,8 +243,9 @@ pub const OWN_PAUSE_MS: u64 = 500;
 /// milliseconds. Refusals in between are only counted.
 pub const REFUSAL_LINE_MS: u128 = 1000;
 
-/// Maximum number of refused connections that are logged per second. Further log lines are suppressed.
-pub const REFUSALS_LOGGED_PER_SECOND: u32 = 10;
+/// How often a line that can repeat without bound, such as one about a refused connection, is logged. Further
+/// lines of the same kind are suppressed.
+pub const REPEATED_LOG_LINES: Frequency = Frequency::PerSecond(10);
 
 // The server's own log.
 

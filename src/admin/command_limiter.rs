@@ -12,33 +12,17 @@ use std::sync::atomic::Ordering::{AcqRel, Relaxed};
 use parking_lot::Mutex;
 
 use crate::limits::{FOUR_LETTER_AT_ONCE, FOUR_LETTER_BURST, FOUR_LETTER_PER_SECOND};
-use crate::types::Instant;
+use crate::types::{Instant, Rate, TokenBucket};
+
+/// Each command costs one token.
+const RATE: Rate = Rate::new(FOUR_LETTER_PER_SECOND, FOUR_LETTER_BURST);
 
 /// Decides whether an expensive command may run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CommandLimiter {
-    bucket: Mutex<Bucket>,
+    bucket: Mutex<TokenBucket>,
     /// Number of permits that have not been dropped yet.
     running: Arc<AtomicUsize>,
-}
-
-#[derive(Debug)]
-struct Bucket {
-    /// The available tokens, multiplied by `TOKEN_SCALE`.
-    level: u64,
-    /// When the bucket was last refilled.
-    last_refill: Instant,
-}
-
-/// The value of one token, which is the cost of one command. It equals the number of nanoseconds in a second,
-/// so a refill is simply the elapsed nanoseconds times the rate per second, without rounding.
-const TOKEN_SCALE: u64 = 1_000_000_000;
-
-impl Default for CommandLimiter {
-    fn default() -> Self {
-        let bucket = Bucket { level: FOUR_LETTER_BURST * TOKEN_SCALE, last_refill: Instant(0) };
-        Self { bucket: Mutex::new(bucket), running: Arc::default() }
-    }
 }
 
 /// Permission to run one expensive command. Hold it until the response has been sent; dropping it frees the
@@ -58,18 +42,10 @@ impl CommandLimiter {
     pub fn admit(&self, now: Instant) -> Option<CommandPermit> {
         let take = |n: usize| (n < FOUR_LETTER_AT_ONCE).then_some(n + 1);
         self.running.fetch_update(AcqRel, Relaxed, take).ok()?;
-        // Create the permit before checking the bucket. If the bucket is empty, the early return drops the
-        // permit, which undoes the increment above.
+        // Create the permit before checking the bucket. If the bucket is empty, the permit is dropped,
+        // which undoes the increment above.
         let permit = CommandPermit(Arc::clone(&self.running));
-        let mut bucket = self.bucket.lock();
-        let passed = now.0.saturating_sub(bucket.last_refill.0);
-        // Threads read the clock before they take the lock, so `now` may be earlier than the last refill.
-        // Moving the refill time backwards would credit the same interval twice.
-        bucket.last_refill = now.max(bucket.last_refill);
-        let refill = passed.saturating_mul(FOUR_LETTER_PER_SECOND);
-        bucket.level = bucket.level.saturating_add(refill).min(FOUR_LETTER_BURST * TOKEN_SCALE);
-        bucket.level = bucket.level.checked_sub(TOKEN_SCALE)?;
-        Some(permit)
+        self.bucket.lock().try_take(1, RATE, now).then_some(permit)
     }
 }
 

@@ -16,7 +16,6 @@
 //! | [`answers`], `members` | the responses to HTTP admin commands |
 //! | [`facts`] | the additional server state that HTTP admin commands need |
 //! | [`json`] | JSON output in ZooKeeper's format |
-//! | [`rate`] | the rate limit for the `snapshot` and `restore` commands |
 //! | [`console`] | the HTML pages of the web console |
 //!
 //! The server handles a connection that starts with a four-letter word as follows:
@@ -46,7 +45,6 @@ mod golden;
 pub mod json;
 mod lists;
 mod members;
-pub mod rate;
 pub mod status;
 pub mod text;
 pub mod word;

@@ -68,9 +68,9 @@ pub const ELECTION_REDIALS: u32 = 5;
 
 /// Number of election notifications that are accepted from one member in a burst. Beyond it, reading slows
 /// down to [`ELECTION_NOTES_PER_SECOND`]. An election needs only a few.
-pub const ELECTION_NOTES_BURST: f64 = 200.0;
+pub const ELECTION_NOTES_BURST: u64 = 200;
 /// The sustained rate at which election notifications are read from one member, per second.
-pub const ELECTION_NOTES_PER_SECOND: f64 = 100.0;
+pub const ELECTION_NOTES_PER_SECOND: u64 = 100;
 
 /// Maximum bytes queued for sending on one link. Beyond it, the link is closed. This much takes two seconds
 /// to send at 1 Gbit/s.

@@ -18,7 +18,7 @@ use tracing::warn;
 
 use crate::limits::{STEP_WARNING_EVERY_MS, STEP_WARNING_MS};
 use crate::os::clock;
-use crate::types::{Instant, OnceEvery};
+use crate::types::{Frequency, Instant, IntervalLimiter};
 
 /// The name of the metric for the elapsed time, which has the label `step`.
 pub const NAME: &str = "oxkeeper_longest_step_seconds";
@@ -118,7 +118,7 @@ impl MaxDuration {
 struct StepStats {
     elapsed: MaxDuration,
     cpu: MaxDuration,
-    warning_limit: OnceEvery,
+    warning_limit: IntervalLimiter,
 }
 
 /// The longest step of each kind.
@@ -158,7 +158,7 @@ impl Steps {
     /// Returns whether the rate limit allows a warning for this kind of step now. If it does, further
     /// warnings are suppressed for `STEP_WARNING_EVERY_MS`.
     fn try_claim_warning(&self, step: Step, now: Instant) -> bool {
-        self.0[step as usize].warning_limit.try_acquire(now, STEP_WARNING_EVERY_MS)
+        self.0[step as usize].warning_limit.allow(Frequency::once_every_ms(STEP_WARNING_EVERY_MS), now)
     }
 
     /// Returns the duration of the longest step of this kind since the server started.

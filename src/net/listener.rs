@@ -23,8 +23,8 @@ use super::service::{ClientEndpoint, NetEvent, Service};
 use super::sockets::{Listener, Listening, Sockets};
 use super::task::ConnectionTask;
 use crate::config::settings::IpStack;
-use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REFUSALS_LOGGED_PER_SECOND};
-use crate::types::Instant;
+use crate::limits::{ACCEPT_PAUSE_MS, DEFAULT_LISTEN_BACKLOG, OWN_PAUSE_MS, REPEATED_LOG_LINES};
+use crate::types::{Instant, IntervalLimiter};
 
 /// The address and socket options of a listening port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,11 +77,11 @@ pub struct ListenerContext<V: Service> {
 
 /// Accepts client connections until the task is aborted.
 pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<ListenerContext<V>>) {
-    let mut refusals = LogRateLimit::default();
+    let refusals = IntervalLimiter::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                admit(stream, address, &front, &mut refusals);
+                admit(stream, address, &front, &refusals);
                 // Yield after each accept, so that a burst of new connections cannot starve the established
                 // ones.
                 tokio::task::yield_now().await;
@@ -90,7 +90,7 @@ pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<Listener
                 debug!("a client disconnected before its connection was accepted: {e}")
             }
             Err(e) => {
-                if refusals.allow(front.service.now().mono) {
+                if refusals.allow(REPEATED_LOG_LINES, front.service.now().mono) {
                     warn!(
                         "cannot accept client connections at the moment: {e}; if the process has run \
                          out of file descriptors, raise its limit on open files"
@@ -116,7 +116,7 @@ fn admit<V: Service>(
     stream: TcpStream,
     address: SocketAddr,
     front: &Arc<ListenerContext<V>>,
-    log: &mut LogRateLimit,
+    log: &IntervalLimiter,
 ) {
     let peer = ClientEndpoint { ip: canonical(address.ip()), port: address.port(), secure: front.secure };
     let now = front.service.now().mono;
@@ -141,8 +141,8 @@ fn admit<V: Service>(
         }
         Err(full) => {
             front.service.count(NetEvent::Rejected);
-            if log.allow(now) {
-                warn!(%peer, suppressed = log.take_suppressed(), "connection refused: {full}");
+            if let Some(suppressed) = log.allow_and_count(REPEATED_LOG_LINES, now) {
+                warn!(%peer, suppressed, "connection refused: {full}");
             }
             // With a linger time of zero, dropping the stream sends a TCP reset.
             let _ = sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
@@ -153,32 +153,6 @@ fn admit<V: Service>(
 /// Converts an IPv4-mapped IPv6 address, as reported by a dual-stack socket, to plain IPv4.
 fn canonical(ip: IpAddr) -> IpAddr {
     ip.to_canonical()
-}
-
-/// Allows a few log lines per second and counts the ones that it suppresses.
-#[derive(Debug, Default)]
-struct LogRateLimit {
-    second: u64,
-    passed: u32,
-    suppressed: u64,
-}
-
-impl LogRateLimit {
-    /// Counts one log line and returns whether it may be written.
-    fn allow(&mut self, now: Instant) -> bool {
-        let second = now.millis() / 1000;
-        if second != self.second {
-            (self.second, self.passed) = (second, 0);
-        }
-        self.passed += 1;
-        let passes = self.passed <= REFUSALS_LOGGED_PER_SECOND;
-        self.suppressed += u64::from(!passes);
-        passes
-    }
-
-    fn take_suppressed(&mut self) -> u64 {
-        std::mem::take(&mut self.suppressed)
-    }
 }
 
 /// Closes the idle connections of a listener until the task is aborted. A single timer serves all
@@ -220,16 +194,5 @@ mod tests {
             stack: IpStack::Dual,
         };
         assert!(bind(&local).expect("a free port").local_addr().expect("an address").is_ipv4());
-    }
-
-    #[test]
-    fn a_flood_of_refusals_is_logged_a_few_times_a_second() {
-        let mut limit = LogRateLimit::default();
-        let passed = |limit: &mut LogRateLimit, ms| {
-            (0..1000).filter(|_| limit.allow(Instant::from_millis(ms))).count()
-        };
-        assert_eq!(passed(&mut limit, 1), REFUSALS_LOGGED_PER_SECOND as usize);
-        assert_eq!(limit.take_suppressed(), 1000 - u64::from(REFUSALS_LOGGED_PER_SECOND));
-        assert_eq!(passed(&mut limit, 1001), REFUSALS_LOGGED_PER_SECOND as usize);
     }
 }

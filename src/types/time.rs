@@ -9,7 +9,6 @@
 //!   TTL expiry, never for timeouts.
 
 use std::ops::{Add, Sub};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// A point in monotonic time, in nanoseconds since the clock's origin.
@@ -60,16 +59,4 @@ pub struct Now {
     pub mono: Instant,
     /// Milliseconds since the Unix epoch, used for ctime, mtime and TTLs. This clock may go backwards.
     pub wall_ms: i64,
-}
-
-/// A thread-safe rate limiter that allows one event per interval, such as one log line.
-#[derive(Debug, Default)]
-pub struct OnceEvery(AtomicU64);
-
-impl OnceEvery {
-    /// Returns `true`, and starts a new interval of `ms` milliseconds, if the previous interval has ended.
-    pub fn try_acquire(&self, now: Instant, ms: u64) -> bool {
-        let (next, now) = (self.0.load(Relaxed), now.millis());
-        now >= next && self.0.compare_exchange(next, now.saturating_add(ms), Relaxed, Relaxed).is_ok()
-    }
 }

@@ -11,7 +11,7 @@ use crate::cli::fault::CommandError;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::{ARCHIVE_BLOCK, BACKUP_SYNC_BYTES};
 use crate::os::clock;
-use crate::types::Instant;
+use crate::types::{Instant, Rate, TokenBucket};
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -76,24 +76,25 @@ impl MemberHasher {
 
 /// Limits the average transfer rate by sleeping.
 pub struct CopyThrottle {
-    rate: Option<u64>,
+    rate: Option<Rate>,
     begun: Instant,
-    moved: u64,
+    bucket: TokenBucket,
 }
 
 impl CopyThrottle {
     /// Creates a throttle for `rate` bytes per second. `None` or zero means no limit.
     pub fn new(rate: Option<u64>) -> CopyThrottle {
-        CopyThrottle { rate: rate.filter(|r| *r > 0), begun: clock::mono(), moved: 0 }
+        let rate = rate.filter(|r| *r > 0).map(|per_second| Rate::new(per_second, 0));
+        CopyThrottle { rate, begun: clock::mono(), bucket: TokenBucket::default() }
     }
 
     /// Records that `bytes` were transferred, and sleeps if the transfer is ahead of the allowed rate.
     pub fn consume(&mut self, bytes: usize) {
-        self.moved += bytes as u64;
         let Some(rate) = self.rate else { return };
-        let micros = u128::from(self.moved) * 1_000_000 / u128::from(rate);
-        let due = self.begun + Duration::from_micros(u64::try_from(micros).unwrap_or(u64::MAX));
-        let ahead = due.since(clock::mono());
+        // The limit applies to the average over the whole transfer. Charging every block at the start time
+        // lets the transfer catch up after a slow phase.
+        self.bucket.take(bytes as u64, rate, self.begun);
+        let ahead = self.bucket.wait(rate, clock::mono());
         // Let small delays accumulate, instead of sleeping after every record.
         if ahead > Duration::from_millis(2) {
             std::thread::sleep(ahead);

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Buf as _;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::config::ElectionConfig;
@@ -22,8 +22,9 @@ use crate::limits::{
     ELECTION_NOTES_BURST, ELECTION_NOTES_PER_SECOND, ELECTION_WRITE_MS, PEER_NOTIFICATION_BYTES,
 };
 use crate::net::peering::{PeerConnection, describe_io_error};
+use crate::os::clock;
 use crate::peer::{BadPacket, Heartbeat, Notification};
-use crate::types::ServerId;
+use crate::types::{Rate, ServerId, TokenBucket};
 
 /// The reason why an election connection ended.
 enum ElectionDisconnect {
@@ -102,7 +103,7 @@ async fn run(
     number: u64,
     patience: Option<Duration>,
 ) -> ElectionDisconnect {
-    let mut pace = MessageRateLimit::new();
+    let mut bucket = TokenBucket::default();
     let mut is_heard = false;
     let mut silence = pin!(sleep(patience.unwrap_or_default()));
     loop {
@@ -123,7 +124,7 @@ async fn run(
                         shared.peers.history(peer).answered();
                     }
                     event.into_iter().for_each(|event| shared.emit(event));
-                    pace.wait().await;
+                    pace_message(&mut bucket).await;
                 }
                 Ok(None) => break,
                 Err(bad) => return ElectionDisconnect::Malformed(bad),
@@ -161,25 +162,14 @@ fn next_message(
     }))
 }
 
-/// A token bucket that limits how fast a peer's messages are processed. An election needs only a few.
-struct MessageRateLimit {
-    tokens: f64,
-    refilled_at: Instant,
-}
-
-impl MessageRateLimit {
-    fn new() -> MessageRateLimit {
-        MessageRateLimit { tokens: ELECTION_NOTES_BURST, refilled_at: Instant::now() }
-    }
-
-    /// Takes a token for one message, and sleeps if the bucket is overdrawn.
-    async fn wait(&mut self) {
-        let now = Instant::now();
-        let back = now.duration_since(self.refilled_at).as_secs_f64() * ELECTION_NOTES_PER_SECOND;
-        self.tokens = (self.tokens + back).min(ELECTION_NOTES_BURST) - 1.0;
-        self.refilled_at = now;
-        if self.tokens < 0.0 {
-            sleep(Duration::from_secs_f64(-self.tokens / ELECTION_NOTES_PER_SECOND)).await;
-        }
+/// Takes a token for one message, and sleeps if the peer has exceeded its rate. An election needs only a few
+/// messages.
+async fn pace_message(bucket: &mut TokenBucket) {
+    const RATE: Rate = Rate::new(ELECTION_NOTES_PER_SECOND, ELECTION_NOTES_BURST);
+    let now = clock::mono();
+    bucket.take(1, RATE, now);
+    let wait = bucket.wait(RATE, now);
+    if !wait.is_zero() {
+        sleep(wait).await;
     }
 }

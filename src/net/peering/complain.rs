@@ -8,38 +8,30 @@
 
 use std::net::SocketAddr;
 
-use parking_lot::Mutex;
 use tracing::{debug, info, warn};
 
 use crate::auth::sasl::AuthRefusal;
-use crate::limits::REFUSALS_LOGGED_PER_SECOND;
+use crate::limits::REPEATED_LOG_LINES;
 use crate::os::clock;
 use crate::peer::BadPacket;
-use crate::types::ServerId;
+use crate::types::{IntervalLimiter, ServerId};
 
 /// The rate-limited connection log of one port.
 #[derive(Debug)]
 pub struct PeerConnectionLog {
     port: &'static str,
-    /// The current second on the monotonic clock, and the number of lines requested in it.
-    logged: Mutex<(u64, u32)>,
+    limiter: IntervalLimiter,
 }
 
 impl PeerConnectionLog {
     /// Creates a log whose lines are labelled with the port name `port`.
     pub fn new(port: &'static str) -> PeerConnectionLog {
-        PeerConnectionLog { port, logged: Mutex::default() }
+        PeerConnectionLog { port, limiter: IntervalLimiter::default() }
     }
 
     /// Counts one line and returns whether the rate limit allows it.
     fn allow_line(&self) -> bool {
-        let second = clock::mono().millis() / 1000;
-        let mut logged = self.logged.lock();
-        if logged.0 != second {
-            *logged = (second, 0);
-        }
-        logged.1 = logged.1.saturating_add(1);
-        logged.1 <= REFUSALS_LOGGED_PER_SECOND
+        self.limiter.allow(REPEATED_LOG_LINES, clock::mono())
     }
 
     /// Logs that a connection failed TLS or SASL authentication, with the cause and the remedy.

@@ -20,19 +20,20 @@ use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::limits::BANDWIDTH_BURST_MS;
+use crate::os::clock;
+use crate::types::{Rate, TokenBucket};
 
 const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
 
 /// A rate limit shared by several links.
 pub struct Bandwidth {
     bytes_per_second: u64,
-    /// The time at which all bytes written so far would have been sent at the configured rate.
-    free_at: Mutex<Instant>,
+    bucket: Mutex<TokenBucket>,
 }
 
 impl Bandwidth {
-    pub fn new(bytes_a_second: u64) -> Bandwidth {
-        Bandwidth { bytes_per_second: bytes_a_second, free_at: Mutex::new(Instant::now()) }
+    pub fn new(bytes_per_second: u64) -> Bandwidth {
+        Bandwidth { bytes_per_second, bucket: Mutex::default() }
     }
 
     fn burst_bytes(&self) -> usize {
@@ -42,9 +43,12 @@ impl Bandwidth {
     /// Accounts for bytes that have been written. Returns the time until which the writer must pause, if it
     /// must.
     fn charge(&self, bytes: usize) -> Option<Instant> {
-        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
-        *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        (*free_at > now + BURST).then(|| *free_at - BURST)
+        let rate = Rate::with_burst_time(self.bytes_per_second, BURST);
+        let now = clock::mono();
+        let mut bucket = self.bucket.lock();
+        bucket.take(bytes as u64, rate, now);
+        let wait = bucket.wait(rate, now);
+        (!wait.is_zero()).then(|| Instant::now() + wait)
     }
 }
 

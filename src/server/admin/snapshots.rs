@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use crate::admin::answers::finish;
 use crate::admin::json::{self, JsonObject};
-use crate::admin::rate::RateLimiter;
 use crate::config::Settings;
 use crate::net::http::{HeaderName, HttpRequest, Reply, ReplyBody, StatusCode};
 use crate::os::clock;
 use crate::server::clients::front::Front;
+use crate::types::{Frequency, IntervalLimiter};
 
 const LAST_ZXID: HeaderName = HeaderName::from_static("last_zxid");
 const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
@@ -21,8 +21,10 @@ const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
 /// The handler of the `snapshot` and `restore` commands. A command's rate limiter is `None` if the command is
 /// disabled.
 pub struct SnapshotCommands {
-    snapshot: Option<RateLimiter>,
-    restore: Option<RateLimiter>,
+    snapshot: Option<IntervalLimiter>,
+    restore: Option<IntervalLimiter>,
+    /// How often each command may run.
+    frequency: Frequency,
     /// The value of `serializeLastProcessedZxid.enabled`.
     serializes_last_zxid: bool,
 }
@@ -40,17 +42,19 @@ impl SnapshotCommands {
     pub fn new(settings: &Settings) -> SnapshotCommands {
         let admin = &settings.admin;
         let interval = Duration::from_millis(u64::from(admin.rate_limiter_interval_ms));
-        let limiter = |enabled: bool| enabled.then(|| RateLimiter::new(interval));
+        let limiter = |enabled: bool| enabled.then(IntervalLimiter::default);
         SnapshotCommands {
             snapshot: limiter(admin.snapshot_enabled),
             restore: limiter(admin.restore_enabled),
+            // As in ZooKeeper, strictly more than the interval must pass between two calls.
+            frequency: Frequency::OnceEvery(interval + Duration::from_nanos(1)),
             serializes_last_zxid: settings.storage.serialize_last_processed_zxid,
         }
     }
 
     /// Checks the preconditions of a command in the same order as ZooKeeper, and returns the error reply for
     /// the first one that fails. If all of them hold, the call counts against the rate limit.
-    fn check_preconditions(&self, name: &str, limiter: &Option<RateLimiter>) -> Option<AuditedReply> {
+    fn check_preconditions(&self, name: &str, limiter: &Option<IntervalLimiter>) -> Option<AuditedReply> {
         let refuse = |status, why: &str| Some(answer(name, status, JsonObject::new(), Some(why)));
         let Some(limiter) = limiter else {
             return refuse(
@@ -63,7 +67,7 @@ impl SnapshotCommands {
                  last transaction";
             return refuse(StatusCode::INTERNAL_SERVER_ERROR, why);
         }
-        if !limiter.allow(clock::mono()) {
+        if !limiter.allow(self.frequency, clock::mono()) {
             let why = "too many requests; admin.rateLimiterIntervalInMS sets the minimum interval";
             return refuse(StatusCode::TOO_MANY_REQUESTS, why);
         }
@@ -131,12 +135,8 @@ impl SnapshotCommands {
             Ok(zxid) => {
                 let millis = clock::mono().since(begun).as_millis();
                 front.metrics.restore_time.record(i64::try_from(millis).unwrap_or(i64::MAX));
-                let (reply, _) = answer(
-                    name,
-                    StatusCode::OK,
-                    JsonObject::new().with("last_zxid", zxid.0),
-                    None,
-                );
+                let (reply, _) =
+                    answer(name, StatusCode::OK, JsonObject::new().with("last_zxid", zxid.0), None);
                 (reply, format!("last zxid {zxid}"))
             }
             Err(why) => {

@@ -1,70 +1,63 @@
 //! Tracks the addresses whose authentication attempts fail repeatedly.
 //!
-//! Each address has a leaky bucket. Every failure adds one to it, and it drains by [`REFUSALS_FORGIVEN`] per
-//! second. While the level is at least [`REFUSALS_IN_A_ROW`], tokens from that address are processed in the
-//! slow lane of the thread pool. This bounds the cost of a flood of failing attempts, while valid credentials
-//! from the same address are still accepted.
+//! Each address has a token bucket that holds [`REFUSALS_IN_A_ROW`] tokens and gains [`REFUSALS_FORGIVEN`] per
+//! second. Every failure takes one. While the bucket is empty, authentication attempts from that address are
+//! processed in the slow lane of the thread pool. This bounds the cost of a flood of failing attempts, while
+//! valid credentials from the same address are still accepted.
 //!
-//! The table holds at most [`REFUSAL_SOURCES`] addresses. An address that is evicted starts again from zero.
+//! The table holds at most [`REFUSAL_SOURCES`] addresses. An address that is evicted starts again with a full
+//! bucket.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::limits::{REFUSAL_SOURCES, REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW};
-use crate::types::Instant;
+use crate::types::{Instant, Rate, TokenBucket};
 
-/// The leaky bucket of one address. `refusals` was its level at the time `at`.
-#[derive(Debug, Clone, Copy)]
-struct FailureBucket {
-    refusals: f64,
-    at: Instant,
-}
-
-impl FailureBucket {
-    fn level(&self, now: Instant) -> f64 {
-        (self.refusals - now.since(self.at).as_secs_f64() * REFUSALS_FORGIVEN).max(0.0)
-    }
-}
+const RATE: Rate = Rate::new(REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW);
 
 /// The recent authentication failures of each address.
 #[derive(Debug, Default)]
 pub struct Penalties {
-    buckets: Mutex<HashMap<IpAddr, FailureBucket>>,
+    buckets: Mutex<HashMap<IpAddr, TokenBucket>>,
 }
 
 impl Penalties {
     /// Records a failed authentication attempt from `source`.
     pub fn record_failure(&self, source: IpAddr, now: Instant) {
-        let mut accounts = self.buckets.lock();
-        if accounts.len() >= REFUSAL_SOURCES && !accounts.contains_key(&source) {
-            evict(&mut accounts, now);
+        let mut buckets = self.buckets.lock();
+        if buckets.len() >= REFUSAL_SOURCES && !buckets.contains_key(&source) {
+            evict(&mut buckets, now);
         }
-        let account = accounts.entry(source).or_insert(FailureBucket { refusals: 0.0, at: now });
-        // Cap the level one second's worth above the threshold. With a cap at the threshold itself, a steady
-        // flood would drain below it between two attempts and return to the normal lane.
-        let refusals = (account.level(now) + 1.0).min(REFUSALS_IN_A_ROW + REFUSALS_FORGIVEN);
-        *account = FailureBucket { refusals, at: now };
+        let bucket = buckets.entry(source).or_default();
+        bucket.take(1, RATE, now);
+        // Allow one second of debt. Without any, the bucket of a steady flood would gain a fraction of a token
+        // between two attempts, and the address would return to the normal lane.
+        bucket.cap_debt(Duration::from_secs(1), RATE, now);
     }
 
     /// Returns whether tokens from `source` have to use the slow lane.
     pub fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
-        self.buckets.lock().get(&source).is_some_and(|account| account.level(now) >= REFUSALS_IN_A_ROW)
+        let is_empty = |bucket: &TokenBucket| bucket.time_until_full(now) >= RATE.time_for(REFUSALS_IN_A_ROW);
+        self.buckets.lock().get(&source).is_some_and(is_empty)
     }
 }
 
-/// Makes room in the table by removing all empty buckets. If the table is still full, also removes the half
+/// Makes room in the table by removing all full buckets. If the table is still full, also removes the half
 /// of the addresses with the fewest failures.
-fn evict(accounts: &mut HashMap<IpAddr, FailureBucket>, now: Instant) {
-    accounts.retain(|_, account| account.level(now) > 0.0);
-    if accounts.len() < REFUSAL_SOURCES {
+fn evict(buckets: &mut HashMap<IpAddr, TokenBucket>, now: Instant) {
+    buckets.retain(|_, bucket| !bucket.time_until_full(now).is_zero());
+    if buckets.len() < REFUSAL_SOURCES {
         return;
     }
-    let mut levels: Vec<f64> = accounts.values().map(|account| account.level(now)).collect();
-    levels.sort_unstable_by(f64::total_cmp);
-    let middle = levels.get(levels.len() / 2).copied().unwrap_or_default();
-    accounts.retain(|_, account| account.level(now) > middle);
+    let mut refill_times: Vec<Duration> =
+        buckets.values().map(|bucket| bucket.time_until_full(now)).collect();
+    refill_times.sort_unstable();
+    let middle = refill_times.get(refill_times.len() / 2).copied().unwrap_or_default();
+    buckets.retain(|_, bucket| bucket.time_until_full(now) > middle);
 }
 
 #[cfg(test)]
@@ -76,10 +69,10 @@ mod tests {
     }
 
     #[test]
-    fn only_the_flooding_address_is_slowed_and_only_until_its_bucket_drains() {
+    fn only_the_flooding_address_is_slowed_and_only_until_its_bucket_refills() {
         let penalties = Penalties::default();
         let at = Instant::from_millis;
-        for _ in 0..REFUSALS_IN_A_ROW as u32 - 1 {
+        for _ in 0..REFUSALS_IN_A_ROW - 1 {
             penalties.record_failure(host(1), at(0));
         }
         assert!(!penalties.is_flooding(host(1), at(0)));

@@ -14,9 +14,8 @@ use std::net::IpAddr;
 use parking_lot::Mutex;
 
 use crate::auth::reason::Reason;
-use crate::limits::{REFUSAL_LINE_MS, REFUSAL_SOURCES};
-use crate::server::telemetry::log_limit::LogLimit;
-use crate::types::Instant;
+use crate::limits::{REFUSAL_LINE_MS, REFUSAL_SOURCES, REPEATED_LOG_LINES};
+use crate::types::{Instant, IntervalLimiter};
 
 /// The time of the last log line for one peer and reason, and the number of failures that were suppressed
 /// since then.
@@ -31,7 +30,7 @@ struct LastLogged {
 pub struct RefusalLog {
     lines: Mutex<HashMap<(IpAddr, Reason), LastLogged>>,
     /// The limit on the lines of all peers combined.
-    all: LogLimit,
+    all: IntervalLimiter,
 }
 
 impl RefusalLog {
@@ -47,7 +46,7 @@ impl RefusalLog {
             }
             suppressed = line.suppressed;
         }
-        let others = self.all.passes(now)?;
+        let others = self.all.allow_and_count(REPEATED_LOG_LINES, now)?;
         if lines.len() >= REFUSAL_SOURCES {
             // Report the counts of the discarded entries in this line, so that they are not lost.
             suppressed += lines.values().map(|line| line.suppressed).sum::<u64>();

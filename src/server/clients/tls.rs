@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::config::Settings;
 use crate::error::ExitCode;
-use crate::limits::REFUSALS_LOGGED_PER_SECOND;
+use crate::limits::REPEATED_LOG_LINES;
 use crate::net::PortSecurity;
 use crate::os::clock;
 use crate::server::failure::ServerFailure;
 use crate::tls::{ServerTls, TlsError, TlsRole};
+use crate::types::IntervalLimiter;
 
 /// The name of the client ports in logs and metrics.
 pub const CLIENT: &str = "client";
@@ -26,9 +26,8 @@ pub struct SecureClients {
     early_drop: bool,
     /// Whether the key and trust files are polled for changes while the server runs.
     pub(super) reload: bool,
-    /// The current second, and the number of failed handshakes in that second. This limits the rate of log
-    /// lines.
-    logged: Mutex<(u64, u32)>,
+    /// Limits the log lines about failed handshakes.
+    logged: IntervalLimiter,
 }
 
 impl SecureClients {
@@ -55,7 +54,7 @@ impl SecureClients {
             super_user: settings.auth.x509_super_user.clone(),
             early_drop: client.early_drop_secure_connection_handshakes,
             reload: client.cert_reload,
-            logged: Mutex::default(),
+            logged: IntervalLimiter::default(),
         })
     }
 
@@ -88,13 +87,7 @@ impl SecureClients {
     /// Counts a failed handshake, and returns whether the rate limit for the current second allows it to be
     /// logged.
     pub(super) fn admit_log_line(&self) -> bool {
-        let second = clock::mono().millis() / 1000;
-        let mut logged = self.logged.lock();
-        if logged.0 != second {
-            *logged = (second, 0);
-        }
-        logged.1 += 1;
-        logged.1 <= REFUSALS_LOGGED_PER_SECOND
+        self.logged.allow(REPEATED_LOG_LINES, clock::mono())
     }
 }
 

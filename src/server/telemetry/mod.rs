@@ -7,13 +7,11 @@
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
-//! | [`log_limit`] | rate limiting for repetitive log lines |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub mod audit;
 pub mod ended_sessions;
 pub mod gauges;
-pub mod log_limit;
 pub mod observer;
 pub mod request_metrics;
 pub mod scrape;

@@ -14,12 +14,11 @@ use tracing::{debug, error, info, warn};
 
 use super::audit::Auditor;
 use super::ended_sessions::{EndedSessions, identity_of};
-use super::log_limit::LogLimit;
 use super::request_metrics::{RequestMetrics, record_age};
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
 use crate::error::Code;
-use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS};
+use crate::limits::{FREED_AT_ONCE, OUTPUT_HELD_LOGGED_MS, REPEATED_LOG_LINES};
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::proto::EventKind;
@@ -28,7 +27,7 @@ use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::decision::Decision;
-use crate::types::{OnceEvery, SessionId};
+use crate::types::{Frequency, IntervalLimiter, SessionId};
 
 /// The server's implementation of [`Observe`].
 pub struct Observer {
@@ -39,9 +38,9 @@ pub struct Observer {
     refusals: RefusalLog,
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
     /// once.
-    drop_lines: LogLimit,
-    quota_lines: LogLimit,
-    held_lines: OnceEvery,
+    drop_lines: IntervalLimiter,
+    quota_lines: IntervalLimiter,
+    held_lines: IntervalLimiter,
     request_metrics: RequestMetrics,
     /// Whether an ensemble name is configured for the `ensemble` authentication scheme.
     has_ensemble_name: bool,
@@ -76,14 +75,14 @@ impl Observer {
         if *hard {
             self.metrics.quota_exceeded_error_per_namespace.add(namespace, 1);
         }
-        if let Some(suppressed) = self.quota_lines.passes(clock::mono()) {
+        if let Some(suppressed) = self.quota_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
             warn!(path = quota_path, ?kind, usage, limit, hard, suppressed, "Quota exceeded");
         }
     }
 
     fn output_held(&self, unconfirmed_for: Duration) {
         self.metrics.own.output_held.inc();
-        if self.held_lines.try_acquire(clock::mono(), OUTPUT_HELD_LOGGED_MS) {
+        if self.held_lines.allow(Frequency::once_every_ms(OUTPUT_HELD_LOGGED_MS), clock::mono()) {
             warn!(
                 "holding back replies and events: this member's contact with a leader and its quorum was last \
                  confirmed {} ms ago; check the network between the members, and their load",
@@ -268,7 +267,7 @@ impl Observe for Observer {
             }
             Event::Dropped { conn, why } => {
                 self.ended_sessions.disconnected(conn);
-                if let Some(suppressed) = self.drop_lines.passes(clock::mono()) {
+                if let Some(suppressed) = self.drop_lines.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
                     info!(session = %conn.session_id(), peer = %conn.peer, suppressed, "connection dropped: {why}");
                 }
             }

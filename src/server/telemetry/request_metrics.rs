@@ -17,15 +17,14 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use super::log_limit::LogLimit;
 use crate::config::Settings;
-use crate::limits::{SLOW_TEXT, TOP_SAMPLE};
+use crate::limits::{REPEATED_LOG_LINES, SLOW_TEXT, TOP_SAMPLE};
 use crate::metrics::{Metrics, SlowOperation, Summary, top, top_namespace};
 use crate::os::clock;
 use crate::proto::OpCode;
 use crate::replica::{AppliedStats, Conn, RoundStats, TimedWork, operation_of};
 use crate::types::stages::StageTimes;
-use crate::types::{Instant, ServerRole};
+use crate::types::{Instant, IntervalLimiter, ServerRole};
 
 /// Records the age of `times` transactions, unless it is negative.
 pub fn record_age(summary: &Summary, age_ms: i64, times: usize) {
@@ -44,7 +43,7 @@ pub struct RequestMetrics {
     slow_ns: u64,
     /// `requestStaleLatencyCheck`.
     stale_by_latency: bool,
-    logged: LogLimit,
+    logged: IntervalLimiter,
     /// When the work that is currently being timed began, in nanoseconds on the monotonic clock.
     begun: AtomicU64,
     /// Duration of the most recent round of applying transactions, in nanoseconds.
@@ -73,7 +72,7 @@ impl RequestMetrics {
             member: settings.quorum.is_distributed(),
             slow_ns: slow.map_or(u64::MAX, |ms| u64::from(ms) * 1_000_000),
             stale_by_latency: settings.throttle.request_stale_latency_check,
-            logged: LogLimit::default(),
+            logged: IntervalLimiter::default(),
             begun: AtomicU64::new(0),
             round_ns: AtomicU64::new(0),
         }
@@ -157,7 +156,7 @@ impl RequestMetrics {
             took_ms,
             stage: slowest_stage(stages),
         };
-        if let Some(suppressed) = self.logged.passes(clock::mono()) {
+        if let Some(suppressed) = self.logged.allow_and_count(REPEATED_LOG_LINES, clock::mono()) {
             let path: String = path.chars().take(SLOW_TEXT).collect();
             warn!(
                 session = %conn.session_id(),

@@ -1,8 +1,8 @@
 //! Measures the use by one subject (an identity or a path) of a limit, and computes how long its requests
 //! have to wait.
 //!
-//! Each rate is stored as the time up to which its allowance has been consumed. Charging a request moves that
-//! time forward, and a request has to wait while that time is in the future.
+//! Each rate has a token bucket. Charging a request may leave the bucket in debt, and later requests have to
+//! wait until that debt is repaid.
 //!
 //! # Invariants
 //!
@@ -19,7 +19,7 @@ use tracing::warn;
 
 use crate::config::fair_share::Limit;
 use crate::limits::{BURST_MS, LIMIT_LOG_INTERVAL_MS, RATE_WINDOW_MS, RESERVED_AHEAD_MS};
-use crate::types::{Instant, OnceEvery};
+use crate::types::{Frequency, Instant, IntervalLimiter, Rate, TokenBucket};
 
 /// The cost of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -40,7 +40,7 @@ pub struct ActiveLimit {
     /// The number of requests and connections that were refused.
     pub refused: AtomicU64,
     /// Rate limiters for the log lines about delays (index 0) and about refusals (index 1).
-    log_limiters: [OnceEvery; 2],
+    log_limiters: [IntervalLimiter; 2],
 }
 
 impl ActiveLimit {
@@ -53,7 +53,9 @@ impl ActiveLimit {
     /// same kind was logged recently.
     pub fn record_reached(&self, who: &str, what: &str, refused: bool, now: Instant) {
         if refused { &self.refused } else { &self.delayed }.fetch_add(1, Ordering::Relaxed);
-        if !self.log_limiters[usize::from(refused)].try_acquire(now, LIMIT_LOG_INTERVAL_MS) {
+        if !self.log_limiters[usize::from(refused)]
+            .allow(Frequency::once_every_ms(LIMIT_LOG_INTERVAL_MS), now)
+        {
             return;
         }
         let (delayed, refused) = (self.delayed.load(Ordering::Relaxed), self.refused.load(Ordering::Relaxed));
@@ -61,20 +63,9 @@ impl ActiveLimit {
     }
 }
 
-/// The time up to which the allowance of a rate has been consumed.
-#[derive(Debug, Default)]
-struct UsedUntil(Instant);
-
-impl UsedUntil {
-    /// Consumes `n` units. Does nothing if the rate is unlimited (`per_second` is `None`).
-    fn add(&mut self, n: u64, per_second: Option<u64>, now: Instant) {
-        let Some(per_second) = per_second.filter(|_| n > 0) else { return };
-        // Unused allowance from more than `BURST_MS` ago is forfeited.
-        let saved = Instant::from_millis(now.millis().saturating_sub(BURST_MS));
-        let nanos = u128::from(n) * 1_000_000_000 / u128::from(per_second);
-        let worth = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        self.0 = self.0.max(saved) + worth;
-    }
+/// Returns the bucket rate for an allowance, or `None` if it is unlimited.
+fn bucket_rate(per_second: Option<u64>) -> Option<Rate> {
+    per_second.map(|per_second| Rate::with_burst_time(per_second, Duration::from_millis(BURST_MS)))
 }
 
 /// The costs that were charged in the current period of [`RATE_WINDOW_MS`] and in the previous one. They are
@@ -100,9 +91,9 @@ impl RecentCosts {
 #[derive(Debug, Default)]
 struct MeterState {
     recent: RecentCosts,
-    reads: UsedUntil,
-    writes: UsedUntil,
-    bytes: UsedUntil,
+    reads: TokenBucket,
+    writes: TokenBucket,
+    bytes: TokenBucket,
 }
 
 /// Measures the use by one subject of a limit.
@@ -126,18 +117,25 @@ impl Meter {
     /// Returns how long a request with this cost has to wait. Only the rates that the request uses are
     /// considered.
     pub fn wait(&self, cost: &Cost, now: Instant) -> Duration {
+        let allowances = &self.rule.limit.allowances;
         let used = self.used.lock();
-        let rates = [(cost.reads, &used.reads), (cost.writes, &used.writes), (cost.bytes, &used.bytes)];
-        let waits = rates.into_iter().filter(|(n, _)| *n > 0).map(|(_, until)| until.0.since(now));
-        waits.max().unwrap_or_default()
+        [
+            (cost.reads, used.reads, allowances.reads),
+            (cost.writes, used.writes, allowances.writes),
+            (cost.bytes, used.bytes, allowances.bytes),
+        ]
+        .into_iter()
+        .filter(|(tokens, ..)| *tokens > 0)
+        .filter_map(|(_, bucket, allowance)| Some(bucket.wait(bucket_rate(allowance)?, now)))
+        .max()
+        .unwrap_or_default()
     }
 
     /// Returns whether the whole allowance is available, so that a new meter would behave the same as this
     /// one.
     pub fn has_full_allowance(&self, now: Instant) -> bool {
         let used = self.used.lock();
-        let latest = used.reads.0.max(used.writes.0).max(used.bytes.0);
-        latest.millis() <= now.millis().saturating_sub(BURST_MS)
+        [used.reads, used.writes, used.bytes].iter().all(|bucket| bucket.time_until_full(now).is_zero())
     }
 
     /// Returns the use per second during the last complete period.
@@ -157,13 +155,19 @@ impl Meter {
         used.recent.current.reads += cost.reads;
         used.recent.current.writes += cost.writes;
         used.recent.current.bytes += cost.bytes;
-        used.reads.add(cost.reads, figures.reads, now);
-        used.writes.add(cost.writes, figures.writes, now);
-        used.bytes.add(cost.bytes, figures.bytes, now);
+        let take = |bucket: &mut TokenBucket, tokens: u64, allowance: Option<u64>| {
+            if let Some(rate) = bucket_rate(allowance).filter(|_| tokens > 0) {
+                bucket.take(tokens, rate, now);
+            }
+        };
+        take(&mut used.reads, cost.reads, figures.reads);
+        take(&mut used.writes, cost.writes, figures.writes);
+        take(&mut used.bytes, cost.bytes, figures.bytes);
         // The size of a reply is not known in advance, so it is charged afterwards. Cap the resulting debt,
         // so that one large reply cannot block the subject for minutes.
-        let latest = now + Duration::from_millis(RESERVED_AHEAD_MS);
-        used.bytes.0 = used.bytes.0.min(latest);
+        if let Some(rate) = bucket_rate(figures.bytes) {
+            used.bytes.cap_debt(Duration::from_millis(RESERVED_AHEAD_MS), rate, now);
+        }
     }
 }
 
