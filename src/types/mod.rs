@@ -4,6 +4,7 @@
 //! they are parsed once, where the input arrives, and cannot be mixed up afterwards.
 
 pub mod acl;
+pub mod calendar;
 pub mod decision;
 pub mod der;
 pub mod generation;
@@ -14,6 +15,7 @@ pub mod mode;
 pub mod mutant;
 pub mod path;
 pub mod process;
+pub mod rate_limit;
 pub mod role;
 pub mod session_end;
 pub mod stages;
@@ -29,9 +31,10 @@ pub use generation::Generation;
 pub use ids::{ConnId, LinkId, ServerId, SessionId};
 pub(crate) use invariant::invariant;
 pub use mode::{CreateMode, Owner};
+pub use rate_limit::{Frequency, IntervalLimiter, Rate, TokenBucket};
 pub use role::ServerRole;
 pub use session_end::SessionEnd;
 pub use stat::{Stat, StatPersisted};
-pub use time::{Instant, Now, OnceEvery};
+pub use time::{Instant, Now};
 pub use usage::{Subtree, Usage};
 pub use zxid::Zxid;
