@@ -278,7 +278,7 @@ impl Connector for BufferingConnector {
     fn connect<'a>(
         &'a self,
         server: &'a HostPort,
-    ) -> stream::Boxed<'a, std::io::Result<Box<dyn stream::ByteStream>>> {
+    ) -> stream::BoxFuture<'a, std::io::Result<Box<dyn stream::ByteStream>>> {
         Box::pin(async move {
             let socket = TcpStream::connect((server.host.as_str(), server.port)).await?;
             Ok(Box::new(tokio::io::BufWriter::new(socket)) as Box<dyn stream::ByteStream>)
@@ -291,7 +291,7 @@ async fn the_handshake_and_requests_are_flushed() {
     let (listener, mut config) = listen().await;
     config.connector = std::sync::Arc::new(BufferingConnector);
     let server = async {
-        let (mut served, _) = Served::grant(&listener).await;
+        let (mut served, _) = ServerConnection::grant(&listener).await;
         let (xid, op, _) = served.request().await;
         assert_eq!(op, OpCode::Delete);
         served.error(xid, Code::NoNode).await;
