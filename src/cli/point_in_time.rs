@@ -24,6 +24,7 @@ use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, Record, SubTxn, Txn, kind};
 use crate::types::{Acl, Zxid};
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::convert::Infallible;
 use std::ops::{Bound, ControlFlow};
 
 /// The snapshot and the range of transactions from which a state is rebuilt.
@@ -71,11 +72,13 @@ impl ReplayRange {
 struct DiscardingVisitor;
 
 impl SnapshotVisitor for DiscardingVisitor {
-    fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
         Ok(())
     }
 
-    fn node(&mut self, _: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, _: &SnapshotNode<'_>) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -203,6 +206,8 @@ struct SelectiveLoader<'a, W> {
 }
 
 impl<W: ZnodeSelector> SnapshotVisitor for SelectiveLoader<'_, W> {
+    type Error = String;
+
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         for (id, list) in head.acls {
             self.tree.acl(id, list.clone());
@@ -312,11 +317,13 @@ impl TouchedPaths {
 struct EphemeralCollector<'t>(&'t mut TouchedPaths);
 
 impl SnapshotVisitor for EphemeralCollector<'_> {
-    fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), Infallible> {
         if self.0.closed_without_paths.contains(&node.stat.ephemeral_owner) {
             self.0.add(node.path);
         }

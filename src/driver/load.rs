@@ -7,7 +7,7 @@ use super::exact::ExactFrom;
 use crate::disk::{Disk, Durable};
 use crate::limits::PROGRESS_EVERY;
 use crate::replica::member::Integrity;
-use crate::replica::{DigestDifference, Rebuild, RecoveredDatabase};
+use crate::replica::{DigestDifference, Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::ZxidDigest;
 use crate::storage::names::SnapshotFile;
 use crate::storage::{
@@ -125,12 +125,14 @@ impl<'a> DiskLoader<'a> {
 }
 
 impl SnapshotVisitor for DiskLoader<'_> {
-    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), String> {
+    type Error = RebuildError;
+
+    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), RebuildError> {
         self.rebuild.head(head);
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Znodes);
         self.rebuild.node(node)
     }
@@ -144,7 +146,7 @@ impl DatabaseLoader for DiskLoader<'_> {
         self.count = 0;
     }
 
-    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String> {
+    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), RebuildError> {
         // A fuzzy snapshot from a ZooKeeper leader is exact only from a later transaction onwards. If that
         // transaction was recorded for this snapshot, its digest replaces the one in the trailer.
         let exact = self.exact.filter(|exact| exact.snapshot == info.zxid).map(|exact| exact.digest);
@@ -165,9 +167,9 @@ impl DatabaseLoader for DiskLoader<'_> {
         EmptySnapshot { head, nodes, digest }
     }
 
-    fn txn(&mut self, record: Record) -> std::result::Result<(), String> {
+    fn txn(&mut self, record: Record) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Transactions);
-        self.rebuild.apply(&record)?;
+        self.rebuild.apply(&record);
         if self.window_limit > 0 {
             if self.window.len() == self.window_limit {
                 self.window.pop_front();

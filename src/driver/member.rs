@@ -335,10 +335,10 @@ impl<D: Disk> MemberWorker<D> {
             // The next two copies are only a precaution, so an error is reported but does not fail the
             // storage.
             DiskOp::CopyIfPossible(last) => Ok(DiskDone::TailSaved(
-                self.worker.storage().preserve_before_resync(last).map_err(|e| e.to_string()),
+                self.worker.storage().preserve_before_resync(last).map_err(Into::into),
             )),
             DiskOp::SaveTail(ref tail) => {
-                Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(|e| e.to_string())))
+                Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(Into::into)))
             }
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),
@@ -346,7 +346,7 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker
                     .storage()
                     .write_text_file(&evidence.file_name(), &evidence.report())
-                    .map_err(|e| e.to_string()),
+                    .map_err(Into::into),
             )),
             // The queue is processed in order, so every earlier operation has been completed or dropped, and
             // `last` is final.

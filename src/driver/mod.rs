@@ -38,7 +38,7 @@ pub use load::{
 };
 pub use member::{MemberWorker, MemberWorkerConfig};
 pub use policy::{SnapshotPolicy, SplitMix64};
-pub use receive::{SnapshotReceiveError, SnapshotReceiver, StagedSnapshot};
+pub use receive::{InvalidSnapshot, SnapshotReceiveError, SnapshotReceiver, StagedSnapshot};
 pub use search::LogSearch;
 pub use send::{LogSender, SnapshotSendError, SnapshotSender};
 pub use snapshot::SnapshotJob;

@@ -15,8 +15,9 @@
 //! * Any bytes after the signature are left in the caller's buffer.
 
 use crate::disk::Disk;
+use crate::jute::{JuteError, Reader};
 use crate::limits::SNAPSHOT_RECORD_BYTES;
-use crate::replica::{Rebuild, RecoveredDatabase};
+use crate::replica::{Rebuild, RebuildError, RecoveredDatabase};
 use crate::storage::{SnapshotTrailers, SnapshotWriter, StorageError, StorageRules, ZxidDigest};
 use crate::tree::TreeConfig;
 use crate::txn::DIGEST_VERSION;
@@ -24,30 +25,33 @@ use crate::txn::measure::{self, Measure};
 use crate::txn::snapshot::{self, SnapshotHead};
 use crate::types::{Acl, LinkId, Zxid};
 use bytes::{Buf, BytesMut};
-use std::fmt;
 use std::path::Path;
 
 /// The reason why a snapshot could not be received.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SnapshotReceiveError {
-    /// The peer sent data that is not a valid snapshot.
-    Peer(String),
+    #[error("peer: the leader sent an invalid snapshot: {0}")]
+    Peer(InvalidSnapshot),
     /// The snapshot could not be written to disk.
+    #[error(transparent)]
     Disk(StorageError),
 }
 
-impl fmt::Display for SnapshotReceiveError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SnapshotReceiveError::Peer(what) => {
-                write!(f, "peer: the leader sent an invalid snapshot: {what}")
-            }
-            SnapshotReceiveError::Disk(e) => e.fmt(f),
-        }
-    }
+/// What is wrong with the snapshot that a peer has sent.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum InvalidSnapshot {
+    #[error("a record of {0} bytes exceeds the size limit")]
+    RecordTooLarge(usize),
+    /// The length of a record cannot be determined (see [`Measure::Invalid`]).
+    #[error("{0}")]
+    Framing(String),
+    #[error(transparent)]
+    Encoding(#[from] JuteError),
+    #[error(transparent)]
+    Contents(#[from] RebuildError),
+    #[error("the data ends before the signature")]
+    Truncated,
 }
-
-impl std::error::Error for SnapshotReceiveError {}
 
 /// A snapshot that has been received completely and is ready to be installed.
 pub struct StagedSnapshot<D: Disk> {
@@ -176,13 +180,13 @@ impl<D: Disk> SnapshotReceiver<D> {
             let len = match measured {
                 Measure::Complete(len) => len,
                 Measure::NeedMore(need) if need > SNAPSHOT_RECORD_BYTES => {
-                    return Err(SnapshotReceiveError::Peer(format!(
-                        "a record of {need} bytes exceeds the size limit"
-                    )));
+                    return Err(SnapshotReceiveError::Peer(InvalidSnapshot::RecordTooLarge(need)));
                 }
                 // The record is incomplete. It stays in the caller's buffer until more data arrives.
                 Measure::NeedMore(_) => return Ok((at, at)),
-                Measure::Invalid(what) => return Err(SnapshotReceiveError::Peer(what)),
+                Measure::Invalid(what) => {
+                    return Err(SnapshotReceiveError::Peer(InvalidSnapshot::Framing(what)));
+                }
             };
             let record = rest.get(..len).unwrap_or(&[]);
             // The signature exists only on the wire, so it is consumed but not written to the file.
@@ -196,21 +200,20 @@ impl<D: Disk> SnapshotReceiver<D> {
     }
 
     /// Decodes one complete record, and adds its contents to the new database.
-    fn apply_record(&mut self, record: &[u8]) -> Result<(), String> {
-        let mut r = crate::jute::Reader::new(record);
-        let bad = |e: crate::jute::JuteError| e.to_string();
+    fn apply_record(&mut self, record: &[u8]) -> Result<(), InvalidSnapshot> {
+        let mut r = Reader::new(record);
         self.next = match self.next {
-            NextRecord::SessionCount => sessions(r.i32().map_err(bad)?),
+            NextRecord::SessionCount => sessions(r.i32()?),
             NextRecord::Session(left) => {
-                self.sessions.push(snapshot::decode_session(&mut r).map_err(bad)?);
+                self.sessions.push(snapshot::decode_session(&mut r)?);
                 sessions(left as i32 - 1)
             }
-            NextRecord::AclCount => acls(r.i32().map_err(bad)?),
+            NextRecord::AclCount => acls(r.i32()?),
             NextRecord::Acl(left) => {
-                self.acls.push(snapshot::decode_acl(&mut r).map_err(bad)?);
+                self.acls.push(snapshot::decode_acl(&mut r)?);
                 acls(left as i32 - 1)
             }
-            NextRecord::Node => match snapshot::decode_node(&mut r).map_err(bad)? {
+            NextRecord::Node => match snapshot::decode_node(&mut r)? {
                 Some(node) => {
                     self.nodes += 1;
                     self.rebuild.node(&node)?;
@@ -238,10 +241,10 @@ impl<D: Disk> SnapshotReceiver<D> {
     pub fn finish(self) -> Result<StagedSnapshot<D>, SnapshotReceiveError> {
         let SnapshotReceiver { writer, mut rebuild, tree, last_zxid, next, .. } = self;
         if next != NextRecord::Done {
-            return Err(SnapshotReceiveError::Peer("the data ends before the signature".to_owned()));
+            return Err(SnapshotReceiveError::Peer(InvalidSnapshot::Truncated));
         }
         let zxid = writer.zxid();
-        rebuild.end_snapshot(zxid, None).map_err(SnapshotReceiveError::Peer)?;
+        rebuild.end_snapshot(zxid, None).map_err(|e| SnapshotReceiveError::Peer(e.into()))?;
         let recovered = rebuild.finish();
         // The stream has no trailers, so the digest for the file is computed from the new tree.
         let digest = tree.digest.then(|| {

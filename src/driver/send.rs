@@ -18,27 +18,14 @@ use crate::storage::log::iter::LogIter;
 use crate::storage::{LogReader, StorageError};
 use crate::txn::snapshot::encode_signature;
 use crate::types::Zxid;
-use std::fmt;
 use std::sync::Arc;
 
 /// The reason why a snapshot could not be sent completely.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SnapshotSendError {
-    /// The tree was replaced while its snapshot was being sent.
+    #[error("the local database was replaced while a snapshot of it was being sent")]
     Replaced,
 }
-
-impl fmt::Display for SnapshotSendError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SnapshotSendError::Replaced => {
-                f.write_str("the local database was replaced while a snapshot of it was being sent")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SnapshotSendError {}
 
 /// Encodes a snapshot for a learner, one chunk at a time.
 #[derive(Debug)]

@@ -439,7 +439,7 @@ fn the_digests_of_a_fuzzy_snapshot_are_checked_only_from_newleader_on() {
         if let Txn::Create(create) = &mut record.txn {
             create.parent_cversion = zxid.counter() as i32;
         }
-        rebuild.apply(&record).unwrap();
+        rebuild.apply(&record);
         let digest = rebuild.digest().unwrap();
         record.digest = Some(crate::txn::TxnDigest { version: crate::txn::DIGEST_VERSION, digest });
         digested.push(DiskOp::Append(Proposal { zxid, bytes: record.to_bytes().into() }));

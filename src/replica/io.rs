@@ -13,6 +13,10 @@ use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
 
+/// Why a copy for the operator could not be saved. The error comes from the storage layer, which this module
+/// does not depend on.
+pub type SaveError = Box<dyn std::error::Error + Send + Sync>;
+
 /// An operation for the disk thread.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskOp {
@@ -91,13 +95,12 @@ pub enum DiskDone {
         link: LinkId,
         view: LogView,
     },
-    /// The result of [`DiskOp::SaveDivergence`]: the path of the file, or an error message.
-    DivergenceSaved(Result<PathBuf, String>),
+    /// The result of [`DiskOp::SaveDivergence`]: the path of the file.
+    DivergenceSaved(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::Preserve`] or [`DiskOp::Copy`]: the path of the copy.
     Preserved(PathBuf),
-    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions,
-    /// or an error message.
-    TailSaved(Result<PathBuf, String>),
+    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions.
+    TailSaved(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::Settle`].
     Settled {
         /// The end of the log. No write is in flight.

@@ -79,7 +79,7 @@ pub use conn::login::{
 pub use conn::{AfterSend, Conn, ConnPhase, ConnStats, Wake};
 pub use digest_state::Divergence;
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
-pub use io::{DiskDone, DiskOp};
+pub use io::{DiskDone, DiskOp, SaveError};
 pub use lease::Contact;
 pub use node::{BadProposal, CannotPropose, Node};
 pub use observe::{
@@ -87,7 +87,7 @@ pub use observe::{
     SessionQueueStats, TimedWork,
 };
 pub use read::listing::prepare;
-pub use recovery::{DigestDifference, Rebuild};
+pub use recovery::{DigestDifference, Rebuild, RebuildError};
 pub use request::Request;
 pub use role::{LearnerLink, ToLeader};
 pub use shared::Shared;

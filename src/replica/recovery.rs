@@ -15,7 +15,7 @@
 
 use super::digest_check::{DigestCheck, DigestVerdict};
 use super::input::RecoveredDatabase;
-use crate::tree::{Changes, Tree, TreeBuilder, TreeConfig};
+use crate::tree::{Changes, LoadError, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record, Txn};
 use crate::types::{Zxid, mutant};
@@ -30,6 +30,15 @@ pub struct DigestDifference {
     pub recorded: i64,
     /// The digest of the rebuilt tree.
     pub computed: i64,
+}
+
+/// Why the contents of a snapshot do not form a tree.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RebuildError {
+    #[error("a znode was read before the start of the snapshot")]
+    NotBegun,
+    #[error(transparent)]
+    Tree(#[from] LoadError),
 }
 
 /// The replicated state while it is being rebuilt.
@@ -81,10 +90,10 @@ impl Rebuild {
     }
 
     /// Adds one znode of the snapshot. Its parent must have been added already.
-    pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+    pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), RebuildError> {
         match &mut self.builder {
-            Some(builder) => builder.node(node).map_err(|e| e.to_string()),
-            None => Err("a znode was read before the start of the snapshot".into()),
+            Some(builder) => Ok(builder.node(node)?),
+            None => Err(RebuildError::NotBegun),
         }
     }
 
@@ -92,9 +101,9 @@ impl Rebuild {
     ///
     /// `zxid` is the zxid in the snapshot's file name. `digest` is its trailer, which consists of a zxid, the
     /// digest version and the digest.
-    pub fn end_snapshot(&mut self, zxid: Zxid, digest: Option<(Zxid, i32, i64)>) -> Result<(), String> {
+    pub fn end_snapshot(&mut self, zxid: Zxid, digest: Option<(Zxid, i32, i64)>) -> Result<(), RebuildError> {
         let Some(builder) = self.builder.take() else { return Ok(()) };
-        let mut tree = builder.finish(zxid).map_err(|e| e.to_string())?;
+        let mut tree = builder.finish(zxid)?;
         tree.ensure_config_node();
         // A trailer with the zxid 0 is a placeholder, and a digest of another version cannot be compared.
         self.trailer = digest
@@ -120,7 +129,7 @@ impl Rebuild {
     }
 
     /// Applies the next transaction.
-    pub fn apply(&mut self, record: &Record) -> Result<(), String> {
+    pub fn apply(&mut self, record: &Record) {
         let config = self.config;
         let tree = self.tree.get_or_insert_with(|| Tree::new(config));
         let zxid = record.header.zxid;
@@ -154,7 +163,6 @@ impl Rebuild {
             }
             _ => {}
         }
-        Ok(())
     }
 
     /// Compares the tree with the trailer's digest once the state has reached the trailer's zxid. From then
@@ -224,7 +232,7 @@ mod tests {
         let mut rebuild = Rebuild::new(TreeConfig::default());
         rebuild.trailer = Some((Zxid(1), 7));
         for (zxid, digest) in (1..).zip(behind) {
-            rebuild.apply(&session(zxid, *digest)).unwrap();
+            rebuild.apply(&session(zxid, *digest));
         }
         rebuild.differences().iter().map(|d| d.recorded).collect()
     }

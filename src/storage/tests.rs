@@ -12,6 +12,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
 use crate::types::{Acl, StatPersisted, Zxid};
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 /// A test database that consists of the list of applied zxids. Its snapshots have one node per zxid.
@@ -23,11 +24,13 @@ struct List {
 }
 
 impl SnapshotVisitor for List {
-    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), Infallible> {
         assert_eq!(head, SnapshotHead { sessions: vec![(7, 4000)], acls: vec![(1, vec![Acl::open()])] });
         Ok(())
     }
-    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), Infallible> {
         self.zxids.push(node.stat.czxid);
         Ok(())
     }
@@ -37,7 +40,7 @@ impl DatabaseLoader for List {
     fn begin(&mut self, _: &SnapshotFile) {
         *self = List::default();
     }
-    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String> {
+    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), Infallible> {
         self.base = Some(info.zxid);
         Ok(())
     }
@@ -45,7 +48,7 @@ impl DatabaseLoader for List {
         self.fresh = true;
         EmptySnapshot { head: head(), nodes: nodes(&[]), digest: None }
     }
-    fn txn(&mut self, record: Record) -> std::result::Result<(), String> {
+    fn txn(&mut self, record: Record) -> std::result::Result<(), Infallible> {
         self.zxids.push(record.header.zxid.0);
         Ok(())
     }

@@ -78,6 +78,8 @@ pub fn snapshot<D: Disk>(writer: SnapshotWriter<D>, zxids: &[i64]) -> Result<(),
 }
 
 impl SnapshotVisitor for Database {
+    type Error = String;
+
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         let right = head == SnapshotHead { sessions: vec![(7, 4000)], acls: vec![(1, vec![Acl::open()])] };
         if right { Ok(()) } else { Err(format!("head of a snapshot: {head:?}")) }

@@ -89,6 +89,8 @@ struct Again {
 }
 
 impl SnapshotVisitor for Again {
+    type Error = String;
+
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         encode_head(&head.sessions, &head.acls, &mut self.head);
         Ok(())

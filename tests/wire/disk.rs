@@ -147,6 +147,8 @@ struct Collected {
 }
 
 impl SnapshotVisitor for Collected {
+    type Error = String;
+
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.head = head;
         Ok(())

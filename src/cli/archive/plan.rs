@@ -24,6 +24,7 @@ use crate::storage::{StorageError, StorageErrorKind};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{self, TxnDigest};
 use crate::types::Zxid;
+use std::convert::Infallible;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -265,11 +266,13 @@ pub struct MaxZxidVisitor<'p> {
 }
 
 impl SnapshotVisitor for MaxZxidVisitor<'_> {
-    fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), Infallible> {
         let s = &node.stat;
         self.zxid = self.zxid.max(Zxid(s.czxid.max(s.mzxid).max(s.pzxid)));
         // This approximates the size of the znode's record, with 80 bytes for the fixed-size fields.

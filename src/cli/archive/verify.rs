@@ -23,6 +23,7 @@ use crate::txn;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
 use sha2::{Digest as _, Sha256};
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -93,11 +94,13 @@ fn member_error(name: &str, e: StorageError) -> CommandError {
 struct NoopVisitor;
 
 impl SnapshotVisitor for NoopVisitor {
-    fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
         Ok(())
     }
 
-    fn node(&mut self, _: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, _: &SnapshotNode<'_>) -> Result<(), Infallible> {
         Ok(())
     }
 }

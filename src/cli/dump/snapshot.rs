@@ -11,7 +11,7 @@ use super::{DumpError, snapshot_file};
 use crate::cli::point_in_time::for_each_znode;
 use crate::os::disk::RealDisk;
 use crate::storage::snapshot::{SnapshotVisitor, read_snapshot};
-use crate::tree::{NodeView, Tree, TreeBuilder, TreeConfig};
+use crate::tree::{LoadError, NodeView, Tree, TreeBuilder, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::java::java_date;
 use crate::types::{StatPersisted, Zxid};
@@ -28,7 +28,9 @@ struct SnapshotContents {
 }
 
 impl SnapshotVisitor for SnapshotContents {
-    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+    type Error = LoadError;
+
+    fn head(&mut self, head: SnapshotHead) -> Result<(), LoadError> {
         self.sessions = head.sessions;
         for (id, list) in head.acls {
             self.tree.acl(id, list);
@@ -36,8 +38,8 @@ impl SnapshotVisitor for SnapshotContents {
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
-        self.tree.node(node).map_err(|e| e.to_string())
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), LoadError> {
+        self.tree.node(node)
     }
 }
 

@@ -5,7 +5,7 @@
 //! resulting tree. The work is done by `Rebuild`, the same code that a server runs at startup.
 
 use crate::cli::progress::Progress;
-use crate::replica::{DigestDifference, Rebuild};
+use crate::replica::{DigestDifference, Rebuild, RebuildError};
 use crate::storage::{DatabaseLoader, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor};
 use crate::tree::TreeConfig;
 use crate::txn::Record;
@@ -50,13 +50,15 @@ impl<'a> FsckLoader<'a> {
 }
 
 impl SnapshotVisitor for FsckLoader<'_> {
-    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+    type Error = RebuildError;
+
+    fn head(&mut self, head: SnapshotHead) -> Result<(), RebuildError> {
         self.sessions = head.sessions.len();
         self.rebuild.head(head);
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), RebuildError> {
         // The fixed part of a serialized znode is 76 bytes: two length prefixes, the ACL ID and the stat.
         self.bytes += (node.path.len() + node.data.map_or(0, <[u8]>::len) + 76) as u64;
         self.nodes += 1;
@@ -74,7 +76,7 @@ impl DatabaseLoader for FsckLoader<'_> {
         self.rebuild.begin_snapshot();
     }
 
-    fn loaded(&mut self, info: &SnapshotInfo) -> Result<(), String> {
+    fn loaded(&mut self, info: &SnapshotInfo) -> Result<(), RebuildError> {
         let trailer = info.digest.map(|d| (d.zxid, d.version, d.digest));
         self.rebuild.end_snapshot(info.zxid, trailer)
     }
@@ -84,7 +86,8 @@ impl DatabaseLoader for FsckLoader<'_> {
         EmptySnapshot { head, nodes, digest: None }
     }
 
-    fn txn(&mut self, record: Record) -> Result<(), String> {
-        self.rebuild.apply(&record)
+    fn txn(&mut self, record: Record) -> Result<(), RebuildError> {
+        self.rebuild.apply(&record);
+        Ok(())
     }
 }

@@ -8,6 +8,7 @@ use super::io::{MemberOutput, RoleChange};
 use super::last_copy::{CommittedBound, HistoryState};
 use super::links::MemberOutbox;
 use super::random::Random;
+use super::reasons::RoleChangeReason;
 use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
 use super::transfer::TransferRequest;
@@ -15,7 +16,6 @@ use crate::config::quorum::Ensemble;
 use crate::replica::Node;
 use crate::types::{ServerId, ServerRole, Zxid, mutant};
 use crate::zab::{DurableState, Election, Membership};
-use std::fmt::Display;
 
 /// The state that all phases share. The member passes it to the current phase with every call.
 ///
@@ -55,9 +55,9 @@ pub(super) struct ConfigActivation {
 
 impl MemberContext {
     /// Reports to the I/O layer that the member has no leader and serves no clients.
-    pub fn report_no_leader(&mut self, role: ServerRole, why: impl Display) {
+    pub fn report_no_leader(&mut self, role: ServerRole, why: impl Into<RoleChangeReason>) {
         let epoch = *self.promises.current_epoch.get();
-        self.report(RoleChange { role, leader: None, epoch, serving: false, why: why.to_string() });
+        self.report(RoleChange { role, leader: None, epoch, serving: false, why: why.into() });
     }
 
     pub fn report(&mut self, change: RoleChange) {

@@ -5,6 +5,7 @@
 
 use super::last_copy::LastCopyWarning;
 use super::links::OpenSnapshot;
+use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use crate::config::quorum::Ensemble;
 use crate::peer::{Heartbeat, Notification, Packet};
 use crate::replica::{DiskDone, DiskOp, Input};
@@ -79,11 +80,7 @@ pub enum MemberOutput {
     Send { link: LinkId, item: LinkItem },
     /// Close a link after everything queued for it has been sent. The member does not expect a
     /// [`MemberInput::LinkDown`] for it.
-    Hangup {
-        link: LinkId,
-        /// The reason, for log messages.
-        why: String,
-    },
+    Hangup { link: LinkId, why: LinkEnd },
     /// Add an operation to the disk's queue.
     Disk(DiskOp),
     /// The role has changed.
@@ -96,8 +93,9 @@ pub enum MemberOutput {
         /// Whether the configuration is committed. Otherwise it is only proposed.
         active: bool,
     },
-    /// The result of [`MemberInput::Transfer`] or [`MemberInput::Stop`].
-    Transferred(Result<(), String>),
+    /// The result of [`MemberInput::Transfer`] or [`MemberInput::Stop`]. Each request gets exactly one
+    /// result, in the order of the requests, except for [`TransferError::EarlierRequestPending`].
+    Transferred(Result<(), TransferError>),
     /// The result of [`MemberInput::Promote`].
     Promoted(PromotionReport),
 }
@@ -129,6 +127,5 @@ pub struct RoleChange {
     pub epoch: u32,
     /// Whether the member serves clients. Without a leader, this is true only in read-only mode.
     pub serving: bool,
-    /// The reason, for log messages.
-    pub why: String,
+    pub why: RoleChangeReason,
 }

@@ -4,13 +4,15 @@ use super::last_copy::LeaderRefusal;
 use crate::peer::PeerState;
 use crate::replica::{BadProposal, CannotPropose, Divergence};
 use crate::types::{Generation, ServerId};
+use crate::zab::leader::{QuorumLoss, StepDownReason};
+use crate::zab::learner::LeaveReason;
 use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::VecDeque;
 
-/// The reason why a member has no role. Code branches only on the variant. A string inside a variant is for
-/// log messages.
+/// The reason why a member has no role. Code branches only on the variant. A string inside a variant is a
+/// message from the I/O layer, and is only logged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(super) enum RoleEnd {
+pub enum RoleEnd {
     /// The member has not had a role yet.
     #[error("the server is starting")]
     Started,
@@ -56,19 +58,19 @@ pub(super) enum RoleEnd {
     #[error("nothing was received from {0} within peerSilenceMs")]
     MasterSilent(ServerId),
     /// The ZAB learner gave up, for example because the leader timed out or sent an unexpected packet.
-    #[error("{0}")]
-    LeftLeader(String),
+    #[error(transparent)]
+    LeftLeader(LeaveReason),
     #[error(transparent)]
     BadProposal(BadProposal),
     /// The leader lacks transactions that this member knows to be committed.
     #[error(transparent)]
     Refused(LeaderRefusal),
     /// The leader could not gather a quorum, or lost it later.
-    #[error("{0}")]
-    NoQuorum(String),
+    #[error(transparent)]
+    NoQuorum(QuorumLoss),
     /// The ZAB leader stepped down for another reason, such as a completed leadership transfer.
-    #[error("{0}")]
-    SteppedDown(String),
+    #[error(transparent)]
+    SteppedDown(StepDownReason),
     #[error(transparent)]
     CannotPropose(CannotPropose),
 }

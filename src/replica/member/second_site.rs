@@ -23,8 +23,8 @@ pub(super) struct SecondSite {
 }
 
 /// The reason why the winner of an election must not become the leader.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-pub(super) enum MustNotLead {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum MustNotLead {
     #[error(
         "this member cannot lead because all epochs of this generation are used up; promote the other site"
     )]

@@ -3,8 +3,10 @@
 
 use super::io::MemberOutput;
 use super::links::MemberOutbox;
+use super::reasons::TransferError;
+use super::role_end::RoleEnd;
 
-/// Ensures that a transfer or shutdown request is answered at most once. This state outlives the role,
+/// Ensures that each transfer or shutdown request gets its own answer. This state outlives the role,
 /// because a successful transfer ends the role.
 #[derive(Debug, Default)]
 pub(super) struct TransferRequest {
@@ -15,12 +17,22 @@ pub(super) struct TransferRequest {
 }
 
 impl TransferRequest {
-    pub fn begin(&mut self) {
+    /// Registers a transfer request. If an earlier request is still waiting for its result, rejects the new
+    /// one and returns `false`.
+    pub fn try_begin(&mut self, outbox: &mut MemberOutbox) -> bool {
+        if self.is_unanswered {
+            outbox.push(MemberOutput::Transferred(Err(TransferError::EarlierRequestPending)));
+            return false;
+        }
         self.is_unanswered = true;
+        true
     }
 
-    pub fn begin_shutdown(&mut self) {
-        self.begin();
+    /// Registers a shutdown request. A shutdown does not wait for a transfer that is in progress, so the
+    /// request for that transfer fails.
+    pub fn begin_shutdown(&mut self, outbox: &mut MemberOutbox) {
+        self.answer(Err(TransferError::Interrupted(RoleEnd::Stopping)), outbox);
+        self.is_unanswered = true;
         self.is_stopping = true;
     }
 
@@ -30,7 +42,7 @@ impl TransferRequest {
 
     /// Reports the outcome if a request is waiting for it. There is no request if the leader started the
     /// transfer itself because its disk is nearly full.
-    pub fn answer(&mut self, outcome: Result<(), String>, outbox: &mut MemberOutbox) {
+    pub fn answer(&mut self, outcome: Result<(), TransferError>, outbox: &mut MemberOutbox) {
         if std::mem::take(&mut self.is_unanswered) {
             outbox.push(MemberOutput::Transferred(outcome));
         }

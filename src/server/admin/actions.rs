@@ -42,9 +42,8 @@ pub fn transfer(front: &Front, to: Option<ServerId>) -> Result<(), String> {
     let core = front.core().ok_or("the server has not finished starting")?;
     let deadline = Instant::now() + ACTION_TIMEOUT;
     let epoch = status.role().epoch;
-    let outcome = status.subscribe_to_transfer();
-    core.push(CoreMessage::Member(MemberInput::Transfer { to }));
-    outcome.recv_timeout(ACTION_TIMEOUT).unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.to_owned()))?;
+    let outcome = status.request_transfer(|| core.push(CoreMessage::Member(MemberInput::Transfer { to })));
+    outcome.recv_timeout(ACTION_TIMEOUT).map_err(|_| TIMEOUT_MESSAGE)?.map_err(|e| e.to_string())?;
 
     // The outcome only says that this member is stepping down. Wait for the election that follows, because
     // the operator may stop this member as soon as the command returns.

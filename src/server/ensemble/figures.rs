@@ -251,7 +251,8 @@ mod tests {
     use crate::types::ServerId;
 
     fn change(role: ServerRole, serving: bool) -> RoleChange {
-        RoleChange { role, leader: Some(ServerId(1)), epoch: 1, serving, why: String::new() }
+        let why = crate::replica::member::RoleChangeReason::Elected;
+        RoleChange { role, leader: Some(ServerId(1)), epoch: 1, serving, why }
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         match output {
             MemberOutput::Role(change) => self.apply_role_change(&change),
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
-            MemberOutput::Transferred(outcome) => self.status.finish_transfer(&outcome),
+            MemberOutput::Transferred(outcome) => self.status.finish_transfer(outcome),
             MemberOutput::Promoted(report) => self.status.finish_promotion(report),
             MemberOutput::Warning(warning @ LastCopyWarning::Refused(_)) => error!("{warning}"),
             MemberOutput::Warning(warning) => warn!("{warning}"),
@@ -94,7 +94,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             }
             MemberOutput::Hangup { link, why } => {
                 self.learners.remove(link);
-                links.hangup(link, &why);
+                links.hangup(link, &why.to_string());
             }
             _ => {}
         }

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
 use crate::os::clock;
-use crate::replica::member::{MemberStatus, RoleChange};
+use crate::replica::member::{MemberStatus, RoleChange, TransferError};
 use crate::types::ServerRole;
 use crate::types::{Instant, ServerId, Zxid};
 use crate::zab::sites::PromotionReport;
@@ -67,14 +67,14 @@ pub struct EnsembleStatus {
     ensemble: Mutex<Arc<Ensemble>>,
     /// Empty unless this member is the leader.
     learners: Mutex<Vec<LearnerSummary>>,
-    /// Callers that are waiting for the result of a leadership transfer.
-    transfer_waiters: Mutex<Vec<Sender<TransferResult>>>,
+    /// Callers that are waiting for the result of a leadership transfer, oldest request first.
+    transfer_waiters: Mutex<VecDeque<Sender<TransferResult>>>,
     /// Callers that are waiting for the result of a promotion, oldest request first.
     promotions: Mutex<VecDeque<oneshot::Sender<PromotionReport>>>,
 }
 
-/// The result of a leadership transfer. The error says why it failed.
-pub type TransferResult = Result<(), String>;
+/// The result of a leadership transfer.
+pub type TransferResult = Result<(), TransferError>;
 
 impl EnsembleStatus {
     /// Creates the status of a member in the LOOKING state.
@@ -116,19 +116,28 @@ impl EnsembleStatus {
         *self.learners.lock() = learners;
     }
 
-    /// Returns a channel that receives the result of the next leadership transfer. Call this before
-    /// requesting the transfer, or the result may be missed.
-    pub fn subscribe_to_transfer(&self) -> Receiver<TransferResult> {
-        let (told, outcome) = channel();
-        self.transfer_waiters.lock().push(told);
+    /// Calls `ask`, which must queue one transfer or shutdown request for the core loop and return whether it
+    /// could. Returns a channel that receives the result.
+    pub fn request_transfer(&self, ask: impl FnOnce() -> bool) -> Receiver<TransferResult> {
+        let (sender, outcome) = channel();
+        // Results are matched to callers by order, as in `request_promotion`.
+        let mut waiting = self.transfer_waiters.lock();
+        if ask() {
+            waiting.push_back(sender);
+        }
         outcome
     }
 
-    /// Sends the result of a leadership transfer to all waiting callers.
-    pub fn finish_transfer(&self, outcome: &TransferResult) {
-        for told in self.transfer_waiters.lock().drain(..) {
+    /// Sends the result of a leadership transfer to the caller that requested it.
+    pub fn finish_transfer(&self, outcome: TransferResult) {
+        // While the oldest request is in progress, the member rejects later ones in the order of their arrival.
+        let position = match outcome {
+            Err(TransferError::EarlierRequestPending) => 1,
+            _ => 0,
+        };
+        if let Some(sender) = self.transfer_waiters.lock().remove(position) {
             // The caller may have stopped waiting.
-            let _ = told.send(outcome.clone());
+            let _ = sender.send(outcome);
         }
     }
 
@@ -200,5 +209,23 @@ impl EnsembleStatus {
             _ => "looking",
         };
         format!("{role} - {}", self.status().map_or("election", |status| status.phase))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_caller_receives_the_result_of_its_own_transfer_request() {
+        let ensemble = Ensemble::parse("server.1=127.0.0.1:2888:3888:participant\nversion=0", true).unwrap();
+        let status = EnsembleStatus::new(ServerId(1), &ensemble);
+        let [first, second, third] = [(); 3].map(|()| status.request_transfer(|| true));
+        status.finish_transfer(Err(TransferError::EarlierRequestPending));
+        status.finish_transfer(Ok(()));
+        status.finish_transfer(Err(TransferError::NotLeader));
+        assert_eq!(first.try_recv(), Ok(Ok(())));
+        assert_eq!(second.try_recv(), Ok(Err(TransferError::EarlierRequestPending)));
+        assert_eq!(third.try_recv(), Ok(Err(TransferError::NotLeader)));
     }
 }

@@ -31,7 +31,7 @@ use crate::driver::{HistoryLock, StagedSnapshot};
 use crate::limits::{RESTORE_ZXIDS, SNAPSHOT_STEP};
 use crate::os::clock;
 use crate::os::disk::RealDisk;
-use crate::replica::{Rebuild, RecoveredDatabase, Shared};
+use crate::replica::{Rebuild, RebuildError, RecoveredDatabase, Shared};
 use crate::storage::names::{SnapshotFile, TEMP_PREFIX};
 use crate::storage::snapshot::read_snapshot;
 use crate::storage::{Dirs, SnapshotTrailers, SnapshotVisitor, SnapshotWriter, StorageRules, ZxidDigest};
@@ -98,12 +98,14 @@ pub struct Restorer {
 struct RebuildVisitor(Rebuild);
 
 impl SnapshotVisitor for RebuildVisitor {
-    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+    type Error = RebuildError;
+
+    fn head(&mut self, head: SnapshotHead) -> Result<(), RebuildError> {
         self.0.head(head);
         Ok(())
     }
 
-    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), String> {
+    fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), RebuildError> {
         self.0.node(node)
     }
 }
@@ -156,7 +158,7 @@ impl Restorer {
             )
         })?;
         let digest = info.digest.map(|d| (d.zxid, d.version, d.digest));
-        rebuilding.0.end_snapshot(zxid, digest).map_err(|e| refuse(&e))?;
+        rebuilding.0.end_snapshot(zxid, digest).map_err(|e| refuse(&e.to_string()))?;
         if !rebuilding.0.differences().is_empty() {
             return Err(refuse("its digest does not match its znodes"));
         }

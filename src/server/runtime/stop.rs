@@ -132,8 +132,8 @@ impl RunningServer {
     fn become_follower(&self, status: &EnsembleStatus, limit: Duration) {
         let begun = clock::mono();
         let epoch = status.role().epoch;
-        let outcome = status.subscribe_to_transfer();
-        self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None }));
+        let outcome = status
+            .request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None })));
         if let Ok(Err(why)) = outcome.recv_timeout(limit) {
             return warn!("could not transfer the leadership before closing client connections: {why}");
         }
@@ -147,8 +147,8 @@ impl RunningServer {
     /// members do not have to wait for an election.
     fn give_up_role(&self) {
         let Some(ensemble_status) = self.front.ensemble_status() else { return };
-        let outcome = ensemble_status.subscribe_to_transfer();
-        self.inbox.push(CoreMessage::Member(MemberInput::Stop));
+        let outcome =
+            ensemble_status.request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Stop)));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
             Ok(Ok(())) => info!("this member has given up its role in the ensemble"),
             Ok(Err(why)) => warn!("could not transfer the leadership: {why}"),

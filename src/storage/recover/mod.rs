@@ -104,11 +104,11 @@ pub trait DatabaseLoader: SnapshotVisitor {
     fn begin(&mut self, snapshot: &SnapshotFile);
     /// Called after the whole snapshot has been read and its checksums verified. Returning an error rejects
     /// the snapshot as damaged.
-    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), String>;
+    fn loaded(&mut self, info: &SnapshotInfo) -> std::result::Result<(), Self::Error>;
     /// Called if there is no snapshot. Initializes an empty database and returns it in encoded form.
     fn fresh(&mut self) -> EmptySnapshot;
     /// Applies the next transaction after the snapshot. An error is reported as damage to the log.
-    fn txn(&mut self, record: Record) -> std::result::Result<(), String>;
+    fn txn(&mut self, record: Record) -> std::result::Result<(), Self::Error>;
 }
 
 /// The result of a successful recovery.
@@ -414,7 +414,7 @@ fn load_one<D: Disk, L: DatabaseLoader>(
     loader.begin(snapshot);
     let info = read_snapshot(disk, snapshot, loader)?;
     let told = loader.loaded(&info);
-    told.map_err(|e| StorageError::damage(&snapshot.path, 0, Some(info.zxid), e))?;
+    told.map_err(|e| StorageError::damage(&snapshot.path, 0, Some(info.zxid), e.to_string()))?;
     Ok(Some(info))
 }
 

@@ -16,6 +16,7 @@ use crate::storage::{committed, set_aside};
 use crate::txn::Record;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
+use std::convert::Infallible;
 use std::path::PathBuf;
 
 /// Describes a database that recovery rejects only because the server previously had a newer one.
@@ -73,11 +74,13 @@ pub fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
 struct NullLoader;
 
 impl SnapshotVisitor for NullLoader {
-    fn head(&mut self, _: SnapshotHead) -> std::result::Result<(), String> {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> std::result::Result<(), Infallible> {
         Ok(())
     }
 
-    fn node(&mut self, _: &SnapshotNode<'_>) -> std::result::Result<(), String> {
+    fn node(&mut self, _: &SnapshotNode<'_>) -> std::result::Result<(), Infallible> {
         Ok(())
     }
 }
@@ -85,7 +88,7 @@ impl SnapshotVisitor for NullLoader {
 impl DatabaseLoader for NullLoader {
     fn begin(&mut self, _: &SnapshotFile) {}
 
-    fn loaded(&mut self, _: &SnapshotInfo) -> std::result::Result<(), String> {
+    fn loaded(&mut self, _: &SnapshotInfo) -> std::result::Result<(), Infallible> {
         Ok(())
     }
 
@@ -93,7 +96,7 @@ impl DatabaseLoader for NullLoader {
         EmptySnapshot::default()
     }
 
-    fn txn(&mut self, _: Record) -> std::result::Result<(), String> {
+    fn txn(&mut self, _: Record) -> std::result::Result<(), Infallible> {
         Ok(())
     }
 }

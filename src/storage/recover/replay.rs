@@ -238,9 +238,9 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         if zxid <= self.base {
             return Ok(());
         }
-        let record = txn::decode(entry.bytes).map_err(|e| e.to_string());
-        let told = record.and_then(|r| self.loader.txn(r));
-        told.map_err(|e| StorageError::damage(path, entry.offset, Some(zxid), e))?;
+        let damage = |what: String| StorageError::damage(path, entry.offset, Some(zxid), what);
+        let record = txn::decode(entry.bytes).map_err(|e| damage(e.to_string()))?;
+        self.loader.txn(record).map_err(|e| damage(e.to_string()))?;
         self.last = zxid;
         self.delivered += 1;
         Ok(())

@@ -24,7 +24,7 @@ use crate::types::{Zxid, mutant};
 use simd_adler32::Adler32;
 use std::collections::BTreeSet;
 use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Size of a session record: the session id and the timeout.
 const SESSION_BYTES: usize = 8 + 4;
@@ -35,10 +35,13 @@ const NODE_TAIL_BYTES: usize = 8 + 60;
 /// Receives the records of a snapshot as they are read. An error returned by a method is reported as damage
 /// to the file.
 pub trait SnapshotVisitor {
+    /// Why the visitor rejects a record.
+    type Error: std::fmt::Display;
+
     /// Receives the sessions and the ACL table, before any node.
-    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), String>;
+    fn head(&mut self, head: SnapshotHead) -> std::result::Result<(), Self::Error>;
     /// Receives one node. Parents come before their children.
-    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), String>;
+    fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), Self::Error>;
 }
 
 /// A summary of a snapshot that has been read.
@@ -67,14 +70,13 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     header(&mut w)?;
     let sessions = sessions(&mut w)?;
     let acls = acls(&mut w)?;
-    let told = |w: &SnapshotReadBuffer<'_, _>, e: String| w.damage(e);
-    visitor.head(SnapshotHead { sessions, acls }).map_err(|e| told(&w, e))?;
+    visitor.head(SnapshotHead { sessions, acls }).map_err(|e| w.damage(e.to_string()))?;
     let mut nodes = 0;
     while let Some(len) = w.node_len()? {
         let mut r = Reader::new(w.bytes(len));
         let node = decode_node(&mut r).map_err(|e| w.damage(e.to_string()))?;
         let node = node.ok_or_else(|| w.damage("found the end marker where a node was expected"))?;
-        visitor.node(&node).map_err(|e| told(&w, e))?;
+        visitor.node(&node).map_err(|e| w.damage(e.to_string()))?;
         w.advance(len);
         nodes += 1;
     }
@@ -82,7 +84,7 @@ pub fn read_snapshot<D: Disk, V: SnapshotVisitor>(
     w.advance(SEAL.len());
     w.seal()?;
     let (digest, last_zxid) = trailers(&mut w)?;
-    Ok(SnapshotInfo { zxid: snapshot.zxid, digest, last_zxid, nodes, bytes: w.before + w.at as u64 })
+    Ok(SnapshotInfo { zxid: snapshot.zxid, digest, last_zxid, nodes, bytes: w.offset() })
 }
 
 fn open<'a, D: Disk>(
@@ -95,7 +97,7 @@ fn open<'a, D: Disk>(
     let file = disk.open_read(path).map_err(io)?;
     let len = file.len().map_err(io)?;
     Ok(SnapshotReadBuffer {
-        source: SnapshotDecompressor::new(file, snapshot.compression).map_err(io)?,
+        source: SnapshotDecompressor::new(file, snapshot.compression).map_err(|e| read_error(path, 0, &e))?,
         path: path.clone(),
         // Use a smaller read size for a small file, to avoid allocating the full buffer.
         step: usize::try_from(len).unwrap_or(usize::MAX).clamp(4096, STORAGE_READ_BUFFER),
@@ -108,6 +110,18 @@ fn open<'a, D: Disk>(
         verify,
         verify_at: len.saturating_mul(SNAPSHOT_UNVERIFIED_RATIO).saturating_add(SNAPSHOT_UNVERIFIED_BYTES),
     })
+}
+
+/// Converts an error of the decompressor. Invalid or truncated compressed data is reported as damage, and any
+/// other error as an I/O failure.
+fn read_error(path: &Path, offset: u64, e: &std::io::Error) -> StorageError {
+    use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+    match e.kind() {
+        InvalidData | InvalidInput | UnexpectedEof => {
+            StorageError::damage(path, offset, None, format!("the file cannot be decompressed: {e}"))
+        }
+        _ => StorageError::io("cannot read", path, e),
+    }
 }
 
 /// Verifies the structure of a snapshot up to and including its first checksum, in constant memory.
@@ -244,7 +258,12 @@ struct SnapshotReadBuffer<'a, R> {
 
 impl<R: Read> SnapshotReadBuffer<'_, R> {
     fn damage(&self, what: impl Into<String>) -> StorageError {
-        StorageError::damage(&self.path, self.before + self.at as u64, None, what)
+        StorageError::damage(&self.path, self.offset(), None, what)
+    }
+
+    /// Returns the position of the first unconsumed byte in the uncompressed data.
+    fn offset(&self) -> u64 {
+        self.before + self.at as u64
     }
 
     fn left(&self) -> usize {
@@ -290,22 +309,10 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
                 Ok(0) => self.ended = true,
                 Ok(_) => {}
                 Err(e) if e.kind() == std::io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(self.read_error(&e)),
+                Err(e) => return Err(read_error(&self.path, self.offset(), &e)),
             }
         }
         Ok(self.left() >= n)
-    }
-
-    /// Converts a read error. Invalid or truncated compressed data is reported as damage, and any other error
-    /// as an I/O failure.
-    fn read_error(&self, e: &std::io::Error) -> StorageError {
-        use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
-        match e.kind() {
-            InvalidData | InvalidInput | UnexpectedEof => {
-                self.damage(format!("the file cannot be decompressed: {e}"))
-            }
-            _ => StorageError::io("cannot read", &self.path, e),
-        }
     }
 
     /// Like `ensure`, but reports damage if `n` is implausibly large or the file ends first.

@@ -69,7 +69,8 @@ pub struct SnappyBlocks<F: DiskFile> {
     at: usize,
 }
 
-fn bad(what: &str) -> io::Error {
+/// Creates an error for invalid data. Its kind is how the caller distinguishes damage from a failing disk.
+fn bad(what: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("snappy stream: {what}"))
 }
 
@@ -112,14 +113,14 @@ impl<F: DiskFile> SnappyBlocks<F> {
         if got != length {
             return Err(bad("the data ends in the middle of a block"));
         }
-        let size = snap::raw::decompress_len(&self.packed).map_err(io::Error::other)?;
+        let size = snap::raw::decompress_len(&self.packed).map_err(bad)?;
         // Snappy needs at least two bytes of input for every 64 bytes of output, so a valid block never
         // expands by more than a factor of 64.
         if size > SNAPPY_MAX_BLOCK_BYTES || size > 64 * length {
             return Err(bad("a block claims an implausible uncompressed size"));
         }
         self.block.resize(size, 0);
-        snap::raw::Decoder::new().decompress(&self.packed, &mut self.block).map_err(io::Error::other)?;
+        snap::raw::Decoder::new().decompress(&self.packed, &mut self.block).map_err(bad)?;
         self.at = 0;
         Ok(true)
     }

@@ -1,11 +1,16 @@
-//! Tests that recovery does not fall back from a damaged snapshot to an older one when that would lose
-//! transactions.
+//! Tests that a damaged snapshot is recognized, and that recovery does not fall back to an older one when that
+//! would lose transactions.
 
 use super::super::error::StorageErrorKind;
 use super::super::install::SnapshotTrailers;
-use super::{append, at, head, nodes, open, snapshot};
+use super::{append, at, dirs, head, nodes, open, snapshot};
+use crate::config::settings::Compression;
+use crate::disk::Disk;
 use crate::disk::mem::MemDisk;
+use crate::storage::snapshot::{SnapshotVisitor, SnapshotWriter, read_snapshot};
+use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
+use std::convert::Infallible;
 
 /// The first transaction of the next epoch. It may follow any earlier zxid, so it does not reveal a gap
 /// before it.
@@ -53,4 +58,51 @@ fn recovery_fails_if_the_log_cannot_rebuild_a_damaged_snapshot() {
     disk.damage(&at("snapshot.9"), |f| f[300] ^= 4);
     let e = open(&disk).map(|_| ()).unwrap_err();
     assert_eq!(e.kind, StorageErrorKind::Damage, "{e}");
+}
+
+struct AcceptAll;
+
+impl SnapshotVisitor for AcceptAll {
+    type Error = Infallible;
+
+    fn head(&mut self, _: SnapshotHead) -> Result<(), Infallible> {
+        Ok(())
+    }
+
+    fn node(&mut self, _: &SnapshotNode<'_>) -> Result<(), Infallible> {
+        Ok(())
+    }
+}
+
+/// A member repairs damaged files from its leader, but stops if its disk is failing.
+#[test]
+fn corrupt_or_truncated_compressed_data_is_damage_and_not_a_disk_failure() {
+    for compression in [Compression::Gzip, Compression::Snappy] {
+        let disk = MemDisk::new();
+        disk.create_dir_all(&dirs().snap()).unwrap();
+        let mut w = SnapshotWriter::begin(&disk, &dirs().snap(), Zxid(3), &head(), compression).unwrap();
+        w.chunk(&nodes(&[1, 2, 3])).unwrap();
+        let written = w.finish(None, None).unwrap();
+        let file = written.get();
+        let intact = disk.state().read(&file.path).unwrap().to_vec();
+        let error_with = |bytes: &[u8]| {
+            disk.damage(&file.path, |f| *f = bytes.to_vec());
+            read_snapshot(&disk, file, &mut AcceptAll).err().map(|e| e.kind)
+        };
+        assert_eq!(error_with(&intact), None);
+        for len in 0..intact.len() {
+            let kind = error_with(&intact[..len]);
+            assert_eq!(kind, Some(StorageErrorKind::Damage), "{compression:?} cut to {len} bytes");
+        }
+        for offset in 0..intact.len() {
+            let mut corrupt = intact.clone();
+            corrupt[offset] ^= 0xff;
+            // Some bytes, such as the timestamp in a gzip header, do not affect the contents.
+            let kind = error_with(&corrupt);
+            assert!(
+                matches!(kind, None | Some(StorageErrorKind::Damage)),
+                "{compression:?} at {offset}: {kind:?}"
+            );
+        }
+    }
 }

@@ -11,6 +11,7 @@
 //! * A learner that acknowledges a transaction that was never proposed is disconnected.
 
 use super::peers::{LearnerPeer, PeerStage as At};
+use super::reasons::{LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage, Outstanding};
 use crate::peer::payload::encode_designated;
 use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, Touch};
@@ -36,15 +37,12 @@ impl Leader {
         // The counter is the low 32 bits of the zxid, and must not overflow into the epoch. Stepping down
         // forces an election, and the next leader starts a new epoch.
         if zxid.counter() >= self.config.epoch_end && !mutant::on("counter-overflows") {
-            self.step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
+            self.step_down(StepDownReason::EpochExhausted);
             return false;
         }
         // Followers reject a gap, and the commit rule relies on consecutive zxids.
         if self.proposed.next() != Some(zxid) && !mutant::on("counter-overflows") {
-            self.step_down(format!(
-                "cannot propose {zxid}: it does not directly follow the last proposal, {}",
-                self.proposed
-            ));
+            self.step_down(StepDownReason::ProposalGap { zxid, last: self.proposed });
             return false;
         }
         self.proposed = zxid;
@@ -87,10 +85,9 @@ impl Leader {
         link: LinkId,
         packet: Packet,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), LearnerViolation> {
         let Some(&LearnerPeer { server, observer, .. }) = self.peers.get(link) else { return Ok(()) };
         let data = packet.data.unwrap_or_default();
-        let bad = |e: crate::peer::BadPacket| e.to_string();
         match packet.kind {
             // Counter 0 is the second ACK of NEWLEADER, which a learner sends after UPTODATE. An observer's
             // ACK never counts.
@@ -98,7 +95,7 @@ impl Leader {
             // ACKs are cumulative, so an ACK beyond the last proposal would count for future proposals that
             // the follower has not logged.
             PacketKind::Ack if packet.zxid > self.proposed && !self.is_extra_txn(link, packet.zxid) => {
-                return Err(format!("the learner acknowledged {}, which was never proposed", packet.zxid));
+                return Err(LearnerViolation::NeverProposed { zxid: packet.zxid });
             }
             PacketKind::Ack => {
                 if let Some(peer) = self.peers.get_mut(link) {
@@ -110,7 +107,7 @@ impl Leader {
             // The answer to a ping lists the sessions that were active on the learner, which keeps them from
             // expiring.
             PacketKind::Ping => {
-                let mut touches = Touch::decode_list(&data).map_err(bad)?;
+                let mut touches = Touch::decode_list(&data)?;
                 let round = Pong::from_zxid(packet.zxid).round;
                 let asked = self.peers.get_mut(link).and_then(|peer| peer.ping_timer.answered(round));
                 self.responses.record(server, asked, &mut touches);
@@ -120,17 +117,17 @@ impl Leader {
                 self.handle_pong(link, Pong::from_zxid(packet.zxid), now);
             }
             PacketKind::Revalidate => {
-                let touch = Touch::decode(&data).map_err(bad)?;
+                let touch = Touch::decode(&data)?;
                 self.forward_request(LeaderOutput::Revalidate { link, server, touch });
             }
             PacketKind::Request if self.stage == LeaderStage::Serving => {
-                let request = ForwardedRequest::decode(&data).map_err(bad)?;
+                let request = ForwardedRequest::decode(&data)?;
                 self.forward_request(LeaderOutput::Request { link, server, request, auth: packet.auth });
             }
             PacketKind::Request => {
-                return Err("the learner forwarded a request before the leader was established".into());
+                return Err(LearnerViolation::EarlyRequest);
             }
-            other => return Err(format!("the learner sent an unexpected {other:?} packet")),
+            other => return Err(LearnerViolation::UnexpectedPacket { kind: other }),
         }
         Ok(())
     }
@@ -191,7 +188,7 @@ impl Leader {
             self.out.push_back(LeaderOutput::Commit(end));
         }
         if !leads_on {
-            return self.step_down("the new configuration designates another member as leader");
+            return self.step_down(StepDownReason::Reconfigured);
         }
         // Lagging learners and a hand-over may have been waiting for these commits.
         for link in self.peers.lagging() {

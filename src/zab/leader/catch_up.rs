@@ -19,6 +19,7 @@
 //! * NEWLEADER is sent when the backlog is small, and UPTODATE only when there is none.
 
 use super::peers::{Feed, PeerStage as At};
+use super::reasons::HangupReason;
 use super::{Leader, LeaderOutput, ToLearner};
 use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
 use crate::peer::{Packet, PacketKind};
@@ -154,7 +155,7 @@ impl Leader {
         let misses = self.peers.iter().filter(|(_, p)| p.newleader_sent && !p.gets_commit(zxid));
         let links: Vec<LinkId> = misses.map(|(link, _)| link).collect();
         for link in links {
-            self.hang_up(link, "the configuration changed while the learner was catching up");
+            self.hang_up(link, HangupReason::ReconfiguredWhileLagging);
         }
     }
 }

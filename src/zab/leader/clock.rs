@@ -12,6 +12,7 @@
 //!   and the leader sent none during the pause.
 
 use super::peers::{LearnerPeer, PeerStage as At};
+use super::reasons::{HangupReason, QuorumLoss, StepDownReason};
 use super::{Leader, LeaderStage};
 use crate::types::{Instant, LinkId, ServerId, mutant};
 use std::collections::BTreeSet;
@@ -81,11 +82,9 @@ impl Leader {
         match last.filter(|end| self.stage == LeaderStage::Synchronising && *end > now) {
             Some(end) => self.stage_deadline = end,
             None => self.give_up_on_quorum(match self.stage {
-                LeaderStage::CollectingEpochs => "no quorum of voters connected within initLimit",
-                LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => {
-                    "no quorum accepted the new epoch within initLimit"
-                }
-                _ => "no quorum finished synchronizing within initLimit",
+                LeaderStage::CollectingEpochs => QuorumLoss::NotConnected,
+                LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => QuorumLoss::EpochNotAccepted,
+                _ => QuorumLoss::NotSynchronized,
             }),
         }
     }
@@ -105,10 +104,7 @@ impl Leader {
         let gives_up =
             waited && self.stage == LeaderStage::CollectingEpochs && self.supporters.contains(&voter);
         if gives_up {
-            self.step_down(format!(
-                "{voter} voted for this member but has started a new election, and no quorum connected \
-                 within maxTimeToWaitForEpoch"
-            ));
+            self.step_down(StepDownReason::SupporterLeft { voter });
         }
         gives_up
     }
@@ -131,18 +127,14 @@ impl Leader {
     fn disconnect_silent(&mut self, now: Instant) {
         let sync_limit = self.config.tick * self.config.sync_limit;
         let late = |p: &LearnerPeer| match p.unacked {
-            Some((zxid, since)) if now.since(since) >= sync_limit => {
-                Some(format!("the learner did not acknowledge {zxid} within syncLimit"))
-            }
+            Some((zxid, since)) if now.since(since) >= sync_limit => Some(HangupReason::AckTimeout { zxid }),
             // A learner that is waiting for the leader's next step has no reason to send anything.
             _ if matches!(p.stage, At::Identified | At::EpochAcked | At::SearchingLog) => None,
             _ if self.stage != LeaderStage::Serving && p.stage == At::Synced => None,
-            _ if now.since(p.last_heard) >= self.learner_timeout(p) => {
-                Some("the learner was silent for too long (see initLimit and syncLimit)".to_owned())
-            }
+            _ if now.since(p.last_heard) >= self.learner_timeout(p) => Some(HangupReason::Silent),
             _ => None,
         };
-        let gone: Vec<(LinkId, String)> =
+        let gone: Vec<(LinkId, HangupReason)> =
             self.peers.iter().filter_map(|(link, p)| late(p).map(|why| (link, why))).collect();
         for (link, why) in gone {
             self.hang_up(link, why);
@@ -161,7 +153,7 @@ impl Leader {
         let heard = self.peers.iter().filter(|(_, p)| !p.observer && near(p)).map(|(_, p)| p.server);
         let have: BTreeSet<_> = heard.chain([self.config.me]).collect();
         if !self.quorums.contains_quorum(&have) && !mutant::on("leads-without-quorum") {
-            self.give_up_on_quorum("no quorum of voters responded within syncLimit");
+            self.give_up_on_quorum(QuorumLoss::SyncLimit);
         }
     }
 }

@@ -17,6 +17,7 @@
 //! * An ACKEPOCH with an epoch of -1 or a zxid of -1 does not count towards that quorum.
 
 use super::peers::{LearnerPeer, PeerStage as At};
+use super::reasons::{HangupReason, LearnerViolation};
 use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
 use crate::limits::LEADER_LINKS;
@@ -29,7 +30,7 @@ use std::sync::Arc;
 impl Leader {
     pub(super) fn handle_connected(&mut self, link: LinkId, now: Instant) {
         if self.peers.len() >= LEADER_LINKS {
-            let why = "the leader already has the maximum number of learner connections".to_owned();
+            let why = HangupReason::TooManyLinks;
             self.out.push_back(LeaderOutput::Hangup { link, why });
             return;
         }
@@ -43,43 +44,36 @@ impl Leader {
         link: LinkId,
         packet: &Packet,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), HangupReason> {
         let observer = match packet.kind {
             PacketKind::FollowerInfo => false,
             PacketKind::ObserverInfo => true,
             other => {
-                return Err(format!(
-                    "expected FOLLOWERINFO or OBSERVERINFO as the first packet, but received {other:?}"
-                ));
+                return Err(LearnerViolation::ExpectedLearnerInfo { kind: other }.into());
             }
         };
         let data = packet.data.clone().unwrap_or_default();
-        let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
+        let info = LearnerInfo::decode(&data).map_err(LearnerViolation::Malformed)?;
         if info.protocol < PROTOCOL {
-            return Err(format!(
-                "the learner uses protocol version {:#x}, which is older than ZooKeeper 3.4",
-                info.protocol
-            ));
+            return Err(HangupReason::OldProtocol { version: info.protocol });
         }
         // A learner with a newer configuration shows that this leader is out of date, and may be counting the
         // wrong quorum. ZooKeeper rejects such a learner too.
         if info.config_version.is_some_and(|v| v > self.quorums.active().version()) {
-            return Err("the learner has a newer configuration than this member".into());
+            return Err(HangupReason::NewerConfig);
         }
         let accepted = packet.zxid.epoch();
         // The new epoch has to be higher than the learner's, which must leave room below the limit.
         if accepted >= self.last_epoch {
-            return Err(format!(
-                "the learner has accepted epoch {accepted:#x}, and this leader cannot use a higher one"
-            ));
+            return Err(HangupReason::NoHigherEpoch { accepted });
         }
         let server = info.server.unwrap_or_else(|| self.peers.assign_id());
         if server == self.config.me {
-            return Err(format!("the learner identifies itself as {server}, which is the id of this member"));
+            return Err(HangupReason::SameId { server });
         }
         // A learner that reconnects has abandoned its old connection, even if the leader has not noticed yet.
         for older in self.peers.other_links_of(server, link) {
-            self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
+            self.hang_up(older, HangupReason::Replaced { server });
         }
         if let Some(peer) = self.peer(link) {
             (peer.server, peer.observer, peer.stage) = (server, observer, At::Identified);
@@ -164,11 +158,12 @@ impl Leader {
         link: LinkId,
         packet: &Packet,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), HangupReason> {
         if packet.kind != PacketKind::AckEpoch {
-            return Err(format!("expected ACKEPOCH, but received {:?}", packet.kind));
+            return Err(LearnerViolation::ExpectedAckEpoch { kind: packet.kind }.into());
         }
-        let current = decode_number(packet.data.as_deref().unwrap_or_default()).map_err(|e| e.to_string())?;
+        let current =
+            decode_number(packet.data.as_deref().unwrap_or_default()).map_err(LearnerViolation::Malformed)?;
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         (peer.stage, peer.last_zxid) = (At::EpochAcked, packet.zxid);
         let server = peer.server;
@@ -189,11 +184,12 @@ impl Leader {
             let own = (i64::from(*self.durable.current_epoch.get()), *self.durable.last_zxid.get());
             let its = (i64::from(current), packet.zxid);
             if its > own && !mutant::on("leads-against-newer") {
-                return Err(format!(
-                    "the learner is ahead of this leader: it has zxid {} with currentEpoch {}, and the \
-                     leader has zxid {} with currentEpoch {}",
-                    its.1, its.0, own.1, own.0
-                ));
+                return Err(HangupReason::Ahead {
+                    zxid: its.1,
+                    epoch: its.0,
+                    leader_zxid: own.1,
+                    leader_epoch: own.0,
+                });
             }
             // A zxid of -1 means that the learner does not trust its data. It may have lost transactions that
             // it acknowledged, so it is no evidence that the leader's history is complete.

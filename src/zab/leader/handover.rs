@@ -14,6 +14,7 @@
 //!   cannot be used again.
 
 use super::peers::{LearnerPeer, PeerStage as At};
+use super::reasons::{HandOverFailure, HandOverRefusal, StepDownReason, SuccessorFault};
 use super::{Leader, LeaderOutput, LeaderStage, ToLearner};
 use crate::peer::{Packet, PacketKind};
 use crate::txn::{Record, Txn, TxnHeader, kind};
@@ -47,14 +48,19 @@ impl Leader {
     ///
     /// # Errors
     ///
-    /// Returns a message for the operator if the leader is not established, writes are already paused, or no
-    /// suitable follower is connected.
-    pub fn hand_over(&mut self, to: Option<ServerId>, wall_ms: i64, now: Instant) -> Result<(), String> {
+    /// Fails if the leader is not established, writes are already paused, or no suitable follower is
+    /// connected.
+    pub fn hand_over(
+        &mut self,
+        to: Option<ServerId>,
+        wall_ms: i64,
+        now: Instant,
+    ) -> Result<(), HandOverRefusal> {
         if self.stage != LeaderStage::Serving {
-            return Err("this member is not an established leader yet".into());
+            return Err(HandOverRefusal::NotEstablished);
         }
         if self.is_paused() {
-            return Err("a leadership transfer is already in progress".into());
+            return Err(HandOverRefusal::InProgress);
         }
         let active = self.quorums.active();
         let able = self.peers.active().filter(|(_, p)| {
@@ -70,8 +76,8 @@ impl Leader {
             able.max_by_key(|(_, p)| (answers(p), p.acked, p.server)).map(|(link, p)| (link, p.server))
         else {
             return Err(match to {
-                Some(to) => format!("{to} is not a connected follower that can become leader"),
-                None => "no follower that can become leader is connected".into(),
+                Some(to) => HandOverRefusal::Ineligible { to },
+                None => HandOverRefusal::NoCandidate,
             });
         };
         let ends = now + self.config.tick * self.config.sync_limit;
@@ -114,8 +120,7 @@ impl Leader {
             return;
         }
         let Some(zxid) = self.proposed.next().filter(|z| z.counter() < self.config.epoch_end) else {
-            return self
-                .step_down("the zxid counter of this epoch is exhausted, so a new epoch has to begin");
+            return self.step_down(StepDownReason::EpochExhausted);
         };
         h.extra_zxid = Some(zxid);
         h.waits_since = self.now;
@@ -138,7 +143,7 @@ impl Leader {
         if self.is_extra_txn(link, zxid)
             && let Some(h) = &self.hand_over
         {
-            let why = format!("the leadership was handed over to {}", h.server);
+            let why = StepDownReason::HandedOver { to: h.server };
             self.out.push_back(LeaderOutput::HandedOver { to: h.server });
             self.step_down(why);
         }
@@ -146,7 +151,7 @@ impl Leader {
 
     pub(super) fn hand_over_lost(&mut self, link: LinkId) {
         if self.hand_over.as_ref().is_some_and(|h| h.to == link) {
-            self.hand_over_failed("its connection was lost");
+            self.hand_over_failed(SuccessorFault::LinkLost);
         }
     }
 
@@ -154,9 +159,9 @@ impl Leader {
     pub(super) fn hand_over_timeout(&mut self, now: Instant) {
         let Some(h) = &self.hand_over else { return };
         if now >= h.deadline {
-            self.hand_over_failed("it did not catch up within syncLimit");
+            self.hand_over_failed(SuccessorFault::TooSlow);
         } else if self.is_successor_stuck(h, now) && !mutant::on("frozen-successor-awaited") {
-            self.hand_over_failed("it acknowledged nothing for twice the time set in peerSilenceMs");
+            self.hand_over_failed(SuccessorFault::Stuck);
         }
     }
 
@@ -173,13 +178,13 @@ impl Leader {
         peer.answers.is_native() && awaited_since.is_some_and(|since| now.since(since) >= 2 * limit)
     }
 
-    fn hand_over_failed(&mut self, why: &str) {
+    fn hand_over_failed(&mut self, fault: SuccessorFault) {
         let Some(h) = self.hand_over.take() else { return };
-        let why = format!("{} could not take over: {why}", h.server);
+        let why = HandOverFailure { successor: h.server, fault };
         // The follower may have logged the extra transaction. If this leader continued, it would propose a
         // different transaction with the same zxid.
         if h.extra_zxid.is_some() {
-            self.step_down(why);
+            self.step_down(StepDownReason::HandOverFailed(why));
         } else {
             self.resume();
             self.out.push_back(LeaderOutput::HandOverFailed(why));

@@ -6,6 +6,7 @@
 //! * The driver performs outputs in the order in which it polls them. This order must be preserved on each
 //!   link and on the disk.
 
+use super::reasons::{HandOverFailure, HangupReason, StepDownReason};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
 use crate::peer::{ForwardedRequest, Packet, Touch};
@@ -91,8 +92,7 @@ pub enum LeaderOutput {
     Hangup {
         /// The learner's connection.
         link: LinkId,
-        /// The reason, for the log.
-        why: String,
+        why: HangupReason,
     },
     /// Write `acceptedEpoch`, and report back with [`LeaderInput::Accepted`].
     PersistAccepted(u32),
@@ -155,7 +155,7 @@ pub enum LeaderOutput {
         to: ServerId,
     },
     /// A hand-over has failed for the given reason, and this member remains the leader.
-    HandOverFailed(String),
+    HandOverFailed(HandOverFailure),
     /// Stop leading, for the given reason.
-    StepDown(String),
+    StepDown(StepDownReason),
 }

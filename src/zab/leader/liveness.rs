@@ -6,6 +6,7 @@
 //! it.
 
 use super::peers::{LearnerPeer, PeerStage as At};
+use super::reasons::QuorumLoss;
 use super::{Leader, LeaderStage};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::silence::peer_limit;
@@ -34,7 +35,7 @@ impl Leader {
         self.quorum_silence = Some(timer);
         if timer.has_lasted(1) && !mutant::on("silent-quorum-awaited") && !mutant::on("leads-without-quorum")
         {
-            self.give_up_on_quorum("no quorum of voters responded within peerSilenceMs");
+            self.give_up_on_quorum(QuorumLoss::PeerSilence);
         }
     }
 

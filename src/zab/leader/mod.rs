@@ -31,6 +31,7 @@ mod flow_control;
 mod handover;
 mod io;
 mod liveness;
+mod reasons;
 mod rounds;
 mod sync;
 mod syncs;
@@ -40,6 +41,10 @@ mod tests;
 
 pub use catch_up::LagLimits;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
+pub use reasons::{
+    HandOverFailure, HandOverRefusal, HangupReason, LearnerViolation, QuorumLoss, StepDownReason,
+    SuccessorFault,
+};
 pub use rounds::ConfirmedRound;
 pub use syncs::SyncOrigin;
 
@@ -162,7 +167,6 @@ pub struct Leader {
     next_half_tick: Instant,
     /// Alternates with every half tick, so that the quorum is checked once per tick.
     whole_tick: bool,
-    missed_quorum: bool,
     rounds: Rounds,
     /// Measures for how long the leader has not heard from a quorum. It starts with the first answer of a
     /// follower that is an Oxkeeper server.
@@ -216,7 +220,6 @@ impl Leader {
             stage_deadline: now + limit,
             next_half_tick: now + half,
             whole_tick: false,
-            missed_quorum: false,
             rounds: Rounds::default(),
             quorum_silence: None,
             recheck_commits: false,
@@ -407,13 +410,10 @@ impl Leader {
             peers::PeerStage::EpochSent => self.handle_ack_epoch(link, &packet, now),
             peers::PeerStage::Syncing => self.handle_sync_ack(link, &packet, now),
             peers::PeerStage::Synced | peers::PeerStage::Active => {
-                self.handle_broadcast_packet(link, packet, now)
+                self.handle_broadcast_packet(link, packet, now).map_err(HangupReason::from)
             }
             peers::PeerStage::Identified | peers::PeerStage::EpochAcked | peers::PeerStage::SearchingLog => {
-                Err(format!(
-                    "the learner sent {:?} while it should have been waiting for the leader",
-                    packet.kind
-                ))
+                Err(LearnerViolation::OutOfTurn { kind: packet.kind }.into())
             }
         };
         if let Err(why) = done {
@@ -425,9 +425,9 @@ impl Leader {
         self.out.push_back(LeaderOutput::Send { link, item: ToLearner::Packet(packet) });
     }
 
-    fn hang_up(&mut self, link: LinkId, why: impl Into<String>) {
+    fn hang_up(&mut self, link: LinkId, why: HangupReason) {
         if self.peers.remove(link).is_some() {
-            self.out.push_back(LeaderOutput::Hangup { link, why: why.into() });
+            self.out.push_back(LeaderOutput::Hangup { link, why });
         }
         self.forget_link(link);
     }
@@ -445,21 +445,15 @@ impl Leader {
         self.hand_over_lost(link);
     }
 
-    fn step_down(&mut self, why: impl Into<String>) {
+    fn step_down(&mut self, why: StepDownReason) {
         if self.stage != LeaderStage::SteppedDown {
             self.stage = LeaderStage::SteppedDown;
-            self.out.push_back(LeaderOutput::StepDown(why.into()));
+            self.out.push_back(LeaderOutput::StepDown(why));
         }
     }
 
-    fn give_up_on_quorum(&mut self, why: &str) {
-        self.missed_quorum |= self.stage != LeaderStage::SteppedDown;
-        self.step_down(why);
-    }
-
-    /// Whether this leader has stepped down because it did not hear from a quorum.
-    pub fn missed_quorum(&self) -> bool {
-        self.missed_quorum
+    fn give_up_on_quorum(&mut self, loss: QuorumLoss) {
+        self.step_down(StepDownReason::NoQuorum(loss));
     }
 
     fn peer(&mut self, link: LinkId) -> Option<&mut LearnerPeer> {

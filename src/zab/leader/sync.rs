@@ -20,6 +20,7 @@
 //!   quorum of both configurations.
 
 use super::peers::{Feed, PeerStage as At};
+use super::reasons::{HangupReason, LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
 use crate::peer::{Packet, PacketKind};
@@ -114,13 +115,11 @@ impl Leader {
 
     /// Rejects an observer if too many learners are already synchronizing. It will reconnect later. Followers
     /// count towards the limit, but are never rejected.
-    fn throttle(&self, link: LinkId, snapshot: bool) -> Result<(), String> {
+    fn throttle(&self, link: LinkId, snapshot: bool) -> Result<(), HangupReason> {
         let limit = if snapshot { self.config.max_snap_syncs } else { self.config.max_diff_syncs };
         let observer = self.peers.get(link).is_some_and(|p| p.observer);
         if observer && self.peers.syncing(snapshot) >= limit {
-            return Err(format!(
-                "too many learners are synchronizing at the same time (the limit is {limit})"
-            ));
+            return Err(HangupReason::TooManySyncs { limit });
         }
         Ok(())
     }
@@ -135,7 +134,7 @@ impl Leader {
         link: LinkId,
         packet: &Packet,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), HangupReason> {
         let Some(peer) = self.peers.get_mut(link) else { return Ok(()) };
         let proposed = packet.zxid.counter() != 0 && packet.zxid <= self.proposed;
         if packet.kind == PacketKind::Ack && peer.newleader_sent && proposed {
@@ -145,10 +144,9 @@ impl Leader {
             return Ok(());
         }
         if packet.kind != PacketKind::Ack || !peer.newleader_sent || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!(
-                "expected the ACK of NEWLEADER, but received {:?} {}",
-                packet.kind, packet.zxid
-            ));
+            return Err(
+                LearnerViolation::ExpectedNewLeaderAck { kind: packet.kind, zxid: packet.zxid }.into()
+            );
         }
         if peer.is_live() {
             self.complete_join(link, now);
@@ -231,7 +229,7 @@ impl Leader {
         if leads_on {
             self.begin_regular_round(now);
         } else {
-            self.step_down("the new configuration designates another member as leader");
+            self.step_down(StepDownReason::Reconfigured);
         }
     }
 

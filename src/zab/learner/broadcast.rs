@@ -4,6 +4,7 @@
 //! observer receives only committed transactions, in INFORM packets. The synchronization phase uses the same
 //! functions for the transactions that it receives. The invariants are listed in the parent module.
 
+use super::reasons::LeaderViolation;
 use super::relay::Relay;
 use super::sync::proposal;
 use super::{Learner, LearnerOutput, LearnerStage};
@@ -15,7 +16,7 @@ use crate::zab::window::follows;
 
 impl Learner {
     /// Handles a packet from the leader after UPTODATE.
-    pub(super) fn handle_broadcast_packet(&mut self, packet: Packet) -> Result<(), String> {
+    pub(super) fn handle_broadcast_packet(&mut self, packet: Packet) -> Result<(), LeaderViolation> {
         match packet.kind {
             // Observers take no part in the vote on a proposal, and ignore these packets as they do in
             // ZooKeeper.
@@ -31,7 +32,7 @@ impl Learner {
             }
             PacketKind::Revalidate => {
                 let data = packet.data.clone().unwrap_or_default();
-                let word = Revalidation::decode(&data).map_err(|e| e.to_string())?;
+                let word = Revalidation::decode(&data)?;
                 match self.relay.as_mut().and_then(|relay| relay.revalidation_answered(word)) {
                     Some(link) => self.answer_observer(link, Packet { data: Some(data), ..packet }),
                     None => {
@@ -53,27 +54,21 @@ impl Learner {
                 }
                 Ok(())
             }
-            other => Err(format!("the leader sent an unexpected {other:?} packet during broadcast")),
+            other => Err(LeaderViolation::UnexpectedDuringBroadcast { kind: other }),
         }
     }
 
     /// Appends the next transaction to the log. A follower acknowledges it later, when the disk reports it as
     /// durable.
-    pub(super) fn append(&mut self, proposal: Proposal) -> Result<(), String> {
+    pub(super) fn append(&mut self, proposal: Proposal) -> Result<(), LeaderViolation> {
         let zxid = proposal.zxid;
         if zxid.epoch() > self.epoch {
-            return Err(format!(
-                "the leader sent {zxid}, which belongs to a later epoch than its own epoch {}",
-                self.epoch
-            ));
+            return Err(LeaderViolation::LaterEpoch { zxid, epoch: self.epoch });
         }
         // ZAB relies on every history being a gapless prefix of a leader's history. Only then does an ACK, or
         // a zxid in a vote, cover all earlier transactions too.
         if !follows(self.last_appended, zxid) && !mutant::on("hole-logged") {
-            return Err(format!(
-                "the leader sent {zxid}, which does not directly follow the last local transaction, {}",
-                self.last_appended
-            ));
+            return Err(LeaderViolation::Gap { zxid, last: self.last_appended });
         }
         self.last_appended = zxid;
         // A configuration applies from the moment it is proposed, because the leader may commit it and fail
@@ -120,12 +115,12 @@ impl Learner {
     }
 
     /// Handles the COMMIT of `zxid`, which must be the oldest uncommitted proposal.
-    pub(super) fn commit(&mut self, zxid: Zxid) -> Result<(), String> {
+    pub(super) fn commit(&mut self, zxid: Zxid) -> Result<(), LeaderViolation> {
         self.commit_as(zxid, None)
     }
 
     /// Like `commit`. For a reconfiguration, `designated` is the leader of the new configuration.
-    fn commit_as(&mut self, zxid: Zxid, designated: Option<ServerId>) -> Result<(), String> {
+    fn commit_as(&mut self, zxid: Zxid, designated: Option<ServerId>) -> Result<(), LeaderViolation> {
         // During synchronization the leader may repeat commits that the learner already has, for example from
         // a snapshot.
         if zxid <= self.window.end() && self.stage != LearnerStage::Serving {
@@ -139,9 +134,7 @@ impl Learner {
                 self.uncommitted.pop_front();
             }
         } else if next != zxid {
-            return Err(format!(
-                "the leader committed {zxid}, but the next uncommitted transaction here is {next}"
-            ));
+            return Err(LeaderViolation::CommitOutOfOrder { zxid, next });
         }
         if let Some(proposal) = self.uncommitted.pop_front()
             && !(mutant::on("window-hole") && self.stage != LearnerStage::Serving)
@@ -154,9 +147,9 @@ impl Learner {
 
     /// Handles COMMITANDACTIVATE, which commits a reconfiguration and names the leader of the new
     /// configuration.
-    pub(super) fn commit_and_activate(&mut self, packet: &Packet) -> Result<(), String> {
+    pub(super) fn commit_and_activate(&mut self, packet: &Packet) -> Result<(), LeaderViolation> {
         let data = packet.data.clone().unwrap_or_default();
-        let designated = decode_designated(&data).map_err(|e| e.to_string())?;
+        let designated = decode_designated(&data)?;
         let proposal = self.uncommitted.front().filter(|p| p.zxid == packet.zxid).cloned();
         self.commit_as(packet.zxid, Some(designated))?;
         self.activate(proposal.as_ref(), designated);
@@ -173,12 +166,12 @@ impl Learner {
     }
 
     /// Handles INFORM or INFORMANDACTIVATE, which gives an observer a proposal and its commit in one packet.
-    pub(super) fn inform(&mut self, packet: Packet) -> Result<(), String> {
+    pub(super) fn inform(&mut self, packet: Packet) -> Result<(), LeaderViolation> {
         let mut designated = None;
         let packet = match packet.kind {
             PacketKind::InformAndActivate => {
                 let data = packet.data.clone().unwrap_or_default();
-                let activation = Activation::decode(&data).map_err(|e| e.to_string())?;
+                let activation = Activation::decode(&data)?;
                 designated = Some(activation.leader);
                 Packet { data: Some(activation.txn), ..packet }
             }

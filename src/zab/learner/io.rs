@@ -5,6 +5,7 @@
 //! * An input that reports a completed disk write carries a [`Durable`] as proof.
 //! * The driver performs outputs in the order in which it polls them.
 
+use super::reasons::{LeaveReason, RelayHangupReason};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
 use crate::peer::{Packet, Revalidation};
@@ -118,8 +119,7 @@ pub enum LearnerOutput {
     HangUp {
         /// The observer's connection.
         link: LinkId,
-        /// The reason, for the log.
-        why: String,
+        why: RelayHangupReason,
     },
     /// Search the log on disk for a zxid, and report back with [`LearnerInput::LogSearched`].
     FindInLog {
@@ -131,5 +131,5 @@ pub enum LearnerOutput {
     /// Disconnect from the leader or relay, because it has been silent for `peerSilenceMs`.
     MasterSilent,
     /// Disconnect from the leader, for the given reason.
-    Leave(String),
+    Leave(LeaveReason),
 }

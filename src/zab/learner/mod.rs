@@ -27,6 +27,7 @@
 mod broadcast;
 mod io;
 mod pings;
+mod reasons;
 mod register;
 mod relay;
 mod sync;
@@ -39,6 +40,7 @@ mod relay_tests;
 mod tests;
 
 pub use io::{LearnerInput, LearnerOutput};
+pub use reasons::{LeaderViolation, LeaveReason, ObserverViolation, RelayHangupReason};
 pub use relay::RelayConfig;
 
 use super::silence::SilenceTimer;
@@ -188,7 +190,7 @@ impl Learner {
                 self.handle_progress(now);
                 Ok(())
             }
-            LearnerInput::SnapshotReceived(zxid) => self.snapshot_received(zxid),
+            LearnerInput::SnapshotReceived(zxid) => self.snapshot_received(zxid).map_err(LeaveReason::from),
             LearnerInput::Accepted(epoch) => {
                 self.durable.accepted_epoch = epoch;
                 self.handle_accepted_epoch_written(now)
@@ -207,7 +209,7 @@ impl Learner {
                 Ok(())
             }
             LearnerInput::Reloaded { last, window } => self.reloaded(last, window, now),
-            LearnerInput::NotTruncated(why) => Err(format!("cannot truncate the log: {why}")),
+            LearnerInput::NotTruncated(cause) => Err(LeaveReason::NotTruncated { cause }),
             of_an_observer => {
                 self.handle_observer_input(of_an_observer, now);
                 Ok(())
@@ -230,14 +232,14 @@ impl Learner {
     }
 
     /// Processes a packet from the leader, or holds it until the current disk operation has finished.
-    fn receive_packet(&mut self, packet: Packet) -> Result<(), String> {
+    fn receive_packet(&mut self, packet: Packet) -> Result<(), LeaveReason> {
         if !self.must_hold_packets() {
             return self.handle_packet(packet);
         }
         self.held_bytes += packet.data.as_ref().map_or(0, bytes::Bytes::len) + size_of::<Packet>();
         self.held.push_back(packet);
         if self.held_bytes > LEARNER_HELD_BYTES {
-            return Err("the leader sent more data than this member can buffer while its disk is busy".into());
+            return Err(LeaveReason::BufferFull);
         }
         Ok(())
     }
@@ -255,7 +257,7 @@ impl Learner {
 
     /// Processes the held packets in order, until none are left or one of them starts another disk operation
     /// that has to be awaited.
-    fn process_held_packets(&mut self) -> Result<(), String> {
+    fn process_held_packets(&mut self) -> Result<(), LeaveReason> {
         while !self.must_hold_packets() && self.stage != LearnerStage::Left {
             let Some(packet) = self.held.pop_front() else {
                 self.held_bytes = 0;
@@ -266,14 +268,14 @@ impl Learner {
         Ok(())
     }
 
-    fn handle_packet(&mut self, packet: Packet) -> Result<(), String> {
+    fn handle_packet(&mut self, packet: Packet) -> Result<(), LeaveReason> {
         match self.stage {
             LearnerStage::Registering => self.handle_leader_info(&packet),
-            LearnerStage::Registered => self.handle_sync_mode(&packet),
+            LearnerStage::Registered => Ok(self.handle_sync_mode(&packet)?),
             LearnerStage::Syncing | LearnerStage::Adopting { .. } | LearnerStage::AwaitingUpToDate => {
-                self.handle_sync_packet(packet)
+                Ok(self.handle_sync_packet(packet)?)
             }
-            LearnerStage::Serving => self.handle_broadcast_packet(packet),
+            LearnerStage::Serving => Ok(self.handle_broadcast_packet(packet)?),
             LearnerStage::PersistingEpoch { .. }
             | LearnerStage::ReceivingSnapshot
             | LearnerStage::Reloading { .. }
@@ -314,7 +316,7 @@ impl Learner {
             // the leader. Allow one more tick to read them.
             self.last_heard = self.last_heard + now.since(due) + self.config.tick;
         } else if now >= due {
-            return self.leave(format!("the leader sent nothing within {name}"));
+            return self.leave(LeaveReason::Timeout { setting: name });
         }
         self.check_silence(now);
         if self.stage == LearnerStage::Serving {
@@ -387,7 +389,7 @@ impl Learner {
         }
     }
 
-    fn leave(&mut self, why: String) {
+    fn leave(&mut self, why: LeaveReason) {
         if self.stage != LearnerStage::Left {
             self.stage = LearnerStage::Left;
             self.out.push_back(LearnerOutput::Leave(why));

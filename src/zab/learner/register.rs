@@ -7,6 +7,7 @@
 //! * Each epoch is accepted only once. If it is proposed again, ACKEPOCH carries -1, which the leader does
 //!   not count.
 
+use super::reasons::{LeaderViolation, LeaveReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::peer::payload::encode_number;
 use crate::peer::{LearnerInfo, Packet, PacketKind};
@@ -27,17 +28,15 @@ impl Learner {
     }
 
     /// Handles LEADERINFO (NEWEPOCH in the paper), in which the leader proposes its epoch.
-    pub(super) fn handle_leader_info(&mut self, packet: &Packet) -> Result<(), String> {
+    pub(super) fn handle_leader_info(&mut self, packet: &Packet) -> Result<(), LeaveReason> {
         if packet.kind != PacketKind::LeaderInfo {
-            return Err(format!("expected LEADERINFO from the leader, but received {:?}", packet.kind));
+            return Err(LeaderViolation::ExpectedLeaderInfo { kind: packet.kind }.into());
         }
         let (epoch, accepted) = (packet.zxid.epoch(), *self.durable.accepted_epoch.get());
         // By accepting an epoch, this member has promised never to follow a leader with a lower one. That
         // promise is what stops an old leader from committing once a quorum has accepted a new epoch.
         if epoch < accepted {
-            return Err(format!(
-                "the leader proposed epoch {epoch}, but this member has already accepted epoch {accepted}"
-            ));
+            return Err(LeaveReason::StaleEpoch { epoch, accepted });
         }
         self.epoch = epoch;
         let counts = epoch > accepted;
@@ -57,7 +56,7 @@ impl Learner {
     }
 
     /// Sends ACKEPOCH once the new `acceptedEpoch` is on disk.
-    pub(super) fn handle_accepted_epoch_written(&mut self, now: Instant) -> Result<(), String> {
+    pub(super) fn handle_accepted_epoch_written(&mut self, now: Instant) -> Result<(), LeaveReason> {
         if let LearnerStage::PersistingEpoch { counts } = self.stage
             && *self.durable.accepted_epoch.get() == self.epoch
         {

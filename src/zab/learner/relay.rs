@@ -14,6 +14,7 @@
 //! * A reply from the leader goes to the sender of the oldest matching request. If that observer has
 //!   disconnected, the reply is dropped.
 
+use super::reasons::{ObserverViolation, RelayHangupReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::limits::{LEADER_LINKS, RELAY_TOUCHES};
 use crate::peer::payload::{PROTOCOL, encode_number};
@@ -171,7 +172,7 @@ impl Learner {
             Some(relay) if self.stage == LearnerStage::Serving && relay.peers.len() < LEADER_LINKS => {
                 relay.peers.insert(link, LearnerPeer::new(now));
             }
-            _ => self.hang_up(link, "this member is not accepting observers at the moment"),
+            _ => self.hang_up(link, RelayHangupReason::NotAccepting),
         }
     }
 
@@ -197,10 +198,9 @@ impl Learner {
             At::EpochSent => self.handle_observer_ack_epoch(link, &packet, now),
             At::Syncing => self.observer_synced(link, &packet, now),
             At::Active => self.handle_observer_broadcast_packet(link, packet),
-            At::Identified | At::EpochAcked | At::SearchingLog | At::Synced => Err(format!(
-                "the observer sent {:?} while it should have been waiting for this member",
-                packet.kind
-            )),
+            At::Identified | At::EpochAcked | At::SearchingLog | At::Synced => {
+                Err(ObserverViolation::OutOfTurn { kind: packet.kind }.into())
+            }
         };
         if let Err(why) = done {
             self.hang_up(link, why);
@@ -208,38 +208,29 @@ impl Learner {
     }
 
     /// Handles OBSERVERINFO. The epoch is already established, so LEADERINFO is sent immediately.
-    fn handle_observer_info(&mut self, link: LinkId, packet: &Packet) -> Result<(), String> {
+    fn handle_observer_info(&mut self, link: LinkId, packet: &Packet) -> Result<(), RelayHangupReason> {
         if packet.kind != PacketKind::ObserverInfo {
-            return Err(format!(
-                "expected OBSERVERINFO as the first packet, but received {:?}: this port serves only \
-                 observers",
-                packet.kind
-            ));
+            return Err(ObserverViolation::ExpectedObserverInfo { kind: packet.kind }.into());
         }
         let data = packet.data.clone().unwrap_or_default();
-        let info = LearnerInfo::decode(&data).map_err(|e| e.to_string())?;
+        let info = LearnerInfo::decode(&data).map_err(ObserverViolation::Malformed)?;
         if info.protocol < PROTOCOL {
-            return Err(format!(
-                "the observer uses protocol version {:#x}, which is older than ZooKeeper 3.4",
-                info.protocol
-            ));
+            return Err(RelayHangupReason::OldProtocol { version: info.protocol });
         }
         if info.config_version.is_some_and(|version| version > self.config.config_version) {
-            return Err("the observer has a newer configuration than this member".into());
+            return Err(RelayHangupReason::NewerConfig);
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let server = info.server.unwrap_or_else(|| relay.peers.assign_id());
         if server == self.config.me {
-            return Err(format!(
-                "the observer identifies itself as {server}, which is the id of this member"
-            ));
+            return Err(RelayHangupReason::SameId { server });
         }
         let older = relay.peers.other_links_of(server, link);
         if let Some(peer) = relay.peers.get_mut(link) {
             (peer.server, peer.observer, peer.stage) = (server, true, At::EpochSent);
         }
         for older in older {
-            self.hang_up(older, format!("{server} opened a new connection, which replaces this one"));
+            self.hang_up(older, RelayHangupReason::Replaced { server });
         }
         let zxid = Zxid::new(self.epoch, 0);
         self.send_to_observer(link, Packet::with(PacketKind::LeaderInfo, zxid, encode_number(PROTOCOL)));
@@ -252,18 +243,15 @@ impl Learner {
         link: LinkId,
         packet: &Packet,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), RelayHangupReason> {
         if packet.kind != PacketKind::AckEpoch {
-            return Err(format!("expected ACKEPOCH, but received {:?}", packet.kind));
+            return Err(ObserverViolation::ExpectedAckEpoch { kind: packet.kind }.into());
         }
         let (last, end) = (packet.zxid, self.window.end());
         // An observer logs only committed transactions. If it is ahead in the current epoch, it got them from
         // a faster member, and TRUNC would remove committed data.
         if last > end && last.epoch() == self.epoch {
-            return Err(format!(
-                "the observer has zxid {last} and is ahead of this member, which has committed only up \
-                 to {end}"
-            ));
+            return Err(RelayHangupReason::Ahead { last, end });
         }
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let from_log = relay.peers.try_use_log(link) && relay.config.from_log;
@@ -297,7 +285,7 @@ impl Learner {
         choice: SyncMode,
         floor: Option<Zxid>,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), RelayHangupReason> {
         // The log has to supply everything up to the start of the window. If the local disk has not got that
         // far, only a snapshot is possible.
         let unreadable = floor.is_some() && *self.durable.last_zxid.get() < self.window.start();
@@ -306,9 +294,7 @@ impl Learner {
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let limit = if snapshot { relay.config.max_snap_syncs } else { relay.config.max_diff_syncs };
         if relay.peers.syncing(snapshot) >= limit {
-            return Err(format!(
-                "too many observers are synchronizing at the same time (the limit is {limit})"
-            ));
+            return Err(RelayHangupReason::TooManySyncs { limit });
         }
         if let Some(peer) = relay.peers.get_mut(link) {
             (peer.stage, peer.snapshot, peer.last_heard) = (At::Syncing, snapshot, now);
@@ -325,12 +311,16 @@ impl Learner {
     }
 
     /// Handles an observer's ACK of NEWLEADER, and replies with UPTODATE.
-    fn observer_synced(&mut self, link: LinkId, packet: &Packet, now: Instant) -> Result<(), String> {
+    fn observer_synced(
+        &mut self,
+        link: LinkId,
+        packet: &Packet,
+        now: Instant,
+    ) -> Result<(), RelayHangupReason> {
         if packet.kind != PacketKind::Ack || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!(
-                "expected the ACK of NEWLEADER, but received {:?} {}",
-                packet.kind, packet.zxid
-            ));
+            return Err(
+                ObserverViolation::ExpectedNewLeaderAck { kind: packet.kind, zxid: packet.zxid }.into()
+            );
         }
         let needs = self.next_answer();
         if let Some(relay) = &mut self.relay
@@ -351,7 +341,11 @@ impl Learner {
 
     /// Handles a packet from an observer after UPTODATE. Requests and revalidations are forwarded to the
     /// leader.
-    fn handle_observer_broadcast_packet(&mut self, link: LinkId, packet: Packet) -> Result<(), String> {
+    fn handle_observer_broadcast_packet(
+        &mut self,
+        link: LinkId,
+        packet: Packet,
+    ) -> Result<(), RelayHangupReason> {
         let needs = self.next_answer();
         let Some(relay) = &mut self.relay else { return Ok(()) };
         let data = packet.data.clone().unwrap_or_default();
@@ -359,7 +353,7 @@ impl Learner {
             // This is the second ACK of NEWLEADER, which needs no action.
             PacketKind::Ack => {}
             PacketKind::Ping => {
-                let mut touches = Touch::decode_list(&data).map_err(|e| e.to_string())?;
+                let mut touches = Touch::decode_list(&data).map_err(ObserverViolation::Malformed)?;
                 let pong = Pong::from_zxid(packet.zxid);
                 if let Some(peer) = relay.peers.get_mut(link) {
                     relay.responses.record(peer.server, peer.ping_timer.answered(pong.round), &mut touches);
@@ -370,19 +364,19 @@ impl Learner {
                 }
             }
             PacketKind::Revalidate => {
-                let touch = Touch::decode(&data).map_err(|e| e.to_string())?;
+                let touch = Touch::decode(&data).map_err(ObserverViolation::Malformed)?;
                 relay.revalidations.entry(touch.session).or_default().push_back(Some((link, touch.timeout)));
                 self.send(Packet::with(PacketKind::Revalidate, Zxid(-1), touch.encode()));
             }
             PacketKind::Request => {
                 // A SYNC reply does not identify its request, so the relay has to remember the sender. A
                 // write needs no such record, because its reply is the commit, which all observers get.
-                if ForwardedRequest::decode(&data).map_err(|e| e.to_string())?.is_sync() {
+                if ForwardedRequest::decode(&data).map_err(ObserverViolation::Malformed)?.is_sync() {
                     relay.syncs.push_back(Some(link));
                 }
                 self.send(Packet { zxid: Zxid(-1), ..packet });
             }
-            other => return Err(format!("the observer sent an unexpected {other:?} packet")),
+            other => return Err(ObserverViolation::UnexpectedPacket { kind: other }.into()),
         }
         Ok(())
     }
@@ -421,7 +415,7 @@ impl Learner {
             |p: &LearnerPeer| p.stage != At::SearchingLog && now.since(p.last_heard) >= limit(p.stage);
         let gone: Vec<LinkId> = relay.peers.iter().filter(|(_, p)| silent(p)).map(|(link, _)| link).collect();
         for link in gone {
-            self.hang_up(link, "the observer was silent for too long (see initLimit and syncLimit)");
+            self.hang_up(link, RelayHangupReason::Silent);
         }
         self.ping_observers(now);
     }
@@ -480,8 +474,8 @@ impl Learner {
         self.out.push_back(LearnerOutput::ToObserver { link, item: ToLearner::Packet(packet) });
     }
 
-    fn hang_up(&mut self, link: LinkId, why: impl Into<String>) {
+    fn hang_up(&mut self, link: LinkId, why: RelayHangupReason) {
         self.observer_lost(link);
-        self.out.push_back(LearnerOutput::HangUp { link, why: why.into() });
+        self.out.push_back(LearnerOutput::HangUp { link, why });
     }
 }

@@ -11,6 +11,7 @@
 //! * If a truncation does not end at the requested zxid, the learner disconnects. It reports its new last
 //!   zxid when it connects again.
 
+use super::reasons::{LeaderViolation, LeaveReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
@@ -21,7 +22,7 @@ use crate::zab::window::CommitWindow;
 
 impl Learner {
     /// Handles the first packet after ACKEPOCH, which says how the learner is synchronized.
-    pub(super) fn handle_sync_mode(&mut self, packet: &Packet) -> Result<(), String> {
+    pub(super) fn handle_sync_mode(&mut self, packet: &Packet) -> Result<(), LeaderViolation> {
         if mutant::on("epoch-before-history") {
             self.out.push_back(LearnerOutput::PersistCurrent(self.epoch));
         }
@@ -34,10 +35,7 @@ impl Learner {
                 }
             }
             PacketKind::Snap if packet.zxid.0 < 0 || packet.zxid.epoch() > self.epoch => {
-                return Err(format!(
-                    "the leader announced a snapshot with zxid {}, which is not valid in epoch {}",
-                    packet.zxid, self.epoch
-                ));
+                return Err(LeaderViolation::InvalidSnapshotZxid { zxid: packet.zxid, epoch: self.epoch });
             }
             // The local history is replaced with the snapshot that follows.
             PacketKind::Snap => self.stage = LearnerStage::ReceivingSnapshot,
@@ -48,15 +46,15 @@ impl Learner {
                 self.out.push_back(LearnerOutput::Truncate(packet.zxid));
             }
             other => {
-                return Err(format!("expected DIFF, TRUNC or SNAP from the leader, but received {other:?}"));
+                return Err(LeaderViolation::ExpectedSyncMode { kind: other });
             }
         }
         Ok(())
     }
 
-    pub(super) fn snapshot_received(&mut self, zxid: Zxid) -> Result<(), String> {
+    pub(super) fn snapshot_received(&mut self, zxid: Zxid) -> Result<(), LeaderViolation> {
         if self.stage != LearnerStage::ReceivingSnapshot {
-            return Err("the leader sent a snapshot without a preceding SNAP packet".into());
+            return Err(LeaderViolation::UnannouncedSnapshot);
         }
         self.stage = LearnerStage::Reloading { to: None };
         self.out.push_back(LearnerOutput::Install(zxid));
@@ -69,7 +67,7 @@ impl Learner {
         last: Durable<Zxid>,
         window: Vec<Proposal>,
         now: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), LeaveReason> {
         let LearnerStage::Reloading { to } = self.stage else { return Ok(()) };
         self.last_heard = now;
         self.durable.last_zxid = last;
@@ -84,16 +82,14 @@ impl Learner {
         if let Some(to) = to.filter(|to| end != *to && to.counter() != 0)
             && !mutant::on("truncation-unchecked")
         {
-            return Err(format!(
-                "the leader asked to truncate the log to {to}, but after truncation it ends at {end}"
-            ));
+            return Err(LeaveReason::TruncatedElsewhere { to, end });
         }
         self.stage = LearnerStage::Syncing;
         self.process_held_packets()
     }
 
     /// Handles the packets of the sync stream, up to and including UPTODATE.
-    pub(super) fn handle_sync_packet(&mut self, packet: Packet) -> Result<(), String> {
+    pub(super) fn handle_sync_packet(&mut self, packet: Packet) -> Result<(), LeaderViolation> {
         match packet.kind {
             PacketKind::Proposal => {
                 let proposal = proposal(&packet)?;
@@ -108,18 +104,15 @@ impl Learner {
             PacketKind::UpToDate => self.handle_up_to_date(),
             // Pings are not answered yet, because the leader expects the ACK of NEWLEADER as the next packet.
             PacketKind::Ping => Ok(()),
-            other => Err(format!("the leader sent an unexpected {other:?} packet before UPTODATE")),
+            other => Err(LeaderViolation::UnexpectedDuringSync { kind: other }),
         }
     }
 
     /// Handles NEWLEADER, which marks the end of the leader's history. All of that history has been passed to
     /// the disk, but may not be durable yet.
-    fn handle_new_leader(&mut self, packet: &Packet) -> Result<(), String> {
+    fn handle_new_leader(&mut self, packet: &Packet) -> Result<(), LeaderViolation> {
         if self.stage != LearnerStage::Syncing || packet.zxid != Zxid::new(self.epoch, 0) {
-            return Err(format!(
-                "the leader sent an unexpected NEWLEADER with zxid {} in epoch {}",
-                packet.zxid, self.epoch
-            ));
+            return Err(LeaderViolation::UnexpectedNewLeader { zxid: packet.zxid, epoch: self.epoch });
         }
         // NEWLEADER carries the leader's newest configuration. It counts as proposed now, and UPTODATE
         // activates it.
@@ -169,9 +162,9 @@ impl Learner {
 
     /// Handles UPTODATE (COMMIT-LD in the paper): the leader is established, and this learner may serve
     /// clients.
-    fn handle_up_to_date(&mut self) -> Result<(), String> {
+    fn handle_up_to_date(&mut self) -> Result<(), LeaderViolation> {
         if self.stage != LearnerStage::AwaitingUpToDate {
-            return Err("the leader sent UPTODATE before this member had acknowledged NEWLEADER".into());
+            return Err(LeaderViolation::EarlyUpToDate);
         }
         if let Some(ensemble) = self.newleader_config.take() {
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated: None });
@@ -192,14 +185,11 @@ impl Learner {
 }
 
 /// Extracts the transaction from a PROPOSAL or INFORM, and checks that it has the same zxid as the packet.
-pub(super) fn proposal(packet: &Packet) -> Result<Proposal, String> {
-    let bytes = packet.data.clone().ok_or("the leader sent a proposal without a transaction")?;
+pub(super) fn proposal(packet: &Packet) -> Result<Proposal, LeaderViolation> {
+    let bytes = packet.data.clone().ok_or(LeaderViolation::EmptyProposal)?;
     let proposal = Proposal { zxid: packet.zxid, bytes };
     match proposal.inner_zxid() == Some(packet.zxid) {
         true => Ok(proposal),
-        false => Err(format!(
-            "the leader sent proposal {}, but the transaction in it has a different zxid",
-            packet.zxid
-        )),
+        false => Err(LeaderViolation::ZxidMismatch { zxid: packet.zxid }),
     }
 }

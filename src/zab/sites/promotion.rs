@@ -99,6 +99,46 @@ impl PromotionReport {
     }
 }
 
+/// Why this member's site cannot be promoted, and what the operator can do about it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+enum PromotionRefusal {
+    #[error("this site has no majority of members that are reachable and have data: start its members")]
+    NoMajority,
+    #[error(
+        "this site is the active one, but the other site is unreachable and may have been promoted since: \
+         restore the connection, or add --force if you know that it was not"
+    )]
+    MayBeSuperseded,
+    #[error(
+        "no reachable member of this site has the newest transactions: start the missing members, or add \
+         --force to discard those transactions"
+    )]
+    NewestUnreachable,
+    #[error(
+        "no leader of the active site is reachable: if that site is lost, run the command without \
+         --planned"
+    )]
+    NoActiveLeader,
+    #[error(
+        "this site lags too far behind to switch with only a short pause in writes: let it catch up first"
+    )]
+    Lagging,
+    #[error(
+        "the active site still answers: add --planned to switch without losing writes, or --force to take \
+         over anyway"
+    )]
+    ActiveSiteAnswers,
+    #[error(
+        "this site has not synchronized with a leader since the last promotion: add --force to discard all \
+         writes since then"
+    )]
+    NeverSynchronized,
+    #[error(
+        "all epochs are exhausted, so no further promotion is possible: copy the tree into a new ensemble"
+    )]
+    EpochsExhausted,
+}
+
 /// Why the active site cannot be considered lost yet, although this member does not hear from it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum WaitReason {
@@ -154,14 +194,12 @@ impl Sites {
         }
         let verdict = match best {
             _ if !self.is_standby() && self.has_leader() => Ok(PromotionVerdict::Serving),
-            None => Err(
-                "this site has no majority of members that are reachable and have data: start its members",
-            ),
+            None => Err(PromotionRefusal::NoMajority),
             Some((best, _)) if !self.is_standby() => self.resume(asked, best),
             Some(_) if asked.planned => self.ask_for_switch(asked, now),
             Some((best, _)) => self.take_over(asked, best, now),
         };
-        let verdict = verdict.unwrap_or_else(|why| PromotionVerdict::Refused(why.to_owned()));
+        let verdict = verdict.unwrap_or_else(|why| PromotionVerdict::Refused(why.to_string()));
         PromotionReport { findings, verdict, site: Some(self.site_state()), is_temporary: false }
     }
 
@@ -202,41 +240,41 @@ impl Sites {
 
     /// Handles a request on a site that is already active but has no leader. With `--force`, the operator's
     /// request confirms the generation.
-    fn resume(&mut self, asked: Promotion, best: HistoryPosition) -> Result<PromotionVerdict, &'static str> {
+    fn resume(
+        &mut self,
+        asked: Promotion,
+        best: HistoryPosition,
+    ) -> Result<PromotionVerdict, PromotionRefusal> {
         if self.may_lead(best) {
             return Ok(PromotionVerdict::UnderWay);
         }
         if !asked.force {
             return Err(match self.floor {
-                None => {
-                    "this site is the active one, but the other site is unreachable and may have been \
-                     promoted since: restore the connection, or add --force if you know that it was not"
-                }
-                Some(_) => {
-                    "no reachable member of this site has the newest transactions: start the missing \
-                     members, or add --force to discard those transactions"
-                }
+                None => PromotionRefusal::MayBeSuperseded,
+                Some(_) => PromotionRefusal::NewestUnreachable,
             });
         }
         Ok(unless_dry(asked, || self.confirm(best.last)))
     }
 
     /// Requests a planned switch. The request reaches the leader in this member's heartbeats.
-    fn ask_for_switch(&mut self, asked: Promotion, now: Instant) -> Result<PromotionVerdict, &'static str> {
+    fn ask_for_switch(
+        &mut self,
+        asked: Promotion,
+        now: Instant,
+    ) -> Result<PromotionVerdict, PromotionRefusal> {
         self.next_generation()?;
         if self.wants_switch() {
             return Ok(PromotionVerdict::UnderWay);
         }
         if !self.has_leader() {
-            return Err("no leader of the active site is reachable: if that site is lost, run the command \
-                 without --planned");
+            return Err(PromotionRefusal::NoActiveLeader);
         }
         let near = |member: &Heartbeat| {
             member.serves && member.lag.is_some_and(|lag| u64::from(lag.millis) <= SWITCH_LAG_MS)
         };
         if !self.majority(self.standby(), near) {
-            return Err("this site lags too far behind to switch with only a short pause in writes: let it \
-                 catch up first");
+            return Err(PromotionRefusal::Lagging);
         }
         Ok(unless_dry(asked, || self.switch_until = Some(now + Duration::from_millis(SWITCH_TIMEOUT_MS))))
     }
@@ -247,19 +285,14 @@ impl Sites {
         asked: Promotion,
         best: HistoryPosition,
         now: Instant,
-    ) -> Result<PromotionVerdict, &'static str> {
+    ) -> Result<PromotionVerdict, PromotionRefusal> {
         self.next_generation()?;
         let objections = [
             (
                 self.members_of(self.standby()).any(|(_, member)| member.hears_active),
-                "the active site still answers: add --planned to switch without losing writes, or \
-                 --force to take over anyway",
+                PromotionRefusal::ActiveSiteAnswers,
             ),
-            (
-                Generation::of(best.epoch) < self.generation,
-                "this site has not synchronized with a leader since the last promotion: add --force to \
-                 discard all writes since then",
-            ),
+            (Generation::of(best.epoch) < self.generation, PromotionRefusal::NeverSynchronized),
         ];
         if let Some((_, why)) = objections.into_iter().find(|(applies, _)| *applies && !asked.force) {
             return Err(why);
@@ -292,11 +325,8 @@ impl Sites {
         }
     }
 
-    fn next_generation(&self) -> Result<Generation, &'static str> {
-        self.generation.next().ok_or(
-            "all epochs are exhausted, so no further promotion is possible: copy the tree into a new \
-             ensemble",
-        )
+    fn next_generation(&self) -> Result<Generation, PromotionRefusal> {
+        self.generation.next().ok_or(PromotionRefusal::EpochsExhausted)
     }
 
     fn describe_members(&self) -> Vec<String> {

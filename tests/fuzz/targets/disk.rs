@@ -100,6 +100,8 @@ pub mod snapshot {
     }
 
     impl SnapshotVisitor for Collected {
+        type Error = String;
+
         fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
             self.head = head;
             Ok(())
@@ -114,6 +116,8 @@ pub mod snapshot {
     struct Nobody;
 
     impl SnapshotVisitor for Nobody {
+        type Error = String;
+
         fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
             Ok(())
         }

@@ -7,6 +7,7 @@ use crate::limits::{WAITING_LEARNERS, WAITING_PACKETS};
 use crate::peer::Packet;
 use crate::replica::member::io::MemberInput;
 use crate::replica::member::links::MemberOutbox;
+use crate::replica::member::reasons::LinkEnd;
 use crate::types::LinkId;
 use std::collections::BTreeMap;
 
@@ -51,9 +52,9 @@ impl EarlyLearners {
     }
 
     /// Closes all links. Called when this member will not become the leader.
-    pub fn hang_up(self, why: &str, outbox: &mut MemberOutbox) {
+    pub fn hang_up(self, why: &LinkEnd, outbox: &mut MemberOutbox) {
         for link in self.links.into_keys() {
-            outbox.hang_up(link, why.to_owned());
+            outbox.hang_up(link, why.clone());
         }
     }
 }

@@ -26,6 +26,7 @@ pub(super) use early_learners::EarlyLearners;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
 use super::last_copy::HistoryState;
+use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::MustNotLead;
 use crate::disk::Durable;
@@ -33,7 +34,6 @@ use crate::limits::HEARTBEAT_MS;
 use crate::replica::DiskOp;
 use crate::types::{Instant, Now, ServerRole, Zxid, mutant};
 use crate::zab::{CommitWindow, ElectionClaim, Proposal};
-use std::fmt::Display;
 use std::time::Duration;
 
 /// The minimum time without a leader before read-only mode starts. ZooKeeper uses the same value.
@@ -117,8 +117,7 @@ impl Electing {
 
     pub fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext) {
         if let Some(link) = self.early_learners.handle(input) {
-            cx.outbox
-                .hang_up(link, "too many learners are waiting for this member to become the leader".into());
+            cx.outbox.hang_up(link, LinkEnd::TooManyEarlyLearners);
         }
     }
 
@@ -328,7 +327,7 @@ impl Electing {
     /// Restarts the election because the set of voters has changed, which invalidates the votes received so
     /// far. In the earlier stages there is nothing to restart, because their election will use the new voters
     /// anyway.
-    pub fn restart_election(&mut self, why: impl Display, cx: &mut MemberContext, now: Now) {
+    pub fn restart_election(&mut self, why: RoleEnd, cx: &mut MemberContext, now: Now) {
         if matches!(self.stage, ElectingStage::Looking { .. } | ElectingStage::Pausing { .. }) {
             abandon_election(why, cx, now);
             self.begin_election(cx, now);
@@ -359,7 +358,7 @@ impl Electing {
             self.stage = ElectingStage::Looking { read_only_at: None };
             cx.node.start_read_only(now);
             let epoch = *cx.promises.current_epoch.get();
-            let why = "reads are served without a leader".into();
+            let why = RoleChangeReason::ReadOnly;
             cx.report(RoleChange { role: ServerRole::Looking, leader: None, epoch, serving: true, why });
         } else {
             // Read-only mode is due but not safe yet. Check again after a tick.
@@ -381,7 +380,7 @@ impl Electing {
             return;
         }
         cx.election.resign();
-        std::mem::take(&mut self.early_learners).hang_up(&cause.to_string(), &mut cx.outbox);
+        std::mem::take(&mut self.early_learners).hang_up(&LinkEnd::RoleEnded(cause.clone()), &mut cx.outbox);
         if may_return {
             // `Settle` makes the disk drop the appends that are waiting for disk space. The role that
             // requested them has ended.
@@ -437,7 +436,7 @@ fn begin_round(cx: &mut MemberContext, now: Now) {
 }
 
 /// Withdraws this member's vote and leaves read-only mode.
-fn abandon_election(why: impl Display, cx: &mut MemberContext, now: Now) {
+fn abandon_election(why: impl Into<RoleChangeReason>, cx: &mut MemberContext, now: Now) {
     cx.election.resign();
     cx.node.start_looking_unless_holding(now);
     cx.report_no_leader(ServerRole::Looking, why);

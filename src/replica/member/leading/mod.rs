@@ -24,6 +24,7 @@ use super::context::MemberContext;
 use super::electing::EarlyLearners;
 use super::io::{MemberInput, RoleChange};
 use super::links::SyncSource;
+use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::disk::Durable;
@@ -31,7 +32,9 @@ use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
 use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
 use crate::session::LearnerReport;
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
-use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin};
+use crate::zab::leader::{
+    HandOverRefusal, Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin,
+};
 use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -102,7 +105,7 @@ impl Leading {
         if let Some(sites) = cx.second_site.get() {
             leader.set_last_epoch(sites.generation().last_epoch());
         }
-        report(cx, leader.epoch(), false, "elected as the leader; waiting for a quorum to synchronize");
+        report(cx, leader.epoch(), false, RoleChangeReason::Elected);
         // Replay the packets of the learners that connected before this member knew that it had won.
         for (link, packets) in learners.into_links() {
             leader.handle(LeaderInput::Linked { link }, now.mono);
@@ -126,12 +129,12 @@ impl Leading {
 
     /// Ends the term and closes all links. Also returns the delayed client inputs, which the caller must pass
     /// to the node after it has stopped serving.
-    pub fn end(self, why: &str, cx: &mut MemberContext) -> (CarryOver, VecDeque<Input>) {
+    pub fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> (CarryOver, VecDeque<Input>) {
         // A successful transfer has already been answered, so this reports only a transfer that was
         // interrupted.
-        cx.transfer.answer(Err(format!("the leader stepped down: {why}")), &mut cx.outbox);
+        cx.transfer.answer(Err(TransferError::Interrupted(cause.clone())), &mut cx.outbox);
         for link in self.leader.links() {
-            cx.outbox.hang_up(link, why.to_owned());
+            cx.outbox.hang_up(link, LinkEnd::RoleEnded(cause.clone()));
         }
         let (window, uncommitted) = self.leader.into_history();
         (CarryOver { window, uncommitted, designated: self.designated }, self.delayed_inputs)
@@ -404,7 +407,7 @@ impl Leading {
             LeaderOutput::Send { link, item } => {
                 self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now)
             }
-            LeaderOutput::Hangup { link, why } => cx.outbox.hang_up(link, why),
+            LeaderOutput::Hangup { link, why } => cx.outbox.hang_up(link, LinkEnd::Leader(why)),
             // The ZAB leader sends LEADERINFO only once `acceptedEpoch` is durable, so it cannot propose the
             // same epoch again after a restart. It becomes established only once `currentEpoch` is durable,
             // like every other member of its quorum.
@@ -446,13 +449,13 @@ impl Leading {
             // The transfer has failed, and this member is still the leader. It resumes writes unless it is
             // shutting down.
             LeaderOutput::HandOverFailed(why) => {
-                cx.transfer.answer(Err(why), &mut cx.outbox);
+                cx.transfer.answer(Err(TransferError::Failed(why)), &mut cx.outbox);
                 if cx.transfer.is_stopping() {
                     return Err(RoleEnd::Stopping);
                 }
                 self.release_delayed_inputs(cx, now);
             }
-            LeaderOutput::StepDown(why) if self.leader.missed_quorum() => return Err(RoleEnd::NoQuorum(why)),
+            LeaderOutput::StepDown(StepDownReason::NoQuorum(loss)) => return Err(RoleEnd::NoQuorum(loss)),
             LeaderOutput::StepDown(why) => return Err(RoleEnd::SteppedDown(why)),
         }
         Ok(())
@@ -494,7 +497,7 @@ impl Leading {
         }
         // The node ignores this report unless it is leading, so the report must be repeated now.
         self.reported_followers_version = None;
-        report(cx, epoch, cx.config.leader_serves, "a quorum has synchronized; the leader is established");
+        report(cx, epoch, cx.config.leader_serves, RoleChangeReason::Established);
         self.report_synced_followers(cx);
         if let LeadingStage::CatchingUp { requests } =
             std::mem::replace(&mut self.stage, LeadingStage::Serving)
@@ -511,7 +514,7 @@ impl Leading {
 impl Leading {
     /// Pauses writes and starts a leadership transfer. The ZAB leader reports the outcome later, as one of
     /// its outputs.
-    pub fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), String> {
+    pub fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), HandOverRefusal> {
         self.leader.hand_over(to, now.wall_ms, now.mono)
     }
 
@@ -571,7 +574,7 @@ fn leader_config(cx: &MemberContext) -> LeaderConfig {
     }
 }
 
-fn report(cx: &mut MemberContext, epoch: u32, serving: bool, why: &str) {
+fn report(cx: &mut MemberContext, epoch: u32, serving: bool, why: RoleChangeReason) {
     let leader = Some(cx.config.me);
-    cx.report(RoleChange { role: ServerRole::Leader, leader, epoch, serving, why: why.into() });
+    cx.report(RoleChange { role: ServerRole::Leader, leader, epoch, serving, why });
 }

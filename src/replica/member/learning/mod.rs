@@ -29,6 +29,7 @@ use super::context::MemberContext;
 use super::io::{MemberInput, RoleChange};
 use super::last_copy::SyncOffer;
 use super::links::SyncSource;
+use super::reasons::{LinkEnd, RoleChangeReason};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::config::quorum::Ensemble;
@@ -95,7 +96,7 @@ impl Learning {
         };
         let learner = Learner::new(learner_config(is_observer, cx), cx.promises, window.clone(), now.mono);
         let epoch = *cx.promises.current_epoch.get();
-        let why = "a leader was elected; connecting to synchronize".into();
+        let why = RoleChangeReason::Joining;
         cx.report(RoleChange {
             role: role(is_observer),
             leader: Some(vote.leader),
@@ -119,9 +120,9 @@ impl Learning {
     }
 
     /// Ends the role, and closes the links to the master and to any observers.
-    pub fn end(self, why: &str, cx: &mut MemberContext) -> CarryOver {
+    pub fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> CarryOver {
         for link in self.learner.observers().into_iter().chain([self.uplink.link()]) {
-            cx.outbox.hang_up(link, why.to_owned());
+            cx.outbox.hang_up(link, LinkEnd::RoleEnded(cause.clone()));
         }
         let (window, uncommitted) = self.learner.into_history();
         CarryOver { window, uncommitted, designated: self.designated }
@@ -243,10 +244,7 @@ impl Learning {
             }
             // The peer takes this member for the leader or for a relay, which it is not.
             MemberInput::LinkAccepted { link, .. } => {
-                cx.outbox.hang_up(
-                    link,
-                    format!("this member is not the leader; the leader is {}", self.vote.leader),
-                );
+                cx.outbox.hang_up(link, LinkEnd::NotLeader { leader: self.vote.leader });
                 return Ok(());
             }
             // Any other link belongs to an observer or to an earlier connection attempt. The ZAB learner
@@ -446,7 +444,7 @@ impl Learning {
             LearnerOutput::ToObserver { link, item } => {
                 self.sync_source().send(link, item, &mut cx.node, &mut cx.outbox, now);
             }
-            LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, why),
+            LearnerOutput::HangUp { link, why } => cx.outbox.hang_up(link, LinkEnd::Relay(why)),
             LearnerOutput::FindInLog { link, zxid } => cx.outbox.disk(DiskOp::Find { link, zxid }),
             LearnerOutput::MasterSilent => {
                 // The election connection to the master probably still looks intact. Mark the master as lost,
@@ -496,7 +494,7 @@ impl Learning {
         // leader and epoch that a quorum reports to it.
         let state = if self.is_observer { PeerState::Observing } else { PeerState::Following };
         cx.election.settle(state, Vote { peer_epoch: i64::from(epoch), ..self.vote });
-        let why = "synchronized with the leader; serving clients".into();
+        let why = RoleChangeReason::Synchronized;
         cx.report(RoleChange {
             role: self.role(),
             leader: Some(self.vote.leader),

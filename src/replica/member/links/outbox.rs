@@ -13,6 +13,7 @@ use crate::limits::LINK_COPY_BYTES;
 use crate::peer::Packet;
 use crate::replica::DiskOp;
 use crate::replica::member::io::{LinkItem, MemberOutput};
+use crate::replica::member::reasons::LinkEnd;
 use crate::types::{LinkId, ServerId, Zxid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -114,7 +115,7 @@ impl MemberOutbox {
     }
 
     /// Closes a link after its buffered packets. Items that were held back for a snapshot are dropped.
-    pub fn hang_up(&mut self, link: LinkId, why: String) {
+    pub fn hang_up(&mut self, link: LinkId, why: LinkEnd) {
         self.flush(link);
         self.forget(link);
         self.push(MemberOutput::Hangup { link, why });
@@ -207,7 +208,7 @@ mod tests {
         outbox.packet(a, &packet);
         outbox.disk(DiskOp::SetCurrentEpoch(1));
         outbox.packet(b, &packet);
-        outbox.hang_up(b, String::new());
+        outbox.hang_up(b, LinkEnd::DiskStalled);
         let expected = [
             "link 1: 40 bytes",
             "link 1: log",
@@ -232,7 +233,7 @@ mod tests {
         outbox.packet(b, &packet);
         assert_eq!(show(&mut outbox), ["link 1: 20 bytes"]);
         assert_eq!(outbox.next_blocked(), Some((Zxid(4), b)));
-        outbox.hang_up(b, String::new());
+        outbox.hang_up(b, LinkEnd::DiskStalled);
         assert_eq!(show(&mut outbox), ["link 2: hangup"]);
         assert_eq!(outbox.next_blocked(), Some((Zxid(5), a)));
         outbox.item(a, LinkItem::Log { after: Zxid(5), upto: Zxid(6) });

@@ -9,6 +9,7 @@ use super::open_snapshot::OpenSnapshot;
 use super::outbox::MemberOutbox;
 use crate::peer::{Packet, PacketKind};
 use crate::replica::member::io::LinkItem;
+use crate::replica::member::reasons::LinkEnd;
 use crate::replica::{Event, Node};
 use crate::types::{LinkId, Now, Zxid};
 use crate::zab::leader::{Leader, LeaderInput, ToLearner};
@@ -87,10 +88,7 @@ impl SyncSource<'_> {
         }
         // With a snapshot at any other zxid, the learner would miss some transactions or apply some twice.
         let applied = shared.store().tree.last_zxid();
-        outbox.hang_up(
-            link,
-            format!("internal error: a snapshot of {zxid} is needed, but the tree is at {applied}"),
-        );
+        outbox.hang_up(link, LinkEnd::SnapshotMismatch { zxid, applied });
         // No `LinkDown` follows a hangup, so the ZAB state machine has to be notified here.
         match self {
             SyncSource::Leader(leader) => leader.handle(LeaderInput::LinkLost { link }, now.mono),

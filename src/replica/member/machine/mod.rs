@@ -19,6 +19,7 @@ use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
 use super::random::Random;
+use super::reasons::LinkEnd;
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::second_site::SecondSite;
 use super::status::MemberStatus;
@@ -246,7 +247,7 @@ impl Member {
                 // disk. If the link stayed open, the learner would wait for `initLimit` before it tried
                 // another leader.
                 MemberInput::LinkAccepted { link, .. } if self.disk_watchdog.is_stalled() => {
-                    self.cx.outbox.hang_up(link, "the local disk is not responding".into());
+                    self.cx.outbox.hang_up(link, LinkEnd::DiskStalled);
                 }
                 input => electing.handle_link(input, &mut self.cx),
             },

@@ -14,6 +14,7 @@
 use super::{Member, MemberPhase};
 use crate::peer::Heartbeat;
 use crate::replica::member::io::MemberOutput;
+use crate::replica::member::reasons::TransferError;
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::member::second_site::position;
 use crate::types::{Generation, Now};
@@ -94,7 +95,7 @@ impl Member {
     fn enter_generation(&mut self, now: Now) {
         let Some(sites) = self.cx.second_site.get() else { return };
         let cause = RoleEnd::Promoted(sites.generation());
-        self.cx.transfer.answer(Err(cause.to_string()), &mut self.cx.outbox);
+        self.cx.transfer.answer(Err(TransferError::SitePromoted(cause.clone())), &mut self.cx.outbox);
         self.end_role(cause.clone(), now);
         self.cx.activate_site();
         if let MemberPhase::Electing(electing) = &mut self.phase {

@@ -5,6 +5,7 @@ use crate::peer::PeerState;
 use crate::replica::member::electing::{Electing, Readiness};
 use crate::replica::member::leading::Leading;
 use crate::replica::member::learning::Learning;
+use crate::replica::member::reasons::{LinkEnd, TransferError};
 use crate::replica::member::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use crate::replica::{DiskOp, Input};
 use crate::types::{Now, ServerId, ServerRole, Zxid, mutant};
@@ -55,10 +56,7 @@ impl Member {
             PeerState::Following | PeerState::Observing => {
                 cx.election.settle(state, vote);
                 let (window, early_learners) = electing.finish();
-                early_learners.hang_up(
-                    &format!("this member is not the leader; the leader is {}", vote.leader),
-                    &mut cx.outbox,
-                );
+                early_learners.hang_up(&LinkEnd::NotLeader { leader: vote.leader }, &mut cx.outbox);
                 let learning = Learning::begin(appointment, window, &mut self.masters, cx, now);
                 self.phase = MemberPhase::Learning(Box::new(learning));
             }
@@ -147,13 +145,12 @@ impl Member {
             |inheritance| MemberPhase::Electing(Box::new(Electing::new(cause.clone(), inheritance)));
         // Ending a role consumes it, so a placeholder takes its place until the carried-over state is known.
         let placeholder = electing(CarryOver::from_window(CommitWindow::new(0, Zxid::ZERO, Vec::new())));
-        let why = cause.to_string();
         let (phase, delayed_inputs) = match std::mem::replace(&mut self.phase, placeholder) {
             MemberPhase::Leading(leading) => {
-                let (inheritance, delayed_inputs) = leading.end(&why, &mut self.cx);
+                let (inheritance, delayed_inputs) = leading.end(cause, &mut self.cx);
                 (electing(inheritance), delayed_inputs)
             }
-            MemberPhase::Learning(learning) => (electing(learning.end(&why, &mut self.cx)), VecDeque::new()),
+            MemberPhase::Learning(learning) => (electing(learning.end(cause, &mut self.cx)), VecDeque::new()),
             unchanged @ MemberPhase::Electing(_) => (unchanged, VecDeque::new()),
         };
         self.phase = phase;
@@ -170,13 +167,13 @@ impl Member {
 
     /// Starts a leadership transfer, or reports immediately why that is not possible.
     pub(super) fn transfer(&mut self, to: Option<ServerId>, now: Now) {
-        self.cx.transfer.begin();
+        if !self.cx.transfer.try_begin(&mut self.cx.outbox) {
+            return;
+        }
         let begun = match &mut self.phase {
-            MemberPhase::Leading(_) if to == Some(self.cx.config.me) => {
-                Err("this member is already the leader".into())
-            }
-            MemberPhase::Leading(leading) => leading.hand_over(to, now),
-            _ => Err("this member is not the leader".into()),
+            MemberPhase::Leading(_) if to == Some(self.cx.config.me) => Err(TransferError::AlreadyLeader),
+            MemberPhase::Leading(leading) => leading.hand_over(to, now).map_err(TransferError::Refused),
+            _ => Err(TransferError::NotLeader),
         };
         if begun.is_err() {
             self.cx.transfer.answer(begun, &mut self.cx.outbox);
@@ -186,7 +183,7 @@ impl Member {
     /// Handles a shutdown. A leader first transfers the leadership, so that the ensemble is without a leader
     /// only briefly.
     pub(super) fn stop(&mut self, now: Now) {
-        self.cx.transfer.begin_shutdown();
+        self.cx.transfer.begin_shutdown(&mut self.cx.outbox);
         if let MemberPhase::Leading(leading) = &mut self.phase
             && leading.hand_over(None, now).is_ok()
         {

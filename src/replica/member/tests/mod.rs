@@ -211,9 +211,31 @@ fn a_transfer_is_answered_when_the_role_ends_before_it_completes() {
         cluster.deliver(leader, request);
         cluster.deliver(leader, MemberInput::Disk(DiskDone::Failed("I/O error".into())));
         cluster.settle();
-        let expected = "the leader stepped down: the storage failed: I/O error";
-        assert_eq!(cluster.servers[&leader].transferred, [Err(expected.to_owned())]);
+        let expected = TransferError::Interrupted(RoleEnd::DiskError("I/O error".into()));
+        assert_eq!(cluster.servers[&leader].transferred, [Err(expected)]);
     }
+}
+
+#[test]
+fn a_second_transfer_request_does_not_take_the_result_of_the_first() {
+    let mut cluster = Cluster::new(3, |_| {});
+    assert_eq!(cluster.elect(), 3);
+    cluster.deliver(3, MemberInput::Transfer { to: Some(ServerId(1)) });
+    cluster.deliver(3, MemberInput::Transfer { to: Some(ServerId(2)) });
+    cluster.settle();
+    assert_eq!(cluster.servers[&3].transferred, [Err(TransferError::EarlierRequestPending), Ok(())]);
+    assert_eq!(cluster.elect(), 1);
+}
+
+#[test]
+fn a_shutdown_during_a_transfer_answers_both_requests() {
+    let mut cluster = Cluster::new(3, |_| {});
+    let leader = cluster.elect();
+    cluster.deliver(leader, MemberInput::Transfer { to: None });
+    cluster.deliver(leader, MemberInput::Stop);
+    cluster.settle();
+    let interrupted = TransferError::Interrupted(RoleEnd::Stopping);
+    assert_eq!(cluster.servers[&leader].transferred, [Err(interrupted), Ok(())]);
 }
 
 #[test]
@@ -228,7 +250,7 @@ fn the_leadership_is_handed_over_on_request_and_at_stop() {
     assert_eq!(cluster.elect(), 1, "the requested member leads, although it has the lowest id");
     cluster.deliver(2, MemberInput::Transfer { to: None });
     cluster.settle();
-    assert_eq!(cluster.servers[&2].transferred, [Err("this member does not lead".to_owned())]);
+    assert_eq!(cluster.servers[&2].transferred, [Err(TransferError::NotLeader)]);
     cluster.deliver(1, MemberInput::Stop);
     cluster.settle();
     assert_eq!(cluster.servers[&1].member.role(), ServerRole::Stopped);
@@ -342,7 +364,10 @@ fn a_member_with_a_diverged_tree_replaces_it() {
     assert_eq!(cluster.create(&mut client, "/b"), Some(0));
     cluster.elect();
     cluster.assert_converged();
-    let why = cluster.servers[&1].roles.iter().any(|r| r.why.contains("the digest here is"));
+    let why = cluster.servers[&1]
+        .roles
+        .iter()
+        .any(|r| matches!(r.why, RoleChangeReason::Ended(RoleEnd::Diverged(_))));
     assert!(why, "{:?}", cluster.servers[&1].roles);
 
     assert_eq!(cluster.create(&mut client, "/agreed"), Some(0));

@@ -11,6 +11,7 @@ use crate::driver::{
     MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
 };
 use crate::peer::{Notification, Packet, PacketKind};
+use crate::replica::member::TransferError;
 use crate::replica::member::{LinkItem, MemberInput, MemberOutput};
 use crate::replica::{DiskDone, DiskOp, NoopObserver, ReplicaConfig};
 use crate::storage::log::iter::LogIter;
@@ -50,7 +51,7 @@ pub struct Server {
     ops: Vec<DiskOp>,
     ends: BTreeMap<LinkId, LinkEnd>,
     pub roles: Vec<RoleChange>,
-    pub transferred: Vec<Result<(), String>>,
+    pub transferred: Vec<Result<(), TransferError>>,
     tree: crate::tree::TreeConfig,
     /// While this is set, the member's disk completes no operations.
     pub stalled: bool,

@@ -165,7 +165,7 @@ fn a_hand_over_sends_an_extra_transaction_to_the_successor() {
 fn a_hand_over_that_fails_early_changes_nothing() {
     let mut rig = Rig::serving(&[1, 2, 3]);
     let nobody = rig.leader.hand_over(Some(ServerId(7)), 0, rig.now);
-    assert_eq!(nobody, Err("server.7 is no follower with a vote".to_owned()));
+    assert_eq!(nobody, Err(HandOverRefusal::Ineligible { to: ServerId(7) }));
     rig.propose(z(5, 1));
     rig.leader.hand_over(None, 0, rig.now).unwrap();
     let request = ForwardedRequest { session: SessionId(7), cxid: 5, op: 1, record: Bytes::new() };
