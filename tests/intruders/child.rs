@@ -56,8 +56,8 @@ impl StagingProvider for Nowhere {
 }
 
 impl Staging for Nowhere {
-    fn feed(&mut self, _: &mut BytesMut) -> Result<bool, String> {
-        Err("a leader receives no snapshot".to_owned())
+    fn feed(&mut self, _: &mut BytesMut) -> Result<bool, oxkeeper::net::quorum::StreamError> {
+        Err("a leader receives no snapshot".into())
     }
 }
 

@@ -33,7 +33,7 @@ impl StagingProvider for Signature {
 }
 
 impl Staging for Signature {
-    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
+    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, oxkeeper::net::quorum::StreamError> {
         let Some(at) = from.windows(10).position(|w| w == b"BenWasHere") else { return Ok(false) };
         let _ = from.split_to(at + 10);
         Ok(true)

@@ -26,7 +26,7 @@ use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
 use crate::limits::ELECTION_BIND_PAUSE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
-use crate::net::peering::{PeerAuthStatus, PeerConnection, describe_io_error};
+use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
@@ -38,9 +38,9 @@ const WILDCARD_OBSERVER_ID: ServerId = ServerId(i64::MAX);
 /// them.
 ///
 /// After the last attempt, it is enough that one address is bound. The others are logged.
-pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, String> {
+pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, PortError> {
     if listen.is_empty() {
-        return Err("config: the configuration has no server line for this server".to_owned());
+        return Err(PortError::NoServerLine);
     }
     let mut tries = 0u32;
     loop {
@@ -52,7 +52,7 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
             return Ok(bound);
         }
         if last {
-            return Err(failures.join("; "));
+            return Err(PortError::AllAddresses(failures));
         }
         failures.iter().for_each(|why| warn!("{why}; trying again"));
         std::thread::sleep(Duration::from_millis(ELECTION_BIND_PAUSE_MS));
@@ -60,14 +60,17 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
 }
 
 /// Starts accepting connections on a bound socket.
-pub fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), String> {
+pub fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), PortError> {
     let at = socket.at().clone();
     let me = Arc::clone(shared);
     let greet = move |stream, from| {
         let me = Arc::clone(&me);
         async move { handle_connection(&me, stream, from).await }
     };
-    let task = shared.acceptor.open(socket, greet).map_err(|e| format!("cannot listen on {at}: {e}"))?;
+    let task = shared
+        .acceptor
+        .open(socket, greet)
+        .map_err(|cause| PortError::Listen { address: at.to_string(), cause })?;
     shared.accept_tasks.lock().insert(at, task);
     Ok(())
 }
@@ -83,7 +86,7 @@ pub async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddress>) {
     if !new.is_empty() {
         let tries = shared.config.bind_tries;
         let bound = spawn_blocking(move || bind(&new, tries)).await;
-        let opened = bound.map_err(|e| e.to_string()).and_then(|bound| {
+        let opened = bound.map_err(PortError::Task).and_then(|bound| {
             bound?.into_iter().try_for_each(|socket| {
                 info!(at = %socket.at(), "election: listening on the address from the new configuration");
                 open(&shared, socket)

@@ -39,7 +39,7 @@ use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use super::peering::listen::PeerAddress;
-use super::peering::{PeerAcceptor, PeerAuth};
+use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::jute::Writer;
 use crate::limits::ELECTION_THREADS;
@@ -110,12 +110,12 @@ impl ElectionNetwork {
     ///
     /// # Errors
     ///
-    /// Returns a message for the operator if no address can be bound or the threads cannot be started.
+    /// Fails if no address can be bound or the threads cannot be started.
     pub fn start(
         config: ElectionConfig,
         auth: Arc<PeerAuth>,
         events: ElectionEvents,
-    ) -> Result<ElectionNetwork, String> {
+    ) -> Result<ElectionNetwork, PortError> {
         let sockets = accept::bind(&config.listen, config.bind_tries)?;
         let peers = PeerTable::new(config.me, config.redial_delay);
         let shared = Arc::new(ElectionContext {

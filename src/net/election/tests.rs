@@ -401,7 +401,8 @@ async fn a_port_in_use_is_named() {
     let node = Node::start(1, &members);
     let tell: ElectionEvents = Arc::new(|_| ());
     let config = node.network.shared.config.clone();
-    let failure = ElectionNetwork::start(config, Arc::new(PeerAuth::default()), tell).unwrap_err();
+    let failure =
+        ElectionNetwork::start(config, Arc::new(PeerAuth::default()), tell).unwrap_err().to_string();
     assert!(failure.contains(&format!("127.0.0.1:{}", node.port)), "{failure}");
 }
 

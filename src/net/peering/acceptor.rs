@@ -20,6 +20,7 @@ use tokio::task::AbortHandle;
 use tracing::debug;
 
 use super::complain::PeerConnectionLog;
+use super::error::PortError;
 use super::handshake_limiter::HandshakeLimiter;
 use super::listen::Reserved;
 use super::runtime::PeerRuntime;
@@ -42,7 +43,7 @@ impl PeerAcceptor {
     /// # Errors
     ///
     /// Fails if the threads cannot be started.
-    pub fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, String> {
+    pub fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, PortError> {
         let runtime = PeerRuntime::start(port, threads)?;
         Ok(PeerAcceptor {
             log: PeerConnectionLog::new(port),
@@ -95,7 +96,7 @@ impl PeerAcceptor {
                                 drop(place);
                             });
                         }
-                        Err(why) => self.log.closed(from, why),
+                        Err(why) => self.log.closed(from, &why.to_string()),
                     }
                 }
                 Err(e) => {

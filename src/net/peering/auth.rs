@@ -25,6 +25,7 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
 use crate::config::quorum::Ensemble;
+use crate::kerberos::KerberosError;
 use crate::kerberos::quorum::{
     AuthLearner, AuthServer, LearnerAdmission, LearnerLogin, LearnerStep, ServerStep,
     SharedAllowedPrincipals, config_warning, learner_login, server_logins, token_verifier,
@@ -32,9 +33,18 @@ use crate::kerberos::quorum::{
 use crate::kerberos::server::SaslServer;
 use crate::limits::{QUORUM_AUTH_MS, TLS_RELOAD_MS};
 use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
-use crate::tls::ReloadOutcome;
 use crate::tls::quorum::{PeerStream, QuorumTls};
+use crate::tls::{ReloadOutcome, TlsError};
 use crate::types::ServerId;
+
+/// Why the credentials for connections between members cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerAuthError {
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    Kerberos(#[from] KerberosError),
+}
 
 /// The result of SASL authentication for a peer that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,16 +100,16 @@ impl PeerAuth {
     ///
     /// # Errors
     ///
-    /// Returns a message that names the faulty file or setting and says how to fix it.
-    pub fn new(settings: &Settings) -> Result<PeerAuth, String> {
-        let tls = QuorumTls::new(settings).map_err(|e| e.to_string())?.map(|(tls, notices)| {
+    /// The error names the faulty file or setting and says how to fix it.
+    pub fn new(settings: &Settings) -> Result<PeerAuth, PeerAuthError> {
+        let tls = QuorumTls::new(settings)?.map(|(tls, notices)| {
             notices.iter().for_each(|notice| warn!("quorum tls: {notice}"));
             tls
         });
-        let logins = server_logins(settings).map_err(|e| e.to_string())?;
+        let logins = server_logins(settings)?;
         let required = settings.quorum.sasl.server_require;
         let logins = logins.map(|(server, allowed)| IncomingSasl { server, allowed, required });
-        let learner = learner_login(settings).map_err(|e| e.to_string())?.map(Arc::new);
+        let learner = learner_login(settings)?.map(Arc::new);
         if let Ok(Some(doubt)) = config_warning(settings) {
             warn!("{doubt}");
         }

@@ -50,28 +50,21 @@ impl fmt::Display for Unreachable {
 impl std::error::Error for Unreachable {}
 
 /// The latest failure of a target. The two `Silent` variants mean that there has been no result yet.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum DialFailure {
+    #[error("is still being resolved")]
     ResolverSilent,
+    #[error("cannot be resolved: {0}")]
     Unresolved(io::Error),
+    #[error("does not respond")]
     Silent,
+    #[error("cannot be reached: {0}")]
     Connect(io::Error),
 }
 
 impl DialFailure {
     fn is_refusal(&self) -> bool {
         matches!(self, DialFailure::Connect(e) if e.kind() == io::ErrorKind::ConnectionRefused)
-    }
-}
-
-impl fmt::Display for DialFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DialFailure::ResolverSilent => f.write_str("is still being resolved"),
-            DialFailure::Unresolved(e) => write!(f, "cannot be resolved: {e}"),
-            DialFailure::Silent => f.write_str("does not respond"),
-            DialFailure::Connect(e) => write!(f, "cannot be reached: {e}"),
-        }
     }
 }
 

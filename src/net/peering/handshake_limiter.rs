@@ -24,20 +24,29 @@ pub struct HandshakePermit {
     from: IpAddr,
 }
 
+/// The limit that a new handshake would exceed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum HandshakeLimitReached {
+    #[error("too many handshakes are in progress")]
+    Total,
+    #[error("too many handshakes from this address are in progress")]
+    PerAddress,
+}
+
 impl HandshakeLimiter {
     /// Acquires a permit for a handshake with the address `from`.
     ///
     /// # Errors
     ///
-    /// Returns a message for the log if a limit is reached.
-    pub fn try_acquire(self: &Arc<Self>, from: IpAddr) -> Result<HandshakePermit, &'static str> {
+    /// Fails if a limit is reached.
+    pub fn try_acquire(self: &Arc<Self>, from: IpAddr) -> Result<HandshakePermit, HandshakeLimitReached> {
         let mut standing = self.in_progress.lock();
         if standing.values().sum::<usize>() >= PEER_HANDSHAKES {
-            return Err("too many handshakes are in progress");
+            return Err(HandshakeLimitReached::Total);
         }
         let own = standing.entry(from).or_default();
         if *own >= PEER_HANDSHAKES_PER_ADDRESS {
-            return Err("too many handshakes from this address are in progress");
+            return Err(HandshakeLimitReached::PerAddress);
         }
         *own += 1;
         Ok(HandshakePermit { handshake_limiter: Arc::clone(self), from })

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::io;
 
+use super::error::PortError;
 use crate::config::quorum::{ConfiguredMember, MemberAddress};
 use crate::config::settings::IpStack;
 use crate::limits::DEFAULT_LISTEN_BACKLOG;
@@ -58,8 +59,8 @@ impl PeerAddress {
     ///
     /// # Errors
     ///
-    /// Returns a message with the address, the cause and the remedy.
-    pub fn reserve(&self) -> Result<Reserved, String> {
+    /// Fails if the host is not local or the port is in use.
+    pub fn reserve(&self) -> Result<Reserved, PortError> {
         let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
             let remedy = match e.kind() {
                 io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(self.port, "the server line"),
@@ -70,15 +71,15 @@ impl PeerAddress {
                 }
                 _ => "check the server line for this server".to_owned(),
             };
-            format!("config: cannot listen on {self}: {e}: {remedy}")
+            PortError::Bind { address: self.to_string(), cause: e, remedy }
         })?;
         Ok(Reserved { sockets, at: self.clone() })
     }
 }
 
-/// Binds each address in `listen`. Returns the sockets that were bound, and an error message for each address
-/// that failed.
-pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<String>) {
+/// Binds each address in `listen`. Returns the sockets that were bound, and an error for each address that
+/// failed.
+pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<PortError>) {
     let mut bound: Vec<Reserved> = Vec::new();
     let mut failures = Vec::new();
     for at in listen {
@@ -126,10 +127,10 @@ mod tests {
         assert!(TcpStream::connect(("127.0.0.1", free)).is_err());
         let listener = reserved.listen().unwrap();
         assert!(TcpStream::connect(("127.0.0.1", free)).is_ok());
-        let refused = at.reserve().unwrap_err();
+        let refused = at.reserve().unwrap_err().to_string();
         assert!(refused.contains("another process listens there"), "{refused}");
         drop(listener);
         let elsewhere = PeerAddress { host: Some("192.0.2.1".to_owned()), port: free, stack: IpStack::Dual };
-        assert!(elsewhere.reserve().unwrap_err().contains("quorumListenOnAllIPs"));
+        assert!(elsewhere.reserve().unwrap_err().to_string().contains("quorumListenOnAllIPs"));
     }
 }

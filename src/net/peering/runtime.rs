@@ -20,6 +20,7 @@ use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::task::{AbortHandle, JoinSet};
 
+use super::error::PortError;
 use crate::limits::{PEER_BLOCKING_THREADS, PEER_PRIORITY};
 
 thread_local! {
@@ -42,7 +43,7 @@ impl PeerRuntime {
     /// # Errors
     ///
     /// Fails if the threads cannot be started.
-    pub fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, String> {
+    pub fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, PortError> {
         let usual = getpriority_process(None).unwrap_or(0);
         let runtime = Builder::new_multi_thread()
             .thread_name(name)
@@ -51,7 +52,7 @@ impl PeerRuntime {
             .on_thread_start(move || raise_priority(usual))
             .enable_all()
             .build()
-            .map_err(|e| format!("cannot start the threads of the {name} port: {e}"))?;
+            .map_err(|cause| PortError::Threads { port: name, cause })?;
         let handle = runtime.handle().clone();
         Ok(PeerRuntime { handle, runtime: Mutex::new(Some(runtime)), tasks: Mutex::default() })
     }

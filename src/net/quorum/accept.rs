@@ -16,28 +16,29 @@ use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use super::bandwidth::RateLimitedWriter;
-use super::receive::{ReceiveError, Receiver};
+use super::error::LinkError;
+use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinkPort, LinksContext, send};
 use crate::limits::LINK_FIRST_PACKET_BYTES;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
-use crate::net::peering::{PeerAuthStatus, PeerConnection, describe_io_error};
+use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
 use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
 /// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
-pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, String> {
+pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {
     let (reserved, mut failures) = reserve_all(listen);
     if reserved.is_empty() {
-        failures.push("config: this server cannot listen for learners".to_owned());
-        return Err(failures.join("; "));
+        failures.push(PortError::NoLearnerAddress);
+        return Err(PortError::AllAddresses(failures));
     }
     failures.iter().for_each(|why| warn!("{why}"));
     Ok(reserved)
 }
 
 /// Opens the port if `wanted` is true, and closes it otherwise.
-pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), String> {
+pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), PortError> {
     let mut listener = shared.listeners.of(port).lock();
     if !wanted {
         listener.accept_tasks.drain(..).for_each(|task| task.abort());
@@ -61,11 +62,11 @@ pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<
         };
         match shared.acceptor.open(socket, greet) {
             Ok(task) => listener.accept_tasks.push(task),
-            Err(e) => failures.push(format!("cannot listen on {at}: {e}")),
+            Err(cause) => failures.push(PortError::Listen { address: at.to_string(), cause }),
         }
     }
     if listener.accept_tasks.is_empty() {
-        return Err(failures.join("; "));
+        return Err(PortError::AllAddresses(failures));
     }
     failures.iter().for_each(|why| warn!("{why}"));
     Ok(())
@@ -273,15 +274,10 @@ pub fn run_link(
     let me = Arc::clone(shared);
     let inbox = conn.read_buffer;
     let receiving = shared.acceptor.spawn(async move {
-        let why = match Receiver::new(reading, inbox, learns, is_native).run(&me, link).await {
-            ReceiveError::Other(why) => why,
-            ReceiveError::Malformed(bad) => {
-                if let Some(from) = stranger {
-                    me.acceptor.log.malformed(from, &bad);
-                }
-                bad.to_string()
-            }
-        };
+        let why = Receiver::new(reading, inbox, learns, is_native).run(&me, link).await;
+        if let (LinkError::Malformed(bad), Some(from)) = (&why, stranger) {
+            me.acceptor.log.malformed(from, bad);
+        }
         me.close_link(link, why);
     });
     shared.attach_task(link, receiving);

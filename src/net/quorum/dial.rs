@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, warn};
 
 use super::accept::run_link;
+use super::error::LinkError;
 use super::types::LinkEvent;
 use super::{LinkPort, LinksContext};
-use crate::auth::sasl::AuthRefusal;
 use crate::net::peering::PeerConnection;
 use crate::net::peering::dial::{Dialled, connect};
 use crate::peer::ElectionAddress;
@@ -51,17 +51,12 @@ struct Connected {
     at: SocketAddr,
 }
 
-async fn log_in(shared: &LinksContext, connected: Connected) -> Result<PeerConnection, String> {
+async fn log_in(shared: &LinksContext, connected: Connected) -> Result<PeerConnection, LinkError> {
     let Connected { mut conn, host, at } = connected;
     match shared.auth.log_in(&mut conn, &host).await {
         Ok(()) => Ok(conn),
-        Err(refusal) => Err(refused(at, &refusal)),
+        Err(refusal) => Err(LinkError::Refused { at, refusal }),
     }
-}
-
-fn refused(at: SocketAddr, refusal: &AuthRefusal) -> String {
-    let detail = refusal.detail.escape_debug();
-    format!("{at}: {}: {detail}; {}", refusal.reason, refusal.reason.remedy())
 }
 
 /// Opens a TCP connection and performs the TLS handshake, retrying until the connect timeout expires or no
@@ -71,10 +66,10 @@ async fn connect_with_retries(
     link: LinkId,
     to: ServerId,
     port: LinkPort,
-) -> Result<Connected, String> {
+) -> Result<Connected, LinkError> {
     let addresses = addresses(shared, to, port);
     if addresses.is_empty() {
-        return Err(format!("{to} is not in any known configuration"));
+        return Err(LinkError::UnknownMember(to));
     }
     let deadline = Instant::now() + shared.config.connect_timeout;
     let pauses = leader_pauses(shared.config.retry_delay);
@@ -84,7 +79,7 @@ async fn connect_with_retries(
         // `connect` retries failed TCP connections itself, separately for each address. This loop retries
         // failed TLS handshakes.
         let left = deadline.saturating_duration_since(Instant::now());
-        let dialled = connect(&addresses, left, &pauses, &history).await.map_err(|e| e.to_string())?;
+        let dialled = connect(&addresses, left, &pauses, &history).await?;
         history.connected(&dialled);
         let Dialled { stream, host, to: at, has_alternative } = dialled;
         if let Some(found) = shared.links.lock().get_mut(&link) {
@@ -93,8 +88,8 @@ async fn connect_with_retries(
         let _ = stream.set_nodelay(shared.config.follower_nodelay);
         let why = match timeout_at(deadline, shared.auth.encrypt_dialled(stream, &host)).await {
             Ok(Ok(conn)) => return Ok(Connected { conn, host, at }),
-            Ok(Err(refusal)) => refused(at, &refusal),
-            Err(_) => return Err(format!("{at} did not complete the TLS handshake in time")),
+            Ok(Err(refusal)) => LinkError::Refused { at, refusal },
+            Err(_) => return Err(LinkError::HandshakeTimeout(at)),
         };
         let Some(pause) = handshake_pauses.next().filter(|pause| Instant::now() + **pause < deadline) else {
             return Err(why);

@@ -29,6 +29,7 @@ mod accept;
 mod bandwidth;
 pub mod config;
 mod dial;
+mod error;
 mod keep_alive;
 mod outbox;
 mod receive;
@@ -52,7 +53,7 @@ use tracing::warn;
 
 use super::peering::history::AddressHistory;
 use super::peering::listen::{PeerAddress, Reserved};
-use super::peering::{PeerAcceptor, PeerAuth};
+use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::limits::{LINK_HANGUP_MS, LINK_THREADS, LINKS_SENT_INLINE};
 use crate::metrics::Metrics;
@@ -60,6 +61,7 @@ use crate::types::{LinkId, ServerId};
 
 use bandwidth::Bandwidth;
 pub use config::LinksConfig;
+pub use error::{LinkError, StreamError};
 use outbox::{LinkOutbox, QueueMeter};
 pub use types::{Chunks, InboxPermit, LinkEvent, LinkEvents, LinkOut, Staging, StagingProvider};
 
@@ -172,7 +174,7 @@ impl LinksContext {
 
     /// Removes a link and aborts its tasks. Reports [`LinkEvent::Down`] unless this member hung up the link.
     /// Does nothing if the link has already ended.
-    fn close_link(&self, link: LinkId, why: String) {
+    fn close_link(&self, link: LinkId, why: LinkError) {
         let Some(ended) = self.links.lock().remove(&link) else { return };
         let told = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
@@ -183,7 +185,7 @@ impl LinksContext {
             );
         }
         if told {
-            self.acceptor.log.ended(ended.member, &why);
+            self.acceptor.log.ended(ended.member, &why.to_string());
             self.emit(LinkEvent::Down { link, why });
         }
     }
@@ -206,14 +208,14 @@ impl Links {
     ///
     /// # Errors
     ///
-    /// Returns a message for the operator if no address can be bound or the threads cannot be started.
+    /// Fails if no address can be bound or the threads cannot be started.
     pub fn start(
         config: LinksConfig,
         auth: Arc<PeerAuth>,
         store: Arc<dyn StagingProvider>,
         events: LinkEvents,
         metrics: Arc<Metrics>,
-    ) -> Result<Links, String> {
+    ) -> Result<Links, PortError> {
         let listeners = Listeners {
             observers: Mutex::new(PortListener {
                 listen: config.observers_at(&config.listen),
@@ -253,7 +255,7 @@ impl Links {
     /// # Errors
     ///
     /// Fails if the port cannot listen on any of its addresses. The member cannot lead in that case.
-    pub fn lead(&self, leads: bool) -> Result<(), String> {
+    pub fn lead(&self, leads: bool) -> Result<(), PortError> {
         accept::open(&self.shared, LinkPort::Quorum, leads)
     }
 
@@ -264,7 +266,7 @@ impl Links {
     ///
     /// Fails if the port cannot listen on any of its addresses. Observers must then connect to another
     /// member.
-    pub fn serve_observers(&self, serves: bool) -> Result<(), String> {
+    pub fn serve_observers(&self, serves: bool) -> Result<(), PortError> {
         let serves = serves && self.shared.config.observers.is_some();
         accept::open(&self.shared, LinkPort::Observers, serves)
     }
@@ -314,12 +316,12 @@ impl Links {
         self.shared.acceptor.log.hung_up(member, why);
         if !outbox.hang_up() {
             // The link is still connecting, so there is no point in waiting for its queue to drain.
-            return self.shared.close_link(link, why.to_owned());
+            return self.shared.close_link(link, LinkError::HungUp);
         }
         let shared = Arc::clone(&self.shared);
         self.shared.acceptor.spawn(async move {
             sleep(Duration::from_millis(LINK_HANGUP_MS)).await;
-            shared.close_link(link, "the peer did not read the remaining data in time".to_owned());
+            shared.close_link(link, LinkError::HangupTimeout);
         });
     }
 

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::error::LinkError;
 use super::send::{IdleSender, LinkWriteHalf};
 use super::types::{Chunks, LinkOut};
 use crate::limits::{LINK_MARK_EVERY, LINK_OUTBOX_BYTES};
@@ -98,7 +99,7 @@ impl LinkOutbox {
     /// # Errors
     ///
     /// Fails if the queue exceeds its size limit, which means that the peer is not keeping up.
-    pub fn push(&self, out: LinkOut) -> Result<(), String> {
+    pub fn push(&self, out: LinkOut) -> Result<(), LinkError> {
         let mut state = self.state.lock();
         if state.hung_up {
             return Ok(());
@@ -106,10 +107,7 @@ impl LinkOutbox {
         if let LinkOut::Bytes(bytes) = &out {
             state.bytes += bytes.len();
             if state.bytes > LINK_OUTBOX_BYTES {
-                let mib = LINK_OUTBOX_BYTES >> 20;
-                return Err(format!(
-                    "the peer is not keeping up: more than {mib} MiB are waiting to be sent to it"
-                ));
+                return Err(LinkError::OutboxFull);
             }
         }
         state.pushes_since_sample += 1;
@@ -212,11 +210,12 @@ impl LinkOutbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::quorum::StreamError;
 
     struct Nothing;
 
     impl Chunks for Nothing {
-        fn next(&mut self, _: &mut Vec<u8>) -> Result<bool, String> {
+        fn next(&mut self, _: &mut Vec<u8>) -> Result<bool, StreamError> {
             Ok(false)
         }
     }

@@ -20,24 +20,16 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
+use super::error::LinkError;
 use super::types::{InboxPermit, LinkEvent};
 use super::{LinksContext, keep_alive};
 use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS, LINK_READ_BYTES};
-use crate::net::peering::describe_io_error;
 use crate::net::peering::runtime::restore_normal_priority;
 use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
 /// The read half of a link's connection.
 pub type LinkReadHalf = Box<dyn AsyncRead + Send + Unpin>;
-
-/// The reason why the receiving task ended.
-pub enum ReceiveError {
-    /// The peer sent data that violates the protocol.
-    Malformed(BadPacket),
-    /// The connection closed or failed, or a snapshot could not be staged.
-    Other(String),
-}
 
 /// The state of a link's receiving task.
 pub struct Receiver {
@@ -69,38 +61,38 @@ impl Receiver {
     }
 
     /// Reads until the link ends, and returns the reason.
-    pub async fn run(&mut self, shared: &LinksContext, link: LinkId) -> ReceiveError {
+    pub async fn run(&mut self, shared: &LinksContext, link: LinkId) -> LinkError {
         let mut held = shared.paused.subscribe();
         loop {
             match self.deliver_packets(shared, link).await {
                 Ok(None) => {}
                 Ok(Some(zxid)) => {
                     if let Err(why) = self.receive_snapshot(shared, link, zxid).await {
-                        return ReceiveError::Other(why);
+                        return why;
                     }
                     // Packets that follow the snapshot may already be buffered, so decode again before
                     // reading.
                     continue;
                 }
-                Err(bad) => return ReceiveError::Malformed(bad),
+                Err(bad) => return LinkError::Malformed(bad),
             }
             // Wait while reading from this link is paused. This could fail only if the channel's sender were
             // dropped, and that outlives the link.
             let _ = held.wait_for(|held| *held != Some(link)).await;
             if let Err(why) = self.read_more().await {
-                return ReceiveError::Other(why);
+                return why;
             }
         }
     }
 
-    async fn read_more(&mut self) -> Result<(), String> {
+    async fn read_more(&mut self) -> Result<(), LinkError> {
         if self.read_buffer.capacity() - self.read_buffer.len() < LINK_READ_BYTES / 4 {
             self.read_buffer.reserve(LINK_READ_BYTES);
         }
         match self.half.read_buf(&mut self.read_buffer).await {
-            Ok(0) => Err(describe_io_error(&io::ErrorKind::UnexpectedEof.into())),
+            Ok(0) => Err(LinkError::Read(io::ErrorKind::UnexpectedEof.into())),
             Ok(_) => Ok(()),
-            Err(e) => Err(describe_io_error(&e)),
+            Err(e) => Err(LinkError::Read(e)),
         }
     }
 
@@ -158,7 +150,7 @@ impl Receiver {
         shared: &LinksContext,
         link: LinkId,
         zxid: Zxid,
-    ) -> Result<(), String> {
+    ) -> Result<(), LinkError> {
         let mut staging = shared.store.receive(link, zxid);
         loop {
             let mut inbox = std::mem::take(&mut self.read_buffer);
@@ -176,8 +168,8 @@ impl Receiver {
                 }
             };
             let complete;
-            (staging, self.read_buffer, complete) = done.map_err(|e| e.to_string())?;
-            if complete? {
+            (staging, self.read_buffer, complete) = done?;
+            if complete.map_err(LinkError::Stream)? {
                 shared.emit_if_open(link, LinkEvent::SnapshotReceived { link, zxid });
                 return Ok(());
             }

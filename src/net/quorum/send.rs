@@ -28,6 +28,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::LinksContext;
+use super::error::LinkError;
 use super::keep_alive::Idleness;
 use super::outbox::{LinkOutbox, OutboxBatch};
 use super::types::{Chunks, LinkEvent};
@@ -94,7 +95,7 @@ pub async fn run(
                 *outbox.idle_sender.sender.lock() = Some(sender);
                 continue;
             }
-            Ok(false) => "this server closed the connection".to_owned(),
+            Ok(false) => LinkError::HungUp,
             Err(why) => why,
         };
         // End the link while `sender` still exists. Dropping it closes the connection, the peer then closes
@@ -141,15 +142,15 @@ impl LinkSender {
         link: LinkId,
         outbox: &LinkOutbox,
         limited: bool,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, LinkError> {
         // First send whatever is in the buffer: the remainder of a direct write, or a keep-alive.
-        self.write_packets(&[]).await.map_err(|e| e.to_string())?;
+        self.write_packets(&[]).await.map_err(LinkError::Write)?;
         loop {
             match outbox.take_batch(LINK_WRITE_BYTES) {
                 None => return Ok(true),
                 Some(OutboxBatch::Bytes(packets)) => {
                     self.idleness.reset();
-                    self.write_packets(&packets).await.map_err(|e| e.to_string())?;
+                    self.write_packets(&packets).await.map_err(LinkError::Write)?;
                     // On a rate-limited link, pings are queued after the backlog, so the peer cannot answer
                     // them yet. Report progress to keep the link from timing out.
                     if limited && packets.iter().map(Bytes::len).sum::<usize>() >= LINK_WRITE_BYTES {
@@ -200,7 +201,7 @@ impl LinkSender {
         shared: &LinksContext,
         link: LinkId,
         chunks: Box<dyn Chunks>,
-    ) -> Result<(), String> {
+    ) -> Result<(), LinkError> {
         let mut chunks = chunks;
         let mut piece = Vec::new();
         loop {
@@ -210,15 +211,15 @@ impl LinkSender {
                 (chunks, piece, more)
             });
             let more;
-            (chunks, piece, more) = made.await.map_err(|e| e.to_string())?;
-            let more = more?;
+            (chunks, piece, more) = made.await?;
+            let more = more.map_err(LinkError::Stream)?;
             for part in piece.chunks(LINK_WRITE_BYTES) {
-                self.half.write_all(part).await.map_err(|e| e.to_string())?;
+                self.half.write_all(part).await.map_err(LinkError::Write)?;
                 self.progress(shared, link);
             }
             piece.clear();
             if !more {
-                self.half.flush().await.map_err(|e| e.to_string())?;
+                self.half.flush().await.map_err(LinkError::Write)?;
                 shared.emit_if_open(link, LinkEvent::Sent { link });
                 return Ok(());
             }

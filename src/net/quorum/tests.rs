@@ -28,11 +28,11 @@ impl StagingProvider for FakeSnapshotStore {
 }
 
 impl Staging for FakeStaging {
-    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
+    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, StreamError> {
         let end = from.iter().position(|b| *b == b'!');
         let taken = from.split_to(end.map_or(from.len(), |at| at + 1));
         self.0 += taken.len() as u64;
-        if taken.contains(&b'?') { Err("no snapshot".to_owned()) } else { Ok(end.is_some()) }
+        if taken.contains(&b'?') { Err("no snapshot".into()) } else { Ok(end.is_some()) }
     }
 }
 
@@ -40,9 +40,9 @@ impl Staging for FakeStaging {
 struct FixedChunks(Vec<Vec<u8>>);
 
 impl Chunks for FixedChunks {
-    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String> {
+    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, StreamError> {
         if self.0.is_empty() {
-            return Err("nothing to send".to_owned());
+            return Err("nothing to send".into());
         }
         out.extend(self.0.remove(0));
         Ok(!self.0.is_empty())
@@ -126,7 +126,7 @@ impl Node {
     async fn down(&mut self) -> String {
         loop {
             match self.event().await {
-                LinkEvent::Down { why, .. } => return why,
+                LinkEvent::Down { why, .. } => return why.to_string(),
                 LinkEvent::Sent { .. } => {}
                 other => panic!("{other:?}"),
             }
@@ -277,7 +277,7 @@ async fn a_link_that_is_held_is_not_read() {
     assert!(reading.as_mut().poll(&mut cx).is_pending());
     assert!(leader.events.try_recv().is_err(), "a paused link is not read although data is available");
     leader.links.pause_reading(Some(LinkId(5)));
-    assert!(matches!(reading.await, receive::ReceiveError::Other(why) if why.contains("closed")));
+    assert!(matches!(reading.await, LinkError::Read(e) if e.kind() == std::io::ErrorKind::UnexpectedEof));
     assert_eq!(leader.packets().await[0].zxid, Zxid(1));
 }
 
@@ -305,7 +305,7 @@ async fn a_learner_tries_until_the_leader_opens_its_port() {
             break why;
         }
     };
-    assert!(why.contains(&leader.port.to_string()), "{why}");
+    assert!(why.to_string().contains(&leader.port.to_string()), "{why}");
     linked(&mut leader, &mut learner, LinkId(7)).await;
 }
 
@@ -378,7 +378,7 @@ async fn a_stalled_learner_does_not_delay_the_others() {
         }
     }
     let (link, why) = ended.expect("the stalled link ends");
-    assert!(link == slow && why.contains("does not keep up"), "{why}");
+    assert!(link == slow && matches!(why, LinkError::OutboxFull), "{why}");
     leader.links.send(good, commit(5));
     assert_eq!(learner.packets().await[0].zxid, Zxid(5));
     drop(stalled);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::error::{LinkError, StreamError};
 use crate::peer::Packet;
 use crate::types::{LinkId, Zxid};
 
@@ -35,7 +36,7 @@ pub trait Chunks: Send {
     /// # Errors
     ///
     /// Fails if the chunk cannot be produced. The link is then closed with the error as its reason.
-    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String>;
+    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, StreamError>;
 }
 
 /// Stores a snapshot as it arrives on a link.
@@ -50,7 +51,7 @@ pub trait Staging: Send {
     ///
     /// Fails if the data is not a valid snapshot or cannot be stored. The link is then closed with the error
     /// as its reason.
-    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String>;
+    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, StreamError>;
 }
 
 /// Provides staging areas for incoming snapshots.
@@ -85,7 +86,7 @@ pub enum LinkEvent {
         from: String,
     },
     /// A link has ended, or could not be established.
-    Down { link: LinkId, why: String },
+    Down { link: LinkId, why: LinkError },
     /// Packets have arrived.
     Packets {
         link: LinkId,

@@ -26,7 +26,7 @@ use crate::limits::DISK_STALL_TIMEOUT_MS;
 use crate::limits::SUBMITTED_PACKETS;
 use crate::metrics::{Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
-use crate::net::peering::PeerAuth;
+use crate::net::peering::{PeerAuth, PortError};
 use crate::net::quorum::{LinkEvent, Links, LinksConfig};
 use crate::os::disk::RealDisk;
 use crate::os::{clock, entropy};
@@ -182,7 +182,8 @@ pub fn member(
     let (settings, front) = (&starting.settings, &starting.front);
     let me = own_server_id(&settings.quorum)?;
     let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble));
-    let auth = PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
+    let auth =
+        PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string()))?;
     let auth = Arc::new(auth);
     let guarded = Arc::clone(&auth);
     front.register_certificate("quorum", move || guarded.own_not_after());
@@ -218,7 +219,7 @@ fn connect(
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<(ElectionNetwork, Links), ServerFailure> {
     let settings = &starting.settings;
-    let bound = |why| ServerFailure::new(ExitCode::QuorumPort, why);
+    let bound = |why: PortError| ServerFailure::new(ExitCode::QuorumPort, why.to_string());
     let core = Arc::clone(&handles.executor.inbox);
     let told = Arc::new(move |event| {
         core.push(election_message(event));
@@ -266,7 +267,7 @@ fn link_message(event: LinkEvent) -> CoreMessage {
         }
         LinkEvent::Up { link } => MemberInput::LinkUp { link },
         LinkEvent::Accepted { link, from } => MemberInput::LinkAccepted { link, from },
-        LinkEvent::Down { link, why } => MemberInput::LinkDown { link, why },
+        LinkEvent::Down { link, why } => MemberInput::LinkDown { link, why: why.to_string() },
         LinkEvent::Progress { link } => MemberInput::Progress { link },
         LinkEvent::Sent { link } => MemberInput::Sent { link },
         LinkEvent::SnapshotReceived { link, zxid } => MemberInput::SnapshotReceived { link, zxid },

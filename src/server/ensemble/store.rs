@@ -20,7 +20,7 @@ use crate::driver::{
     BackgroundWork, LogSender, SnapshotReceiveError, SnapshotReceiver, SnapshotSendError, SnapshotSender,
 };
 use crate::limits::SNAPSHOT_STEP;
-use crate::net::quorum::{Chunks, Staging, StagingProvider};
+use crate::net::quorum::{Chunks, Staging, StagingProvider, StreamError};
 use crate::replica::DiskDone;
 use crate::server::runtime::disk_thread::{DiskService, DiskWork};
 use crate::server::runtime::dispose::dispose;
@@ -59,7 +59,7 @@ struct IncomingSnapshot<D: Disk> {
 }
 
 impl<D: Disk> Staging for IncomingSnapshot<D> {
-    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, String> {
+    fn feed(&mut self, from: &mut BytesMut) -> Result<bool, StreamError> {
         let complete = match &mut self.receiver {
             Some(Ok(receiver)) => receiver.feed(from),
             Some(Err(e)) => Err(SnapshotReceiveError::Disk(e.clone())),
@@ -89,12 +89,11 @@ impl<D: Disk> Drop for IncomingSnapshot<D> {
 impl<D: Disk> IncomingSnapshot<D> {
     /// Returns the reason with which the link is closed. If the cause is a disk error, also reports it to the
     /// disk thread.
-    fn report_failure(&self, why: SnapshotReceiveError) -> String {
-        let text = why.to_string();
-        if let SnapshotReceiveError::Disk(e) = why {
-            self.disk.inbox.push(DiskWork::NotReceived(e));
+    fn report_failure(&self, why: SnapshotReceiveError) -> StreamError {
+        if let SnapshotReceiveError::Disk(e) = &why {
+            self.disk.inbox.push(DiskWork::NotReceived(e.clone()));
         }
-        text
+        why.into()
     }
 }
 
@@ -132,9 +131,9 @@ pub fn background_thread<D: Disk>(
 pub struct SnapshotChunks(pub Option<SnapshotSender>);
 
 impl Chunks for SnapshotChunks {
-    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String> {
-        let Some(sender) = &mut self.0 else { return Err(SnapshotSendError::Replaced.to_string()) };
-        sender.chunk(SNAPSHOT_STEP, out).map_err(|e| e.to_string())
+    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, StreamError> {
+        let Some(sender) = &mut self.0 else { return Err(SnapshotSendError::Replaced.into()) };
+        Ok(sender.chunk(SNAPSHOT_STEP, out)?)
     }
 }
 
@@ -151,12 +150,11 @@ pub struct LogChunks<D: Disk> {
 }
 
 impl<D: Disk> Chunks for LogChunks<D> {
-    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, String> {
+    fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, StreamError> {
         let sender = match self.sender.take() {
             Some(sender) => sender,
-            None => LogSender::open(&self.log, self.after, self.upto).map_err(|e| e.to_string())?,
+            None => LogSender::open(&self.log, self.after, self.upto)?,
         };
-        let more = self.sender.insert(sender).chunk(SNAPSHOT_STEP, out);
-        more.map_err(|e| e.to_string())
+        Ok(self.sender.insert(sender).chunk(SNAPSHOT_STEP, out)?)
     }
 }

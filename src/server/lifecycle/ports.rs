@@ -37,7 +37,7 @@ fn unavailable_peer_ports(settings: &Settings) -> Vec<(String, String)> {
         PeerAddress::of(member, everywhere, settings.ip_stack, |address| address.election_port);
     addresses.extend(PeerAddress::of(member, everywhere, settings.ip_stack, |address| address.quorum_port));
     let failures = addresses.iter().filter_map(|address| address.reserve().err());
-    failures.map(|why| (format!("server.{id}"), why)).collect()
+    failures.map(|why| (format!("server.{id}"), why.to_string())).collect()
 }
 
 /// Returns whether an Oxkeeper server is running on these data directories. If so, its ports are expected to

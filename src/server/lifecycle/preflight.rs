@@ -51,7 +51,9 @@ pub fn failures(settings: &Settings) -> Vec<String> {
     found.extend(unresolved_addresses(settings).map(Err));
     if settings.quorum.is_distributed() {
         found.push(
-            PeerAuth::new(settings).map(drop).map_err(|why| ServerFailure::new(ExitCode::Invocation, why)),
+            PeerAuth::new(settings)
+                .map(drop)
+                .map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string())),
         );
     }
     let mut texts: Vec<String> =
