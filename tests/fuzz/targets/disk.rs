@@ -101,6 +101,8 @@ pub mod snapshot {
     }
 
     impl SnapshotVisitor for Collected {
+        type Error = String;
+
         fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
             self.head = head;
             Ok(())
@@ -115,6 +117,8 @@ pub mod snapshot {
     struct DiscardingVisitor;
 
     impl SnapshotVisitor for DiscardingVisitor {
+        type Error = String;
+
         fn head(&mut self, _: SnapshotHead) -> Result<(), String> {
             Ok(())
         }

@@ -89,6 +89,8 @@ struct Reencoder {
 }
 
 impl SnapshotVisitor for Reencoder {
+    type Error = String;
+
     fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         encode_head(&head.sessions, &head.acls, &mut self.head);
         Ok(())
