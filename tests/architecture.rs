@@ -269,7 +269,8 @@ fn sans_io_modules_perform_no_io() {
         for line in lines(module) {
             for (word, instead) in IO_NAMES {
                 if line.text.contains(word) {
-                    let (file, n) = (line.file.display(), line.number);
+                    let file = line.file.display();
+                    let n = line.number;
                     problems.push(format!("{file}:{n}: {word} in {module}; {instead}"));
                 }
             }
@@ -386,7 +387,8 @@ fn expand_use_tree(tree: &str, prefix: &[&str], found: &mut Vec<Vec<String>>) {
         .chain(tree[..open].split("::").map(str::trim).filter(|p| !p.is_empty()))
         .collect();
     let inner = tree[open + 1..].trim_end().trim_end_matches('}');
-    let (mut depth, mut from) = (0, 0);
+    let mut depth = 0;
+    let mut from = 0;
     for (at, c) in inner.char_indices() {
         match c {
             '{' => depth += 1,

@@ -289,7 +289,9 @@ fn sizes(sizes: BufferSizes) -> JsonObject {
 
 /// Adds the fields of `server_stats`, which are also the first part of `stats`.
 fn server_stats(source: &dyn AdminSource, data: &mut JsonObject) {
-    let (status, gauges, dirs) = (source.server(), source.gauges(), source.dirs());
+    let status = source.server();
+    let gauges = source.gauges();
+    let dirs = source.dirs();
     let counted = &source.metrics().stats;
     let replies = sizes(counted.client_responses.read());
     data.put("version", FULL_VERSION);

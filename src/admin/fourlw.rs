@@ -50,7 +50,8 @@ pub struct FourLetterWords {
 impl FourLetterWords {
     /// Creates a handler that accepts the words in `whitelist`.
     pub fn new(whitelist: Whitelist) -> Self {
-        let (whitelist, limiter) = (AtomicU32::new(whitelist.bits()), CommandLimiter::default());
+        let whitelist = AtomicU32::new(whitelist.bits());
+        let limiter = CommandLimiter::default();
         Self { whitelist, limiter, trace_mask: AtomicI64::new(DEFAULT_TRACE_MASK) }
     }
 
@@ -166,7 +167,9 @@ pub fn render(word: Word, source: &dyn StatusSource, limit: usize) -> String {
         Word::Dump => lists::dump(source, &mut text),
         Word::Wchs => {
             let sum = source.watch_summary();
-            let (connections, paths, watches) = (sum.connections, sum.paths, sum.watches);
+            let connections = sum.connections;
+            let paths = sum.paths;
+            let watches = sum.watches;
             text.append(format_args!(
                 "{connections} connections watching {paths} paths\nTotal watches:{watches}\n"
             ))

@@ -177,7 +177,8 @@ mod tests {
     #[test]
     fn appended_lines_parse_and_form_a_chain() {
         for layout in LAYOUTS {
-            let (mut out, mut last) = (Vec::new(), ChainLink::START);
+            let mut out = Vec::new();
+            let mut last = ChainLink::START;
             records(layout).iter().for_each(|record| append(&mut out, layout, record, &mut last));
             let mut link = ChainLink::START;
             for (line, text) in out.split(|b| *b == b'\n').zip(["one", "two", "three"]) {
@@ -199,7 +200,8 @@ mod tests {
     #[test]
     fn every_changed_byte_is_noticed() {
         for layout in LAYOUTS {
-            let (mut out, mut last) = (Vec::new(), ChainLink::START);
+            let mut out = Vec::new();
+            let mut last = ChainLink::START;
             append(&mut out, layout, &records(layout)[0], &mut last);
             out.pop();
             for at in 0..out.len() {

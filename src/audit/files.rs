@@ -133,9 +133,12 @@ impl AuditFiles {
         }
         while !records.is_empty() {
             // Collect as many records as fit into the current file and into one write.
-            let (mut out, mut last, mut taken) = (Vec::new(), self.last, 0);
+            let mut out = Vec::new();
+            let mut last = self.last;
+            let mut taken = 0;
             for record in records.iter() {
-                let (before, at) = (out.len(), last);
+                let before = out.len();
+                let at = last;
                 // Use each record's own layout, because a record that is copied to the kept files may predate
                 // a change of `audit.layout`.
                 append(&mut out, RecordFields::of(record).layout(), record, &mut last);
@@ -212,7 +215,8 @@ impl AuditFiles {
             extra,
             ..Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms())
         };
-        let (mut out, mut last) = (Vec::new(), self.last);
+        let mut out = Vec::new();
+        let mut last = self.last;
         append(&mut out, self.config.layout, &self.config.layout.line(&decision), &mut last);
         self.write(&out, last)
     }
@@ -305,7 +309,8 @@ impl AuditFiles {
     /// Writes an `auditLost` record if `check_head_file` has found records to be missing.
     fn report_missing_records(&mut self) -> io::Result<()> {
         let Some((from, to)) = self.missing_records else { return Ok(()) };
-        let (from, to) = (from.to_string(), to.to_string());
+        let from = from.to_string();
+        let to = to.to_string();
         self.write_internal_record(Operation::AuditLost, &[("from", &from), ("to", &to), ("why", "cut")])?;
         self.missing_records = None;
         Ok(())

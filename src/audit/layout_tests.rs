@@ -19,7 +19,8 @@ fn who(session: i64) -> AuditSubject<'static> {
 
 #[test]
 fn the_java_layout_matches_zookeeper() {
-    let (one, two) = (0x0100_001e_7c71_0000, 0x0100_001e_7c71_0001);
+    let one = 0x0100_001e_7c71_0000;
+    let two = 0x0100_001e_7c71_0001;
     let account = AuditSubject { user: Some("root"), ..AuditSubject::default() };
     let done = |who, operation| Decision::new(who, operation, Code::Ok, 0);
     let failed = |session, operation, code| Decision::new(who(session), operation, code, 0);
@@ -98,7 +99,8 @@ fn the_mrs_layout_matches_the_mrs_manual() {
 #[test]
 fn json_has_all_details_but_no_password_hash() {
     let bob = [Id::new("ip", "10.0.0.1"), Id::new("digest", "bob:aGFzaA==")];
-    let (before, after) = ([Acl::open()], [Acl { perms: perms::ALL, id: bob[1].clone() }]);
+    let before = [Acl::open()];
+    let after = [Acl { perms: perms::ALL, id: bob[1].clone() }];
     let mut decision = Decision::new(who(1), Operation::SetAcl, Code::Ok, 0).at("/a");
     decision.who.identities = &bob;
     decision.who.principal = Some("bob@R");

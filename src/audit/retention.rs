@@ -94,7 +94,9 @@ impl UsageByCause {
         let address = items.next()?;
         // Reject implausibly large numbers, so that a damaged header cannot overflow the sums.
         let mut number = || items.next()?.parse::<u64>().ok().filter(|bytes| *bytes < 1 << 40);
-        let (bytes, cleanup, total) = (number()?, number()?, number()?);
+        let bytes = number()?;
+        let cleanup = number()?;
+        let total = number()?;
         self.add(address, bytes);
         self.cleanup += cleanup;
         self.total += total;

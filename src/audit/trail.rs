@@ -235,7 +235,8 @@ impl AuditWriter {
 
     /// Builds the `auditLost` record for `count` records that the queue dropped.
     fn lost_record(&self, count: u64) -> String {
-        let (count, now) = (count.to_string(), clock::wall_ms());
+        let count = count.to_string();
+        let now = clock::wall_ms();
         let lost = Decision::new(AuditSubject::default(), Operation::AuditLost, Code::SystemError, now);
         self.layout.line(&Decision { extra: &[("count", &count), ("why", "full")], ..lost })
     }

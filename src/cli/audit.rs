@@ -94,7 +94,8 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
     for (file, link) in &report.ends {
         writeln!(out, "{} ends with link {link}", printable(&file.display()))?;
     }
-    let (files, records) = (report.files, report.records);
+    let files = report.files;
+    let records = report.records;
     match report.findings.len() {
         0 => writeln!(out, "{records} records in {files} files: the chain is intact"),
         n => writeln!(

@@ -106,7 +106,9 @@ pub(super) fn describe(m: &Manifest, out: &mut dyn Write) -> Result<(), CommandE
     for l in &m.logs {
         let from = rfc3339(l.first_time);
         let to = rfc3339(l.latest_time);
-        let (first, last, count) = (l.first.0, l.last.0, l.transactions);
+        let first = l.first.0;
+        let last = l.last.0;
+        let count = l.transactions;
         writeln!(out, "log {first} to {last}: {count} transactions, {from} to {to}")?;
     }
     if let Some(RecordedDigest { zxid, digest, .. }) = &m.digest {

@@ -194,7 +194,8 @@ impl CheckReport {
                 writeln!(out, "{name}: {finding}")?;
             }
         }
-        let (errors, warnings) = (of(Severity::Error).count(), of(Severity::Warning).count());
+        let errors = of(Severity::Error).count();
+        let warnings = of(Severity::Warning).count();
         let verdict = match (errors, self.starts) {
             (0, true) => "a server can start with this configuration",
             (0, false) => "this configuration has no errors, but a server cannot start with it",

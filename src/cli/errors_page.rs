@@ -180,7 +180,10 @@ fn literal_len(text: &str) -> usize {
 
 /// Splits the arguments of a call. `text` starts directly after the opening parenthesis.
 fn arguments(text: &str) -> Vec<String> {
-    let (mut args, mut arg, mut depth, mut i) = (Vec::new(), String::new(), 0usize, 0);
+    let mut args = Vec::new();
+    let mut arg = String::new();
+    let mut depth = 0usize;
+    let mut i = 0;
     while let Some(c) = text[i..].chars().next() {
         let len = if c == '"' { literal_len(&text[i..]) } else { c.len_utf8() };
         match c {
@@ -202,7 +205,8 @@ fn arguments(text: &str) -> Vec<String> {
 /// Returns the string literals in an expression, unescaped as they would be printed, and with placeholders
 /// instead of templates.
 fn literals(expression: &str) -> Vec<String> {
-    let (mut found, mut i) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut i = 0;
     while let Some(at) = expression[i..].find('"') {
         let len = literal_len(&expression[i + at..]);
         let body = &expression[i + at + 1..i + at + len.max(2) - 1];

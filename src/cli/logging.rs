@@ -58,7 +58,8 @@ pub fn read(path: &Path) -> Result<Logging, String> {
 
 impl Logging {
     fn apply_entry(&mut self, entry: &PropertyEntry) -> Result<(), String> {
-        let (key, value) = (entry.key.as_str(), unquote(&entry.value));
+        let key = entry.key.as_str();
+        let value = unquote(&entry.value);
         let wrong = |cure: &str| format!("{key}={}: {cure}", value.escape_debug());
         match key {
             _ if value.is_empty() => {}

@@ -112,7 +112,8 @@ pub fn rebuild<D: Disk, W: ZnodeSelector>(
     let SelectiveLoader { tree, wanted, progress, .. } = load;
     let damaged = |e: String| StorageError::damage(&base.snapshot.path, 0, Some(info.zxid), e);
     let mut tree = tree.finish(info.zxid).map_err(|e| damaged(e.to_string()))?;
-    let (mut last, mut applied) = (info.zxid, 0);
+    let mut last = info.zxid;
+    let mut applied = 0;
     walk(disk, &base.logs, base.snapshot.zxid, &mut |step| {
         let zxid = step.entry.zxid;
         // The first segment may also contain transactions that the snapshot already includes.

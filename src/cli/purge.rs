@@ -56,7 +56,8 @@ fn parse(words: &[String]) -> Result<(Dirs, usize), Option<String>> {
         [log, snapshots, option, count] => ((log, snapshots), option, count),
         _ => return Err(None),
     };
-    let (log, snapshots) = (existing(directories.0)?, existing(directories.1)?);
+    let log = existing(directories.0)?;
+    let snapshots = existing(directories.1)?;
     let count: i64 = count.parse().map_err(|_| Some(format!("'{count}' can not be parsed to integer.")))?;
     let count = usize::try_from(count).ok().filter(|&count| count >= MIN_KEPT);
     let count = count.ok_or_else(|| Some(format!("count should be greater than or equal to {MIN_KEPT}")))?;
@@ -94,9 +95,11 @@ fn format_mtime(path: &Path) -> String {
     let number =
         |from: usize, to: usize| iso.get(from..to).and_then(|t| t.parse::<usize>().ok()).unwrap_or(0);
     let month = number(5, 7).checked_sub(1).and_then(|month| MONTHS.get(month)).unwrap_or(&"Jan");
-    let (hour, half) = (number(11, 13), if number(11, 13) < 12 { "AM" } else { "PM" });
+    let hour = number(11, 13);
+    let half = if number(11, 13) < 12 { "AM" } else { "PM" };
     let hour = if hour % 12 == 0 { 12 } else { hour % 12 };
-    let (year, rest) = (iso.get(..4).unwrap_or(""), iso.get(14..19).unwrap_or(""));
+    let year = iso.get(..4).unwrap_or("");
+    let rest = iso.get(14..19).unwrap_or("");
     format!("{month} {}, {year}, {hour}:{rest} {half}", number(8, 10))
 }
 

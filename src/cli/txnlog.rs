@@ -181,7 +181,8 @@ impl RawLogReader {
 
     fn describe_header(&self) -> String {
         let [_, _, _, _, a, b, c, d, database @ ..] = self.header;
-        let (version, database) = (i32::from_be_bytes([a, b, c, d]), i64::from_be_bytes(database));
+        let version = i32::from_be_bytes([a, b, c, d]);
+        let database = i64::from_be_bytes(database);
         format!("ZooKeeper Transactional Log File with dbid {database} txnlog format version {version}")
     }
 
@@ -263,7 +264,8 @@ fn dump(
     if let Some(copy) = &mut copy {
         copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
     }
-    let (mut count, mut fixed) = (0, 0);
+    let mut count = 0;
+    let mut fixed = 0;
     while let Some(mut entry) = log.next()? {
         let computed = entry.computed_checksum();
         if entry.checksum != computed {
@@ -340,7 +342,8 @@ fn copy_up_to(
 ) -> Result<bool, EarlyExit> {
     print_line(out, &log.describe_header())?;
     copy.0.write_all(&log.header).map_err(|e| io_failure(&e))?;
-    let (mut count, mut has_zxid) = (0, false);
+    let mut count = 0;
+    let mut has_zxid = false;
     let failed = |text: String| (BAD_INVOCATION, text);
     loop {
         let Some(entry) = log.next()? else {

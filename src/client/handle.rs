@@ -88,7 +88,8 @@ impl Client {
             },
             Ok(Err(_)) => Err(ClientError::Closed),
             Err(_) => {
-                let (servers, ms) = (self.servers(), limit.as_millis());
+                let servers = self.servers();
+                let ms = limit.as_millis();
                 let trouble = self
                     .last_error
                     .lock()

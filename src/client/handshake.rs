@@ -129,7 +129,8 @@ async fn authenticate(
             SaslStep::Done => return Ok(true),
             SaslStep::Send(token) => token,
         };
-        let (mut record, mut out) = (Vec::new(), Vec::new());
+        let mut record = Vec::new();
+        let mut out = Vec::new();
         Writer::new(&mut record).buffer(Some(&token));
         // No other request is in flight, so the number of the round can serve as the xid.
         wire::request(&mut out, round, OpCode::Sasl.number(), &record);

@@ -237,7 +237,8 @@ fn submit(s: &mut SessionTask, c: &mut ClientConnection, command: SessionCommand
             // A server closes the connection if a frame is too large, so fail only this request instead of
             // sending it. The 8 bytes are the request header.
             if record.len() + 8 > s.config.max_buffer {
-                let (n, max) = (record.len() + 8, s.config.max_buffer);
+                let n = record.len() + 8;
+                let max = s.config.max_buffer;
                 let why = format!(
                     "the request has {n} bytes, which exceeds the limit of {max} bytes (jute.maxbuffer)"
                 );
@@ -407,7 +408,8 @@ fn on_reply(s: &mut SessionTask, c: &mut ClientConnection, reply: Reply) -> Resu
         ))));
     };
     if pending.xid != reply.header.xid {
-        let (want, got) = (pending.xid, reply.header.xid);
+        let want = pending.xid;
+        let got = reply.header.xid;
         let why = ClientError::Protocol(format!("reply with xid {got}, expected xid {want}"));
         if let Some(answer) = pending.answer {
             let _ = answer.send(Err(why.clone()));

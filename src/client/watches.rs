@@ -83,7 +83,8 @@ impl ClientWatches {
             removed.push(EventType::ChildWatchRemoved);
         }
         if any || kind == WatcherType::Data {
-            let (data, exist) = (self.data.remove(path), self.exist.remove(path));
+            let data = self.data.remove(path);
+            let exist = self.exist.remove(path);
             if data || exist {
                 removed.push(EventType::DataWatchRemoved);
             }

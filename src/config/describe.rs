@@ -282,7 +282,8 @@ mod tests {
 
     #[test]
     fn every_key_is_in_text_and_markdown() {
-        let (text, markdown) = (text(""), markdown());
+        let text = text("");
+        let markdown = markdown();
         for key in all() {
             let (name, _) = names(key);
             assert!(text.contains(&name), "{name}");

@@ -150,7 +150,8 @@ impl ConfigLoader<'_> {
     }
 
     fn report_overridden(&mut self, loser: &KnownSetting, winner: &KnownSetting) {
-        let (raw, by) = (loser.raw, &winner.raw.location);
+        let raw = loser.raw;
+        let by = &winner.raw.location;
         let name = raw.name.text();
         // With positional arguments, `maxClientCnxns=0` is added implicitly. The operator did not write that
         // setting, so it is not reported as overridden.
@@ -174,7 +175,8 @@ impl ConfigLoader<'_> {
     /// Validates the setting that takes precedence for a key, and stores it unless it is invalid.
     fn apply(&mut self, id: String, known: &KnownSetting) {
         let KnownSetting { raw, key, .. } = known;
-        let (name, place) = (raw.name.text(), &raw.location);
+        let name = raw.name.text();
+        let place = &raw.location;
         let findings = &mut self.out.findings;
         if key.kind == ConfigValueKind::Path && raw.lost_backslash {
             let cure = "separate directories with /, or write \\\\ for a literal backslash";
@@ -217,7 +219,8 @@ impl ConfigLoader<'_> {
     /// default applies.
     fn record(&mut self, id: String, known: &KnownSetting, value: Option<ConfigValue>) {
         let KnownSetting { raw, key, .. } = known;
-        let (name, place) = (raw.name.text(), &raw.location);
+        let name = raw.name.text();
+        let place = &raw.location;
         if !key.is_environment() {
             let property = if key.property.is_empty() || key.property.contains('<') {
                 format!("{PREFIX}{id}")

@@ -213,7 +213,8 @@ fn parse_entry(line: usize, logical: &str) -> Result<PropertyEntry, BadPropertie
     let bad = || BadProperties::BadEscape(line);
     let (key, _) = unescape(key).ok_or_else(bad)?;
     let (value, lost_backslash) = unescape(rest.trim_start_matches(is_blank)).ok_or_else(bad)?;
-    let (key, value) = (java_trim(&key).to_owned(), java_trim(&value).to_owned());
+    let key = java_trim(&key).to_owned();
+    let value = java_trim(&value).to_owned();
     Ok(PropertyEntry { line, last_line: line, key, value, lost_backslash })
 }
 

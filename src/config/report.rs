@@ -112,7 +112,8 @@ pub fn changed_keys(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
         let counts = |r: &&KeyReport| !matches!(r.verdict, KeyVerdict::Overridden { .. });
         reports.iter().filter(counts).map(|r| (r.key.clone(), r.written.clone())).collect()
     };
-    let (before, now) = (settled(before), settled(now));
+    let before = settled(before);
+    let now = settled(now);
     let keys: BTreeSet<&String> = before.keys().chain(now.keys()).collect();
     keys.into_iter().filter(|key| before.get(*key) != now.get(*key)).cloned().collect()
 }

@@ -67,7 +67,8 @@ fn distance(a: &[char], b: &[char], limit: usize) -> usize {
     let mut before = vec![0; b.len() + 1];
     let mut last: Vec<usize> = (0..=b.len()).map(|j| j * 2).collect();
     let mut row = last.clone();
-    let (mut previous_a, mut near) = (None, true);
+    let mut previous_a = None;
+    let mut near = true;
     for (i, &x) in a.iter().enumerate() {
         row[0] = (i + 1) * 2;
         for (j, &y) in b.iter().enumerate() {

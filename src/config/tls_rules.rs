@@ -89,7 +89,9 @@ pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings)
 /// read, and ZooKeeper also starts with such a configuration.
 pub fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
     let client = &settings.client;
-    let (quorum, admin, metrics) = (&settings.quorum, &settings.admin, &settings.metrics);
+    let quorum = &settings.quorum;
+    let admin = &settings.admin;
+    let metrics = &settings.metrics;
     let between = quorum.is_distributed() && (quorum.ssl_quorum || quorum.port_unification);
     let https = admin.enable_server && (admin.force_https || admin.port_unification);
     // The first matching prefix decides, so `ssl.quorum.` must precede `ssl.`.

@@ -132,7 +132,8 @@ fn index(n: u64) -> usize {
 }
 
 fn write_at(file: &mut Vec<u8>, at: u64, bytes: &[u8]) {
-    let (start, end) = (index(at), index(at).saturating_add(bytes.len()));
+    let start = index(at);
+    let end = index(at).saturating_add(bytes.len());
     if file.len() < end {
         file.resize(end, 0);
     }
@@ -303,7 +304,8 @@ fn tear_write(state: &mut FsState, ino: Ino, at: u64, bytes: &[u8], tear: Tear) 
 
 /// Zeroes the bytes that share a sector with the write but are not part of it.
 fn lose_neighbours(file: &mut [u8], at: u64, len: usize) {
-    let (start, end) = (index(at), index(at).saturating_add(len));
+    let start = index(at);
+    let end = index(at).saturating_add(len);
     let first = start - start % SECTOR;
     let last = end.next_multiple_of(SECTOR).min(file.len());
     if let Some(before) = file.get_mut(first..start.min(last)) {

@@ -49,8 +49,10 @@ impl ExactFrom {
         let text = String::from_utf8(bytes).ok()?;
         let mut words = text.split_whitespace();
         let mut zxid = || i64::from_str_radix(words.next()?, 16).ok().map(Zxid);
-        let (snapshot, at) = (zxid()?, zxid()?);
-        let (version, digest) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        let snapshot = zxid()?;
+        let at = zxid()?;
+        let version = words.next()?.parse().ok()?;
+        let digest = words.next()?.parse().ok()?;
         Some(ExactFrom { snapshot, digest: ZxidDigest { zxid: at, version, digest } })
     }
 }

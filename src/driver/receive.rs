@@ -227,7 +227,8 @@ impl<D: Disk> SnapshotReceiver<D> {
         // The sessions and ACLs are complete. They must be added before the first znode, because znodes refer
         // to the ACLs by id.
         if self.next == NextRecord::Node && self.nodes == 0 {
-            let (sessions, acls) = (std::mem::take(&mut self.sessions), std::mem::take(&mut self.acls));
+            let sessions = std::mem::take(&mut self.sessions);
+            let acls = std::mem::take(&mut self.acls);
             self.rebuild.head(SnapshotHead { sessions, acls });
         }
         Ok(())

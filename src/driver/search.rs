@@ -32,7 +32,9 @@ impl<D: Disk> LogSearch<D> {
         zxid: Zxid,
         snapshot_size_factor: Option<f64>,
     ) -> LogSearch<D> {
-        let (log, marks, until) = (storage.reader(), storage.marks().to_vec(), storage.last());
+        let log = storage.reader();
+        let marks = storage.marks().to_vec();
+        let until = storage.last();
         LogSearch { log, marks, until, link, zxid, snapshot_size_factor }
     }
 

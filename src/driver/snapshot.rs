@@ -54,8 +54,11 @@ impl<D: Disk> SnapshotJob<D> {
         let last_zxid = rules.serialize_last_zxid.then_some(zxid);
         match SnapshotWriter::begin(disk, dir, zxid, &head, rules.compression) {
             Ok(writer) => {
-                let (shared, branch, buffer) = (shared.clone(), branch.clone(), Vec::new());
-                let (task, writer) = (Some(task), Some(writer));
+                let shared = shared.clone();
+                let branch = branch.clone();
+                let buffer = Vec::new();
+                let task = Some(task);
+                let writer = Some(writer);
                 Ok(Some(SnapshotJob {
                     shared,
                     history_lock: branch,

@@ -252,7 +252,8 @@ fn an_io_error_while_receiving_a_snapshot_fails_the_storage() {
     for (fault, failed) in [(InjectedIoError::Io, true), (InjectedIoError::NoSpace, false)] {
         let mut rig = open(&MemDisk::new());
         rig.disk.fail_at(rig.disk.ops() + 1, fault, false);
-        let (dir, zxid) = (dirs().snap(), Zxid::new(4, 20));
+        let dir = dirs().snap();
+        let zxid = Zxid::new(4, 20);
         let begun = SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), LINK, zxid);
         let Err(e) = begun else { panic!("creating the snapshot file should have failed") };
         rig.worker.snapshot_write_failed(e);
@@ -308,7 +309,8 @@ fn a_snapshot_is_discarded_if_the_log_is_truncated_while_it_is_written() {
     let config = crate::replica::ReplicaConfig::standalone(&Default::default(), 0);
     let silent = std::sync::Arc::new(crate::replica::NoopObserver);
     let node = crate::replica::Node::new(config, found.start.recovered, Default::default(), silent);
-    let (branch, dir) = (rig.worker.history_lock(), dirs().snap());
+    let branch = rig.worker.history_lock();
+    let dir = dirs().snap();
     let names = || crate::storage::names::snapshots(&rig.disk, &dir).unwrap().len();
     let before = names();
     let mut job = SnapshotJob::begin(&node.shared(), &rig.disk, &dir, &rules(), &branch).unwrap().unwrap();
@@ -370,7 +372,8 @@ fn the_last_zxid_of_a_learner_is_found_in_the_log() {
         Some(DiskDone::Found { link: LINK, view }) => (view.floor, view.next),
         other => panic!("{other:?}"),
     };
-    let (a, b) = (Zxid::new(1, 4), Zxid::new(1, 5));
+    let a = Zxid::new(1, 4);
+    let b = Zxid::new(1, 5);
     assert_eq!(view(a), (Some(a), Some(b)));
     assert_eq!(view(Zxid::ZERO), (Some(Zxid::ZERO), Some(Zxid::new(1, 1))));
     assert_eq!(view(Zxid::new(1, 20)), (Some(Zxid::new(1, 9)), Some(Zxid::new(3, 1))));

@@ -60,7 +60,9 @@ impl<D: Disk> LogWorker<D> {
     /// empty.
     pub fn append(&mut self, batch: &mut Vec<Proposal>) -> AppendOutcome {
         self.waiting.extend(batch.drain(..));
-        let (mut durable, mut written, mut snapshot_due) = (None, (0, 0), false);
+        let mut durable = None;
+        let mut written = (0, 0);
+        let mut snapshot_due = false;
         // The storage may write only a prefix of the transactions in one call, so repeat until all are
         // written.
         while !self.waiting.is_empty() && self.failure.is_none() {

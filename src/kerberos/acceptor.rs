@@ -113,7 +113,8 @@ impl Acceptor {
 /// Returns the service name of the configured principal, spelled as in the keytab. Fails if the keytab has no
 /// key for that principal.
 fn resolve_service_name(keytab: &Keytab, config: &GssapiConfig) -> Result<String, KerberosError> {
-    let (path, principal) = (config.keytab.display(), &config.principal);
+    let path = config.keytab.display();
+    let principal = &config.principal;
     let of_service = || {
         let alone = !principal.contains(['/', '@']);
         keytab.entries.iter().find(|e| alone && e.primary().eq_ignore_ascii_case(principal))
@@ -346,7 +347,8 @@ fn log_ignored_authzid(asked: &str, login: &SaslLogin) {
         return;
     }
     let asked: String = asked.chars().take(QUOTED_INPUT).collect();
-    let (principal, id) = (&login.principal, &login.id);
+    let principal = &login.principal;
+    let id = &login.id;
     info!(
         principal,
         id,

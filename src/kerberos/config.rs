@@ -198,7 +198,8 @@ mod tests {
         let read = of_jaas(sun, true).unwrap().gssapi;
         assert_eq!(read, of_jaas(ibm, true).unwrap().gssapi);
         let replay_cache = Some(PathBuf::from("/data/krb5.rcache2"));
-        let (keytab, principal) = (PathBuf::from("/etc/zk.keytab"), "zookeeper/zk1@R".to_owned());
+        let keytab = PathBuf::from("/etc/zk.keytab");
+        let principal = "zookeeper/zk1@R".to_owned();
         assert_eq!(read, Some(GssapiConfig { keytab, principal, replay_cache }));
     }
 

@@ -78,8 +78,12 @@ impl<'a> DerReader<'a> {
         }
         let mut number = digits.iter().map(|b| i64::from(b - b'0'));
         let mut take = |n: usize| (0..n).fold(0, |sum, _| sum * 10 + number.next().unwrap_or(0));
-        let (year, month, day) = (take(4), take(2), take(2));
-        let (hour, minute, second) = (take(2), take(2), take(2));
+        let year = take(4);
+        let month = take(2);
+        let day = take(2);
+        let hour = take(2);
+        let minute = take(2);
+        let second = take(2);
         calendar::unix_seconds(year, month, day, hour, minute, second)
     }
 }

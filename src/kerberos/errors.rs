@@ -115,7 +115,8 @@ pub(super) struct RejectedApReq<'a> {
 impl RejectedApReq<'_> {
     /// Determines why the request was rejected, and whether the client or the server is at fault.
     pub fn explain(&self) -> AuthError {
-        let (major, minor) = (self.error.major.bits(), self.error.minor as i32);
+        let major = self.error.major.bits();
+        let minor = self.error.minor as i32;
         // The minor status holds the libkrb5 error code, which is more specific than the routine error.
         let no = match (minor, (major >> 16) & 0xff) {
             (krb5::SKEW, _) => self.skew_refusal().into(),

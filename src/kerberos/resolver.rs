@@ -40,7 +40,8 @@ pub fn reverse_lookup(address: SocketAddr) -> Option<String> {
     let mut aligned = SockaddrBuffer([0; 28]);
     aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);
     let mut host = [0_u8; MAX_HOST_LEN];
-    let (length, room) = (u32::try_from(raw.len()).ok()?, u32::try_from(host.len()).ok()?);
+    let length = u32::try_from(raw.len()).ok()?;
+    let room = u32::try_from(host.len()).ok()?;
     // SAFETY: The arguments meet the requirements of `getnameinfo`, which keeps no pointer after it returns:
     //
     // * The first `length` bytes of `aligned` are a complete `sockaddr_in` or `sockaddr_in6`. The checked

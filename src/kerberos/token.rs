@@ -58,7 +58,8 @@ pub struct Encrypted<'a> {
 ///
 /// Fails if the token is not a Kerberos 5 AP-REQ. The error describes what was found instead.
 pub fn ap_req(token: &[u8]) -> Result<ApReq<'_>, &'static str> {
-    let (mut outer, mut rest) = (DerReader(token), DerReader(token));
+    let mut outer = DerReader(token);
+    let mut rest = DerReader(token);
     let mut framed = outer.expect(FRAMED).ok_or("no GSSAPI framing")?;
     let mechanism = framed.expect(tag::OID).ok_or("no mechanism in the GSSAPI framing")?.0;
     if mechanism != KERBEROS {

@@ -43,7 +43,8 @@ fn midpoint(bucket: usize) -> u64 {
     if bucket < exact {
         return bucket as u64;
     }
-    let (power, sub) = ((bucket - exact) >> SUB_BITS, (bucket - exact) & 15);
+    let power = (bucket - exact) >> SUB_BITS;
+    let sub = (bucket - exact) & 15;
     let width = 2u64 << power; // The buckets from 32 to 63 are 2 wide.
     let low = (16 + sub as u64) << (power + 1);
     low + (width - 1) / 2
@@ -152,7 +153,8 @@ impl MergedHistogram {
         } else if index >= self.total {
             value(self.total)
         } else {
-            let (lower, upper) = (value(index), value(index + 1));
+            let lower = value(index);
+            let upper = value(index + 1);
             lower + (at - at.floor()) * (upper - lower)
         }
     }

@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn points_are_differences_of_a_bounded_number_of_totals() {
-        let (metrics, history) = (Metrics::new(Provider::Default), History::default());
+        let metrics = Metrics::new(Provider::Default);
+        let history = History::default();
         assert!(history.points().is_empty());
         for n in 0..2 * HISTORY_POINTS as u64 {
             history.sample(&metrics, Instant::from_millis(n * 10_000));

@@ -69,7 +69,8 @@ impl LoginCounts {
     /// Records that a client's clock is `ms` milliseconds ahead of the server's, or behind it if `ms` is
     /// negative. Returns whether this is the largest skew so far in that direction.
     pub fn record_skew(&self, ms: i64) -> bool {
-        let (ahead, behind) = (self.ahead_ms.fetch_max(ms, Relaxed), self.behind_ms.fetch_min(ms, Relaxed));
+        let ahead = self.ahead_ms.fetch_max(ms, Relaxed);
+        let behind = self.behind_ms.fetch_min(ms, Relaxed);
         ms > ahead || ms < behind
     }
 

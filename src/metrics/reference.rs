@@ -42,7 +42,8 @@ fn table(out: &mut String, rows: &mut Vec<(String, &str, &str, String)>) {
 pub fn markdown() -> String {
     let mut out = String::new();
     let minutes = METRIC_WINDOW_MARK_SECONDS * METRIC_WINDOW_MARKS as u64 / 60;
-    let (first, last) = (stages::BOUNDS.first().copied(), stages::BOUNDS.last().copied());
+    let first = stages::BOUNDS.first().copied();
+    let last = stages::BOUNDS.last().copied();
     let _ = writeln!(
         out,
         "# Metrics

@@ -309,7 +309,8 @@ fn top_family(name: &str, by: &str, seen: &[KeyCount]) -> MetricFamily {
 fn jvm_alias_families(machine: &JvmAliasFigures) -> Vec<MetricFamily> {
     let figures = &machine.figures;
     let number = |n: Option<u64>| n.map_or(-1.0, |n| n as f64);
-    let (used, most) = (number(figures.resident_bytes), number(machine.memory_limit));
+    let used = number(figures.resident_bytes);
+    let most = number(machine.memory_limit);
     let area = |name: &str, heap: f64, other: f64| {
         let samples = vec![labelled("area", "heap", heap), labelled("area", "nonheap", other)];
         family(name, MetricType::GAUGE, samples)

@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn a_long_key_is_not_kept() {
-        let (set, longest) = (CounterSet::default(), "k".repeat(METRIC_KEY_BYTES));
+        let set = CounterSet::default();
+        let longest = "k".repeat(METRIC_KEY_BYTES);
         set.add(&longest, 1);
         set.add(&format!("{longest}k"), 2);
         let all: Vec<_> = set.all().into_iter().map(|(key, counter)| (key, counter.get())).collect();

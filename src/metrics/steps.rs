@@ -129,7 +129,8 @@ impl Steps {
     /// Records a step that started at `start` and lasted for `took`. Logs a warning if it took far too long.
     #[inline]
     pub fn record(&self, step: Step, start: StepStart, took: Duration) {
-        let (kind, cpu) = (&self.0[step as usize], start.cpu(took));
+        let kind = &self.0[step as usize];
+        let cpu = start.cpu(took);
         kind.elapsed.record(took);
         kind.cpu.record(cpu);
         if took > Duration::from_millis(STEP_WARNING_MS) {
@@ -190,8 +191,11 @@ mod tests {
 
     #[test]
     fn processor_time_counts_work_and_not_waiting() {
-        let (steps, work, pause) = (Steps::default(), Duration::from_millis(3), Duration::from_millis(50));
-        let (start, worked) = (StepStart::new(clock::mono()), clock::thread_cpu_time());
+        let steps = Steps::default();
+        let work = Duration::from_millis(3);
+        let pause = Duration::from_millis(50);
+        let start = StepStart::new(clock::mono());
+        let worked = clock::thread_cpu_time();
         while clock::thread_cpu_time().since(worked) < work {}
         std::thread::sleep(pause);
         steps.record(Step::DiskOther, start, clock::mono().since(start.at));
@@ -201,7 +205,8 @@ mod tests {
 
     #[test]
     fn warnings_are_rate_limited_per_kind() {
-        let (steps, at) = (Steps::default(), Instant::from_millis);
+        let steps = Steps::default();
+        let at = Instant::from_millis;
         let named = |step, ms| steps.try_claim_warning(step, at(ms));
         assert!(named(Step::DiskOther, 5) && !named(Step::DiskOther, 6));
         assert!(

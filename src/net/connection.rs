@@ -439,8 +439,10 @@ where
             self.expected_frame_len = 4 + argument;
             return WordDetection::Partial;
         };
-        let (service, client) = (Arc::clone(&self.service), Arc::clone(self.registration.client()));
-        let (word, argument) = (*word, argument.to_vec());
+        let service = Arc::clone(&self.service);
+        let client = Arc::clone(self.registration.client());
+        let word = *word;
+        let argument = argument.to_vec();
         let answer = move || service.answer_word(&client, word, &argument);
         self.stage = ConnectionStage::Word(tokio::task::spawn_blocking(answer));
         WordDetection::Word

@@ -133,7 +133,8 @@ fn admit<V: Service>(
                     if let PortSecurity::PlainBesideTls = front.security {
                         front.service.count(NetEvent::Plain { local: peer.ip.is_loopback() });
                     }
-                    let (service, limits) = (Arc::clone(&front.service), Arc::clone(&front.limits));
+                    let service = Arc::clone(&front.service);
+                    let limits = Arc::clone(&front.limits);
                     tokio::spawn(ConnectionTask::new(Connection::plain(stream, service, place, limits)));
                 }
                 _ => drop(tokio::spawn(negotiate_and_serve(stream, Arc::clone(front), place))),

@@ -220,7 +220,8 @@ impl<C: Send + Sync + 'static> Registry<C> {
     pub fn sweep<V: Service<Client = C>>(&self, service: &V, now: Instant, pardon: bool) -> u64 {
         let now_ms = now.millis();
         let mut inner = self.inner.lock();
-        let (mut kill, mut stay) = (Vec::new(), Vec::new());
+        let mut kill = Vec::new();
+        let mut stay = Vec::new();
         let first = inner.deadlines.keys().next().copied().unwrap_or(now_ms);
         let portion = close_batch_size(now_ms.saturating_sub(first));
         while kill.len() < portion

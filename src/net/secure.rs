@@ -125,7 +125,8 @@ impl<V: Service> NegotiatingConnection<'_, V> {
     /// Serves the negotiated stream until the connection closes.
     async fn serve(mut self, opened: NegotiatedStream) {
         let Some(place) = self.registration.take() else { return };
-        let (service, limits) = (Arc::clone(&self.front.service), Arc::clone(&self.front.limits));
+        let service = Arc::clone(&self.front.service);
+        let limits = Arc::clone(&self.front.limits);
         match opened {
             NegotiatedStream::Plain(stream) => {
                 ConnectionTask::new(Connection::plain(stream, service, place, limits)).await

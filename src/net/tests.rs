@@ -366,7 +366,8 @@ async fn a_killed_connection_sends_what_was_outgoing_and_ends() {
 
 #[test]
 fn kill_all_kills_every_existing_connection_but_no_later_one() {
-    let (service, registry) = (Echo::default(), Registry::new(None, None, 1000));
+    let service = Echo::default();
+    let registry = Registry::new(None, None, 1000);
     let admit =
         || registry.admit(peer(), Instant(1), |id, waker| service.open(id, peer(), waker)).expect("room");
     let crowd: Vec<_> = (0..=crate::limits::KILLED_BY_CALLER).map(|_| admit()).collect();

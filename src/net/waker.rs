@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn a_wake_reaches_the_last_registered_task_and_the_first_kill_stays() {
-        let (one, two) = (Arc::new(Counting::default()), Arc::new(Counting::default()));
+        let one = Arc::new(Counting::default());
+        let two = Arc::new(Counting::default());
         let waker = TaskWaker::default();
         waker.wake();
         waker.register(&Arc::clone(&one).into());

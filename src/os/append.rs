@@ -53,7 +53,8 @@ impl Appender {
     pub fn open(path: &Path) -> Option<Appender> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
-        let (memory, zeros) = (AlignedBuffer::new(BLOCK), AlignedBuffer::new(APPEND_CLEARED));
+        let memory = AlignedBuffer::new(BLOCK);
+        let zeros = AlignedBuffer::new(APPEND_CLEARED);
         Some(Appender {
             file,
             len: 0,
@@ -209,8 +210,10 @@ mod tests {
         let path = dir.path().join("log");
         let mut log = RealDisk::new().create_log(&path).unwrap();
         log.write_all_at(&bytes(0, 16), 0).unwrap();
-        let (synced, ended) = (AtomicU64::new(16), AtomicBool::new(false));
-        let (mut at, mut len) = (16, 0);
+        let synced = AtomicU64::new(16);
+        let ended = AtomicBool::new(false);
+        let mut at = 16;
+        let mut len = 0;
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 let file = File::open(&path).unwrap();

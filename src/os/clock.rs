@@ -37,7 +37,8 @@ pub fn thread_cpu_time() -> Instant {
 }
 
 fn nanos(t: Timespec) -> u64 {
-    let (seconds, rest) = (u64::try_from(t.tv_sec).unwrap_or(0), u64::try_from(t.tv_nsec).unwrap_or(0));
+    let seconds = u64::try_from(t.tv_sec).unwrap_or(0);
+    let rest = u64::try_from(t.tv_nsec).unwrap_or(0);
     seconds.saturating_mul(1_000_000_000).saturating_add(rest)
 }
 

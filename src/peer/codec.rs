@@ -236,7 +236,8 @@ mod tests {
         fn a_stream_round_trips_in_chunks_of_any_size(sent in proptest::collection::vec(packets(), 1..6), size in 1usize..40) {
             let mut stream = Vec::new();
             sent.iter().for_each(|p| p.encode(&mut stream));
-            let (mut buffer, mut got) = (BytesMut::new(), Vec::new());
+            let mut buffer = BytesMut::new();
+            let mut got = Vec::new();
             for piece in stream.chunks(size) {
                 buffer.extend_from_slice(piece);
                 while let Some(packet) = Packet::decode(&mut buffer, LIMIT).unwrap() {

@@ -121,7 +121,9 @@ impl Notification {
     fn read(bytes: &[u8]) -> Result<(i32, Notification), JuteError> {
         let mut r = Reader::new(bytes);
         let state = r.i32()?;
-        let (leader, zxid, election_epoch) = (ServerId(r.i64()?), Zxid(r.i64()?), r.i64()?);
+        let leader = ServerId(r.i64()?);
+        let zxid = Zxid(r.i64()?);
+        let election_epoch = r.i64()?;
         let mut note = Notification {
             state: PeerState::Looking,
             leader,

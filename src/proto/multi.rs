@@ -212,7 +212,8 @@ mod tests {
         let part = |kind: CreateKind, sent: OpCode, flags: i32, acl: Option<()>| {
             let mut out = Vec::new();
             write_multi_header(&mut out, sent.number(), -1);
-            let (path, data) = ("/a".into(), None);
+            let path = "/a".into();
+            let data = None;
             Request::Create { kind, path, data, acl: vec![], flags }.encode_record(&mut out);
             if acl.is_none() {
                 let at = out.len() - 8 - if matches!(kind, CreateKind::Ttl(_)) { 8 } else { 0 };

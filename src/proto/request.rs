@@ -385,7 +385,10 @@ fn create<'a>(kind: CreateKind, r: &mut Reader<'a>) -> Result<Request<'a>, JuteE
 }
 
 fn create_ttl<'a>(r: &mut Reader<'a>) -> Result<Request<'a>, JuteError> {
-    let (path, data, acl, flags) = (path(r)?, r.buffer()?, read_requested_acls(r)?, r.i32()?);
+    let path = path(r)?;
+    let data = r.buffer()?;
+    let acl = read_requested_acls(r)?;
+    let flags = r.i32()?;
     Ok(Request::Create { kind: CreateKind::Ttl(r.i64()?), path, data, acl, flags })
 }
 
@@ -408,7 +411,9 @@ fn set_watches<'a>(r: &mut Reader<'a>, two: bool) -> Result<SetWatches<'a>, Jute
     let mut list = || -> Result<Vec<Cow<'a, str>>, JuteError> {
         r.vector(path)?.ok_or(JuteError::Null("list of watches"))
     };
-    let (data, exist, child) = (list()?, list()?, list()?);
+    let data = list()?;
+    let exist = list()?;
+    let child = list()?;
     let (persistent, recursive) = if two { (list()?, list()?) } else { (Vec::new(), Vec::new()) };
     Ok(SetWatches { relative_zxid, data, exist, child, persistent, recursive })
 }

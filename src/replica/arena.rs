@@ -59,7 +59,8 @@ mod tests {
     fn short_strings_share_their_memory() {
         let mut arena = Arena::new();
         let mut make = |byte: u8| arena.alloc_with(100, |out| out.extend_from_slice(&[byte; 100]));
-        let (one, two) = (make(1), make(2));
+        let one = make(1);
+        let two = make(2);
         assert_eq!(one.as_ptr().wrapping_add(100), two.as_ptr());
     }
 }

@@ -293,7 +293,8 @@ pub(super) fn ephemerals<'p>(
     changes: &[NodeChange<'_>],
 ) {
     let session = Some(SessionId(header.client_id));
-    let (operation, zxid) = (Operation::EphemeralDelete, Some(header.zxid));
+    let operation = Operation::EphemeralDelete;
+    let zxid = Some(header.zxid);
     let tell = |path: &str, code| {
         let who = AuditSubject { session, ..AuditSubject::default() };
         shared.decided(None, &Decision { zxid, ..Decision::new(who, operation, code, 0).at(path) });

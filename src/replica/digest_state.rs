@@ -150,7 +150,9 @@ impl DigestState {
         if self.resynced && self.last_match.is_none() {
             return false;
         }
-        let (zxid, agreed, transaction) = (record.header.zxid, self.last_match, record.to_bytes());
+        let zxid = record.header.zxid;
+        let agreed = self.last_match;
+        let transaction = record.to_bytes();
         self.evidence =
             Some(Box::new(Divergence { zxid, recorded, computed, last_match: agreed, transaction }));
         true

@@ -119,7 +119,8 @@ impl Rebuild {
     pub fn fresh(&mut self) -> (Vec<u8>, Vec<u8>, Option<i64>) {
         let mut tree = Tree::new(self.config);
         let mut cursor = tree.begin_snapshot();
-        let (mut head, mut nodes) = (Vec::new(), Vec::new());
+        let mut head = Vec::new();
+        let mut nodes = Vec::new();
         cursor.encode_head(&[], &mut head);
         while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut nodes) {}
         tree.end_snapshot(cursor);

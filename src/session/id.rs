@@ -75,7 +75,8 @@ mod tests {
     #[test]
     fn ids_count_up_below_the_server_byte() {
         let mut ids = SessionIdGenerator::new(1, 1_700_000_000_000);
-        let (a, b) = (ids.next_id(), ids.next_id());
+        let a = ids.next_id();
+        let b = ids.next_id();
         assert_eq!(b.0, a.0 + 1);
         assert_eq!(a.0 >> 56, 1);
         let later = SessionIdGenerator::new(1, 1_700_000_000_001).next_id();

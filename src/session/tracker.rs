@@ -371,12 +371,14 @@ impl SessionTracker {
             self.resumed = now;
             return Vec::new();
         }
-        let (mut gone, mut left) = (Vec::new(), limit);
+        let mut gone = Vec::new();
+        let mut left = limit;
         while left > 0
             && let Some(mut entry) = self.buckets.first_entry()
             && *entry.key() <= now.millis()
         {
-            let (at, ids) = (*entry.key(), entry.get_mut());
+            let at = *entry.key();
+            let ids = entry.get_mut();
             // Sort so that the result is deterministic, and does not depend on the iteration order of a hash
             // table. The order is descending because entries are taken from the end.
             ids.sort_unstable_by(|a, b| b.cmp(a));
@@ -601,7 +603,8 @@ mod tests {
             steps in proptest::collection::vec((0u8..5, 1i64..10, 1000u32..9000), 0..12),
             pause in prop_oneof![Just(0), Just(50_000u64)],
         ) {
-            let (mut lazy, mut eager) = (inheriting(8, None, at(0)), tracker());
+            let mut lazy = inheriting(8, None, at(0));
+            let mut eager = tracker();
             (1..=8).for_each(|id| _ = eager.track(SessionId(id), 6000, at(0)));
             for (step, id, timeout) in steps {
                 let id = SessionId(id);

@@ -134,7 +134,8 @@ impl<D: Disk> Epochs<D> {
     ///
     /// The epoch must have been accepted, and the caller must have made its leader's history durable first.
     pub fn set_current(&mut self, epoch: u32) -> Result<Durable<u32>> {
-        let (current, accepted) = (self.current(), self.accepted());
+        let current = self.current();
+        let accepted = self.accepted();
         if epoch < current || epoch > accepted {
             return Err(StorageError::bug(format!(
                 "attempt to change currentEpoch from {current} to {epoch} while acceptedEpoch is {accepted}"

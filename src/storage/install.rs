@@ -69,7 +69,8 @@ pub(super) fn install<D: Disk>(
 /// The removals may reach the disk in any order. Recovery calls this function again if an installation was
 /// interrupted.
 pub(super) fn remove_replaced_history<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
-    let (snap, log) = (dirs.snap(), dirs.log());
+    let snap = dirs.snap();
+    let log = dirs.log();
     for s in names::snapshots(disk, &snap)?.iter().filter(|s| s.zxid > zxid) {
         remove(disk, &s.path)?;
     }

@@ -107,7 +107,8 @@ fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
 /// Copies the newest snapshot and the logs after it to `root`, unless `root` already holds a complete copy.
 fn preserve<D: Disk>(disk: &D, dirs: &Dirs, root: PathBuf, text: &str) -> Result<PathBuf> {
     let failed = |e| StorageError::io("cannot save a copy of the old history in", &root, &e);
-    let (readme, folder) = (root.join("README"), Dirs::new(&root, &root).snap());
+    let readme = root.join("README");
+    let folder = Dirs::new(&root, &root).snap();
     if disk.exists(&readme).map_err(failed)? {
         // The previous attempt may have been killed after it renamed the README but before it synced the
         // directory.
@@ -142,7 +143,8 @@ fn remove_files_in<D: Disk>(disk: &D, folder: &Path) -> io::Result<()> {
 fn copy<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
     let from = disk.open_read(file)?;
     let mut to = disk.create_new(&folder.join(file.file_name().unwrap_or_default()))?;
-    let (mut buffer, mut at) = (vec![0; STORAGE_READ_BUFFER], 0);
+    let mut buffer = vec![0; STORAGE_READ_BUFFER];
+    let mut at = 0;
     loop {
         let read = from.read_at(&mut buffer, at)?;
         if read == 0 {

@@ -113,7 +113,8 @@ impl<D: Disk> Storage<D> {
         };
         let evidence =
             disk.sync_dir(&dirs.log()).map_err(|e| StorageError::io("cannot sync", &dirs.log(), &e))?;
-        let (marks, index) = (MarkSet::default(), LogIndex::default());
+        let marks = MarkSet::default();
+        let index = LogIndex::default();
         let database = if mutant::on("damaged-member-votes") { Database::Present } else { Database::Missing };
         let storage =
             Storage::new(disk.clone(), dirs.clone(), rules.clone(), marks, index, Zxid::ZERO, database);

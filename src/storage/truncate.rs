@@ -33,7 +33,8 @@ pub(super) fn truncate<D: Disk>(
     marks: &mut MarkFiles<D>,
     to: Zxid,
 ) -> Result<Durable<Zxid>> {
-    let (disk, dirs) = (&reader.disk, &reader.dirs);
+    let disk = &reader.disk;
+    let dirs = &reader.dirs;
     // Do all checks before changing anything, so that a refused truncation leaves the files as they were.
     // Applied transactions cannot be undone, so the tree has to be rebuilt from a snapshot at or before `to`.
     let base = find_valid(disk, &dirs.snap(), SNAPSHOT_CANDIDATES)?.into_iter().find(|s| s.zxid <= to);

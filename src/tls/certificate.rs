@@ -96,7 +96,8 @@ impl<'a> Certificate<'a> {
         let signed_with = signed.expect(SEQUENCE)?.children().expect(OID)?.value;
         let issuer = signed.expect(SEQUENCE)?.value;
         let mut validity = signed.expect(SEQUENCE)?.children();
-        let (not_before, not_after) = (parse_time(validity.element()?)?, parse_time(validity.element()?)?);
+        let not_before = parse_time(validity.element()?)?;
+        let not_after = parse_time(validity.element()?)?;
         let subject = signed.expect(SEQUENCE)?.value;
         let public_key = signed.expect(SEQUENCE)?.whole;
         // Skip the optional `issuerUniqueID` and `subjectUniqueID`, which precede the extensions.
@@ -181,7 +182,8 @@ impl<'a> Certificate<'a> {
 
     /// Returns the last, and therefore most specific, common name in the subject, if it is a valid string.
     pub fn common_name(&self) -> Option<&'a str> {
-        let (mut names, mut found) = (Der(self.subject), None);
+        let mut names = Der(self.subject);
+        let mut found = None;
         while let Ok(relative) = names.expect(SET) {
             let mut attributes = relative.children();
             while let Ok(attribute) = attributes.expect(SEQUENCE) {

@@ -175,7 +175,8 @@ mod tests {
         let check = |hosts: AllowedHosts, shown: &CertificateDer<'static>, from: IpAddr| {
             hosts.check(std::slice::from_ref(shown), from, &trust)
         };
-        let (by_name, by_address) = (certificate(&["ZK1.example"], "x"), certificate(&["10.0.0.7"], "x"));
+        let by_name = certificate(&["ZK1.example"], "x");
+        let by_address = certificate(&["10.0.0.7"], "x");
         assert!(check(AllowedHosts::Any, &certificate(&[], "x"), from).is_ok());
         assert!(check(hosts(&["zk1.EXAMPLE"], false), &by_name, from).is_ok());
         assert!(check(hosts(&[], true), &by_address, from).is_ok());

@@ -49,7 +49,8 @@ impl Material {
         check_revocation_settings(side, prefix)?;
         let mut notices = Vec::new();
         let engine = Engine::of(side, prefix)?;
-        let (mut own, mut own_not_after) = (None, None);
+        let mut own = None;
+        let mut own_not_after = None;
         if let Some(file) = &side.key_store.location {
             let entries = store::load(&side.key_store, file)?;
             if entries.keys.len() > 1 {

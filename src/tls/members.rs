@@ -239,7 +239,8 @@ mod tests {
     #[test]
     fn individually_trusted_certificates_of_other_members_are_checked() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut trusted, mut own) = (String::new(), String::new());
+        let mut trusted = String::new();
+        let mut own = String::new();
         for name in ["zk1.example", "zk2.example", "zk3.example"] {
             let mut params = CertificateParams::new(Vec::new()).unwrap();
             named(name)(&mut params);

@@ -56,7 +56,8 @@ impl QuorumTls {
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn new(settings: &Settings) -> Result<Option<(QuorumTls, Vec<String>)>, TlsError> {
-        let (quorum, side) = (&settings.quorum, &settings.tls.quorum);
+        let quorum = &settings.quorum;
+        let side = &settings.tls.quorum;
         if !quorum.ssl_quorum && !quorum.port_unification {
             return Ok(None);
         }

@@ -173,7 +173,8 @@ async fn mutual_authentication_yields_the_client_identity() {
 #[tokio::test]
 async fn only_the_listed_versions_are_negotiated() {
     let bench = TlsFixture::new();
-    let (server, client) = (bench.server(), bench.client());
+    let server = bench.server();
+    let client = bench.client();
     let with = |side: &TlsSide, versions: &[&str]| {
         let enabled_protocols = versions.iter().map(|v| (*v).to_owned()).collect();
         TlsSide { enabled_protocols, ..side.clone() }

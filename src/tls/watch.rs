@@ -17,7 +17,8 @@ impl FileStamps {
     pub fn read(files: &[PathBuf]) -> FileStamps {
         let one = |file: &PathBuf| {
             let meta = std::fs::metadata(file).ok()?;
-            let (device, inode) = (meta.dev().cast_signed(), meta.ino().cast_signed());
+            let device = meta.dev().cast_signed();
+            let inode = meta.ino().cast_signed();
             let size = meta.size().cast_signed();
             Some([device, inode, size, meta.mtime(), meta.mtime_nsec(), meta.ctime(), meta.ctime_nsec()])
         };

@@ -50,7 +50,8 @@ impl AclSlots {
     }
 
     fn replace(&mut self, slot: u32, entry: Option<AclEntry>) -> Option<AclEntry> {
-        let (chunk, at) = (slot as usize / CHUNK, slot as usize % CHUNK);
+        let chunk = slot as usize / CHUNK;
+        let at = slot as usize % CHUNK;
         if chunk == self.0.len() {
             self.0.push(Arc::new([const { None }; CHUNK]));
         }
@@ -277,7 +278,8 @@ mod tests {
     #[test]
     fn world_writable_count_follows_retain_and_release() {
         let mut t = AclTable::new(0);
-        let (read, all) = (t.intern(&list(perms::READ)), t.intern(&list(perms::ALL)));
+        let read = t.intern(&list(perms::READ));
+        let all = t.intern(&list(perms::ALL));
         t.retain(OPEN_SLOT);
         t.retain(all);
         assert_eq!((t.world_writable_refs(), t.recount_world_writable_refs()), (3, 3));

@@ -29,7 +29,9 @@ const ZERO_REGISTER: u32 = u32::MAX;
 /// Returns the digest of a node. The path `/` is hashed as the empty path.
 pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     let path = if path == "/" { "" } else { path };
-    let (path, data, stat) = (path.as_bytes(), data.unwrap_or_default(), encode_stat(stat));
+    let path = path.as_bytes();
+    let data = data.unwrap_or_default();
+    let stat = encode_stat(stat);
     let len = path.len() + data.len() + STAT_BYTES;
     if len > BUFFER_BYTES {
         let mut crc = Hasher::new();
@@ -127,7 +129,8 @@ mod tests {
     fn updating_for_a_changed_stat_equals_recomputing() {
         for before in &stats() {
             for after in &stats() {
-                let (from, to) = (of("/a/b", Some(b"data"), before), of("/a/b", Some(b"data"), after));
+                let from = of("/a/b", Some(b"data"), before);
+                let to = of("/a/b", Some(b"data"), after);
                 assert_eq!(with_changed_stat(from, before, after), to);
             }
         }

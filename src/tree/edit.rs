@@ -111,7 +111,8 @@ impl Tree {
     pub(super) fn replace(&mut self, id: u32, record: &SnapshotNode<'_>, new: &Node) {
         self.subtract_from_digest(id);
         let old = self.store.node(id);
-        let (owner, slot) = (old.owner, old.acl);
+        let owner = old.owner;
+        let slot = old.acl;
         self.owners.remove(id, self.cfg.owner(owner));
         self.acls.release(slot);
         self.store.set_data(id, record.data);
@@ -237,7 +238,8 @@ impl Tree {
         if self.store.children(top).is_empty() {
             return;
         }
-        let (mut at, mut path) = (top, top_path.to_owned());
+        let mut at = top;
+        let mut path = top_path.to_owned();
         loop {
             if let Some(&child) = self.store.children(at).last() {
                 path.push('/');
@@ -260,7 +262,8 @@ impl Tree {
     fn remove_one(&mut self, id: u32, path: &str) {
         self.subtract_from_digest(id);
         let node = self.store.node(id);
-        let (owner, slot) = (node.owner, node.acl);
+        let owner = node.owner;
+        let slot = node.acl;
         let bytes = node.data_len().unwrap_or(0) as i64;
         self.owners.remove(id, self.cfg.owner(owner));
         self.data_size -= java_length(path.as_bytes()) as i64 + bytes;

@@ -71,7 +71,8 @@ impl Model {
 
     pub(super) fn stat(&self, path: &str) -> Stat {
         let node = &self.nodes[key(path)];
-        let (s, children) = (&node.stat, self.children(path).len() as i32);
+        let s = &node.stat;
+        let children = self.children(path).len() as i32;
         let extended = s.ephemeral_owner < 0;
         Stat {
             czxid: s.czxid,
@@ -283,7 +284,8 @@ impl Model {
             let of_key = |pair: &str| pair.strip_prefix(key)?.trim_end_matches('=').parse::<i64>().ok();
             text.split([',', ';']).filter_map(of_key).next_back().unwrap_or(-1)
         };
-        let (c, b) = (number("count=") + count, number("bytes=") + bytes);
+        let c = number("count=") + count;
+        let b = number("bytes=") + bytes;
         stats.data = Some(format!("count={c},bytes={b}").into());
     }
 

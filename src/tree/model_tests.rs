@@ -170,7 +170,8 @@ proptest! {
 
     #[test]
     fn every_history_gives_the_same_as_the_naive_tree(history in any_history(60)) {
-        let (mut tree, mut model) = (Tree::new(CFG), Model::new());
+        let mut tree = Tree::new(CFG);
+        let mut model = Model::new();
         for (h, ((_, txn), _, _)) in headers(&history).iter().zip(&history) {
             step(&mut tree, &mut model, h, txn);
         }
@@ -185,7 +186,8 @@ proptest! {
         chunk in 1usize..2000,
         pace in 1usize..6,
     ) {
-        let (mut tree, mut model) = (Tree::new(CFG), Model::new());
+        let mut tree = Tree::new(CFG);
+        let mut model = Model::new();
         let mut open: Vec<RunningSnapshot> = Vec::new();
         let mut finished = Vec::new();
         for (i, (h, ((_, txn), _, _))) in headers(&history).iter().zip(&history).enumerate() {
@@ -328,7 +330,9 @@ impl Fuzzy {
     fn write_one(&mut self, tree: &Tree) -> bool {
         let Some(path) = self.open.pop() else { return false };
         if let Some(view) = tree.get(&path) {
-            let (data, acl, stat) = (view.data(), view.acl_id(), view.persisted());
+            let data = view.data();
+            let acl = view.acl_id();
+            let stat = view.persisted();
             self.builder.node(&SnapshotNode { path: &path, data, acl, stat }).unwrap();
             self.open.extend(view.children().map(|name| format!("{path}/{name}")));
         }

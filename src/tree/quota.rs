@@ -59,7 +59,8 @@ impl StatsTrack {
     }
 
     fn add(&mut self, count: i64, bytes: i64) {
-        let (c, b) = (self.count().wrapping_add(count), self.bytes().wrapping_add(bytes));
+        let c = self.count().wrapping_add(count);
+        let b = self.bytes().wrapping_add(bytes);
         self.0.insert("count".to_owned(), c);
         self.0.insert("bytes".to_owned(), b);
     }
@@ -276,7 +277,8 @@ impl Tree {
 
     /// Recomputes the usage of the subtree at `path` by walking it, and stores the result in the usage node.
     fn count_usage(&mut self, path: &str) {
-        let (mut count, mut bytes) = (0i64, 0i64);
+        let mut count = 0i64;
+        let mut bytes = 0i64;
         let mut open: Vec<u32> =
             if path.is_empty() { vec![ROOT] } else { self.find_raw(path).into_iter().collect() };
         while let Some(id) = open.pop() {

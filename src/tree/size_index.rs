@@ -14,7 +14,8 @@ impl SizeIndex {
     /// deleted one.
     #[inline]
     pub fn resize(&mut self, id: u32, from: u64, to: u64) {
-        let (from, to) = (from / SIZE_STEP, to / SIZE_STEP);
+        let from = from / SIZE_STEP;
+        let to = to / SIZE_STEP;
         if from != to {
             self.0.remove(&(from, id));
             self.0.extend((to > 0).then_some((to, id)));

@@ -246,7 +246,8 @@ impl Tree {
         };
         // Charge one byte of the budget for each skipped child, so that a long run of them cannot keep the
         // lock held indefinitely.
-        let (start, mut skipped) = (out.len(), 0);
+        let start = out.len();
+        let mut skipped = 0;
         if !cursor.started {
             cursor.started = true;
             self.write_node(active, cursor, ROOT, out);
@@ -298,7 +299,8 @@ impl Tree {
         cursor.nodes += 1;
         let living = self.store.children(id).len();
         if living > 0 || active.zombies.contains_key(&id) {
-            let (path_len, portion) = (cursor.path.len(), Default::default());
+            let path_len = cursor.path.len();
+            let portion = Default::default();
             cursor.levels.push(TraversalFrame {
                 parent: id,
                 path_len,

@@ -165,7 +165,8 @@ impl NodeStore {
     /// it (`sign` is -1). `len` is the length of the child's name.
     fn count_name(&mut self, parent: u32, sign: i64, len: usize) {
         let list = self.nodes[parent].children;
-        let (children, names) = (self.lists[list].len() as u64, &mut self.totals[list].name_bytes);
+        let children = self.lists[list].len() as u64;
+        let names = &mut self.totals[list].name_bytes;
         let before = list_reply_bytes(children.wrapping_add_signed(-sign), *names);
         *names = names.wrapping_add_signed(sign * len as i64);
         self.by_list.resize(parent, before, list_reply_bytes(children, *names));
@@ -176,7 +177,8 @@ impl NodeStore {
     fn add_to_totals(&mut self, mut at: u32, znodes: i64, bytes: i64, writes: u64) {
         loop {
             let node = &self.nodes[at];
-            let (list, parent) = (node.children, node.parent);
+            let list = node.children;
+            let parent = node.parent;
             let below = &mut self.totals[list];
             below.usage.znodes = below.usage.znodes.wrapping_add_signed(znodes);
             below.usage.bytes = below.usage.bytes.wrapping_add_signed(bytes);
@@ -211,7 +213,8 @@ impl NodeStore {
         }
         // Scan byte by byte: names are short, so this is faster than setting up a string search for each
         // slash.
-        let (mut at, mut rest) = (ROOT, rest.as_bytes());
+        let mut at = ROOT;
+        let mut rest = rest.as_bytes();
         while let Some(end) = rest.iter().position(|byte| *byte == b'/') {
             let (name, below) = rest.split_at(end);
             at = self.child(at, name)?;
@@ -291,7 +294,8 @@ impl NodeStore {
             self.index.reserve(&hashes);
         }
         for (id, hash) in (from..).zip(hashes) {
-            let (parent, name) = (self.nodes[id].parent, self.name(id));
+            let parent = self.nodes[id].parent;
+            let name = self.name(id);
             let same = |other: u32| self.nodes[other].parent == parent && self.name(other) == name;
             if self.index.find(hash, same).is_some() {
                 return Err(id);
@@ -313,7 +317,8 @@ impl NodeStore {
             self.cached_parent = ROOT;
             self.cached_parent_path.clear();
         }
-        let (parent, position) = (self.nodes[id].parent, self.nodes[id].position as usize);
+        let parent = self.nodes[id].parent;
+        let position = self.nodes[id].position as usize;
         let bytes = self.nodes[id].data_len().unwrap_or(0);
         self.add_to_totals(parent, -1, -(bytes as i64), 1);
         self.by_data.resize(id, bytes as u64, 0);
@@ -347,7 +352,8 @@ impl NodeStore {
     pub(super) fn set_data(&mut self, id: u32, data: Option<&[u8]>) -> Option<usize> {
         let node = &mut self.nodes[id];
         let before = node.data_len();
-        let (old, name) = (node.payload_len(), node.name_len());
+        let old = node.payload_len();
+        let name = node.name_len();
         let len = name + data.map_or(0, <[u8]>::len);
         let mut place = node.payload_location();
         if Payloads::fits(old, len) {
@@ -359,7 +365,8 @@ impl NodeStore {
             place = self.payloads.store(&self.scratch, data.unwrap_or_default());
         }
         node.set_payload(place, name, data.map(<[u8]>::len));
-        let (parent, grown) = (node.parent, len as i64 - old as i64);
+        let parent = node.parent;
+        let grown = len as i64 - old as i64;
         if id != ROOT {
             self.add_to_totals(parent, 0, grown, 1);
         }
@@ -371,7 +378,8 @@ impl NodeStore {
     pub(super) fn path(&self, id: u32) -> String {
         // Walk up to the root twice: first to compute the length, then to fill in the names from right to
         // left.
-        let (mut at, mut len) = (id, 0);
+        let mut at = id;
+        let mut len = 0;
         while at != ROOT {
             len += 1 + self.nodes[at].name_len();
             at = self.nodes[at].parent;
@@ -468,8 +476,10 @@ impl NodeStore {
     /// live node.
     pub(super) fn check_shape(&self, mut each: impl FnMut(u32)) {
         let mut places = std::collections::HashSet::new();
-        let (mut open, mut seen) = (vec![ROOT], 0);
-        let (mut by_data, mut by_list) = (SizeIndex::default(), SizeIndex::default());
+        let mut open = vec![ROOT];
+        let mut seen = 0;
+        let mut by_data = SizeIndex::default();
+        let mut by_list = SizeIndex::default();
         while let Some(id) = open.pop() {
             seen += 1;
             let mut below = Usage::default();

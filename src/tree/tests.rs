@@ -138,7 +138,8 @@ fn a_closed_session_loses_the_listed_paths_first() {
     let mut changes = Changes::default();
     t.apply(&header(9, 7, kind::CLOSE_SESSION), &close, &mut changes);
     let fired: Vec<_> = changes.all.iter().map(|c| (c.kind, &*c.path)).collect();
-    let (deleted, children) = (EventKind::Deleted, EventKind::ChildrenChanged);
+    let deleted = EventKind::Deleted;
+    let children = EventKind::ChildrenChanged;
     assert_eq!(fired[..4], [(deleted, "/e2"), (children, "/"), (deleted, "/e1"), (children, "/")]);
     assert_eq!((t.ephemerals_count(), t.ephemeral_sessions().count(), t.node_count()), (0, 0, 5));
 }
@@ -229,11 +230,14 @@ fn a_pre_image_is_freed_once_the_snapshot_has_written_it() {
 fn a_wide_parent_is_written_whole_and_once_while_its_children_come_and_go() {
     let children = 3 * crate::limits::SNAPSHOT_CHILDREN_AT_ONCE + 7;
     for deleted_per_chunk in [1, 40, 5000] {
-        let (mut t, mut zxids) = (tree(), 1..);
+        let mut t = tree();
+        let mut zxids = 1..;
         let mut commit = |t: &mut Tree, kind, txn: Txn| apply(t, zxids.next().unwrap(), kind, &txn).code;
         commit(&mut t, kind::CREATE, create("/p", "", -1));
         (0..children).for_each(|n| _ = commit(&mut t, kind::CREATE, create(&format!("/p/{n}"), "", -1)));
-        let (digest, mut cursor, mut out) = (t.digest(), t.begin_snapshot(), Vec::new());
+        let digest = t.digest();
+        let mut cursor = t.begin_snapshot();
+        let mut out = Vec::new();
         // 7919 is prime, so this visits every child exactly once, at positions scattered over the list.
         let mut victims = (0..children).map(|n| n * 7919 % children);
         while t.snapshot_chunk(&mut cursor, 2000, &mut out) {
@@ -253,7 +257,8 @@ fn a_wide_parent_is_written_whole_and_once_while_its_children_come_and_go() {
 
 #[test]
 fn a_cursor_of_another_tree_gives_nothing() {
-    let (mut old, mut new) = (tree(), tree());
+    let mut old = tree();
+    let mut new = tree();
     let mut cursor = old.begin_snapshot();
     let other = new.begin_snapshot();
     let mut out = Vec::new();

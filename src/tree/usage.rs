@@ -56,7 +56,8 @@ impl UsageScan {
             // step.
             let children = tree.find_raw(path).map_or(&[][..], |id| tree.store.children(id));
             let rest = children.get(*at..).unwrap_or_default().iter().take(until - self.seen);
-            let (mut looked, mut parent) = (0, None);
+            let mut looked = 0;
+            let mut parent = None;
             for &child in rest {
                 looked += 1;
                 if !tree.store.children(child).is_empty() {
@@ -72,8 +73,8 @@ impl UsageScan {
                     if level < self.depth {
                         self.stack.push((path.clone(), 0));
                     }
-                    let (below, writes) =
-                        (tree.store.descendant_usage(child), tree.store.writes_below(child));
+                    let below = tree.store.descendant_usage(child);
+                    let writes = tree.store.writes_below(child);
                     self.record(Subtree { path, below, writes, sessions: 0 });
                 }
                 None if *at >= children.len() => drop(self.stack.pop()),

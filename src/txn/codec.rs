@@ -165,7 +165,8 @@ impl UnreadParts {
 
     /// Decodes up to `most` parts and appends them to `into`.
     pub fn read(&mut self, most: usize, into: &mut Vec<SubTxn>) {
-        let (mut r, count) = (Reader::new(&self.bytes), most.min(self.left));
+        let mut r = Reader::new(&self.bytes);
+        let count = most.min(self.left);
         into.extend((0..count).map(|_| part(&mut r).expect("decode_lazily has validated every part")));
         (self.bytes, self.left) = (self.bytes.slice_ref(r.rest()), self.left - count);
     }

@@ -78,7 +78,8 @@ impl<T> Slab<T> {
     /// Removes a record and returns it. A segment that becomes empty releases its memory, unless it is the
     /// one that receives the next record.
     pub(super) fn remove(&mut self, number: u32) -> T {
-        let (at, slot) = (number / SEGMENT as u32, number % SEGMENT as u32);
+        let at = number / SEGMENT as u32;
+        let slot = number % SEGMENT as u32;
         let segment = &mut self.segments[at as usize];
         let free = SlabSlot::Free(segment.free);
         let SlabSlot::Used(record) = std::mem::replace(&mut segment.slots[slot as usize], free) else {
@@ -86,7 +87,8 @@ impl<T> Slab<T> {
         };
         segment.free = slot;
         segment.used -= 1;
-        let (left, next) = (segment.used, self.open.last().copied());
+        let left = segment.used;
+        let next = self.open.last().copied();
         // If the segment was full, it now becomes the one that receives new records. The segment that had
         // this role may be empty, and no longer needs to keep its memory.
         if left == SEGMENT - 1 {

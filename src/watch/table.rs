@@ -206,7 +206,8 @@ impl WatchTable {
         let mut next = self.find_path(text).map_or(NONE, |path| self.paths[path].first);
         while next != NONE {
             // Copy the watch and advance first, because firing it may remove it from the list.
-            let (number, watch) = (next, self.watches[next]);
+            let number = next;
+            let watch = self.watches[next];
             next = watch.path_after;
             visits += 1;
             let watcher = &mut conns[watch.conn];
@@ -247,7 +248,8 @@ impl WatchTable {
     /// are none.
     pub(super) fn watchers(&self, conns: &Slab<Watcher>, path: u32) -> Option<(&str, Vec<ConnId>)> {
         let path = self.paths.get(path)?;
-        let (mut next, mut living) = (path.first, Vec::new());
+        let mut next = path.first;
+        let mut living = Vec::new();
         while next != NONE {
             let watch = &self.watches[next];
             living.extend(Some(&conns[watch.conn]).filter(|conn| conn.alive).map(|conn| conn.id));

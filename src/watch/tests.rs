@@ -154,7 +154,9 @@ fn listed(watches: &mut Watches, mut listing: Listing, portion: usize) -> Vec<Li
 
 /// Converts a listing to a set of (path, connection) pairs, and asserts that no pair appears twice.
 fn paired(entries: &[ListingEntry], path_first: bool) -> BTreeSet<(String, u64)> {
-    let (mut path, mut id, mut pairs) = (String::new(), 0, BTreeSet::new());
+    let mut path = String::new();
+    let mut id = 0;
+    let mut pairs = BTreeSet::new();
     for entry in entries {
         match entry {
             ListingEntry::Path(text) => path = text.to_string(),
@@ -214,7 +216,8 @@ proptest! {
         pace in 0usize..3,
         portion in 1usize..9,
     ) {
-        let (mut watches, mut naive) = (Watches { sweep_per_removal: pace, ..Watches::new() }, Naive::default());
+        let mut watches = Watches { sweep_per_removal: pace, ..Watches::new() };
+        let mut naive = Naive::default();
         for step in steps {
             match step {
                 Step::Add(c, p, k) => {
@@ -349,7 +352,8 @@ fn a_listing_survives_removals_between_batches() {
     let mut w = Watches { sweep_per_removal: 0, ..Watches::new() };
     (0..10).for_each(|i| w.add(ConnId(1), &format!("/n{i}"), WatchKind::Data));
     (2..4).for_each(|conn| w.add(ConnId(conn), "/x", WatchKind::Data));
-    let (mut listing, mut out) = (Listing::by_connection(), Vec::new());
+    let mut listing = Listing::by_connection();
+    let mut out = Vec::new();
     assert!(w.list(&mut listing, 4, &mut out)); // the connection, /n9, /n8, /n7
     for gone in ["/n6", "/n5", "/n8"] {
         assert!(w.remove(ConnId(1), gone, WatcherType::Any));

@@ -42,7 +42,8 @@ pub(super) enum SyncMode {
 /// be `SearchLog` only if `from_log` allows reading the log on disk.
 pub(super) fn choose(window: &CommitWindow, peer: Zxid, from_log: bool) -> SyncMode {
     let new_epoch = peer.counter() == 0;
-    let (start, end) = (window.start(), window.end());
+    let start = window.start();
+    let end = window.end();
     if peer.0 < 0 {
         // A learner that does not trust its own data reports a zxid of -1.
         SyncMode::Snapshot

@@ -158,7 +158,8 @@ impl Membership {
 
 /// Whether two configurations have the same members, groups and weights. Their versions may differ.
 fn same_members(a: &Quorum, b: &Quorum) -> bool {
-    let (a, b) = (a.ensemble(), b.ensemble());
+    let a = a.ensemble();
+    let b = b.ensemble();
     a.members == b.members && a.groups == b.groups && a.weights == b.weights
 }
 

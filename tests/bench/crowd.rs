@@ -77,7 +77,8 @@ pub fn fan_out(addr: SocketAddr, pid: u32, path: &str, shape: FanoutParams) -> i
     let sets = wire::set(path, &[b'x'; 100]).repeat(burst);
     let mut outcome = Fanout { windows: Vec::new(), latency: Histogram::default() };
     for group in 0..=groups {
-        let (before, start) = (Cpu::of(pid)?, Instant::now());
+        let before = Cpu::of(pid)?;
+        let start = Instant::now();
         for _ in 0..rounds {
             let begun = Instant::now();
             writer.stream.write_all(&sets)?;
@@ -161,10 +162,14 @@ pub fn churn(addr: SocketAddr, pid: u32, hands: usize, times: crate::load::Times
             })
             .collect();
         thread::sleep(times.warm);
-        let (mut cpu, mut n, mut at) = (Cpu::of(pid)?, ops.load(Relaxed), Instant::now());
+        let mut cpu = Cpu::of(pid)?;
+        let mut n = ops.load(Relaxed);
+        let mut at = Instant::now();
         for _ in 0..times.windows {
             thread::sleep(times.window);
-            let (cpu2, n2, at2) = (Cpu::of(pid)?, ops.load(Relaxed), Instant::now());
+            let cpu2 = Cpu::of(pid)?;
+            let n2 = ops.load(Relaxed);
+            let at2 = Instant::now();
             let done = n2.saturating_sub(n).max(1) as f64;
             outcome.windows.push(Window {
                 cpu_per_million: cpu2.since(&cpu) / done * 1e6,

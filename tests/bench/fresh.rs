@@ -46,7 +46,8 @@ fn ready(programs: &Programs, kind: Kind) -> io::Result<Duration> {
     let socket = place.path().join("notify");
     let manager = UnixDatagram::bind(&socket)?;
     manager.set_read_timeout(Some(NOTIFY_TIMEOUT))?;
-    let (config, data) = (home.path().join("zoo.cfg"), home.path().join("data"));
+    let config = home.path().join("zoo.cfg");
+    let data = home.path().join("data");
     let port = ports::free();
     fs::write(&config, format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", data.display()))?;
     let mut command = Command::new(programs.binary(kind));

@@ -112,7 +112,8 @@ fn measure(pid: u32, sessions: &mut [Session]) -> io::Result<Outcome> {
 
 /// The main function of the greedy client, which writes until its standard input is closed.
 pub fn greedy(address: &str, rate: &str, size: &str, clients: &Clients) -> io::Result<()> {
-    let (rate, size) = (rate.parse().map_err(io::Error::other)?, size.parse().map_err(io::Error::other)?);
+    let rate = rate.parse().map_err(io::Error::other)?;
+    let size = size.parse().map_err(io::Error::other)?;
     let address: SocketAddr = address.parse().map_err(|_| io::Error::other("--greedy needs an address"))?;
     let sessions = (0..CONNS).map(|_| clients.open(address, 8 << 10)).collect::<io::Result<Vec<_>>>()?;
     println!("ready");

@@ -61,14 +61,16 @@ pub struct Hiccups {
 impl Hiccups {
     /// Starts the detector threads. Without permission for real-time scheduling, no pauses are detected.
     pub fn start(ear: Sensitivity) -> Self {
-        let (stop, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
+        let stop = Arc::new(AtomicBool::new(false));
+        let heard = Arc::new(Mutex::new(Vec::new()));
         let cpus = if crate::alone::realtime_permitted() {
             thread::available_parallelism().map_or(1, usize::from)
         } else {
             0
         };
         let start = |cpu: usize| {
-            let (stop, heard) = (Arc::clone(&stop), Arc::clone(&heard));
+            let stop = Arc::clone(&stop);
+            let heard = Arc::clone(&heard);
             thread::spawn(move || {
                 if pin_with_top_priority(cpu) {
                     detect_pauses(ear, &stop, &heard);
@@ -108,7 +110,8 @@ impl Drop for Hiccups {
 /// Returns whether `sample` was in flight during a pause, or was sent so soon afterwards that it queued
 /// behind the delayed requests.
 fn is_affected(sample: &Sample, begun: Instant, pauses: &[Pause]) -> bool {
-    let (sent, answered) = (begun + sample.sent, begun + sample.sent + sample.latency);
+    let sent = begun + sample.sent;
+    let answered = begun + sample.sent + sample.latency;
     // Pauses on different CPUs can overlap, so check the last few that began before the reply, not only the
     // latest one.
     let behind = pauses.partition_point(|pause| pause.from < answered);

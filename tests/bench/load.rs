@@ -159,14 +159,18 @@ pub fn sample(
     thread::sleep(times.warm);
     measuring.store(true, Relaxed);
     let all = || pids.iter().map(|pid| Cpu::of(*pid)).collect::<io::Result<Vec<_>>>();
-    let (mut cpu, mut ops, mut at) = (all()?, total(), Instant::now());
+    let mut cpu = all()?;
+    let mut ops = total();
+    let mut at = Instant::now();
     for _ in 0..times.windows {
         if stop.load(Relaxed) {
             // A worker failed; its error is reported when it is joined.
             return Ok(());
         }
         thread::sleep(times.window);
-        let (cpu2, ops2, at2) = (all()?, total(), Instant::now());
+        let cpu2 = all()?;
+        let ops2 = total();
+        let at2 = Instant::now();
         let done = ops2.saturating_sub(ops).max(1) as f64;
         let used: f64 = cpu2.iter().zip(&cpu).map(|(now, before)| now.since(before)).sum();
         windows.push(Window { cpu_per_million: used / done * 1e6, rate: done / (at2 - at).as_secs_f64() });

@@ -52,7 +52,8 @@ pub fn run(
         if events.is_empty() {
             return Err(io::Error::other("the server stopped answering"));
         }
-        let (ending, counting) = (stop(), counted());
+        let ending = stop();
+        let counting = counted();
         for event in &events {
             let slot = sessions.get_mut(event.data.u64() as usize);
             let Some((session, sent)) = slot else { continue };

@@ -26,7 +26,8 @@ fn x(ratio: f64) -> f64 {
 pub fn svg(report: &Report) -> String {
     let rows: Vec<_> = report.lines.iter().filter(|l| l.ratio().is_some()).collect();
     let bottom = TOP + STEP * rows.len() as f64;
-    let (width, height) = (LEFT + WIDTH + 80.0, bottom + 50.0);
+    let width = LEFT + WIDTH + 80.0;
+    let height = bottom + 50.0;
     let mut s = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
          font-family=\"sans-serif\" font-size=\"13\">\n\

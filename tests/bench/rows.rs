@@ -136,7 +136,7 @@ pub const ROWS: &[Row] = &[
         "greedy",
         "get, p99 with a rate-limited 50 kB writer / without",
         "times",
-        Judge::Absolute(1.3),
+        Target::Absolute(1.3),
         Group::Greedy,
     ),
     other(

@@ -196,15 +196,18 @@ impl Options {
     }
 
     fn pace(&self) -> Scale {
-        let (ms, s) = (Duration::from_millis, Duration::from_secs);
+        let ms = Duration::from_millis;
+        let s = Duration::from_secs;
         let leaves = self.leaves;
         if self.quick {
             let times = load::Times { warm: ms(600), window: ms(500), windows: 3 };
-            let (get_open, set_open) = (s(4), s(6));
+            let get_open = s(4);
+            let set_open = s(6);
             return Scale { times, warm: s(4), get_open, set_open, snapshot: s(20), idle: 2000, leaves };
         }
         let times = load::Times { warm: ms(1200), window: ms(1000), windows: 3 };
-        let (get_open, set_open) = (s(30), s(60));
+        let get_open = s(30);
+        let set_open = s(60);
         Scale { times, warm: s(6), get_open, set_open, snapshot: s(30), idle: 10_000, leaves }
     }
 

@@ -120,7 +120,8 @@ fn closed_loop_row(id: &str) -> Option<(Shape, MakeTemplate)> {
 
 /// Runs one row of the main group.
 pub fn main_row(id: &str, server: &RunningServer, pace: &Scale) -> io::Result<Measurement> {
-    let (addr, pid) = (server.addr, server.pid());
+    let addr = server.addr;
+    let pid = server.pid();
     if let Some((shape, template)) = closed_loop_row(id) {
         let outcome = load::run(addr, pid, shape, pace.times, template)?;
         if id == "create-pipe" {

@@ -153,7 +153,8 @@ fn latency_during_snapshots(server: &RunningServer, pace: &Scale) -> io::Result<
     let mut watch = SnapshotMonitor::new(server.data.clone());
     let outcome = open::run(server.addr, schedule, &frames, |_| watch.poll())?;
     let intervals = watch.intervals(outcome.begun);
-    let (mut during, mut calm) = (Histogram::default(), Histogram::default());
+    let mut during = Histogram::default();
+    let mut calm = Histogram::default();
     for Sample { sent, latency } in outcome.samples {
         let within = |(from, to): &(Duration, Duration)| *from <= sent && sent <= *to;
         let near = |(from, to): &(Duration, Duration)| *from <= sent + PAUSE && sent <= *to + PAUSE;
@@ -192,9 +193,11 @@ fn latency_during_backups(
         ended.store(true, Ordering::Relaxed);
         (outcome, backups.join().unwrap_or_else(|_| Err(io::Error::other("the backups panicked"))))
     });
-    let (outcome, backups) = (outcome?, backups?);
+    let outcome = outcome?;
+    let backups = backups?;
     let since = |at: &Instant| at.saturating_duration_since(outcome.begun);
-    let (mut during, mut calm) = (Histogram::default(), Histogram::default());
+    let mut during = Histogram::default();
+    let mut calm = Histogram::default();
     for Sample { sent, latency } in outcome.samples {
         match backups.iter().any(|(from, to)| since(from) <= sent && sent <= since(to)) {
             true => during.record(latency),

@@ -218,7 +218,9 @@ impl Reply {
         if self.xid == due && self.err == 0 && self.len >= len {
             return Ok(());
         }
-        let (xid, err, got) = (self.xid, self.err, self.len);
+        let xid = self.xid;
+        let err = self.err;
+        let got = self.len;
         let text = format!(
             "expected a reply with xid {due} and at least {len} bytes, but got xid {xid}, error {err}, \
              {got} bytes"

@@ -21,8 +21,8 @@ fn root() -> PathBuf {
 /// Returns the files in the repository that match `source`, whose file name may contain one `*`.
 fn glob(source: &str) -> Vec<PathBuf> {
     let path = root().join(source);
-    let (folder, name) =
-        (path.parent().expect("a folder"), path.file_name().expect("a name").to_string_lossy());
+    let folder = path.parent().expect("a folder");
+    let name = path.file_name().expect("a name").to_string_lossy();
     let (before, behind) = name.split_once('*').unwrap_or((&name, ""));
     let fits = |file: &str| {
         if name.contains('*') { file.starts_with(before) && file.ends_with(behind) } else { file == name }

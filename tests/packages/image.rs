@@ -35,7 +35,8 @@ struct Image {
 impl Image {
     fn build() -> Result<Image, String> {
         let home = Dir::new("image");
-        let (binary, layout) = (home.path().join("oxkeeper"), home.path().join("layout"));
+        let binary = home.path().join("oxkeeper");
+        let layout = home.path().join("layout");
         let mut strip = Command::new("strip");
         strip.arg("-o").arg(&binary).arg(ox::binary());
         run_checked(strip)?;

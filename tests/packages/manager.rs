@@ -92,9 +92,12 @@ fn readiness_watchdog_pings_and_shutdown_are_reported_to_systemd() {
 
 #[test]
 fn a_member_can_delay_readiness_until_it_has_a_quorum() {
-    let (quorum, election) = (ports::free(), ports::free());
-    let (quorum2, election2) = (ports::free(), ports::free());
-    let (quorum3, election3) = (ports::free(), ports::free());
+    let quorum = ports::free();
+    let election = ports::free();
+    let quorum2 = ports::free();
+    let election2 = ports::free();
+    let quorum3 = ports::free();
+    let election3 = ports::free();
     let managers = [Manager::new(), Manager::new()];
     let homes = [Dir::new("member"), Dir::new("member")];
     let start = |n: usize, when: &str| {

@@ -202,7 +202,8 @@ fn exercise_server_in_sandbox(unit: &str) {
     let realm = need!("Kerberos in the sandbox", Realm::start("SANDBOX.TEST"));
     let pki = Pki::new();
     need!("JKS in the sandbox", pki.key_stores("server").and_then(|()| pki.trust_stores()));
-    let (plain, secure) = (ports::free(), ports::free());
+    let plain = ports::free();
+    let secure = ports::free();
     let config = configuration(&sandbox, &realm, &pki, plain, secure);
     let binary = ox::binary().to_str().expect("a path");
     let args = ["serve", config.to_str().expect("a path")];

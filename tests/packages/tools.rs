@@ -104,7 +104,8 @@ fn a_broken_log_is_repaired_and_chopped_as_by_the_toolkit() {
         });
         results.push((chopped, repaired, files));
     }
-    let (ours, javas) = (results.pop().expect("ours"), results.pop().expect("Java's"));
+    let ours = results.pop().expect("ours");
+    let javas = results.pop().expect("Java's");
     assert!(javas.1.1.contains("1 fixed CRC error"), "the control: {:?}", javas.1);
     assert_eq!(ours.0, javas.0, "chopped");
     assert_eq!(lines(&ours.1.1), lines(&javas.1.1), "repaired");

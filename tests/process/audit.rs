@@ -146,7 +146,9 @@ fn json_records_show_old_and_new_acls_and_denied_reads() {
     server.stop();
     let objects = objects(&path);
     let find = |operation: &str| objects.iter().find(|o| o["operation"] == operation).expect("a record");
-    let (create, set_acl, denied) = (find("create"), find("setAcl"), find("getData"));
+    let create = find("create");
+    let set_acl = find("setAcl");
+    let denied = find("getData");
     assert_eq!(create["identities"], serde_json::json!(["ip:127.0.0.1", "digest:bob:x"]));
     assert_eq!((&create["user"], &create["znode_type"]), (&"127.0.0.1,bob".into(), &"persistent".into()));
     assert_eq!(create["acl_after"], serde_json::json!(["digest:bob:x:cdrwa"]));

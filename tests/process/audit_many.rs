@@ -52,7 +52,8 @@ impl Script {
     }
 
     fn multi(&mut self, n: usize, fails: bool) {
-        let (a, b) = (format!("/t/m{n}a"), format!("/t/m{n}b"));
+        let a = format!("/t/m{n}a");
+        let b = format!("/t/m{n}b");
         let part = |op, request| MultiOp { op, request };
         let mut ops = vec![
             part(OpCode::Create, plain(&a, 0)),
@@ -173,7 +174,8 @@ fn every_operation_is_recorded_once_and_every_changed_byte_is_found() {
     let closed = vec![Acl { perms: perms::READ, id: Id::new("ip", "10.255.255.255") }];
     script.one(OpCode::Create, &plain("/t", 0), "create", "/t");
     script.one(OpCode::Create, &create(CreateKind::Create, "/closed", 0, closed), "create", "/closed");
-    let (mut dice, wanted) = (Rng(9), operations());
+    let mut dice = Rng(9);
+    let wanted = operations();
     let mut n = 0;
     while script.done < wanted {
         script.step(&mut dice, n);
@@ -209,7 +211,8 @@ fn check_corruption_is_detected(folder: &Path, dice: &mut Rng) {
     for _ in 0..40 {
         let file = &files[dice.next(files.len())];
         let mut bytes = std::fs::read(file).expect("bytes");
-        let (at, flip) = (dice.next(bytes.len()), 1 + dice.next(255) as u8);
+        let at = dice.next(bytes.len());
+        let flip = 1 + dice.next(255) as u8;
         bytes[at] ^= flip;
         std::fs::write(file, &bytes).expect("written");
         let found = verify(&[folder.to_owned()]).expect("read").findings;

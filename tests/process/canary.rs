@@ -144,7 +144,9 @@ impl Fixture {
 
     fn tools(&mut self, canaries: &Canaries) {
         let path = |name: &str| self.home.path().join(name).display().to_string();
-        let (cfg, data, audit) = (path("zoo.cfg"), path("data"), path("audit"));
+        let cfg = path("zoo.cfg");
+        let data = path("data");
+        let audit = path("audit");
         self.tool(canaries, &["check", &cfg]);
         self.tool(canaries, &["check", "--json", &cfg]);
         self.tool(canaries, &["fsck", &data]);

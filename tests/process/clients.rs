@@ -140,7 +140,8 @@ fn a_session_moves_to_a_new_connection_and_its_ephemerals_stay() {
     let server = start(&Spec::new());
     let mut first = Wire::connect(server.port(), 10_000).expect("a session");
     assert_eq!(first.create("/e", b"", 1).expect("a reply"), 0);
-    let (session, password) = (first.session, first.password);
+    let session = first.session;
+    let password = first.password;
     let mut second = Wire::resume(server.port(), 10_000, session, password).expect("the session");
     assert_eq!(second.session, session);
     assert!(first.get("/e").is_err(), "the old connection is closed");

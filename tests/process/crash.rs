@@ -40,7 +40,8 @@ fn load(port: u16, round: usize, writer: usize, done: &mut Written) -> io::Resul
     loop {
         let mut out = Vec::new();
         while done.sent < done.acknowledged + DEPTH {
-            let (path, n) = (format!("/r{round}/{writer}-{:06}", done.sent), done.sent + 1);
+            let path = format!("/r{round}/{writer}-{:06}", done.sent);
+            let n = done.sent + 1;
             wire.put(&mut out, OpCode::Create, |w| create_record(w, &path, &[7; 50], 0));
             wire.put(&mut out, OpCode::SetData, |w| {
                 set_record(w, &counter, format!("{round} {n}").as_bytes())
@@ -100,7 +101,8 @@ fn no_acknowledged_write_is_lost_by_kill_9() {
     for writer in 0..WRITERS {
         assert_eq!(wire.create(&format!("/w{writer}"), b"none 0", 0).expect("a reply"), 0);
     }
-    let (mut shown, mut acknowledged) = (Vec::new(), 0);
+    let mut shown = Vec::new();
+    let mut acknowledged = 0;
     let begun = Instant::now();
     for round in 0..ROUNDS {
         assert_eq!(wire.create(&format!("/r{round}"), b"", 0).expect("a reply"), 0);

@@ -236,7 +236,8 @@ fn the_limit_of_a_path_spares_the_super_user() {
     let digest = generate_digest(DigestAlgorithm::Sha1, BATCH);
     let super_user = format!("DigestAuthenticationProvider.superDigest={digest}");
     let server = start(&[super_user, "limit.all.path=/".to_owned(), "limit.all.writes=1".to_owned()]);
-    let (mut root, mut other) = (log_in(&server), Wire::connect(server.port(), 10_000).unwrap());
+    let mut root = log_in(&server);
+    let mut other = Wire::connect(server.port(), 10_000).unwrap();
     assert_eq!(root.create("/n", b"", 0).unwrap(), 0);
     for wire in [&mut other, &mut root] {
         let out = encode_sets(wire, 500);

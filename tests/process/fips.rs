@@ -17,7 +17,8 @@ use oxkeeper::proto::OpCode;
 
 /// Generates a self-signed certificate with `openssl`, and writes it to one PEM file together with its key.
 fn store(home: &Dir) -> Result<PathBuf, String> {
-    let (key, certificate) = (home.path().join("key.pem"), home.path().join("cert.pem"));
+    let key = home.path().join("key.pem");
+    let certificate = home.path().join("cert.pem");
     let mut command = std::process::Command::new("openssl");
     command.args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "30", "-subj", "/CN=localhost"]);
     command.args(["-addext", "basicConstraints=critical,CA:FALSE"]);

@@ -8,7 +8,8 @@ use crate::support::ensemble::history::{Act, History, Op};
 fn op(client: &str, act: Act, value: &str, (begin, end): (u64, u64), zxid: i64, version: i32) -> Op {
     let end = (end > 0).then_some(end);
     let key = if act == Act::Create { value } else { "/r" }.to_owned();
-    let (client, value) = (client.to_owned(), value.to_owned());
+    let client = client.to_owned();
+    let value = value.to_owned();
     Op { client, session: 1, act, key, value, begin, end, zxid, version, failure: String::new() }
 }
 

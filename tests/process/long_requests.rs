@@ -15,12 +15,15 @@ fn pipelined_long_reads_are_all_answered_whatever_their_reply_size() {
     let mut client = Wire::connect(server.port(), 30_000).expect("a session");
     let count = 2 * READS_PER_PART * PARTS_AT_ONCE;
     let create = |n| {
-        let (kind, path, acl) = (CreateKind::Create, format!("/e{n}").into(), vec![Acl::open()]);
+        let kind = CreateKind::Create;
+        let path = format!("/e{n}").into();
+        let acl = vec![Acl::open()];
         MultiOp { op: OpCode::Create, request: Request::Create { kind, path, data: None, acl, flags: 1 } }
     };
     let creates = Request::Multi((0..count).map(create).collect());
     assert_eq!(client.request(OpCode::Multi, &creates).expect("a reply").err, 0);
-    let (mut out, asked) = (Vec::new(), [("/none", 0), ("/", count), ("/none", 0), ("/e7999", 1)]);
+    let mut out = Vec::new();
+    let asked = [("/none", 0), ("/", count), ("/none", 0), ("/e7999", 1)];
     for (prefix, _) in asked {
         client.put(&mut out, OpCode::GetEphemerals, |w| w.string(Some(prefix)));
     }
@@ -36,9 +39,11 @@ fn pipelined_long_reads_are_all_answered_whatever_their_reply_size() {
 fn a_client_that_pipelines_long_reads_gets_them_as_fast_as_it_reads() {
     let server = ox::start(&Spec::new()).expect("a server that serves");
     let mut client = Wire::connect(server.port(), 30_000).expect("a session");
-    let (data, parts) = (vec![7; 1_000_000], 4);
+    let data = vec![7; 1_000_000];
+    let parts = 4;
     assert_eq!(client.create("/a", &data, 0).expect("a reply"), 0);
-    let (mut out, reads) = (Vec::new(), 2 * OUTGOING_HARD / (parts * data.len()));
+    let mut out = Vec::new();
+    let reads = 2 * OUTGOING_HARD / (parts * data.len());
     for _ in 0..reads {
         client.put(&mut out, OpCode::MultiRead, |w| {
             for _ in 0..parts {

@@ -20,7 +20,8 @@ fn a_server_under_test_has_no_privileges_and_an_old_kernel() {
 #[test]
 fn process_metrics_are_available_without_privileges() {
     let server = ox::start(&Spec::new()).expect("a server");
-    let (mntr, envi) = (server.ask("mntr"), server.ask("envi"));
+    let mntr = server.ask("mntr");
+    let envi = server.ask("envi");
     for (text, name) in [(&mntr, "zk_open_file_descriptor_count\t"), (&envi, "os.memory.max=")] {
         let value = text.lines().find_map(|line| line.strip_prefix(name));
         assert!(

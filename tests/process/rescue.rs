@@ -38,7 +38,8 @@ fn root_gives_a_session_super_rights_for_a_time() {
         return skip::not_run("rescue socket", "only root may use it, and this test is not running as root");
     }
     let home = crate::support::dirs::Dir::new("rescue");
-    let (socket, audit) = (home.path().join("rescue.sock"), home.path().join("audit.log"));
+    let socket = home.path().join("rescue.sock");
+    let audit = home.path().join("audit.log");
     let spec = Spec::new()
         .cfg(&format!("rescue.socket={}", socket.display()))
         .cfg("audit.enable=true")

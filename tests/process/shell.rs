@@ -96,7 +96,8 @@ fn masked(text: &str) -> Transcript {
 }
 
 fn assert_same_transcript(what: &str, java: &str, ours: &str) {
-    let (java, ours) = (masked(java), masked(ours));
+    let java = masked(java);
+    let ours = masked(ours);
     for (at, (j, o)) in java.lines.iter().zip(&ours.lines).enumerate() {
         assert_eq!(j, o, "{what}, line {at}");
     }
@@ -174,7 +175,8 @@ fn one_shot_commands_print_and_exit_as_zkcli_does() {
         (&address, &["history"]),
         (&gone, &["ls", "/"]),
     ] {
-        let (java, ours) = (run(zkcli(at, args), ""), run(shell(at, args), ""));
+        let java = run(zkcli(at, args), "");
+        let ours = run(shell(at, args), "");
         assert_eq!(java.code, ours.code, "{args:?}");
         // A command that does not need the server may finish before the connection is established.
         let without_events = |text: &str| {

@@ -33,7 +33,8 @@ fn entry(counter: u32) -> DiskOp {
 
 /// Returns a worker whose log has a flipped bit in the tenth record.
 fn worker() -> MemberWorker<MemDisk> {
-    let (disk, dirs) = (MemDisk::new(), Dirs::new(Path::new("/data"), Path::new("/data")));
+    let disk = MemDisk::new();
+    let dirs = Dirs::new(Path::new("/data"), Path::new("/data"));
     let settings = Settings::default();
     let tree = ReplicaConfig::standalone(&settings, MS).tree;
     let mut rules = StorageRules::of(&settings.storage);

@@ -214,7 +214,8 @@ pub fn state(tree: &Tree, path: &str) -> Option<NodeState> {
 
 /// Applies `log` to an empty tree, and returns the resulting tree and sessions.
 pub fn replay(log: &[Entry], config: TreeConfig) -> (Tree, HashMap<i64, i32>) {
-    let (mut tree, mut sessions) = (Tree::new(config), HashMap::new());
+    let mut tree = Tree::new(config);
+    let mut sessions = HashMap::new();
     for e in log {
         let record = txn::decode(&e.bytes).expect("I6: every logged transaction can be decoded");
         apply(&mut tree, &mut sessions, &record);

@@ -85,7 +85,8 @@ fn run_case(doing: Activity, what: FaultKind) -> Result<Summary, String> {
 /// Runs up to `most` variants (crash images or kinds of damage) of each case, using all cores. Returns the
 /// number of runs.
 fn run_variants(most: u64, cases: &[(Activity, FaultKind)]) -> u64 {
-    let (next, runs) = (AtomicU64::new(0), AtomicU64::new(0));
+    let next = AtomicU64::new(0);
+    let runs = AtomicU64::new(0);
     let failed = Mutex::new(Vec::new());
     let try_one = |doing, what: &FaultKind, number: u64| {
         let number = number as usize;

@@ -86,7 +86,8 @@ fn evaluate_table<T: Sync>(
 ) -> Vec<String> {
     let only = std::env::var("OXKEEPER_SIM_MUTANT").ok();
     let list: Vec<&T> = table.iter().filter(|t| only.as_ref().is_none_or(|o| o == name(t))).collect();
-    let (next, rows) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    let next = AtomicUsize::new(0);
+    let rows = Mutex::new(Vec::new());
     let work = || {
         loop {
             let n = next.fetch_add(1, Ordering::Relaxed);

@@ -198,7 +198,8 @@ fn five_members_with_disk_faults_write_at_speed() {
         total.add(&summary);
     }
     assert!(total.acknowledged * 1000 >= 20 * total.simulated_ms, "too few writes: {total:?}");
-    let (simulated, spent) = (total.simulated_ms as f64 / 1000.0, thread_cpu_seconds() - begun);
+    let simulated = total.simulated_ms as f64 / 1000.0;
+    let spent = thread_cpu_seconds() - begun;
     println!(
         "five voters, {:.1} acknowledged writes a second, {} faults: {:.0} times real time on one core",
         total.acknowledged as f64 / simulated,

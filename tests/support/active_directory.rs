@@ -38,7 +38,8 @@ impl ActiveDirectory {
     /// # Errors
     /// Fails if MIT Kerberos is not installed or one of its tools fails.
     pub fn start() -> Result<ActiveDirectory, String> {
-        let (mut corp, mut users) = (Realm::start("CORP.TEST")?, Realm::start("USERS.TEST")?);
+        let mut corp = Realm::start("CORP.TEST")?;
+        let mut users = Realm::start("USERS.TEST")?;
         let keytab = corp.path("machine.keytab");
         join(&corp, MACHINE, &SERVICES, &keytab)?;
         corp.trust(&mut users)?;

@@ -57,7 +57,8 @@ impl Answer {
         if self.qop != "auth" {
             a2.push_str(":00000000000000000000000000000000");
         }
-        let (ha1, ha2) = (hex(&md5(&a1)), hex(&md5(a2.as_bytes())));
+        let ha1 = hex(&md5(&a1));
+        let ha2 = hex(&md5(a2.as_bytes()));
         let text = format!("{ha1}:{}:{}:{}:{}:{ha2}", self.nonce, self.nc, self.cnonce, self.qop);
         hex(&md5(text.as_bytes()))
     }

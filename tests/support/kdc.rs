@@ -170,7 +170,8 @@ impl Realm {
     /// # Errors
     /// Returns the output of `kdb5_util` if it fails.
     pub fn share_keys(&self, owner: &str, names: &[&str]) -> Result<(), String> {
-        let (dump, more) = (self.path("dump"), self.path("more.dump"));
+        let dump = self.path("dump");
+        let more = self.path("more.dump");
         let tool = |args: &[&str]| self.run("kdb5_util", &[&["-r", &self.name], args].concat(), None);
         tool(&["dump", &dump.display().to_string()])?;
         let text = std::fs::read_to_string(&dump).map_err(|e| e.to_string())?;
@@ -265,7 +266,8 @@ impl Realm {
     /// # Errors
     /// Returns the output of `kadmin.local` if it fails.
     pub fn trust(&mut self, other: &mut Realm) -> Result<(), String> {
-        let (ticket, password) = (format!("krbtgt/{}@{}", self.name, other.name), self.secret());
+        let ticket = format!("krbtgt/{}@{}", self.name, other.name);
+        let password = self.secret();
         for realm in [&*self, &*other] {
             realm.kadmin(&format!("addprinc -pw \"{password}\" {ticket}"))?;
         }
@@ -307,7 +309,8 @@ impl Realm {
         let realm =
             |(name, port): (&String, &u16)| format!("  {name} = {{\n    kdc = 127.0.0.1:{port}\n  }}\n");
         let realms: String = self.kdcs.iter().map(realm).collect();
-        let (name, dir) = (&self.name, self.dir.path().display());
+        let name = &self.name;
+        let dir = self.dir.path().display();
         let text = format!(
             "[libdefaults]\n  default_realm = {name}\n  dns_lookup_realm = false\n  dns_lookup_kdc = false\n  \
              dns_canonicalize_hostname = false\n  rdns = false\n  qualify_shortname = \"\"\n  \
@@ -322,7 +325,8 @@ impl Realm {
         // Tests with an old Kerberos library override the list, because that library lacks the newer
         // encryption types.
         let enctypes = std::env::var("OXKEEPER_TEST_ENCTYPES").unwrap_or_else(|_| ENCTYPES.to_owned());
-        let (name, dir) = (&self.name, self.dir.path().display());
+        let name = &self.name;
+        let dir = self.dir.path().display();
         let port = self.kdcs.get(name).copied().unwrap_or_default();
         let text = format!(
             "[kdcdefaults]\n  kdc_listen = 127.0.0.1:{port}\n  kdc_tcp_listen = 127.0.0.1:{port}\n[realms]\n  \

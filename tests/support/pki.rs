@@ -98,7 +98,8 @@ impl Pki {
 
     /// Replaces a file atomically, so that a reader sees either the old or the new contents.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
-        let (path, fresh) = (self.path(name), self.path("fresh"));
+        let path = self.path(name);
+        let fresh = self.path("fresh");
         std::fs::write(&fresh, text).expect("written");
         std::fs::rename(fresh, &path).expect("renamed");
         path
@@ -109,7 +110,9 @@ impl Pki {
     /// # Errors
     /// Returns the output of the tool that failed.
     pub fn key_stores(&self, name: &str) -> Result<(), String> {
-        let (pem, p12, jks) = (format!("{name}.pem"), format!("{name}.p12"), format!("{name}.jks"));
+        let pem = format!("{name}.pem");
+        let p12 = format!("{name}.p12");
+        let jks = format!("{name}.jks");
         let first = self.path("first.p12");
         let first = first.display().to_string();
         let export = ["pkcs12", "-export", "-in", &pem, "-inkey", &pem, "-name", name];
@@ -142,7 +145,9 @@ impl Pki {
     /// Returns the output of keytool if it fails.
     pub fn stores_from_zookeeper_guide(&self, names: &[&str], host: &str) -> Result<(), String> {
         for &name in names {
-            let (jks, cer, subject) = (format!("{name}.jks"), format!("{name}.cer"), format!("cn={host}"));
+            let jks = format!("{name}.jks");
+            let cer = format!("{name}.cer");
+            let subject = format!("cn={host}");
             let make = [
                 "-genkeypair",
                 "-keyalg",
@@ -173,7 +178,9 @@ impl Pki {
     pub fn signed_with_sha1(&self, name: &str) -> Result<(), String> {
         self.write("ca.key", &self.ca.issuer.key().serialize_pem());
         self.write("san.ext", "subjectAltName=DNS:localhost,IP:127.0.0.1\n");
-        let (key, csr, cer) = (format!("{name}.key"), format!("{name}.csr"), format!("{name}.cer"));
+        let key = format!("{name}.key");
+        let csr = format!("{name}.csr");
+        let cer = format!("{name}.cer");
         let subject = format!("/CN={name}");
         let ask = ["req", "-newkey", "rsa:2048", "-nodes", "-subj", &subject, "-keyout", &key, "-out", &csr];
         self.tool("openssl", &ask)?;

@@ -230,8 +230,10 @@ fn indent_json(text: &str) -> Option<String> {
     if !text.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(text).is_err() {
         return None;
     }
-    let (mut out, mut depth, mut quoted, mut escaped) =
-        (String::with_capacity(text.len() * 2), 0, false, false);
+    let mut out = String::with_capacity(text.len() * 2);
+    let mut depth = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     let line = |out: &mut String, depth: usize| {
         out.push('\n');
         (0..depth).for_each(|_| out.push_str("  "));

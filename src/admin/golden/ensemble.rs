@@ -94,7 +94,8 @@ fn members_of_an_ensemble_have_zookeepers_metrics() {
     observer.monitor.peer_state = state("observing - broadcast");
     observer.monitor.observer_master_id = Some(2);
     observer.gauges.quorum_size = Some(2);
-    let (ours, javas) = (text(Word::Mntr, &observer), golden!("observer-mntr"));
+    let ours = text(Word::Mntr, &observer);
+    let javas = golden!("observer-mntr");
     assert_eq!(keys_and_types(&ours), keys_and_types(&javas));
     let head = |text: &str| text.lines().take(4).map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(head(&ours), head(&javas));
@@ -103,8 +104,11 @@ fn members_of_an_ensemble_have_zookeepers_metrics() {
 #[test]
 fn leader_and_follower_dump_sessions_as_zookeeper() {
     let mut leader = empty();
-    let (local, global) = (SessionId(0x0200_0021_4de4_0000), SessionId(0x0100_0021_4ddd_0000));
-    let (expires, closes, leaves) = (1_795_163_776_000, 1_795_163_762_000, 1_795_163_782_000);
+    let local = SessionId(0x0200_0021_4de4_0000);
+    let global = SessionId(0x0100_0021_4ddd_0000);
+    let expires = 1_795_163_776_000;
+    let closes = 1_795_163_762_000;
+    let leaves = 1_795_163_782_000;
     let peer = |port| SocketAddr::from(([127, 0, 0, 1], port));
     leader.sessions = SessionsStatus::Tracker {
         local: Some(ExpiryBuckets::group([(expires, local)])),

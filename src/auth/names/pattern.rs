@@ -273,7 +273,8 @@ impl Replacement {
     /// directly follows another match.
     pub(super) fn replace(&self, base: &str, from: &Regex, all: bool, limit: usize) -> Option<String> {
         let mut out = String::with_capacity(base.len());
-        let (mut copied, mut at) = (0, 0);
+        let mut copied = 0;
+        let mut at = 0;
         while let Some(found) = base.get(at..).and_then(|_| from.captures_at(base, at)) {
             let whole = found.get(0)?;
             out.push_str(base.get(copied..whole.start())?);

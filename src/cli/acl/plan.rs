@@ -153,7 +153,8 @@ fn open(file: &Path) -> Result<impl BufRead, CommandError> {
 
 /// Reads and validates a whole plan. Empty lines and lines that start with `#` are skipped.
 pub fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
-    let (mut changes, mut seen) = (Vec::new(), HashSet::new());
+    let mut changes = Vec::new();
+    let mut seen = HashSet::new();
     for (i, text) in open(file)?.lines().enumerate() {
         let wrong = |what: String| {
             CommandError::Usage(format!("{}, line {}: {what}; nothing was changed", file.display(), i + 1))

@@ -174,7 +174,8 @@ pub fn incremental<D: Disk>(
     plan.notices.extend(notices);
     if let Some((first, _)) = plan.logs.first_mut().filter(|_| gap) {
         first.gap_after = hidden_gap.then_some(HexZxid(known.last));
-        let (from, to) = (known.last, first.first.0);
+        let from = known.last;
+        let to = first.first.0;
         let bridged =
             plan.snapshots.last().is_some_and(|(s, _)| s.zxid >= first.first || follows(s.zxid.0, to));
         if !bridged {
@@ -457,7 +458,8 @@ impl LogMemberBuilder {
         let mut frame = Vec::with_capacity(step.entry.bytes.len() + FRAME);
         format::frame(step.entry.bytes, &mut frame);
         self.sums.update(&frame);
-        let (from, len) = (step.entry.offset, step.end - step.entry.offset);
+        let from = step.entry.offset;
+        let len = step.end - step.entry.offset;
         // Records are normally adjacent and extend the current range. A skipped duplicate starts a new range.
         match self.extents.last_mut() {
             Some((at, so_far)) if *at + *so_far == from => *so_far += len,

@@ -153,7 +153,8 @@ impl TarIndexBuilder {
     ) -> Result<(), CommandError> {
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let name = name.trim_start_matches("./").trim_end_matches('/').to_owned();
-        let (at, size) = (entry.raw_file_position(), entry.size());
+        let at = entry.raw_file_position();
+        let size = entry.size();
         let kind = entry.header().entry_type();
         self.last.clone_from(&name);
         self.end = at.saturating_add(size).checked_next_multiple_of(RECORD).unwrap_or(u64::MAX);
@@ -194,7 +195,8 @@ impl TarIndexBuilder {
             );
             return Err(CommandError::archive(&self.last, self.end, what));
         }
-        let (mut at, mut buf) = (self.end, vec![0; 64 << 10]);
+        let mut at = self.end;
+        let mut buf = vec![0; 64 << 10];
         while at < len {
             let n = file.read_at(&mut buf, at).map_err(|e| CommandError::io("cannot read", path, &e))?;
             let Some(bytes) = buf.get(..n).filter(|b| !b.is_empty()) else { break };

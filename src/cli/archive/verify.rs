@@ -55,7 +55,9 @@ fn verify_checksums<D: Disk>(
     let path = Path::new(&f.name);
     let file = archive.disk.open_read(path).map_err(|e| CommandError::io("cannot read", path, &e))?;
     let step = usize::try_from(f.size).unwrap_or(usize::MAX).min(ARCHIVE_BLOCK);
-    let (mut at, mut buf, mut sha) = (0, vec![0; step], Sha256::new());
+    let mut at = 0;
+    let mut buf = vec![0; step];
+    let mut sha = Sha256::new();
     progress.begin(path, 0);
     for sum in &f.blocks {
         let n = file.read_at(&mut buf, at).map_err(|e| CommandError::io("cannot read", path, &e))?;
@@ -131,7 +133,10 @@ fn verify_snapshot<D: Disk>(archive: &Archive<D>, s: &SnapshotMember) -> Result<
 
 fn verify_log<D: Disk>(archive: &Archive<D>, l: &LogMember) -> Result<(), CommandError> {
     let name = &l.file.name;
-    let (mut first, mut last, mut count, mut end) = (None, (Zxid::ZERO, 0), 0, 0);
+    let mut first = None;
+    let mut last = (Zxid::ZERO, 0);
+    let mut count = 0;
+    let mut end = 0;
     let torn = walk(&archive.disk, &[log_file(l)], Zxid::ZERO, &mut |step| {
         let e = &step.entry;
         txn::decode(e.bytes)

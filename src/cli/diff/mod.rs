@@ -95,8 +95,13 @@ impl ZnodeSource<'_> {
                     id => ZnodeKind::Ephemeral(id),
                 };
                 let s = &z.stat;
-                let (czxid, mzxid, pzxid) = (s.czxid, s.mzxid, s.pzxid);
-                let (ctime, mtime, version, aversion) = (s.ctime, s.mtime, s.version, s.aversion);
+                let czxid = s.czxid;
+                let mzxid = s.mzxid;
+                let pzxid = s.pzxid;
+                let ctime = s.ctime;
+                let mtime = s.mtime;
+                let version = s.version;
+                let aversion = s.aversion;
                 let numbers = StatFields { czxid, mzxid, pzxid, ctime, mtime, version, aversion };
                 ZnodeSummary::new(z.path, kind, z.data.as_deref(), &z.acl, numbers)
             })),
@@ -124,7 +129,8 @@ fn diff(args: &DiffArgs, out: &mut dyn Write) -> Result<bool, CommandError> {
     let connect = |name: &String| -> Result<Option<Blocking>, CommandError> {
         if is_local_path(name) { Ok(None) } else { Ok(Some(connection.open(name)?)) }
     };
-    let (link_a, link_b) = (connect(&args.a)?, connect(&args.b)?);
+    let link_a = connect(&args.a)?;
+    let link_b = connect(&args.b)?;
     let mut progress = Progress::on_terminal();
     let tmp = args.tmp.clone().unwrap_or_else(std::env::temp_dir);
     let mut side = |name: &str, log: &Option<PathBuf>, link: Option<&Blocking>| match link {
@@ -197,7 +203,8 @@ fn merge(
         Ok(None)
     };
     let mut found = DiffCounts::default();
-    let (mut x, mut y) = (next(a)?, next(b)?);
+    let mut x = next(a)?;
+    let mut y = next(b)?;
     loop {
         let which = match (&x, &y) {
             (None, None) => break,

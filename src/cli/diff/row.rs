@@ -91,7 +91,8 @@ impl ZnodeSummary {
     /// the owning session are compared only if `numbers` is set.
     pub fn differences(&self, other: &ZnodeSummary, numbers: bool) -> Vec<&'static str> {
         let n = |differs: bool| differs && numbers;
-        let (a, b) = (&self.numbers, &other.numbers);
+        let a = &self.numbers;
+        let b = &other.numbers;
         // A client cannot distinguish container and TTL znodes from persistent ones, so compare only whether
         // the znodes are ephemeral.
         let ephemeral = |k: ZnodeKind| matches!(k, ZnodeKind::Ephemeral(_));

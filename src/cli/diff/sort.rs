@@ -195,11 +195,18 @@ fn decode(from: &mut dyn Read) -> io::Result<Option<ZnodeSummary>> {
         from.read_exact(&mut bytes)?;
         Ok(i64::from_be_bytes(bytes))
     };
-    let (kind, owner, len) = (long()?, long()?, long()?);
+    let kind = long()?;
+    let owner = long()?;
+    let len = long()?;
     // `version` and `aversion` were written as two adjacent `i32` values, and are read together as one `i64`.
-    let (czxid, mzxid, pzxid, ctime, mtime, versions) =
-        (long()?, long()?, long()?, long()?, long()?, long()?);
-    let (mut data, mut acl) = ([0; 16], [0; 16]);
+    let czxid = long()?;
+    let mzxid = long()?;
+    let pzxid = long()?;
+    let ctime = long()?;
+    let mtime = long()?;
+    let versions = long()?;
+    let mut data = [0; 16];
+    let mut acl = [0; 16];
     from.read_exact(&mut data)?;
     from.read_exact(&mut acl)?;
     let kind = match kind {

@@ -139,7 +139,8 @@ fn probe(named: KdcEntry, realm: &str) -> KdcProbe {
         AsRequest { client: PROBE_CLIENT, service: &krbtgt, realm, enctypes, preauth: None, filler }
             .encode(now())
     };
-    let (short, long) = (message(0), message(LONG));
+    let short = message(0);
+    let long = message(LONG);
     let twice = |message: &[u8]| {
         // Retry once, so that a single lost datagram is not reported as a problem.
         let half = TIMEOUT / 2;

@@ -47,7 +47,8 @@ fn check_ticket_cache(cache: Option<&str>, report: &mut DoctorReport) {
         Err(why) if cache.is_none() => return report.add_fact("ticket cache", format!("{named}: {why}")),
         Err(why) => return report.add_finding(Finding::error(Doc::NoTicket, format!("{named}: {why}"))),
     };
-    let (left, principal) = (tgt.end - now(), &tgt.principal);
+    let left = tgt.end - now();
+    let principal = &tgt.principal;
     if left <= 0 {
         let what = format!("the ticket of {principal} expired {} s ago", -left);
         return report

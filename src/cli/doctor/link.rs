@@ -74,7 +74,8 @@ impl DoctorSession {
     /// covers the top of the tree.
     pub fn walk(&self, root: &str, mut visit: impl FnMut(&str, &[Acl])) -> bool {
         let begun = Instant::now();
-        let (mut paths, mut at) = (vec![root.to_owned()], 0);
+        let mut paths = vec![root.to_owned()];
+        let mut at = 0;
         while let Some(path) = paths.get(at).cloned() {
             if at >= MAX_WALK_ZNODES || begun.elapsed() > MAX_WALK_TIME {
                 return false;

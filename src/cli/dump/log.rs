@@ -113,7 +113,8 @@ pub(in crate::cli) fn line(record: &Record, destination: Destination) -> String 
 fn date(millis: i64) -> String {
     let iso = java_iso8601(millis);
     let number = |from: usize, to: usize| iso.get(from..to).and_then(|t| t.parse::<u32>().ok()).unwrap_or(0);
-    let (hour, half) = (number(11, 13), if number(11, 13) < 12 { "AM" } else { "PM" });
+    let hour = number(11, 13);
+    let half = if number(11, 13) < 12 { "AM" } else { "PM" };
     let hour = if hour % 12 == 0 { 12 } else { hour % 12 };
     let rest = iso.get(14..19).unwrap_or("");
     format!("{}/{}/{:02}, {hour}:{rest} {half} UTC", number(5, 7), number(8, 10), number(2, 4))

@@ -123,7 +123,8 @@ fn a_damaged_log_is_printed_up_to_the_damage() {
 #[test]
 fn a_snapshot_is_listed_for_ncdu_with_every_node_once() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/disk/java-3.9.5/snapshot.1b");
-    let (mut out, mut text) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut text = Vec::new();
     snapshot::ncdu(&file, 7, &mut out).unwrap();
     snapshot::dump(&file, false, false, &mut text).unwrap();
     let list: serde_json::Value = serde_json::from_slice(&out).unwrap();

@@ -174,7 +174,8 @@ fn copy<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     let written = |e: std::io::Error| StorageError::io("cannot write", to, &e);
     let source = disk.open_read(from).map_err(read)?;
     let mut target = disk.create_new(to).map_err(written)?;
-    let (mut at, mut step) = (0, vec![0; COPY_BUFFER_SIZE]);
+    let mut at = 0;
+    let mut step = vec![0; COPY_BUFFER_SIZE];
     loop {
         let n = source.read_at(&mut step, at).map_err(read)?;
         let Some(bytes) = step.get(..n).filter(|b| !b.is_empty()) else { break };

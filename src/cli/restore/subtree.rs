@@ -167,7 +167,9 @@ impl SubtreeRestore<'_> {
     ) -> Result<Vec<SequenceCounter<'t>>, CommandError> {
         self.check_parent_exists(to)?;
         let mut counters = Vec::new();
-        let (mut todo, mut items, mut seen) = (vec![from.to_owned()], Vec::new(), 0);
+        let mut todo = vec![from.to_owned()];
+        let mut items = Vec::new();
+        let mut seen = 0;
         while let Some(path) = todo.pop() {
             let Some(node) = tree.get(&path) else { continue };
             // `/zookeeper` holds the ensemble's own configuration and quotas, so it is not restored as part
@@ -224,7 +226,8 @@ impl SubtreeRestore<'_> {
 
     /// Queues the operations that make the znode in the ensemble match `item`, and updates the counts.
     fn restore_node(&mut self, item: &RestoreItem<'_>, there: ExistingNode) -> Result<(), CommandError> {
-        let (data, acl) = (item.node.data().map(Bytes::copy_from_slice), item.node.acl());
+        let data = item.node.data().map(Bytes::copy_from_slice);
+        let acl = item.node.acl();
         let Some((had, version, had_acl, aversion)) = there else {
             self.print_action("create", &item.path);
             self.counts.created += 1;
@@ -236,7 +239,8 @@ impl SubtreeRestore<'_> {
             };
             return self.push(op, item.node.data_len());
         };
-        let (data_differs, acl_differs) = (had != data, had_acl[..] != acl[..]);
+        let data_differs = had != data;
+        let acl_differs = had_acl[..] != acl[..];
         if !data_differs && !acl_differs {
             self.counts.identical += 1;
             return Ok(());
@@ -280,7 +284,8 @@ impl SubtreeRestore<'_> {
 
     /// Sends the queued multi and then the queued ACL changes. A dry run discards them.
     fn flush(&mut self) -> Result<(), CommandError> {
-        let (batch, acls) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.acls));
+        let batch = std::mem::take(&mut self.batch);
+        let acls = std::mem::take(&mut self.acls);
         self.bytes = 0;
         if self.args.dry_run {
             return Ok(());

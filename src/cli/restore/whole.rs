@@ -78,7 +78,8 @@ pub fn restore(
 }
 
 fn print_summary(done: &str, dirs: &Dirs, point: &RestorePoint<'_>, epochs: Option<u32>, myid: Option<u64>) {
-    let (folder, snapshot) = (dirs.data().display(), point.snapshot.zxid.0);
+    let folder = dirs.data().display();
+    let snapshot = point.snapshot.zxid.0;
     println!("{done} {folder} from snapshot {snapshot} and the transactions after it");
     if let Some(digest) = point.digest {
         println!("the digest of the restored tree is 0x{:x}", digest.digest as u64);
@@ -161,7 +162,8 @@ fn write_staging(
     epochs: Option<u32>,
     progress: &mut Progress,
 ) -> Result<(), CommandError> {
-    let (snap, log) = (dirs.data().join(STAGING), dirs.data_log().join(STAGING));
+    let snap = dirs.data().join(STAGING);
+    let log = dirs.data_log().join(STAGING);
     // Remove anything that an interrupted restore left in the staging directories.
     for dir in [&snap, &log] {
         match fs::remove_dir_all(dir) {
@@ -201,7 +203,9 @@ fn copy_member(
     let from = Path::new(&member.name);
     let source = archive.disk.open_read(from).map_err(|e| CommandError::io("cannot read", from, &e))?;
     let target = folder.join(from.file_name().unwrap_or_default());
-    let (mut file, mut sums, mut at) = (NewFile::begin(disk, &target)?, MemberHasher::default(), 0);
+    let mut file = NewFile::begin(disk, &target)?;
+    let mut sums = MemberHasher::default();
+    let mut at = 0;
     progress.begin(from, 0);
     copy(&source, from, 0, len, &mut CopyThrottle::new(None), &mut |bytes| {
         sums.update(bytes);
@@ -228,7 +232,8 @@ fn exchange(dirs: &Dirs) -> Result<String, CommandError> {
         folders.push(dirs.data_log());
     }
     for folder in folders {
-        let (staging, real) = (folder.join(STAGING), folder.join("version-2"));
+        let staging = folder.join(STAGING);
+        let real = folder.join("version-2");
         let moved = |e: std::io::Error| CommandError::io("cannot move the restored data to", &real, &e);
         if !real.exists() {
             fs::rename(&staging, &real).map_err(moved)?;

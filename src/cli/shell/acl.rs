@@ -7,7 +7,8 @@ use crate::types::{Acl, Id, perms};
 /// A malformed entry or an unknown permission letter is skipped, and produces a warning in the wording of
 /// `zkCli.sh`.
 pub fn parse(text: &str) -> (Vec<Acl>, Vec<String>) {
-    let (mut list, mut complaints) = (Vec::new(), Vec::new());
+    let mut list = Vec::new();
+    let mut complaints = Vec::new();
     for entry in text.split(',') {
         // The ID may itself contain colons, as IPv6 addresses and digests do, so split at the first and the
         // last.

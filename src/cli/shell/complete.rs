@@ -31,7 +31,8 @@ pub struct ShellCompleter {
 /// fails or takes longer than `SHELL_COMPLETION_MS`.
 pub fn children_of(client: Client) -> ChildLister {
     Box::new(move |path| {
-        let (client, path) = (client.clone(), path.to_owned());
+        let client = client.clone();
+        let path = path.to_owned();
         // The line editor calls this synchronously, so the timeout needs a runtime of its own.
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_time().build() else {
             return Vec::new();

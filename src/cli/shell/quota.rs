@@ -104,7 +104,8 @@ pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     check_no_descendant_quota(sh, path)?;
     check_no_ancestor_quota(sh, path)?;
     make_parents(sh, path)?;
-    let (limits_at, stats_at) = (format!("{ROOT}{path}/{LIMITS}"), format!("{ROOT}{path}/{STATS}"));
+    let limits_at = format!("{ROOT}{path}/{LIMITS}");
+    let stats_at = format!("{ROOT}{path}/{STATS}");
     let open = [Acl::open()];
     if sh.run(&limits_at, zk.exists(&limits_at, false))?.is_none() {
         let mut limits = QuotaValues::default();

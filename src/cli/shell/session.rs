@@ -67,7 +67,8 @@ pub fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
         Some(file) => Some(read_members(file)?),
         None => lower("members"),
     };
-    let (joining, leaving) = (lower("add"), lower("remove"));
+    let joining = lower("add");
+    let leaving = lower("remove");
     let zk = sh.zk();
     let asked = zk.reconfig(joining.as_deref(), leaving.as_deref(), members.as_deref(), version);
     let (config, stat) = sh.run("", asked)?;

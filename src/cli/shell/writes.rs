@@ -58,7 +58,10 @@ pub fn create(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 
 /// Derives the create mode and the TTL from the flags, rejecting combinations that are not allowed.
 fn create_as(p: &ParsedCommand) -> Result<CreateOptions, ShellError> {
-    let (e, s, c, t) = (p.has("e"), p.has("s"), p.has("c"), p.has("t"));
+    let e = p.has("e");
+    let s = p.has("s");
+    let c = p.has("c");
+    let t = p.has("t");
     if c && (e || s) {
         return Err(ShellError::usage(
             "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.",

@@ -379,7 +379,8 @@ const COUNT: usize = CLIENT_KEYS.len() + QUORUM_KEYS.len() + single::KEYS.len();
 /// Concatenates the three arrays at compile time.
 const fn join() -> [Key; COUNT] {
     let mut all = [single::KEYS[0]; COUNT];
-    let (mut i, single) = (0, single::KEYS.len());
+    let mut i = 0;
+    let single = single::KEYS.len();
     while i < COUNT {
         all[i] = if i < single {
             single::KEYS[i]

@@ -9,7 +9,8 @@ const JAVA: &str = include_str!("../../../tests/data/zoo-cfg-java.txt");
 
 /// Summarizes the settings in the format used by [`JAVA`].
 fn summary(s: &Settings) -> String {
-    let (quorum, session) = (&s.quorum, &s.session);
+    let quorum = &s.quorum;
+    let session = &s.session;
     let voters = quorum.ensemble.voters();
     format!(
         "ok tick={} min={} max={} port={} retain={} dist={} voters={voters} obs={} cnx={} peer={}",

@@ -142,7 +142,8 @@ impl QuorumSettings {
     /// later, because they may come from other files.
     pub(super) fn read(given: &ParsedValues) -> Self {
         let or = |key, other| given.limit(key).unwrap_or(other);
-        let (init_limit, sync_limit) = (given.number(keys::INIT_LIMIT), given.number(keys::SYNC_LIMIT));
+        let init_limit = given.number(keys::INIT_LIMIT);
+        let sync_limit = given.number(keys::SYNC_LIMIT);
         let sync_time = given.number(keys::TICK_TIME).saturating_mul(sync_limit);
         QuorumSettings {
             ensemble: Ensemble::default(),

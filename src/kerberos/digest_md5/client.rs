@@ -93,7 +93,8 @@ impl DigestClient {
         let d = Directives::parse(challenge).map_err(malformed)?;
         let offer = DigestChallenge::from_directives(&d, self.login.names.host).map_err(malformed)?;
         let user = self.encode_username(&offer)?;
-        let (host, uri) = (offer.realm, self.login.names.uri());
+        let host = offer.realm;
+        let uri = self.login.names.uri();
         let said = DigestInputs {
             nonce: offer.nonce,
             cnonce: self.cnonce.as_bytes(),

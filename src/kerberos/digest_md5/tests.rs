@@ -51,7 +51,8 @@ fn reason(server: &mut DigestServer, answer: &str) -> Reason {
 #[test]
 fn both_sides_log_in_and_prove_themselves() {
     for (user, password) in [("bob", "secret"), ("super", "s")] {
-        let (mut server, mut client) = (server(), client(user, password));
+        let mut server = server();
+        let mut client = client(user, password);
         let first = sent(client.step(None).unwrap());
         assert!(first.is_empty());
         let DigestServerStep::Challenge(challenge) = server.step(Some(&first)).unwrap() else {
@@ -109,7 +110,8 @@ fn unknown_users_and_wrong_passwords_are_refused_alike() {
         let answer = answer(&mut server, user, password);
         server.step(Some(answer.as_bytes())).unwrap_err()
     };
-    let (wrong, unknown) = (refusal("bob", "geheim"), refusal("rob", "secret"));
+    let wrong = refusal("bob", "geheim");
+    let unknown = refusal("rob", "secret");
     assert_eq!(wrong.reason, Reason::DigestRefused);
     assert_eq!((wrong.reason, &wrong.detail), (unknown.reason, &unknown.detail));
     assert_eq!(wrong.who.as_deref(), Some("bob"));
@@ -141,7 +143,8 @@ fn a_challenge_can_be_answered_only_once() {
 /// them.
 #[test]
 fn a_nonce_of_the_client_may_end_in_zero_bytes() {
-    let (mut server, mut client) = (server(), client("bob", "secret"));
+    let mut server = server();
+    let mut client = client("bob", "secret");
     client.cnonce = "3f9a\0\0".to_owned();
     let Ok(DigestServerStep::Challenge(challenge)) = server.step(None) else { panic!("no challenge") };
     client.step(None).unwrap();
@@ -192,10 +195,8 @@ fn authzid_of_another_user_is_refused() {
         authzid,
     };
     let text = |proof: [u8; 32]| String::from_utf8(proof.to_vec()).unwrap();
-    let (own, forged) = (
-        text(said(Some(b"bob")).response(&ha1).unwrap()),
-        text(said(Some(b"super")).response(&ha1).unwrap()),
-    );
+    let own = text(said(Some(b"bob")).response(&ha1).unwrap());
+    let forged = text(said(Some(b"super")).response(&ha1).unwrap());
     let token = honest.replace("authzid=\"bob\"", "authzid=\"super\"").replace(&own, &forged);
     assert_eq!(reason(&mut server, &token), Reason::SaslAuthzid);
     // A client that sends no `authzid`, such as kazoo, is authenticated under its user name.

@@ -27,7 +27,8 @@ fn keytab() -> Keytab {
 }
 
 fn opened(stamped_ms: Option<i64>) -> DecryptedTicket {
-    let (client, service) = ("alice@R".to_owned(), SERVICE.to_owned());
+    let client = "alice@R".to_owned();
+    let service = SERVICE.to_owned();
     DecryptedTicket { client, service, kvno: 4, begins: 2000, ends: 900, client_time_ms: stamped_ms }
 }
 
@@ -41,7 +42,9 @@ struct Given<'a> {
 
 fn explain(given: &Given<'_>) -> AuthError {
     let error = Error { major: MajorFlags::from_bits_retain(given.major), minor: given.minor as u32 };
-    let (request, keytab, opened) = (&given.request, given.keytab, given.opened.as_ref());
+    let request = &given.request;
+    let keytab = given.keytab;
+    let opened = given.opened.as_ref();
     RejectedApReq { error, request, keytab, decrypted: opened, service: "zookeeper", now_ms: 1_000_000 }
         .explain()
 }

@@ -170,7 +170,11 @@ fn parse_ticket_times(mut der: DerReader<'_>) -> Option<TicketTimes> {
         _ => return None,
     }
     .expect(tag::SEQUENCE)?;
-    let (mut key_ends, mut authenticated, mut ends, mut renew, mut flags) = (None, 0, 0, None, 0_u32);
+    let mut key_ends = None;
+    let mut authenticated = 0;
+    let mut ends = 0;
+    let mut renew = None;
+    let mut flags = 0_u32;
     while !fields.0.is_empty() {
         let (t, mut inside) = fields.element()?;
         match t {

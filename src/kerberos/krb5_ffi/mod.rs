@@ -213,7 +213,8 @@ impl Krb5Context {
     }
 
     fn parse_principal(&self, name: &str) -> Result<Owned<'_>, KrbError> {
-        let (name, mut raw) = (c_text(name)?, null_mut());
+        let name = c_text(name)?;
+        let mut raw = null_mut();
         // SAFETY: The context is valid, `name` is a `CString` that outlives the call, and `raw` is a writable
         // local.
         let code = unsafe { krb5_parse_name(self.0, name.as_ptr(), &mut raw) };
@@ -374,7 +375,8 @@ pub fn default_realm() -> Result<String, KrbError> {
 /// Fails if `host` is not a valid name or krb5.conf cannot be read.
 pub fn canonical_host(host: &str) -> Result<String, KrbError> {
     let context = Krb5Context::new()?;
-    let (host, mut raw) = (c_text(host)?, null_mut());
+    let host = c_text(host)?;
+    let mut raw = null_mut();
     // `krb5_expand_hostname` exists only since MIT Kerberos 1.15, so build a service principal and take the
     // host from that.
     //
@@ -429,7 +431,8 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
         code: INVALID,
         text: "the path of the keytab is not valid UTF-8".into(),
     })?;
-    let (name, mut raw) = (c_text(name)?, null_mut());
+    let name = c_text(name)?;
+    let mut raw = null_mut();
     // SAFETY: `context` is valid until the end of this function, `name` is a `CString` that outlives the
     // call, and `raw` is a writable local.
     let code = unsafe { krb5_kt_resolve(context.0, name.as_ptr(), &mut raw) };

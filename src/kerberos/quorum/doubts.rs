@@ -63,8 +63,8 @@ fn refused_password(settings: &Settings) -> Result<Option<AuthRefusal>, Kerberos
         return Ok(None);
     };
     let converse = || -> Result<(), AuthRefusal> {
-        let (mut learner, mut server) =
-            (AuthLearner::new(login.begin("localhost")?), AuthServer::new(token_verifier(&takes), true));
+        let mut learner = AuthLearner::new(login.begin("localhost")?);
+        let mut server = AuthServer::new(token_verifier(&takes), true);
         let mut step = learner.begin()?;
         for _ in 0..=QUORUM_AUTH_ROUNDS {
             let LearnerStep::Send(packet) = step else { break };

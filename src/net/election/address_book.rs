@@ -99,8 +99,8 @@ mod tests {
         };
         let book = AddressBook::new(Vec::new());
         assert!(!book.knows(ServerId(1)));
-        let (active, next) =
-            (ensemble(&[(1, "a:1:2"), (2, "b:1:2")]), ensemble(&[(1, "a:1:2|c:3:4"), (3, "d:1:2")]));
+        let active = ensemble(&[(1, "a:1:2"), (2, "b:1:2")]);
+        let next = ensemble(&[(1, "a:1:2|c:3:4"), (3, "d:1:2")]);
         book.set(&active, Some(&next));
         let shown =
             |id| book.configured(ServerId(id)).iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");

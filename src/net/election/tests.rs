@@ -84,7 +84,8 @@ impl Node {
 }
 
 fn note(round: i64) -> Notification {
-    let (state, config) = (PeerState::Looking, Some("version=0".to_owned()));
+    let state = PeerState::Looking;
+    let config = Some("version=0".to_owned());
     Notification { state, leader: ServerId(1), zxid: Zxid(7), election_epoch: round, peer_epoch: 0, config }
 }
 
@@ -315,7 +316,8 @@ async fn a_silent_caller_is_closed_in_time_and_others_come_in_meanwhile() {
 
 #[tokio::test]
 async fn all_addresses_of_a_member_are_announced_and_tried() {
-    let (dead, alive) = (ports::free(), ports::free());
+    let dead = ports::free();
+    let alive = ports::free();
     let mut members = Ensemble::clone(&ensemble(&[(1, dead), (2, ports::free())]));
     let second = MemberAddress { host: "localhost".to_owned(), quorum_port: 1, election_port: alive };
     members.members.get_mut(&1).unwrap().addresses.push(second);

@@ -55,7 +55,8 @@ pub(super) struct PortContext {
 
 impl PortContext {
     pub fn new(site: Arc<dyn HttpHandler>, idle: Duration) -> PortContext {
-        let (turns, large) = (Semaphore::new(HTTP_ANSWERS), Semaphore::new(HTTP_LARGE_ANSWERS));
+        let turns = Semaphore::new(HTTP_ANSWERS);
+        let large = Semaphore::new(HTTP_LARGE_ANSWERS);
         PortContext {
             handler: site,
             idle,
@@ -87,7 +88,9 @@ pub(super) async fn run<S>(
     let service = {
         let pace = Arc::clone(&pace);
         service_fn(move |request| {
-            let (context, caller, pace) = (Arc::clone(&context), Arc::clone(&caller), Arc::clone(&pace));
+            let context = Arc::clone(&context);
+            let caller = Arc::clone(&caller);
+            let pace = Arc::clone(&pace);
             async move { Ok::<_, Infallible>(answer(request, &context, &caller, pace).await) }
         })
     };

@@ -31,7 +31,8 @@ impl HttpHandler for EchoHandler {
         }
         let mut body = Vec::new();
         let read = asked.body.read_to_end(&mut body);
-        let (peer, query) = (asked.peer.ip(), &asked.query);
+        let peer = asked.peer.ip();
+        let query = &asked.query;
         let text =
             format!("{} {} {query:?} {peer} {} {}\n", asked.method, asked.path, body.len(), read.is_ok());
         Reply::text(StatusCode::OK, text)

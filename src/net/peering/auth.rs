@@ -79,7 +79,8 @@ pub struct PeerAuth {
 
 impl std::fmt::Debug for PeerAuth {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (tls, sasl) = (self.tls.is_some(), self.incoming_sasl.is_some());
+        let tls = self.tls.is_some();
+        let sasl = self.incoming_sasl.is_some();
         write!(f, "PeerAuth(tls: {tls}, sasl: {sasl})")
     }
 }

@@ -42,7 +42,9 @@ impl PeerConnectionLog {
         }
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.remedy(), escape(detail).into_owned());
+        let cause = reason.cause();
+        let cure = reason.remedy();
+        let detail = escape(detail).into_owned();
         warn!(port = self.port, %from, %reason, who, detail, "refused a connection on a port for ensemble members: {cause}; {cure}");
     }
 

@@ -99,7 +99,8 @@ mod tests {
 
     #[tokio::test]
     async fn two_links_share_the_rate_and_lose_nothing() {
-        let (begun, bandwidth) = (Instant::now(), Arc::new(Bandwidth::new(1_000_000)));
+        let begun = Instant::now();
+        let bandwidth = Arc::new(Bandwidth::new(1_000_000));
         let bytes: Vec<u8> = (0..=250).cycle().take(150_000).collect();
         let [mut a, mut b] = [(); 2].map(|()| RateLimitedWriter::new(Vec::new(), Arc::clone(&bandwidth)));
         tokio::try_join!(a.write_all(&bytes), b.write_all(&bytes)).unwrap();

@@ -26,7 +26,7 @@ pub enum LinkError {
     #[error("{0} did not complete the TLS handshake in time")]
     HandshakeTimeout(SocketAddr),
     /// The TLS handshake or the SASL authentication failed.
-    #[error("{at}: {}: {}; {}", .refusal.reason, .refusal.detail.escape_debug(), .refusal.reason.remedy())]
+    #[error("{at}: {}: {}; {}", .refusal.reason, crate::types::text::escape(&.refusal.detail), .refusal.reason.remedy())]
     Refused { at: SocketAddr, refusal: AuthRefusal },
     /// Reading failed, or the peer closed the connection.
     #[error("{}", describe_io_error(.0))]

@@ -171,7 +171,8 @@ impl LinkOutbox {
     }
 
     fn take_from(&self, state: &mut OutboxState, most: usize) -> Option<OutboxBatch> {
-        let (mut packets, mut sum) = (Vec::new(), 0usize);
+        let mut packets = Vec::new();
+        let mut sum = 0usize;
         while sum < most {
             match state.waiting.pop_front() {
                 Some(LinkOut::Bytes(bytes)) => {

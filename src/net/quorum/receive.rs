@@ -106,10 +106,12 @@ impl Receiver {
         link: LinkId,
     ) -> Result<Option<Zxid>, BadPacket> {
         let mut packets = Vec::new();
-        let (before, mut snapshot) = (self.read_buffer.len(), None);
+        let before = self.read_buffer.len();
+        let mut snapshot = None;
         let mut is_native = self.is_native.load(Relaxed);
         while let Some(packet) = Packet::decode(&mut self.read_buffer, shared.config.largest_packet)? {
-            let (kind, zxid) = (packet.kind, packet.zxid);
+            let kind = packet.kind;
+            let zxid = packet.zxid;
             if !is_native && keep_alive::is_understood(&packet, self.is_learner) {
                 is_native = true;
                 self.is_native.store(true, Relaxed);

@@ -136,7 +136,9 @@ impl Node {
 
 /// Starts two members: 1 to act as the leader and 2 as the learner.
 fn pair() -> (Node, Node) {
-    let (leader, learner, observers) = (ports::free(), ports::free(), ports::free());
+    let leader = ports::free();
+    let learner = ports::free();
+    let observers = ports::free();
     let mut ensemble = Ensemble::default();
     for (id, port) in [(1, leader), (2, learner)] {
         let host = format!("127.0.0.{id}");
@@ -367,7 +369,8 @@ async fn a_stalled_learner_does_not_delay_the_others() {
     let good = linked(&mut leader, &mut learner, LinkId(1)).await;
     let megabyte = Packet::with(PacketKind::Proposal, Zxid(1), Bytes::from(vec![0; 1 << 20])).to_bytes();
     let most = crate::limits::LINK_OUTBOX_BYTES / megabyte.len() + 64;
-    let (mut sent, mut ended) = (0, None);
+    let mut sent = 0;
+    let mut ended = None;
     while ended.is_none() && sent < most {
         leader.links.send(slow, LinkOut::Bytes(megabyte.clone()));
         sent += 1;
@@ -393,7 +396,8 @@ async fn a_core_that_is_busy_stops_the_reading() {
     for _ in 0..64 {
         learner.links.send(up, LinkOut::Bytes(packet.clone()));
     }
-    let (mut charges, mut held) = (Vec::new(), 0);
+    let mut charges = Vec::new();
+    let mut held = 0;
     while held < crate::limits::LINK_INBOX_BYTES - 2 * packet.len() {
         let LinkEvent::Packets { packets, permit: charge, .. } = leader.event().await else {
             panic!("packets")

@@ -60,7 +60,8 @@ async fn a_reply_is_written_without_waking_the_task() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn direct_writes_and_task_writes_stay_in_order() {
     let mut rig = DirectTestConnection::connected().await;
-    let (client, total) = (Arc::clone(&rig.client), 3000u32);
+    let client = Arc::clone(&rig.client);
+    let total = 3000u32;
     let sender = std::thread::spawn(move || {
         for i in 0..total {
             client.answer(&[&i.to_be_bytes()[..], &vec![b'x'; (i as usize * 37) % 5000]].concat());

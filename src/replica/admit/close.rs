@@ -170,7 +170,8 @@ impl Admission<'_> {
         let from = self.outstanding.slot(parent_path);
         let parent = self.outstanding.get(&self.store.tree, parent_path, from).map(Cow::into_owned);
         if let (Ok(parent), true) = (parent, deleted > 0) {
-            let (stat, before) = (parent.stat, parent.digest);
+            let stat = parent.stat;
+            let before = parent.digest;
             let mut after = parent.with_stat(StatPersisted { pzxid: stat.pzxid.max(self.zxid.0), ..stat });
             after.children -= deleted;
             self.outstanding.put(self.zxid, parent_path, from, before, Some(after), None);

@@ -127,7 +127,8 @@ impl Admission<'_> {
         mut mark: Option<&mut Savepoint>,
     ) {
         let (parent_path, from, parent) = parent;
-        let (mut stat, before) = (parent.stat, parent.digest);
+        let mut stat = parent.stat;
+        let before = parent.digest;
         // The tree never lowers `cversion`, so the parent's stat stays the same after an overflow. The
         // predicted digest has to reflect that.
         if cversion > stat.cversion {

@@ -49,8 +49,9 @@ struct MultiAdmission {
 impl Admission<'_> {
     /// Runs the first step of admitting a multi.
     pub(super) fn multi(&mut self, frame: &Bytes) -> Admitted {
-        let (cursor, mark, parts) =
-            (MultiCursor::default(), self.outstanding.savepoint(), self.txn_pool.list());
+        let cursor = MultiCursor::default();
+        let mark = self.outstanding.savepoint();
+        let parts = self.txn_pool.list();
         self.multi_step(
             MultiAdmission { cursor, savepoint: mark, parts, refused: None, malformed: false, errors: 0 },
             frame,
@@ -73,7 +74,9 @@ impl Admission<'_> {
             multi.parts.truncate(1);
         } else if !is_read || fails && !self.roll_back(&mut multi, most) {
             // Parts are left to read or to undo, so the multi stays open until the next step.
-            let (checked, room, wall_ms) = (self.session_check.clone(), self.size_budget, self.wall_ms);
+            let checked = self.session_check.clone();
+            let room = self.size_budget;
+            let wall_ms = self.wall_ms;
             let open = OpenMulti {
                 progress: multi,
                 frame: frame.clone(),

@@ -65,7 +65,8 @@ impl Admission<'_> {
         self.check_permission(&node.acl, OpCode::Reconfig)?;
         self.check_disk_space()?;
         let data = Bytes::copy_from_slice(next.text().as_bytes());
-        let (mtime, len) = (self.wall_ms, data.len() as i64);
+        let mtime = self.wall_ms;
+        let len = data.len() as i64;
         // As in ZooKeeper, the transaction sets the data of the configuration znode, always with the version
         // -1.
         let stat = StatPersisted { version: -1, mtime, mzxid: self.zxid.0, ..node.stat };

@@ -21,7 +21,8 @@ impl Admission<'_> {
     ) -> Result<SubTxn, AdmissionError> {
         self.check_session()?;
         let parent_path = deletable_parent(path)?;
-        let (from, at) = (self.outstanding.slot(parent_path), self.outstanding.slot(path));
+        let from = self.outstanding.slot(parent_path);
+        let at = self.outstanding.slot(path);
         let parent = self.outstanding.get(&self.store.tree, parent_path, from)?;
         // The permission on the parent is checked before the znode is looked up, so that a client without
         // that permission does not learn whether the znode exists.
@@ -37,7 +38,8 @@ impl Admission<'_> {
         // full.
         self.size_budget.reserve_operation(path, 0)?;
         let freed = node.data_len;
-        let (parent, digest) = (parent.into_owned(), node.digest);
+        let parent = parent.into_owned();
+        let digest = node.digest;
         self.record_growth(path, -freed, -1);
         self.note_delete((path, at, digest), (parent_path, from, parent), mark);
         Ok(SubTxn { kind: kind::DELETE, txn: Txn::Delete { path: self.txn_pool.path(path) } })
@@ -49,7 +51,8 @@ impl Admission<'_> {
     /// after it was selected.
     pub fn delete_container(&mut self, path: &str) -> Option<SubTxn> {
         let parent_path = deletable_parent(path).ok()?;
-        let (from, at) = (self.outstanding.slot(parent_path), self.outstanding.slot(path));
+        let from = self.outstanding.slot(parent_path);
+        let at = self.outstanding.slot(path);
         let node = self.outstanding.get(&self.store.tree, path, at).ok()?;
         let owner = self.config.tree.owner(node.stat.ephemeral_owner);
         if node.children > 0 || !matches!(owner, Owner::Container | Owner::Ttl(_)) {
@@ -69,7 +72,8 @@ impl Admission<'_> {
         mut mark: Option<&mut Savepoint>,
     ) {
         let (parent_path, from, parent) = parent;
-        let (stat, before) = (parent.stat, parent.digest);
+        let stat = parent.stat;
+        let before = parent.digest;
         let mut after = parent.with_stat(StatPersisted { pzxid: stat.pzxid.max(self.zxid.0), ..stat });
         after.children -= 1;
         self.outstanding.put(self.zxid, parent_path, from, before, Some(after), mark.as_deref_mut());
@@ -125,7 +129,8 @@ impl Admission<'_> {
         let version = next_version(node.stat.aversion, version)?;
         self.check_disk_space()?;
         self.size_budget.reserve_operation(path, 0)?;
-        let (stat, before) = (StatPersisted { aversion: version, ..node.stat }, node.digest);
+        let stat = StatPersisted { aversion: version, ..node.stat };
+        let before = node.digest;
         let mut after = node.into_owned().with_stat(stat);
         after.acl = acl.as_slice().into();
         self.outstanding.put(self.zxid, path, spot, before, Some(after), mark);

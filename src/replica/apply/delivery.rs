@@ -196,7 +196,8 @@ impl Delivery {
             }
         }
         if self.handled == self.watchers.len() {
-            let (told, withheld) = (self.notified, self.withheld);
+            let told = self.notified;
+            let withheld = self.withheld;
             shared.note(&Event::Fired {
                 kind: change.kind,
                 notified: told,

@@ -34,7 +34,8 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applie
         return;
     }
     if origin.op == OpCode::CloseSession {
-        let (id, what) = (origin.conn.session_id(), SessionEvent::Closed);
+        let id = origin.conn.session_id();
+        let what = SessionEvent::Closed;
         shared.note(&Event::Session { id, event: what, conn: Some(&origin.conn) });
     }
     let codes = shared.config.error_codes;

@@ -104,7 +104,8 @@ pub fn answer(
     if *watched {
         add_watch(shared, ask.conn, path, WatchKind::Child);
     }
-    let (mut head, mut tail) = (Vec::new(), Vec::new());
+    let mut head = Vec::new();
+    let mut tail = Vec::new();
     let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: 0 });
     Writer::new(&mut head).length(node.child_count());
     if *with_stat {

@@ -50,7 +50,8 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
 /// limit, so its own cost is bounded too.
 fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
     let identities = ask.conn.identities().len();
-    let (mut cursor, mut size) = (MultiCursor::default(), 0);
+    let mut cursor = MultiCursor::default();
+    let mut size = 0;
     while size <= most
         && let Ok(Some(part)) = cursor.next(ask.record)
     {
@@ -94,7 +95,8 @@ impl LongAnswer {
         ask: &ReadRequest<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Code> {
-        let (mut answer, start) = (LongAnswer::default(), out.len());
+        let mut answer = LongAnswer::default();
+        let start = out.len();
         answer.write_head(ask.op, out);
         answer.write(shared, store, ask, usize::MAX, out)?;
         // The number of paths precedes the paths but is known only now. Overwrite the 0 that `write_head`
@@ -173,7 +175,8 @@ impl LongAnswer {
         // As in ZooKeeper, a blank prefix or "/" matches every path. The trimming follows Java's
         // `String.trim`.
         let all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
-        let (session, mut size) = (ask.conn.session_id().0, 0);
+        let session = ask.conn.session_id().0;
+        let mut size = 0;
         store.tree.note_visited(store.tree.ephemerals_of(session).min(most));
         for node in store.tree.ephemeral_nodes_from(session, self.ephemeral) {
             if size >= most {
@@ -199,7 +202,8 @@ impl LongAnswer {
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
-        let (start, mut size) = (out.len(), 0);
+        let start = out.len();
+        let mut size = 0;
         while size < most {
             // Decode with a copy of the cursor. If this piece ends in the middle of a listing, the next piece
             // has to decode the same part again.

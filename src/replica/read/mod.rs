@@ -97,7 +97,8 @@ pub fn answer_in_pieces(
     made: Result<LongAnswer, Code>,
     now: Instant,
 ) {
-    let (zxid, code) = (store.tree.last_zxid(), made.as_ref().err().copied().unwrap_or(Code::Ok));
+    let zxid = store.tree.last_zxid();
+    let code = made.as_ref().err().copied().unwrap_or(Code::Ok);
     let mut head = Vec::new();
     let frame = FrameBuilder::reply(&mut head, ReplyHeader { xid: ask.xid, zxid, err: code.number() });
     let (pieces, len) = made.map_or((Vec::new(), 0), |answer| {

@@ -63,7 +63,8 @@ fn auth_entries_do_not_grow_without_bound() {
         (0..n).map(|n| Acl { perms: (n << 5) | perms::READ, id: Id::new("auth", "") }).collect::<Vec<_>>()
     };
     let new = |path: &'static str, n| {
-        let (path, acl) = (path.into(), list(n));
+        let path = path.into();
+        let acl = list(n);
         Request::Create { kind: CreateKind::Create, path, data: None, acl, flags: 0 }
     };
     assert_eq!(w.ask(&c, OpCode::Create, &new("/few", 10)).0.err, 0);

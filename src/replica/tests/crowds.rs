@@ -32,7 +32,8 @@ fn multis_at_once(config: &mut ReplicaConfig) {
 #[test]
 fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
     let mut w = NodeHarness::new(multis_at_once);
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     w.send(&a, 1, OpCode::Multi, &large_multi());
     w.send(&a, 2, OpCode::Create, &create("/a", 0));
     w.sync();
@@ -49,7 +50,8 @@ fn what_is_committed_is_applied_step_by_step_and_answered_in_order() {
 #[test]
 fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begins() {
     let mut e = TestEnsemble::new(2, multis_at_once);
-    let (a, c) = (e.connect(0), e.connect(1));
+    let a = e.connect(0);
+    let c = e.connect(1);
     e.send(0, &a, 1, OpCode::Multi, &large_multi());
     e.send(0, &a, 2, OpCode::Create, &create("/a", 0));
     e.send(0, &a, 3, OpCode::Create, &create("/b", 0));
@@ -76,7 +78,8 @@ fn a_learner_that_is_behind_answers_a_sync_later_and_stops_where_a_snapshot_begi
 #[test]
 fn queued_reads_let_other_commits_pass_but_precede_their_own_next_write() {
     let mut e = TestEnsemble::plain(2);
-    let (other, c) = (e.connect(0), e.connect(1));
+    let other = e.connect(0);
+    let c = e.connect(1);
     let last = 6 * STEP_WORK as i32;
     e.send(1, &c, 0, OpCode::Create, &create("/a", 0));
     assert!(e.up(1));
@@ -172,7 +175,8 @@ fn with_expired_ttl_nodes(count: usize) -> NodeHarness {
     let mut w = NodeHarness::new(|config| config.container_spacing = std::time::Duration::ZERO);
     let c = w.connect();
     for n in 0..count {
-        let (kind, path) = (CreateKind::Ttl(50), format!("/t{n}").into());
+        let kind = CreateKind::Ttl(50);
+        let path = format!("/t{n}").into();
         let request = Request::Create { kind, path, data: None, acl: vec![Acl::open()], flags: 5 };
         assert_eq!(w.ask(&c, kind.op(), &request).0.err, 0);
     }

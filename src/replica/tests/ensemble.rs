@@ -60,7 +60,8 @@ impl TestEnsemble {
 
     /// Moves the pending output of all nodes to the link queues, without delivering it.
     pub fn collect(&mut self) {
-        let (mut appends, mut syncs) = (Vec::new(), Vec::new());
+        let mut appends = Vec::new();
+        let mut syncs = Vec::new();
         self.members[0].node.take_appends(&mut appends);
         for proposal in appends {
             self.uncommitted.push_back(proposal.zxid);

@@ -50,7 +50,10 @@ fn creates<'a>(paths: &[&'a str]) -> Request<'a> {
 fn set_watches(count: usize) -> Request<'static> {
     let exist = (1..count).map(|n| format!("/absent{n}").into()).chain(["/a".into()]).collect();
     let none = Vec::new;
-    let (data, child, persistent, recursive) = (none(), none(), none(), none());
+    let data = none();
+    let child = none();
+    let persistent = none();
+    let recursive = none();
     Request::SetWatches(SetWatches { relative_zxid: 0, data, exist, child, persistent, recursive })
 }
 
@@ -58,7 +61,9 @@ fn set_watches(count: usize) -> Request<'static> {
 fn nobody_is_answered_before_the_last_event_of_a_transaction_is_queued() {
     let mut w = NodeHarness::new(two_at_once);
     let all = watchers(&mut w, 5);
-    let (writer, reader, pinger) = (&all[4], &all[3], &all[2]);
+    let writer = &all[4];
+    let reader = &all[3];
+    let pinger = &all[2];
     w.send(writer, 2, OpCode::Multi, &creates(&["/a", "/b"]));
     w.send(writer, 3, OpCode::Create, &create("/c", 0));
     w.sync();
@@ -98,7 +103,9 @@ fn a_learner_holds_reads_and_syncs_back_until_the_last_event() {
 #[test]
 fn a_watch_set_during_event_delivery_fires_only_for_the_next_change() {
     let mut w = NodeHarness::new(two_at_once);
-    let (_watchers, writer, late) = (watchers(&mut w, 3), w.connect(), w.connect());
+    let _watchers = watchers(&mut w, 3);
+    let writer = w.connect();
+    let late = w.connect();
     w.send(&writer, 2, OpCode::Multi, &creates(&["/b", "/a"]));
     w.sync();
     w.send(&late, 3, OpCode::GetData, &get("/a", true));
@@ -114,7 +121,9 @@ fn a_watch_set_during_event_delivery_fires_only_for_the_next_change() {
 #[test]
 fn a_set_watches_during_event_delivery_goes_through_the_core() {
     let mut w = NodeHarness::new(two_at_once);
-    let (_watchers, writer, back) = (watchers(&mut w, 3), w.connect(), w.connect());
+    let _watchers = watchers(&mut w, 3);
+    let writer = w.connect();
+    let back = w.connect();
     w.send(&writer, 2, OpCode::Multi, &creates(&["/b", "/a"]));
     w.sync();
     w.send(&back, 3, OpCode::SetWatches, &set_watches(10));
@@ -160,7 +169,8 @@ fn a_role_that_ends_between_two_steps_leaves_nothing_behind() {
 #[test]
 fn notifications_count_as_work_even_if_the_connection_is_already_awake() {
     let mut w = NodeHarness::plain();
-    let (all, writer) = (watchers(&mut w, 160), w.connect());
+    let all = watchers(&mut w, 160);
+    let writer = w.connect();
     w.create(&writer, "/a", 0);
     (0..1000).for_each(|xid| assert!(w.send(&writer, xid, OpCode::SetData, &set("/a", b""))));
     w.sync();
@@ -172,7 +182,8 @@ fn watchers_are_woken_once_for_transactions_that_commit_together() {
     let mut w = NodeHarness::plain();
     let writer = w.connect();
     w.create(&writer, "/a", 0);
-    let (all, mut woken) = (watchers(&mut w, STEP_WORK as usize), Vec::new());
+    let all = watchers(&mut w, STEP_WORK as usize);
+    let mut woken = Vec::new();
     w.node.take_dirty_conns(&mut woken);
     woken.drain(..).for_each(|conn| conn.wake());
     (0..10).for_each(|xid| assert!(w.send(&writer, xid, OpCode::SetData, &set("/a", b""))));

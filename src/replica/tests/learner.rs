@@ -32,7 +32,8 @@ fn a_write_goes_to_the_leader_once_and_is_answered_after_its_commit() {
 #[test]
 fn a_read_waits_only_for_the_writes_of_its_own_session() {
     let mut e = TestEnsemble::plain(2);
-    let (a, b) = (e.connect(1), e.connect(1));
+    let a = e.connect(1);
+    let b = e.connect(1);
     assert_eq!(e.ask(1, &a, OpCode::Create, &create("/a", 0)), 0);
     e.send(1, &a, 1, OpCode::SetData, &set("/a", b"one"));
     e.send(1, &a, 2, OpCode::GetData, &get("/a", false));
@@ -64,7 +65,9 @@ fn what_cannot_be_decoded_is_not_forwarded() {
 #[test]
 fn syncs_are_answered_in_order_and_after_earlier_commits() {
     let mut e = TestEnsemble::plain(3);
-    let (a, b, far) = (e.connect(1), e.connect(1), e.connect(2));
+    let a = e.connect(1);
+    let b = e.connect(1);
+    let far = e.connect(2);
     e.send(2, &far, 1, OpCode::Create, &create("/far", 0));
     assert!(e.up(2));
     let sync = Request::Sync { path: "/far".into() };
@@ -180,7 +183,8 @@ fn a_client_is_refused_if_the_leader_rejects_its_new_session() {
 fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
     let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
-    let (now, last) = (e.members[1].now, e.members[1].node.last_proposed());
+    let now = e.members[1].now;
+    let last = e.members[1].node.last_proposed();
     let before = transaction(c.session_id(), 1, Zxid(last.0 + 1));
     e.members[1].node.handle_proposal(&before, now).unwrap();
     e.send(1, &c, 1, OpCode::Delete, &Request::Delete { path: "/x".into(), version: -1 });
@@ -204,7 +208,8 @@ fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
 #[test]
 fn proposals_out_of_order_or_unreadable_end_the_role() {
     let mut e = TestEnsemble::plain(2);
-    let (now, last) = (e.members[1].now, e.members[1].node.last_proposed());
+    let now = e.members[1].now;
+    let last = e.members[1].node.last_proposed();
     let node = &mut e.members[1].node;
     let good = transaction(SessionId(1), 1, Zxid::new(1, 5));
     assert!(node.handle_proposal(&good, now).is_ok());
@@ -219,7 +224,8 @@ fn proposals_out_of_order_or_unreadable_end_the_role() {
 #[test]
 fn a_learner_reports_each_active_session_once() {
     let mut e = TestEnsemble::plain(2);
-    let (a, b) = (e.connect(1), e.connect(1));
+    let a = e.connect(1);
+    let b = e.connect(1);
     let at = |w: &mut NodeHarness, ms| w.now.mono = w.now.mono + Duration::from_millis(ms);
     at(&mut e.members[1], 10);
     let now = e.members[1].now;
@@ -240,7 +246,8 @@ fn a_learner_reports_each_active_session_once() {
 #[test]
 fn touches_keep_a_session_alive_and_silence_ends_it() {
     let mut e = TestEnsemble::plain(2);
-    let (a, b) = (e.connect(1), e.connect(1));
+    let a = e.connect(1);
+    let b = e.connect(1);
     assert_eq!(e.ask(1, &a, OpCode::Create, &create("/a", 1)), 0);
     assert_eq!(e.ask(1, &b, OpCode::Create, &create("/b", 1)), 0);
     for _ in 0..12 {
@@ -326,7 +333,8 @@ proptest! {
         prop_assert_eq!(e.ask(0, &conns[0], OpCode::Create, &create("/r", 0)), 0);
         let mut asked: Vec<Vec<SentRequest>> = (0..5).map(|_| Vec::new()).collect();
         for (i, step) in schedule.iter().enumerate() {
-            let (xid, value) = (i as i32 + 10, format!("v{i}").into_bytes());
+            let xid = i as i32 + 10;
+            let value = format!("v{i}").into_bytes();
             let mut ask = |e: &mut TestEnsemble, who: usize, op, request: Request<'_>| {
                 let applied = e.members[0].shared.store().tree.last_zxid();
                 asked[who].push(SentRequest { xid, op, value: value.clone(), applied });

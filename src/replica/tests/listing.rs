@@ -86,7 +86,8 @@ fn a_long_reply_is_sent_in_chunks_and_later_events_follow_it() {
         c.outgoing_len() <= OUTGOING_HIGH_WATER + 100,
         "shared names do not count as the connection's own memory"
     );
-    let (mut bytes, mut portions) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut portions = 0;
     loop {
         let mut portion = Vec::new();
         let more = c.take_chunk(&mut portion, || true).unwrap().more;

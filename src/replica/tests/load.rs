@@ -127,7 +127,8 @@ fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
     for (xid, path) in (2..32).zip(paths.iter().cycle()) {
         w.send(&conn, xid, OpCode::GetData, &get(path, false));
     }
-    let (mut events, mut replies) = (0, 0);
+    let mut events = 0;
+    let mut replies = 0;
     while conn.in_flight() > 0 {
         w.sync();
         let new_events: usize = watchers.iter().map(|watcher| w.frames(watcher).len()).sum();

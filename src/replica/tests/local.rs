@@ -103,7 +103,8 @@ fn a_session_counts_as_local_until_it_is_upgraded_or_closed() {
         let shared = &e.leader().shared;
         (shared.with_sessions(|all| all.local_count()), shared.store().sessions.len())
     };
-    let (upgraded, closed) = (e.connect(0), e.connect(0));
+    let upgraded = e.connect(0);
+    let closed = e.connect(0);
     assert_eq!(counts(&mut e), (2, 0));
     assert_eq!(e.ask(0, &upgraded, OpCode::Create, &create("/e", 1)), 0);
     assert_eq!(counts(&mut e), (1, 1));

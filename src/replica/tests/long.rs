@@ -82,7 +82,8 @@ fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec
     let node = |config, recovered, now, _| Node::new(config, recovered, now, audit.clone());
     let mut w =
         NodeHarness::build(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
-    let (conn, mut log) = (w.connect(), Vec::<Proposal>::new());
+    let conn = w.connect();
+    let mut log = Vec::<Proposal>::new();
     w.ask(
         &conn,
         OpCode::AddWatch,
@@ -121,12 +122,14 @@ proptest! {
 #[test]
 fn every_step_of_a_very_long_multi_is_bounded() {
     let mut w = NodeHarness::plain();
-    let (conn, paths) = (w.connect(), names(5 * CHANGES_AT_ONCE));
+    let conn = w.connect();
+    let paths = names(5 * CHANGES_AT_ONCE);
     w.send(&conn, 1, OpCode::Multi, &creates(&paths, 1));
     w.send(&conn, 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/".into() });
     w.send(&conn, 3, OpCode::CloseSession, &Request::CloseSession);
     for _ in 0..200 {
-        let (before, mut log) = (w.node.work_done(), Vec::new());
+        let before = w.node.work_done();
+        let mut log = Vec::new();
         w.node.handle_timeout(w.now);
         w.node.take_appends(&mut log);
         log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
@@ -141,7 +144,8 @@ fn every_step_of_a_very_long_multi_is_bounded() {
 #[test]
 fn nobody_sees_a_part_of_a_multi() {
     let mut w = NodeHarness::new(two_at_once);
-    let (writer, reader) = (w.connect(), w.connect());
+    let writer = w.connect();
+    let reader = w.connect();
     w.ask(&reader, OpCode::Exists, &Request::Exists { path: "/n0".into(), watch: true });
     w.send(&writer, 1, OpCode::Multi, &creates(&names(7), 0));
     w.send(&reader, 2, OpCode::GetData, &get("/n0", false));
@@ -206,7 +210,8 @@ fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
 #[test]
 fn ending_a_role_abandons_an_open_multi_and_finishes_a_partly_applied_one() {
     let mut e = TestEnsemble::new(1, two_at_once);
-    let (conn, paths) = (e.connect(0), names(14));
+    let conn = e.connect(0);
+    let paths = names(14);
     e.send(0, &conn, 1, OpCode::Multi, &creates(&paths[..7], 0));
     e.send(0, &conn, 2, OpCode::Multi, &creates(&paths[7..], 0));
     let late = e.leader().send_connect(0, vec![0; 16], false);
@@ -245,7 +250,8 @@ fn a_long_read_before_a_write_of_its_session_does_not_see_it() {
 #[test]
 fn continuous_long_reads_do_not_block_commits() {
     let mut e = TestEnsemble::new(2, two_at_once);
-    let (writer, reader) = (e.connect(0), e.connect(1));
+    let writer = e.connect(0);
+    let reader = e.connect(1);
     e.send(0, &writer, 1, OpCode::Multi, &creates(&names(30), 0));
     e.run_until_idle();
     let read = Request::MultiRead(vec![list("/")]);

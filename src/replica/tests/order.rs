@@ -33,7 +33,8 @@ fn a_read_between_two_writes_sees_the_first_and_not_the_second() {
 #[test]
 fn an_event_leaves_before_any_reply_computed_after_its_change() {
     let mut w = NodeHarness::plain();
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     w.create(&a, "/n", 0);
     w.ask(&a, OpCode::GetData, &get("/n", true));
     w.ask(&b, OpCode::SetData, &set("/n", b"x"));
@@ -48,7 +49,8 @@ fn an_event_leaves_before_any_reply_computed_after_its_change() {
 #[test]
 fn events_are_withheld_from_who_may_not_read() {
     let mut w = NodeHarness::plain();
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     let mode = AddWatchMode::PersistentRecursive;
     w.ask(&a, OpCode::AddWatch, &Request::AddWatch { path: "/".into(), mode });
     w.ask(&b, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"u:p")) });

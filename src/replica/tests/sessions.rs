@@ -44,7 +44,8 @@ fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
 #[test]
 fn closing_a_session_also_deletes_its_ephemerals_in_flight() {
     let mut w = NodeHarness::plain();
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     w.create(&a, "/e1", 1);
     w.send(&a, 1, OpCode::Create, &create("/e2", 1));
     w.send(&a, 2, OpCode::CloseSession, &Request::CloseSession);
@@ -60,7 +61,8 @@ fn closing_a_session_also_deletes_its_ephemerals_in_flight() {
 #[test]
 fn closing_a_session_keeps_a_znode_that_another_session_has_recreated() {
     let mut w = NodeHarness::plain();
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     w.create(&a, "/e", 1);
     w.send(&b, 1, OpCode::Delete, &Request::Delete { path: "/e".into(), version: -1 });
     w.send(&b, 2, OpCode::Create, &create("/e", 1));

@@ -71,7 +71,8 @@ fn container_and_ttl_nodes_are_reaped() {
 #[test]
 fn get_acl_masks_digest_hashes_for_other_clients() {
     let mut w = NodeHarness::plain();
-    let (a, b) = (w.connect(), w.connect());
+    let a = w.connect();
+    let b = w.connect();
     w.ask(&a, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"bob:pw")) });
     let list = vec![
         Acl { perms: perms::ALL, id: Id::new("auth", "") },

@@ -76,8 +76,10 @@ impl MemberQuerier {
             let Ok(permit) = QUERY_THREADS.try_acquire() else { continue };
             let port = client_port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
             let srvr = client_address(member, port).filter(|_| matches!(question, ReportRequest::Status));
-            let (members, member, encoded, sender) =
-                (self.clone(), member.clone(), Arc::clone(&encoded), sender.clone());
+            let members = self.clone();
+            let member = member.clone();
+            let encoded = Arc::clone(&encoded);
+            let sender = sender.clone();
             // Each query gets its own thread, because a DNS lookup may block for longer than the page waits.
             let spawned = thread::Builder::new().name("ask-member".to_owned()).spawn(move || {
                 let _permit = permit;

@@ -167,7 +167,8 @@ fn address(settings: &Settings) -> ListenAddress {
 }
 
 fn cannot_listen(admin: &AdminSettings, e: &std::io::Error) -> ServerFailure {
-    let (host, port) = (&admin.server_address, admin.server_port);
+    let host = &admin.server_address;
+    let port = admin.server_port;
     let cure = "change admin.serverPort, or set admin.enableServer=false";
     let text = format!("config: the admin server cannot listen on {host}:{port}: {e}: {cure}");
     ServerFailure::new(ExitCode::AdminServer, text)

@@ -203,7 +203,8 @@ impl AdminSite {
         let text = match refusal {
             None => "Auth info is missing for the command",
             Some(refusal) => {
-                let (cause, detail) = (refusal.reason.cause(), escape(&refusal.detail).into_owned());
+                let cause = refusal.reason.cause();
+                let detail = escape(&refusal.detail).into_owned();
                 let who = refusal.who.as_deref().unwrap_or("unknown").escape_debug().to_string();
                 warn!(peer = %asked.peer, reason = %refusal.reason, who, detail, "admin server: authentication failed: {cause}");
                 if let Some(audit) = self.context.audit() {
@@ -341,7 +342,8 @@ impl AdminSite {
                 );
             }
         }
-        let (user, peer) = (known.map(|known| known.name.clone()), asked.peer);
+        let user = known.map(|known| known.name.clone());
+        let peer = asked.peer;
         if command.role() > AdminRole::Read
             && let Some(refusal) = self.audit_begin(user.as_deref(), peer.ip(), &place, "")
         {

@@ -151,7 +151,8 @@ impl AdminSource for LiveSource<'_> {
         let mut scan = UsageScan::new(path, depth, most);
         // The lock on the tree is released after each step, so that a long scan does not block writes.
         while scan.step(&shared.store().tree) {}
-        let (cut, mut largest) = (scan.is_truncated(), scan.largest());
+        let cut = scan.is_truncated();
+        let mut largest = scan.largest();
         let mut sessions = SessionScan::new(&mut largest);
         while sessions.step(&shared.store().tree) {}
         let large = shared.store().tree.large_znodes(most);

@@ -97,7 +97,8 @@ struct KerberosMeters(Arc<Metrics>);
 impl KerberosMetrics for KerberosMeters {
     fn skew_ms(&self, ms: i64) {
         if self.0.logins.record_skew(ms) && ms.abs() >= SKEW_WARNING_MS {
-            let (seconds, side) = (ms.abs() / 1000, if ms > 0 { "ahead of" } else { "behind" });
+            let seconds = ms.abs() / 1000;
+            let side = if ms > 0 { "ahead of" } else { "behind" };
             warn!(
                 "a client's clock is {seconds} s {side} this server's clock; Kerberos authentication \
                  fails at a difference of 300 s: synchronize both clocks with NTP"

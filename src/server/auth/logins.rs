@@ -100,8 +100,11 @@ impl SaslAuthenticator {
         };
         // The job takes ownership of `token`. Keep copies of what is needed to close the connection if the
         // job cannot be submitted.
-        let (me, conn) = (Arc::clone(self), Arc::clone(&token.conn));
-        let (shared, core, xid) = (Arc::clone(&token.shared), Arc::clone(&token.core), token.xid);
+        let me = Arc::clone(self);
+        let conn = Arc::clone(&token.conn);
+        let shared = Arc::clone(&token.shared);
+        let core = Arc::clone(&token.core);
+        let xid = token.xid;
         let job = Box::new(move || {
             let step = (exchange.lock())(token.bytes.as_deref());
             me.finish(&token, step);

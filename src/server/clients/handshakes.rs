@@ -53,7 +53,9 @@ pub fn refused(
     if tls.admit_log_line() {
         let AuthRefusal { reason, who, detail } = refusal;
         let who = who.as_deref().unwrap_or("unknown").escape_debug().to_string();
-        let (cause, cure, detail) = (reason.cause(), reason.remedy(), escape(detail).into_owned());
+        let cause = reason.cause();
+        let cure = reason.remedy();
+        let detail = escape(detail).into_owned();
         warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {cure}");
     }
 }

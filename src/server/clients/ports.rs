@@ -83,7 +83,8 @@ fn key(secure: bool) -> &'static str {
 }
 
 fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> ServerFailure {
-    let (key, host) = (key(secure), at.host.as_deref().unwrap_or("*"));
+    let key = key(secure);
+    let host = at.host.as_deref().unwrap_or("*");
     let cure = match e.kind() {
         io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(at.port, key),
         io::ErrorKind::PermissionDenied => {

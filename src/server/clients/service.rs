@@ -237,7 +237,8 @@ impl ClientService {
                 FrameOutcome::Accepted
             }
             Accepted::Sasl { xid, token } => {
-                let (shared, core) = (Arc::clone(&serving.shared), Arc::clone(&serving.core));
+                let shared = Arc::clone(&serving.shared);
+                let core = Arc::clone(&serving.core);
                 let conn = Arc::clone(conn);
                 match &self.logins {
                     Some(logins) => {

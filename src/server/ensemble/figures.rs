@@ -56,8 +56,10 @@ impl MemberMetrics {
     /// Creates the metrics of a member that starts its first election at `now`.
     pub fn new(metrics: Arc<Metrics>, now: Instant) -> MemberMetrics {
         metrics.looking_count.inc();
-        let (away, looking) = (Some(now), Some(now));
-        let (role, committed) = (ServerRole::Looking, Zxid::ZERO);
+        let away = Some(now);
+        let looking = Some(now);
+        let role = ServerRole::Looking;
+        let committed = Zxid::ZERO;
         MemberMetrics {
             metrics,
             role,
@@ -146,7 +148,8 @@ impl MemberMetrics {
 
     /// Updates the gauges of a two-site ensemble. Called after each batch of the core loop.
     pub fn update_sites(&self, sites: &SiteStatus) {
-        let (own, lag) = (&self.metrics.own, sites.lag.unwrap_or_default());
+        let own = &self.metrics.own;
+        let lag = sites.lag.unwrap_or_default();
         // The gauge still has its previous value, so the warning is logged only when the state changes.
         if sites.unconfirmed && own.site_unconfirmed.get() == 0 {
             warn!(
@@ -229,7 +232,8 @@ impl MemberMetrics {
     /// Updates the number of damaged file sets that were moved aside. Counting them lists directories, so it
     /// runs on a separate thread.
     pub fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
-        let (metrics, log) = (Arc::clone(&self.metrics), log.clone());
+        let metrics = Arc::clone(&self.metrics);
+        let log = log.clone();
         let count = move || metrics.own.damaged_sets_kept.set(u64::from(log.damaged_sets()));
         // If no thread can be spawned, the gauge is corrected at the next startup.
         let _ = std::thread::Builder::new().name("damaged sets".to_owned()).spawn(count);

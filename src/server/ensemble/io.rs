@@ -180,7 +180,8 @@ impl<D: Disk + Sync> MemberIo<D> {
     /// Passes the active and proposed configurations to peer authentication and to the election and quorum
     /// networks.
     pub fn publish_membership(&self) {
-        let (active, next) = (&self.active, self.next.as_ref());
+        let active = &self.active;
+        let next = self.next.as_ref();
         self.auth.set_ensembles(active, next.map(|next| &**next));
         if let Some((election, links)) = &self.net {
             election.set_ensembles(active, next);
@@ -191,7 +192,9 @@ impl<D: Disk + Sync> MemberIo<D> {
     /// Logs and publishes a role change, and opens or closes the ports that depend on the role.
     fn apply_role_change(&mut self, change: &RoleChange) {
         let leader = change.leader.map(|l| l.to_string()).unwrap_or_else(|| "nobody".to_owned());
-        let (role, epoch, serving) = (change.role, change.epoch, change.serving);
+        let role = change.role;
+        let epoch = change.epoch;
+        let serving = change.serving;
         info!(?role, %leader, epoch, serving, "{}", change.why);
         if let Some((_, links)) = &self.net {
             let relays = role == ServerRole::Follower || (role == ServerRole::Observer && self.has_sites);

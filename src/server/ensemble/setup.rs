@@ -235,7 +235,8 @@ fn connect(
         disk: Arc::clone(&handles.disk),
     };
     let metrics = Arc::clone(&starting.metrics);
-    let (executor, counted) = (Arc::clone(&handles.executor), Arc::clone(&metrics));
+    let executor = Arc::clone(&handles.executor);
+    let counted = Arc::clone(&metrics);
     let told = Arc::new(move |event| match event {
         // A few packets are handled on the thread that read them if the core loop is idle, which saves waking
         // the core thread. Larger batches are queued, so that this thread can go on reading meanwhile.

@@ -26,7 +26,8 @@ impl StatusLine {
         let role = match state.ensemble_status() {
             None => "standalone".to_owned(),
             Some(ensemble_status) => {
-                let (me, now) = (ensemble_status.me.0, ensemble_status.role());
+                let me = ensemble_status.me.0;
+                let now = ensemble_status.role();
                 let leader = now.leader.map(|leader| leader.0).unwrap_or(me);
                 match (now.role, state.has_role()) {
                     (ServerRole::Leader, true) => format!("server {me}: leader in epoch {}", now.epoch),

@@ -55,7 +55,8 @@ fn check_secret_files(settings: &Settings, metrics: &Metrics) -> Result<(), Serv
         .map(|(file, e)| format!("{} ({}, mode {:04o})", file.path.display(), file.description, e.mode))
         .collect();
     let cures: Vec<&str> = open.iter().map(|(_, e)| e.remedy.as_str()).collect();
-    let (named, cures) = (named.join(", "), cures.join(" && "));
+    let named = named.join(", ");
+    let cures = cures.join(" && ");
     if settings.safety.strict_permissions {
         let text = format!(
             "config: other users can read files with secrets (secrets.strictPermissions=true): \

@@ -37,9 +37,10 @@ pub fn measure(metrics: &Metrics, settings: &StorageSettings, batch: &AppendBatc
     let at_once = count.saturating_sub(since.len());
     metrics.sync_processor_queue_time_ms.record_many(0, at_once);
     metrics.sync_processor_queue_and_flush_time_ms.record_many(millis, at_once);
-    let (queue, whole) =
-        (&metrics.sync_processor_queue_time_ms, &metrics.sync_processor_queue_and_flush_time_ms);
-    let (mut waits, mut waits_and_flush) = (RunLengthRecorder::default(), RunLengthRecorder::default());
+    let queue = &metrics.sync_processor_queue_time_ms;
+    let whole = &metrics.sync_processor_queue_and_flush_time_ms;
+    let mut waits = RunLengthRecorder::default();
+    let mut waits_and_flush = RunLengthRecorder::default();
     for since in since {
         let waited = begun.since(*since);
         waits.record(queue, self::millis(waited));

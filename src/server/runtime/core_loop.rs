@@ -127,7 +127,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Handles messages until the time slice is used up, and returns how many were handled. The rest of
     /// `batch` is moved to the backlog.
     fn handle_messages(&mut self, batch: &mut Vec<CoreMessage>, now: Now) -> usize {
-        let (mut handled, mut messages) = (0, batch.drain(..));
+        let mut handled = 0;
+        let mut messages = batch.drain(..);
         if self.backlog.is_empty() {
             // Common case: with no backlog, handle the messages in arrival order without sorting them into
             // lanes.
@@ -152,7 +153,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
 
     /// Handles messages from one lane for up to half a time slice, and returns how many were handled.
     fn process_lane(&mut self, now: Now, next: fn(&mut Backlog) -> Option<CoreMessage>) -> usize {
-        let (mut handled, budget) = (0, TimeSlice::half(now.mono));
+        let mut handled = 0;
+        let budget = TimeSlice::half(now.mono);
         while let Some(message) = next(&mut self.backlog) {
             self.handle(message, &budget, now);
             handled += 1;
@@ -195,7 +197,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
 
     fn handle_disk(&mut self, answers: Vec<DiskDone>, now: Now) {
         for answer in answers {
-            let (mut state, mut failure) = (None, None);
+            let mut state = None;
+            let mut failure = None;
             match &answer {
                 DiskDone::Logged { snapshot_due, state: is, written, .. } => {
                     state = Some(*is);
@@ -284,7 +287,8 @@ impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
         } else {
             // Waking thousands of tasks takes time too. Connections that do not fit into this slice stay at
             // the front of the list for the next batch.
-            let (budget, mut woken) = (TimeSlice::half(clock::mono()), 0);
+            let budget = TimeSlice::half(clock::mono());
+            let mut woken = 0;
             for conns in touched.chunks(WOKEN_AT_ONCE) {
                 conns.iter().for_each(|conn| conn.wake());
                 woken += conns.len();
@@ -339,7 +343,8 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
             machine.handle_timeout(now);
             self.timing.end(Step::CoreTimeouts);
         }
-        let (proposed, assigns) = (machine.node().last_proposed(), machine.assigns_zxids());
+        let proposed = machine.node().last_proposed();
+        let assigns = machine.assigns_zxids();
         self.timing.record_batch(messages, now.mono, proposed, assigns);
         self.flush_outputs(caller);
         self.poll_restore(now);

@@ -126,8 +126,11 @@ impl<D: Disk> DiskThread<D> {
     /// Runs until `DiskWork::Finish` is received.
     pub fn run(self) {
         let idle = Duration::from_millis(LOG_IDLE_MS);
-        let (mut work, mut ops, mut since) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut checked, mut flushed) = (clock::mono(), Instant::default());
+        let mut work = Vec::new();
+        let mut ops = Vec::new();
+        let mut since = Vec::new();
+        let mut checked = clock::mono();
+        let mut flushed = Instant::default();
         let disk = &*self.disk;
         loop {
             let taken = disk.inbox.take(&mut work, Some(idle));

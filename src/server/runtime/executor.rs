@@ -216,7 +216,8 @@ mod tests {
     #[test]
     fn nothing_that_is_submitted_is_forgotten_or_overtaken() {
         let (executor, notes, core) = started();
-        let (senders, each) = (4, 20_000);
+        let senders = 4;
+        let each = 20_000;
         std::thread::scope(|scope| {
             for sender in 0..senders {
                 let executor = &executor;

@@ -62,7 +62,8 @@ impl LogActivity {
     fn timed<T>(&self, step: Step, work: impl FnOnce() -> T) -> (T, Instant, Duration) {
         let start = StepStart::new(clock::mono());
         let done = work();
-        let (took, waited) = (clock::mono().since(start.at), medium::take_waited());
+        let took = clock::mono().since(start.at);
+        let waited = medium::take_waited();
         // Time spent blocked on the device is recorded separately from the server's own processing time.
         self.metrics.steps.record(step, start, took.saturating_sub(waited));
         self.metrics.steps.record_sync(waited);

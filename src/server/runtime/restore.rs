@@ -137,7 +137,8 @@ impl Restorer {
             recovered.tree.set_last_zxid(Zxid(before.0 + RESTORE_ZXIDS));
         }
         let (writer, tail) = self.stage(&mut recovered)?;
-        let (zxid, disk) = (recovered.tree.last_zxid(), Arc::clone(&self.disk));
+        let zxid = recovered.tree.last_zxid();
+        let disk = Arc::clone(&self.disk);
         let staged = StagedSnapshot::new(writer, tail, recovered);
         let install = Box::new(move || disk.install(staged));
         let (done, outcome) = channel();
@@ -175,7 +176,8 @@ impl Restorer {
     ) -> Result<(SnapshotWriter<RealDisk>, SnapshotTrailers), String> {
         let text = |e: crate::storage::StorageError| e.to_string();
         let zxid = recovered.tree.last_zxid();
-        let (dir, compression) = (self.dirs.snap(), self.rules.compression);
+        let dir = self.dirs.snap();
+        let compression = self.rules.compression;
         let mut writer = SnapshotWriter::begin_tagged(&RealDisk::new(), &dir, zxid, "restore.", compression)
             .map_err(text)?;
         let sessions: Vec<(i64, i32)> =

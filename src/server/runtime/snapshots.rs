@@ -112,7 +112,8 @@ impl<D: Disk> SnapshotThread<D> {
             }
             pace(begun, job.written());
         }
-        let (zxid, bytes) = (job.zxid(), job.written());
+        let zxid = job.zxid();
+        let bytes = job.written();
         let path = job.finish()?.get().path.clone();
         Ok(Some((WrittenSnapshot { path, zxid }, bytes)))
     }

@@ -262,8 +262,9 @@ impl Starting {
     /// Starts recovering the database on a blocking thread, so that ports and signals are still handled
     /// meanwhile.
     pub fn recover(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
-        let (dirs, mut rules, tree) =
-            (self.dirs.clone(), StorageRules::of(&self.settings.storage), self.replica.tree);
+        let dirs = self.dirs.clone();
+        let mut rules = StorageRules::of(&self.settings.storage);
+        let tree = self.replica.tree;
         let member = self.settings.quorum.is_distributed();
         rules.self_repair = ensemble::setup::own_server_id(&self.settings.quorum)
             .is_ok_and(|me| ensemble::setup::can_self_repair(&self.settings, me));
@@ -319,7 +320,8 @@ impl Starting {
     }
 
     fn serve_standalone(self, start: LoadedDatabase<RealDisk>) -> Result<RunningServer, ServerFailure> {
-        let (settings, replica) = (&self.settings, self.replica.clone());
+        let settings = &self.settings;
+        let replica = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
         let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
         let worker = MemberWorker::standalone(start.storage, start.durable, policy, rules);
@@ -352,7 +354,8 @@ impl Starting {
         let begin = MemberStart { recovered: start.recovered, integrity, committed, promises, window };
         let machine = ensemble::setup::member(&mut self, begin, &handles)?;
         let status = Arc::clone(&machine.io.status);
-        let (me, members) = (status.me, self.settings.quorum.ensemble.members.len());
+        let me = status.me;
+        let members = self.settings.quorum.ensemble.members.len();
         let auth = Arc::clone(&machine.io.auth);
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
         let running = self.spawn_threads(machine, handles, None, Some(short), Some(status))?;
@@ -374,8 +377,10 @@ impl Starting {
     ) -> Result<RunningServer, ServerFailure> {
         let Handles { executor, disk, branch, .. } = handles;
         let Starting { settings, state, metrics, mut tasks, failed, dirs, audit, .. } = self;
-        let (inbox, snapshots) = (Arc::clone(&executor.inbox), Arc::new(Queue::default()));
-        let (ending, waiting) = (Arc::new(AtomicBool::new(false)), Arc::new(SnapshotWaiters::default()));
+        let inbox = Arc::clone(&executor.inbox);
+        let snapshots = Arc::new(Queue::default());
+        let ending = Arc::new(AtomicBool::new(false));
+        let waiting = Arc::new(SnapshotWaiters::default());
         let shared = machine.node().shared();
         let disk_thread = DiskThread {
             disk: Arc::clone(&disk),
@@ -461,14 +466,16 @@ pub struct Handles<M> {
 
 impl<M: StateMachine> Handles<M> {
     fn new(mut worker: MemberWorker<RealDisk>, starting: &Starting) -> Result<Handles<M>, ServerFailure> {
-        let (metrics, settings) = (Arc::clone(&starting.metrics), starting.settings.storage.clone());
+        let metrics = Arc::clone(&starting.metrics);
+        let settings = starting.settings.storage.clone();
         let inbox: Arc<Queue<CoreMessage>> = Arc::default();
         let core = Arc::clone(&inbox);
         let tell = move |done| {
             core.push(CoreMessage::Disk(vec![done]));
         };
         worker.set_background(ensemble::store::background_thread(tell).map_err(spawn_failure)?);
-        let (branch, log) = (worker.history_lock(), worker.storage().reader());
+        let branch = worker.history_lock();
+        let log = worker.storage().reader();
         Ok(Handles {
             executor: Arc::new(CallerRunsExecutor::new(inbox)),
             disk: Arc::new(DiskService::new(worker, metrics, settings)),

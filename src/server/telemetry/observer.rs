@@ -92,7 +92,8 @@ impl Observer {
     }
 
     fn logged_in(&self, conn: &Conn, scheme: &str, principal: Option<&str>) {
-        let (session, peer) = (conn.session_id(), conn.peer);
+        let session = conn.session_id();
+        let peer = conn.peer;
         let Some(login) = conn.login().filter(|_| scheme == "sasl") else {
             debug!(%session, %peer, scheme, principal, "authenticated");
             return;

@@ -204,7 +204,8 @@ impl RequestMetrics {
 
     /// Records the metrics of ZooKeeper's `CommitProcessor`, which only an ensemble member has.
     fn committed(&self, applied: &AppliedStats, times: usize) {
-        let (metrics, stages) = (&self.metrics, &applied.stages);
+        let metrics = &self.metrics;
+        let stages = &applied.stages;
         metrics.request_commit_queued.add(times as u64);
         match applied.role {
             ServerRole::Leader if !applied.reconfigures => {

@@ -75,7 +75,8 @@ impl Scraper {
 
     /// Returns all metrics in the Prometheus text format.
     pub fn text(&self) -> String {
-        let (gauges, beyond) = (gauges(&self.monitor), self.server_facts());
+        let gauges = gauges(&self.monitor);
+        let beyond = self.server_facts();
         self.window.lock().exposition(self.monitor.metrics(), &gauges, &beyond, clock::mono())
     }
 
@@ -157,7 +158,8 @@ fn subtrees(shared: &Shared) -> Vec<Subtree> {
 /// Keeps only the samples with one of the given names, with their `HELP` and `TYPE` lines. This implements
 /// the `name[]` parameter of the Java servlet.
 fn filter_samples(text: &str, names: &[&str]) -> String {
-    let (mut part, mut head) = (String::new(), String::new());
+    let mut part = String::new();
+    let mut head = String::new();
     let push = |to: &mut String, line: &str| {
         to.push_str(line);
         to.push('\n');

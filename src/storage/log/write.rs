@@ -176,7 +176,8 @@ impl<D: Disk> LogWriter<D> {
         let mut last = self.last;
         let mut count = 0;
         for e in entries {
-            let (zxid, entry) = (e.zxid(), e.bytes());
+            let zxid = e.zxid();
+            let entry = e.bytes();
             // Recovery relies on this limit: it treats valid records further than `LOG_BATCH_BYTES` past an
             // invalid one as proof of damage.
             if count > 0 && self.scratch.len() + entry.len() + FRAME > LOG_BATCH_BYTES {

@@ -33,7 +33,8 @@ fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
 /// `alone` is true for a standalone server. A member of an ensemble can fetch lost data from its leader, so
 /// missing snapshots or a lost `dataLogDir` are not errors for it.
 pub fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone: bool) -> Result<()> {
-    let (log, snap) = (dirs.log(), dirs.snap());
+    let log = dirs.log();
+    let snap = dirs.snap();
     let exists = |dir: &Path| disk.exists(dir).unwrap_or(false);
     // `check_dirs` would create the missing directories, so check only the contents of those that exist.
     if rules.datadir_autocreate && !(exists(&log) && exists(&snap)) {

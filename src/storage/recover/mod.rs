@@ -239,7 +239,8 @@ fn examine_against<D: Disk, L: DatabaseLoader>(
     // If an I/O error made a snapshot unreadable, report that error instead. A failing disk has to be
     // replaced, whatever else is wrong.
     judged.map_err(|e| found.io_error.take().unwrap_or(e))?;
-    let (last, replayed) = (replay.last, replay.delivered);
+    let last = replay.last;
+    let replayed = replay.delivered;
     let SnapshotSearch { info: snapshot, file, .. } = found;
     Ok(Examined { snapshot, last, replayed, notices, file, replay, marks, installed, fresh })
 }

@@ -126,7 +126,9 @@ pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
         segments.push(pass.replay_segment(disk, log, index, next)?);
     }
     let marks_count = expected.marks.is_some_and(|m| pass.marks_still_apply(m, logs, &segments));
-    let (last, delivered, doubtful) = (pass.last, pass.delivered, pass.doubtful);
+    let last = pass.last;
+    let delivered = pass.delivered;
+    let doubtful = pass.doubtful;
     Ok(Replay { last, delivered, segments, marks_apply: marks_count, doubtful })
 }
 
@@ -155,7 +157,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         // Capture the running checksum at the marked offset. The mark of a newly created segment covers only
         // the header.
         let mut sum_at_mark = mark.filter(|m| m.size == HEADER as u64).map(|_| reader.sum());
-        let (mut before, mut last) = (None, None);
+        let mut before = None;
+        let mut last = None;
         while let Some(entry) = reader.next_entry()? {
             let zxid = entry.zxid;
             self.replay_record(&log.path, &entry, before)?;
@@ -227,7 +230,8 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             return Ok(());
         }
         if !in_place || newest.is_some_and(|n| zxid <= n) {
-            let (known, what) = (before.unwrap_or(self.last), "transactions are missing or out of order");
+            let known = before.unwrap_or(self.last);
+            let what = "transactions are missing or out of order";
             let what = format!("{what}: {zxid} follows {known}");
             return Err(StorageError::damage(path, entry.offset, Some(zxid), what));
         }

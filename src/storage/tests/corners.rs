@@ -125,7 +125,8 @@ fn reading_the_log_fails_at_an_epoch_that_only_a_snapshot_contains() {
     let disk = MemDisk::new();
     let (_, mut r) = open(&disk).unwrap();
     append(&mut r.storage, 1..=3);
-    let (bridge, next) = (Zxid::new(1, 2), Zxid::new(2, 1));
+    let bridge = Zxid::new(1, 2);
+    let next = Zxid::new(2, 1);
     let mut w = r.storage.begin_snapshot(bridge, &head()).unwrap();
     w.chunk(&nodes(&[1, 2, 3, bridge.0 - 1, bridge.0])).unwrap();
     w.finish(None, None).unwrap();

@@ -276,7 +276,8 @@ mod tests {
     #[test]
     fn whitespace_around_a_password_is_reported() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, file) = (dir.path().join("password"), dir.path().join("own.p12"));
+        let path = dir.path().join("password");
+        let file = dir.path().join("own.p12");
         let key = openssl::pkey::PKey::from_rsa(openssl::rsa::Rsa::generate(2048).unwrap()).unwrap();
         let sealed =
             openssl::pkcs12::Pkcs12::builder().pkey(&key).build2("secret").unwrap().to_der().unwrap();

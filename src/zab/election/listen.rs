@@ -46,7 +46,8 @@ impl Election {
                 self.count_vote(from, note, now);
             }
             ElectionState::Settled { state, vote } => {
-                let (state, vote) = (*state, *vote);
+                let state = *state;
+                let vote = *vote;
                 // Report the existing leader, so that the sender can join it.
                 if theirs_looks && !mutant::on("settled-silent") {
                     self.notify(from, state, vote);

@@ -231,7 +231,8 @@ impl Election {
 
     pub(super) fn elect_proposed(&mut self) {
         if let ElectionState::Looking(round) = &self.state {
-            let (proposed, clock) = (round.proposed, self.logical_clock);
+            let proposed = round.proposed;
+            let clock = self.logical_clock;
             self.elect(proposed, clock);
         }
     }

@@ -103,7 +103,9 @@ impl Net {
     /// Performs one randomly chosen step. Returns `false` if there is nothing left to do.
     fn step(&mut self) -> bool {
         self.in_flight.retain(|_, words| !words.is_empty());
-        let (sleepers, words, losses) = (self.asleep.len(), self.in_flight.len(), self.losses.len());
+        let sleepers = self.asleep.len();
+        let words = self.in_flight.len();
+        let losses = self.losses.len();
         let events = sleepers + words + losses;
         // Time may pass before a member starts, so the others may be waiting or may have elected a leader
         // already.
@@ -136,7 +138,8 @@ impl Net {
             words.pop_front();
         }
         let Some(note) = words.pop_front() else { return };
-        let (now, asleep) = (self.now, self.asleep.contains(&link.1));
+        let now = self.now;
+        let asleep = self.asleep.contains(&link.1);
         if let Some(member) = self.members.get_mut(&link.1).filter(|_| !asleep) {
             member.handle(link.0, &note, now);
             self.collect(link.1);

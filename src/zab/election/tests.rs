@@ -129,7 +129,8 @@ fn an_observer_asks_every_ten_seconds_however_long_nobody_leads() {
     let config = ElectionConfig { is_participant: false, ..ElectionConfig::new(ServerId(1)) };
     let mut election = Election::new(config, Arc::new(quorum).into());
     election.start_round(promises(), Instant(0));
-    let (mut last, mut longest) = (Instant(0), 0);
+    let mut last = Instant(0);
+    let mut longest = 0;
     for _ in 0..12 {
         let at = election.poll_timeout().expect("a repetition");
         longest = longest.max(at.since(std::mem::replace(&mut last, at)).as_millis());

@@ -58,7 +58,8 @@ impl Leader {
             let ensemble = Box::new(ensemble.clone());
             self.out.push_back(LeaderOutput::NewConfig { ensemble, active: false, designated: None });
         }
-        let (written, most) = (self.proposed_bytes, self.lag_limits.queue);
+        let written = self.proposed_bytes;
+        let most = self.lag_limits.queue;
         // Followers that are still synchronizing get the proposal too, queued after their sync stream.
         // Otherwise they would miss everything that is proposed before their ACK of NEWLEADER arrives.
         // Observers get a transaction only when it is committed.
@@ -73,7 +74,8 @@ impl Leader {
             }
         }
         let quorums = self.quorums.clone();
-        let (proposal, activates) = (proposal.clone(), configuration.is_some());
+        let proposal = proposal.clone();
+        let activates = configuration.is_some();
         self.outstanding.push_back(Outstanding { proposal, proposed_at: now, quorums, activates });
         self.recheck_commits = true;
         true
@@ -226,7 +228,8 @@ impl Leader {
     /// a reconfiguration that designates another leader.
     fn commit(&mut self, entry: Outstanding) -> bool {
         let Outstanding { proposal, activates, .. } = entry;
-        let (zxid, last) = (proposal.zxid, self.window.end());
+        let zxid = proposal.zxid;
+        let last = self.window.end();
         invariant!(
             follows(last, zxid),
             "cannot commit {zxid}: it does not directly follow the last commit, {last}"
@@ -235,7 +238,8 @@ impl Leader {
         if activates {
             self.disconnect_lagging(zxid);
         }
-        let (written, most) = (self.proposed_bytes, self.lag_limits.queue);
+        let written = self.proposed_bytes;
+        let most = self.lag_limits.queue;
         for (link, peer) in
             self.peers.iter_mut().filter(|(_, p)| receives_broadcast(p.stage) && p.gets_commit(zxid))
         {

@@ -63,7 +63,8 @@ impl Leader {
     /// Sends a lagging learner the next range of the log, or switches it to the live stream if its backlog is
     /// small.
     pub(super) fn catch_up(&mut self, link: LinkId) {
-        let (end, durable) = (self.window.end(), *self.durable_end().get());
+        let end = self.window.end();
+        let durable = *self.durable_end().get();
         let Some(peer) = self.peers.get_mut(link).filter(|p| p.stage == At::Syncing) else { return };
         let Feed::FromLog { upto, transfer_started: asked, proposed_bytes: mark } = peer.feed else { return };
         // Wait while a transfer is in progress. Also wait if the learner has been sent proposals that are not

@@ -114,7 +114,8 @@ impl Leader {
     /// of it.
     pub(super) fn hand_over_advance(&mut self) {
         let Some(h) = &mut self.hand_over else { return };
-        let (link, end) = (h.to, self.window.end());
+        let link = h.to;
+        let end = self.window.end();
         let idle = self.outstanding.is_empty() && h.extra_zxid.is_none();
         if !idle || !self.peers.get(link).is_some_and(|p| p.stage == At::Active && p.acked >= end) {
             return;

@@ -160,7 +160,8 @@ impl Learner {
         if let Some(ensemble) = proposal.and_then(Proposal::configuration).filter(|_| self.config.reconfig) {
             // Activating may end this role, so the commits up to here have to be output first.
             self.report_commits();
-            let (ensemble, designated) = (Box::new(ensemble), Some(designated));
+            let ensemble = Box::new(ensemble);
+            let designated = Some(designated);
             self.out.push_back(LearnerOutput::ConfigActive { ensemble, designated });
         }
     }

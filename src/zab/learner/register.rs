@@ -32,7 +32,8 @@ impl Learner {
         if packet.kind != PacketKind::LeaderInfo {
             return Err(LeaderViolation::ExpectedLeaderInfo { kind: packet.kind }.into());
         }
-        let (epoch, accepted) = (packet.zxid.epoch(), *self.durable.accepted_epoch.get());
+        let epoch = packet.zxid.epoch();
+        let accepted = *self.durable.accepted_epoch.get();
         // By accepting an epoch, this member has promised never to follow a leader with a lower one. That
         // promise is what stops an old leader from committing once a quorum has accepted a new epoch.
         if epoch < accepted {

@@ -247,7 +247,8 @@ impl Learner {
         if packet.kind != PacketKind::AckEpoch {
             return Err(ObserverViolation::ExpectedAckEpoch { kind: packet.kind }.into());
         }
-        let (last, end) = (packet.zxid, self.window.end());
+        let last = packet.zxid;
+        let end = self.window.end();
         // An observer logs only committed transactions. If it is ahead in the current epoch, it got them from
         // a faster member, and TRUNC would remove committed data.
         if last > end && last.epoch() == self.epoch {

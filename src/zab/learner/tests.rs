@@ -229,7 +229,8 @@ fn after_trunc_packets_wait_until_the_database_is_reloaded() {
     assert_eq!(rig.bare(PacketKind::Trunc, z(3, 1)), ["truncate 0x300000001"]);
     assert_eq!(rig.proposal(z(4, 1)), [""; 0]);
     assert_eq!(rig.bare(PacketKind::NewLeader, z(5, 0)), [""; 0]);
-    let (last, window) = (durable(z(3, 1)), vec![entry(z(3, 1))]);
+    let last = durable(z(3, 1));
+    let window = vec![entry(z(3, 1))];
     assert_eq!(rig.feed(LearnerInput::Reloaded { last, window }), ["append 0x400000001", "current 5"]);
 
     let mut rig = Rig::registered(false);

@@ -234,7 +234,8 @@ impl Sites {
         let state = |h: Heartbeat| (h.position.is_some(), Heartbeat { position: None, lag: None, ..h });
         let changed = before.is_none_or(|(before, _)| state(before) != state(own));
         let interval = if self.wants_switch() { SWITCH_HEARTBEAT_MS } else { HEARTBEAT_MS };
-        let (due, next) = (changed || now >= self.next_heartbeat, now + Duration::from_millis(interval));
+        let due = changed || now >= self.next_heartbeat;
+        let next = now + Duration::from_millis(interval);
         self.next_heartbeat = if due { next } else { next.min(self.next_heartbeat) };
         due.then_some(own)
     }

@@ -114,7 +114,8 @@ pub fn restart_all(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
         scene.trio.launch(n)?;
         scene.trio.wait(n)?;
     }
-    let (kept, connected) = (mntr_value(scene.leader()?, "zk_global_sessions")?, idle.len());
+    let kept = mntr_value(scene.leader()?, "zk_global_sessions")?;
+    let connected = idle.len();
     let note = format!(
         "{kept} sessions, of which {connected} were connected; {each:.0} bytes per connected session \
          over all members"

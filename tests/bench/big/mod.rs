@@ -110,7 +110,8 @@ fn measure(programs: &Programs, kind: Kind, event: &Event, times: f64) -> io::Re
     let outcome = (event.run)(&mut scene, state);
     let took = begun.elapsed();
     std::thread::sleep(Duration::from_millis(500));
-    let (seen, longest_sync) = (probe.stop()?, disk.stop()?);
+    let seen = probe.stop()?;
+    let longest_sync = disk.stop()?;
     let mut outcome = outcome?;
     outcome.notes.extend(probe::longest_steps(&trio.metrics()));
     let epochs = probe::epoch(&addresses)?.saturating_sub(epoch);

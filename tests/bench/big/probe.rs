@@ -51,9 +51,11 @@ impl Probe {
         for n in 0..IDLE {
             idle.push(Idle::open(addresses, n)?);
         }
-        let (stopped, servers) = (Arc::clone(&stop), addresses.to_vec());
+        let stopped = Arc::clone(&stop);
+        let servers = addresses.to_vec();
         let writer = std::thread::spawn(move || write(session, &servers, &stopped));
-        let (stopped, servers) = (Arc::clone(&stop), addresses.to_vec());
+        let stopped = Arc::clone(&stop);
+        let servers = addresses.to_vec();
         let pinger = std::thread::spawn(move || ping(idle, &servers, &stopped));
         Ok(Probe { stop, writer, pinger })
     }
@@ -85,7 +87,8 @@ fn open_any(addresses: &[SocketAddr]) -> io::Result<Session> {
 
 fn write(mut session: Session, addresses: &[SocketAddr], stop: &AtomicBool) -> io::Result<Duration> {
     let set = wire::set("/probe", &[b'p'; 100]);
-    let (mut longest, mut last) = (Duration::ZERO, Instant::now());
+    let mut longest = Duration::ZERO;
+    let mut last = Instant::now();
     while !stop.load(Relaxed) {
         match session.call(&set) {
             Ok(0) => {

@@ -49,7 +49,8 @@ pub fn pipeline(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     let slow = crowd::open(&addresses, 100, SESSION_MS, &|_, session| session.stream.write_all(&gets))?;
     scene.create("/written")?;
     let mut writers = crowd::open(&addresses, 500, SESSION_MS, &|_, _| Ok(()))?;
-    let (depth, rounds) = (100, scene.scaled(5));
+    let depth = 100;
+    let rounds = scene.scaled(5);
     let sets = wire::set("/written", &[b'w'; 100]).repeat(depth);
     for _ in 0..rounds {
         writers.iter_mut().try_for_each(|writer| writer.stream.write_all(&sets))?;

@@ -19,7 +19,8 @@ const LARGE: usize = 500_000;
 /// Creates children of `/all` in multis of 100. `rest` encodes the fields that follow the path and the data.
 fn create_all(scene: &Scene<'_>, usual: usize, code: i32, rest: impl Fn(&mut Out, usize)) -> io::Result<()> {
     scene.create("/all")?;
-    let (count, leader) = (scene.scaled(usual), scene.leader()?);
+    let count = scene.scaled(usual);
+    let leader = scene.leader()?;
     let hundred = |first: usize| {
         wire::request(0, op::MULTI, |out| {
             for n in first..count.min(first + 100) {
@@ -34,7 +35,8 @@ fn create_all(scene: &Scene<'_>, usual: usize, code: i32, rest: impl Fn(&mut Out
 }
 
 fn repeat(mut once: impl FnMut() -> io::Result<()>) -> io::Result<Outcome> {
-    let (begun, mut times) = (Instant::now(), 0);
+    let begun = Instant::now();
+    let mut times = 0;
     while begun.elapsed() < LOOP {
         once()?;
         times += 1;
@@ -80,16 +82,19 @@ fn snapshots(scene: &Scene<'_>, what: &str) -> io::Result<f64> {
         return mntr_value(leader, &format!("zk_{}_snapshottime", what.replace("count", "cnt")));
     };
     let page = scrape::page(SocketAddr::new(leader.ip(), port), "identity")?;
-    let (page, name) = (String::from_utf8_lossy(&page), format!("snapshottime_{what} "));
+    let page = String::from_utf8_lossy(&page);
+    let name = format!("snapshottime_{what} ");
     let value = page.lines().find_map(|line| line.strip_prefix(&name)?.trim().parse().ok());
     value.ok_or_else(|| io::Error::other(format!("the metrics do not include {name}")))
 }
 
 pub fn snapshot(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     let each = scene.memory()? as f64 / mntr_value(scene.leader()?, "zk_znode_count")?;
-    let (count, millis) = (snapshots(scene, "count")?, snapshots(scene, "sum")?);
+    let count = snapshots(scene, "count")?;
+    let millis = snapshots(scene, "sum")?;
     crowd::wait_until(EVENT_TIMEOUT, || Ok(snapshots(scene, "count")? > count))?;
-    let (start, snapshot) = (scene.startup_time.as_secs_f64(), (snapshots(scene, "sum")? - millis) / 1e3);
+    let start = scene.startup_time.as_secs_f64();
+    let snapshot = (snapshots(scene, "sum")? - millis) / 1e3;
     Ok(Outcome {
         notes: vec![format!("start {start:.1} s, snapshot {snapshot:.1} s; {each:.0} bytes per znode")],
     })
@@ -97,7 +102,9 @@ pub fn snapshot(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
 
 pub fn list_wide(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     let leader = scene.leader()?;
-    let (before, mut session, mut bytes) = (snapshots(scene, "count")?, Session::open(leader)?, 0);
+    let before = snapshots(scene, "count")?;
+    let mut session = Session::open(leader)?;
+    let mut bytes = 0;
     // Wait for two snapshots, because the first may have started before the listing.
     crowd::wait_until(EVENT_TIMEOUT, || {
         bytes += crowd::call_and_discard(&mut session, &wire::read(op::CHILDREN, "/wide", false))?;
@@ -112,7 +119,8 @@ pub fn create_acls(scene: &mut Scene<'_>, _: State) -> io::Result<Outcome> {
     create_all(scene, 500_000, op::CREATE, |out, n| {
         out.int(1).int(31).buf(b"digest").buf(format!("user{n}:x").as_bytes()).int(0);
     })?;
-    let (leader, ports) = (scene.leader()?, scene.trio.metrics());
+    let leader = scene.leader()?;
+    let ports = scene.trio.metrics();
     repeat(|| {
         four_letter_word(leader, "mntr")?;
         ports
@@ -148,7 +156,8 @@ pub fn create_large(scene: &mut Scene<'_>) -> io::Result<State> {
 pub fn overwrite(scene: &mut Scene<'_>, state: State) -> io::Result<Outcome> {
     let before: u64 = downcast_state(state)?;
     write_large(scene)?;
-    let (written, begun) = (scene.memory()?, Instant::now());
+    let written = scene.memory()?;
+    let begun = Instant::now();
     while scene.memory()? > before + before / 10 && begun.elapsed() < Duration::from_secs(60) {
         std::thread::sleep(Duration::from_millis(200));
     }

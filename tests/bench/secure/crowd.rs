@@ -57,7 +57,9 @@ struct Counters {
 /// total number opened, and the number of invalid authentication attempts that the server ended.
 pub fn crowd(plain: &str, tls: &str, token: &Path) -> io::Result<()> {
     let address = |text: &str| text.parse::<SocketAddr>().map_err(io::Error::other);
-    let (plain, tls, token) = (address(plain)?, address(tls)?, fs::read(token)?);
+    let plain = address(plain)?;
+    let tls = address(tls)?;
+    let token = fs::read(token)?;
     let (said, hears) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
         for line in io::stdin().lock().lines() {
@@ -92,7 +94,8 @@ async fn run_flood(
     }
     tokio::task::spawn_local(send_bad_logins(plain, token, Arc::clone(&done)));
     // The server closes many connections at once, and reopening them takes a moment, so report the mean.
-    let (mut looks, mut sum) = (0, 0);
+    let mut looks = 0;
+    let mut sum = 0;
     while timeout(Duration::from_millis(20), hears.recv()).await != Ok(None) {
         let open = done.open.load(Relaxed);
         if looks == 0 && open < HALF_OPEN * 98 / 100 {
@@ -151,7 +154,8 @@ async fn send_bad_logins(to: SocketAddr, token: Vec<u8>, done: Arc<Counters>) {
     let mut tick = tokio::time::interval(Duration::from_micros(1_000_000 / BAD_LOGINS));
     for login in logins.iter().cycle() {
         tick.tick().await;
-        let (login, done) = (Rc::clone(login), Arc::clone(&done));
+        let login = Rc::clone(login);
+        let done = Arc::clone(&done);
         tokio::task::spawn_local(async move {
             let Ok(mut stream) = connect(to).await else { return };
             let whole = async {

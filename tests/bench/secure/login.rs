@@ -61,7 +61,8 @@ impl Clients {
     /// Runs the whole SASL exchange and returns its first token.
     fn authenticate(&self, session: &mut Session) -> io::Result<Vec<u8>> {
         let mut conversation = self.initiator.begin(HOST).map_err(refused)?;
-        let (mut first, mut from_server) = (None, None);
+        let mut first = None;
+        let mut from_server = None;
         let mut xid = 0;
         loop {
             let next = conversation.step(from_server.as_deref()).map_err(refused)?;

@@ -79,7 +79,8 @@ pub fn run(
 
 /// Calls `once` in a loop on several threads, and measures the server's CPU time per call.
 fn repeat(pid: u32, times: Times, once: impl Fn() -> io::Result<()> + Sync) -> io::Result<Measurement> {
-    let (count, stop) = (AtomicU64::new(0), AtomicBool::new(false));
+    let count = AtomicU64::new(0);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let workers: Vec<_> = (0..THREADS)
             .map(|_| {
@@ -122,11 +123,15 @@ fn windows(pid: u32, times: Times, count: &AtomicU64, stop: &AtomicBool) -> io::
         }
     };
     pause(times.warm);
-    let (mut cpu, mut done, mut at) = (Cpu::of(pid)?, count.load(Relaxed), Instant::now());
+    let mut cpu = Cpu::of(pid)?;
+    let mut done = count.load(Relaxed);
+    let mut at = Instant::now();
     let mut windows = Vec::new();
     for _ in 0..times.windows {
         pause(times.window);
-        let (cpu2, done2, at2) = (Cpu::of(pid)?, count.load(Relaxed), Instant::now());
+        let cpu2 = Cpu::of(pid)?;
+        let done2 = count.load(Relaxed);
+        let at2 = Instant::now();
         let n = done2.saturating_sub(done).max(1) as f64;
         windows
             .push(Window { cpu_per_million: cpu2.since(&cpu) / n * 1e6, rate: n / (at2 - at).as_secs_f64() });

@@ -38,7 +38,8 @@ impl SecureEnv {
         let server_keytab = realm.keytab(&["zookeeper/localhost"]).map_err(text)?;
         let client_keytab = realm.keytab(&["alice"]).map_err(text)?;
         let dir = Dir::new("bench-secure");
-        let (key, certificate) = (dir.path().join("key.pem"), dir.path().join("cert.pem"));
+        let key = dir.path().join("key.pem");
+        let certificate = dir.path().join("cert.pem");
         make_certificate(&key, &certificate)?;
         let store = [fs::read(&key)?, fs::read(&certificate)?].concat();
         fs::write(dir.path().join("store.pem"), store)?;

@@ -61,7 +61,8 @@ impl Trio {
         let mut trio = Trio { programs: programs.clone(), kind, dir, members: Vec::new() };
         let mut lines = config.to_owned();
         for n in (1..=servers).filter(|_| servers > 1) {
-            let (quorum, election) = (ports::free(), ports::free());
+            let quorum = ports::free();
+            let election = ports::free();
             lines += &format!("server.{n}=127.0.0.1:{quorum}:{election}\n");
         }
         for n in 1..=servers {
@@ -105,7 +106,8 @@ impl Trio {
 
     /// Starts a member without waiting for it.
     pub fn launch(&mut self, n: usize) -> io::Result<()> {
-        let (programs, kind) = (self.programs.clone(), self.kind);
+        let programs = self.programs.clone();
+        let kind = self.kind;
         let member = self.member(n)?;
         let log = File::options().create(true).append(true).open(member.dir.join("server.log"))?;
         let config = member.dir.join("zoo.cfg");

@@ -143,7 +143,8 @@ fn follower_addresses(trio: &Trio, leader: usize) -> io::Result<Vec<SocketAddr>>
 /// Writes continuously until `stop` is set, and returns the longest time between two acknowledgements.
 fn longest_gap(servers: &[SocketAddr], stop: &AtomicBool) -> io::Result<Duration> {
     let mut writer = Writer::open(servers)?;
-    let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+    let mut last = Instant::now();
+    let mut longest = Duration::ZERO;
     while !stop.load(Relaxed) {
         writer.until_acknowledged(last)?;
         longest = longest.max(last.elapsed());

@@ -14,7 +14,8 @@ fn dirs() -> Dirs {
 
 /// Returns a disk with the usual directories and these files.
 fn disk(files: &[(PathBuf, &[u8])]) -> MemDisk {
-    let (disk, dirs) = (MemDisk::new(), dirs());
+    let disk = MemDisk::new();
+    let dirs = dirs();
     for folder in [dirs.log(), dirs.oxkeeper()] {
         disk.create_dir_all(&folder).expect("room for a folder");
     }
@@ -341,7 +342,8 @@ pub mod datadir {
             Ok(first) => {
                 let again = start(&disk, &dirs(), &rules(), tree()).expect("what we took over, we take over");
                 assert_eq!(again.last, first.last);
-                let (a, b) = (&first.recovered.tree, &again.recovered.tree);
+                let a = &first.recovered.tree;
+                let b = &again.recovered.tree;
                 assert_eq!(
                     (a.digest(), a.node_count(), a.last_zxid()),
                     (b.digest(), b.node_count(), b.last_zxid())
@@ -365,7 +367,8 @@ pub mod archive {
     use std::path::Path;
 
     fn read(data: &[u8]) -> Result<Manifest, CommandError> {
-        let (disk, path) = (MemDisk::new(), Path::new("/b/archive.tar"));
+        let disk = MemDisk::new();
+        let path = Path::new("/b/archive.tar");
         disk.create_dir_all(Path::new("/b")).expect("room for a folder");
         disk.create_new(path).expect("a new file").write_all_at(data, 0).expect("room");
         let before = disk.ops();

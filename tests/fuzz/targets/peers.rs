@@ -13,7 +13,8 @@ pub mod packet {
     const LIMIT: usize = 300;
 
     fn decode_in_chunks(stream: &[u8], size: usize) -> (Vec<Packet>, Option<BadPacket>, usize) {
-        let (mut buffer, mut packets) = (BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut packets = Vec::new();
         for piece in stream.chunks(size) {
             buffer.extend_from_slice(piece);
             loop {

@@ -34,11 +34,13 @@ pub mod http {
         let mut headers = HeaderMap::new();
         for line in lines.take(oxkeeper::limits::HTTP_HEADERS) {
             let at = line.iter().position(|b| *b == b':')?;
-            let (name, value) = (line.get(..at)?, line.get(at + 1..)?.trim_ascii());
+            let name = line.get(..at)?;
+            let value = line.get(at + 1..)?.trim_ascii();
             headers.append(HeaderName::from_bytes(name).ok()?, HeaderValue::from_bytes(value).ok()?);
         }
         let peer = ([127, 0, 0, 1], 40_000).into();
-        let (method, body) = (Method::GET, Body::default());
+        let method = Method::GET;
+        let body = Body::default();
         Some(HttpRequest { method, path, query, headers, body, peer, secure: true, certificate: None })
     }
 

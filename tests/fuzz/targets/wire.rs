@@ -67,7 +67,8 @@ pub mod frames {
     }
 
     fn client(stream: &[u8], size: usize) -> (Vec<bytes::Bytes>, bool) {
-        let (mut kept, mut frames) = (bytes::BytesMut::new(), Vec::new());
+        let mut kept = bytes::BytesMut::new();
+        let mut frames = Vec::new();
         for piece in stream.chunks(size) {
             kept.extend_from_slice(piece);
             loop {
@@ -96,7 +97,9 @@ pub mod frames {
     }
 
     fn pieces(stream: &[u8], size: usize) -> (Vec<&[u8]>, Option<i32>) {
-        let (mut kept, mut frames, mut at) = (Leftover::default(), Vec::new(), 0);
+        let mut kept = Leftover::default();
+        let mut frames = Vec::new();
+        let mut at = 0;
         let mut want = 4;
         for piece in stream.chunks(size) {
             kept.extend(piece, want);

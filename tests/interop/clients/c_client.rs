@@ -60,7 +60,8 @@ fn run(client: &Path, address: &str, script: &str) -> std::io::Result<String> {
 /// output.
 fn wait_for_output(size: impl Fn() -> u64, before: u64) {
     let start = Instant::now();
-    let (mut last, mut since) = (size(), Instant::now());
+    let mut last = size();
+    let mut since = Instant::now();
     loop {
         sleep(Duration::from_millis(5));
         let now = size();

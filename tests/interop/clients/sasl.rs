@@ -138,7 +138,9 @@ fn servers(kind: Kind, given: &Credentials, keytab: &Path) -> Result<BTreeMap<&'
 fn parse(text: &str) -> Outcomes {
     let line = |line: &str| {
         let mut fields = line.split('\t');
-        let (case, server, outcome) = (fields.next()?, fields.next()?, fields.next()?);
+        let case = fields.next()?;
+        let server = fields.next()?;
+        let outcome = fields.next()?;
         Some(((case.to_owned(), server.to_owned()), outcome.to_owned()))
     };
     text.lines().filter_map(line).collect()
@@ -218,7 +220,8 @@ fn run_login(
 ) -> Result<Outcomes, String> {
     let nobody = given.realm.path("no-cache");
     let own = given.realm.path("of-login");
-    let (right, wrong) = (given.home.write("c-right", PASSWORD), given.home.write("c-wrong", "x"));
+    let right = given.home.write("c-right", PASSWORD);
+    let wrong = given.home.write("c-wrong", "x");
     let mut outcomes = Outcomes::new();
     for case in CASES {
         let (mechanism, service, host) = match case {
@@ -262,8 +265,8 @@ fn run_shell(given: &Credentials, servers: &BTreeMap<&str, Server>) -> Result<Ou
                 continue;
             }
             let address = format!("localhost:{}", server.port());
-            let (keytab, cache) =
-                (given.keytab.display().to_string(), format!("FILE:{}", given.cache.display()));
+            let keytab = given.keytab.display().to_string();
+            let cache = format!("FILE:{}", given.cache.display());
             let expired = format!("FILE:{}", given.expired.display());
             let login: Vec<&str> = match case {
                 "keytab" => vec!["--keytab", &keytab, "--principal", "alice@ZK.TEST"],

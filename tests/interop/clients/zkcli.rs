@@ -158,6 +158,7 @@ fn one_shot_commands_print_and_exit_the_same() {
             })
             .collect::<Vec<_>>()
     };
-    let (control, ours) = (run(Kind::Java396), run(crate::clients::OURS));
+    let control = run(Kind::Java396);
+    let ours = run(crate::clients::OURS);
     assert_eq!(difference(&control, &ours), None, "{}", difference(&control, &ours).unwrap_or_default());
 }

@@ -159,8 +159,11 @@ fn every_value_is_used_as_zookeeper_uses_it() {
     let answers = need!("values of zoo.cfg against Java", java_results(&cases));
     assert_eq!(answers.len(), cases.len());
     let known = differences(false);
-    let (mut needed, mut wrong, mut unread) = (BTreeSet::new(), Vec::new(), BTreeSet::new());
-    let (mut same, mut compared) = (0, 0);
+    let mut needed = BTreeSet::new();
+    let mut wrong = Vec::new();
+    let mut unread = BTreeSet::new();
+    let mut same = 0;
+    let mut compared = 0;
     for (case, java) in cases.iter().zip(&answers) {
         let name = case.key.name;
         let (used, warnings) = oxkeeper_result(case);

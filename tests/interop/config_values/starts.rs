@@ -126,7 +126,8 @@ struct PreparedCase {
 }
 
 fn prepare((lines, beside): &(&str, Fixture)) -> PreparedCase {
-    let (home, first) = (Dir::new("starts"), ports::block(3));
+    let home = Dir::new("starts");
+    let first = ports::block(3);
     let key = |line: &str| line.split(['=', ' ']).next().map(str::to_owned);
     let is_set = |base: &&&str| lines.lines().all(|line| key(line) != key(base));
     let mut text =
@@ -296,9 +297,11 @@ fn check_predicts_startup_and_the_server_starts_whenever_zookeeper_does() {
     let java = java_outcomes()
         .inspect_err(|why| skip::not_run("the same starts of ZooKeeper", why))
         .unwrap_or_default();
-    let (mut wrong, mut needed) = (Vec::new(), BTreeSet::new());
+    let mut wrong = Vec::new();
+    let mut needed = BTreeSet::new();
     for (n, (case, seen)) in CASES.iter().zip(&seen).enumerate() {
-        let (name, java) = (describe(case), java.get(n).map_or("not run", String::as_str));
+        let name = describe(case);
+        let java = java.get(n).map_or("not run", String::as_str);
         println!("{name:<90} check {:?}, serves: {}, ZooKeeper: {java}", seen.check_status, seen.serves);
         if (seen.check_status == Some(0)) != seen.serves {
             wrong.push(format!("{name}: check {:?}\n{}\n{}", seen.check_status, seen.check_output, seen.log));

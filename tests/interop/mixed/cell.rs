@@ -25,7 +25,9 @@ pub struct CellReport {
 
 impl std::fmt::Display for CellReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (n, killed, gaps) = (self.acknowledged, &self.killed, &self.gaps);
+        let n = self.acknowledged;
+        let killed = &self.killed;
+        let gaps = &self.gaps;
         write!(f, "{n} writes acknowledged, leaders killed: {killed:?}, next write after {gaps:.0?} ms")
     }
 }
@@ -42,7 +44,8 @@ pub fn run(plan: &Plan, leader: Kind, kills: usize) -> Result<CellReport, String
     if !plan.security.clients && crate::support::cache::kazoo_python().is_ok() {
         loads.push(group.load(LoadDriver::Kazoo, &LoadSpec { clients: 2, ..shape })?);
     }
-    let (mut killed, mut moments) = (Vec::new(), Vec::new());
+    let mut killed = Vec::new();
+    let mut moments = Vec::new();
     for _ in 0..kills {
         wait_until_steady(&mut group, &loads)?;
         let id = group.leader(SETTLE)?;
@@ -82,7 +85,8 @@ fn wait_until_steady(
 
 /// Waits until every load has received the acknowledgement of a write that it sent after this call began.
 pub fn wait_for_progress(loads: &[crate::support::ensemble::load::Load]) -> Result<(), String> {
-    let (from, deadline) = (now(), Instant::now() + SETTLE);
+    let from = now();
+    let deadline = Instant::now() + SETTLE;
     for load in loads {
         while load.so_far().gap_after(from).is_none() {
             if Instant::now() > deadline {

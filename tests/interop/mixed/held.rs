@@ -56,7 +56,8 @@ impl ClientState {
 
     fn set_up(&mut self) -> Result<(), ClientError> {
         let open = [Acl::open()];
-        let (owner, changer) = (self.owner.client(), self.changer.client());
+        let owner = self.owner.client();
+        let changer = self.changer.client();
         self.owner.wait(async {
             owner.create("/held", None, &open, CreateMode::Persistent).await?;
             for n in 0..EPHEMERALS {

@@ -156,7 +156,9 @@ fn mixed_ensembles_survive_leader_kills() {
     if let Ok(part) = std::env::var("OXKEEPER_CELL") {
         chosen.retain(|cell| cell.name().contains(&part));
     }
-    let (mut table, mut failed, mut absent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut table = Vec::new();
+    let mut failed = Vec::new();
+    let mut absent = Vec::new();
     for cell in &chosen {
         let name = cell.name();
         if let Err(why) = cell.check_prerequisites() {

@@ -51,7 +51,8 @@ fn wait_until_caught_up(group: &mut Group, observer: u64, from: u64) -> Result<(
         match (goal, at) {
             (Some(goal), Some(at)) if at >= goal => return Ok(()),
             _ if Instant::now() > deadline => {
-                let (goal, at) = (goal.unwrap_or_default(), at.unwrap_or_default());
+                let goal = goal.unwrap_or_default();
+                let at = at.unwrap_or_default();
                 let said = format!("server {observer} stays at 0x{at:x}, server {from} was at 0x{goal:x}");
                 return Err(format!("{said}\n{}", group.logs()));
             }
@@ -92,7 +93,8 @@ fn run_scenario(voters: Kind, observer: Kind) -> Result<String, String> {
     }
     let (faults, _) = group.finish(&history)?;
     if !faults.is_empty() || history.expired() > 0 {
-        let (ended, faults) = (history.expired(), faults.join("\n"));
+        let ended = history.expired();
+        let faults = faults.join("\n");
         return Err(format!("{ended} sessions ended\n{faults}\n{}", group.logs()));
     }
     let n = history.acknowledged();

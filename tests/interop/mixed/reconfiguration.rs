@@ -214,7 +214,8 @@ fn run_scenario(kinds: [Kind; 4]) -> Result<Files, String> {
 #[test]
 fn java_and_oxkeeper_write_the_same_files() {
     let _turn = crate::mixed::run_exclusively();
-    let (java, ox) = (Kind::Java396, Kind::Oxkeeper);
+    let java = Kind::Java396;
+    let ox = Kind::Oxkeeper;
     need!("reconfiguration beside Java", java::classpath(java));
     let expected = run_scenario([java; 4]).expect("an ensemble");
     assert!(expected[&4].keys().any(|name| name.contains("dynamic.V")), "{expected:?}");

@@ -96,9 +96,17 @@ impl<'a> Cursor<'a> {
     }
 
     fn stat(&mut self, mask: &Mask) -> Option<String> {
-        let (czxid, mzxid, ctime, mtime) = (self.long()?, self.long()?, self.long()?, self.long()?);
-        let (version, cversion, aversion) = (self.int()?, self.int()?, self.int()?);
-        let (owner, length, children, pzxid) = (self.long()?, self.int()?, self.int()?, self.long()?);
+        let czxid = self.long()?;
+        let mzxid = self.long()?;
+        let ctime = self.long()?;
+        let mtime = self.long()?;
+        let version = self.int()?;
+        let cversion = self.int()?;
+        let aversion = self.int()?;
+        let owner = self.long()?;
+        let length = self.int()?;
+        let children = self.int()?;
+        let pzxid = self.long()?;
         let z = |zxid| mask.zxid(zxid);
         Some(format!(
             "stat[c={} m={} p={} ct={} mt={} v={version} cv={cversion} av={aversion} owner={} len={length} kids={children}]",
@@ -133,7 +141,9 @@ impl<'a> Cursor<'a> {
     fn multi(&mut self, mask: &Mask) -> Option<String> {
         let mut text = "multi{".to_owned();
         loop {
-            let (kind, done, err) = (self.int()?, self.byte()?, self.int()?);
+            let kind = self.int()?;
+            let done = self.byte()?;
+            let err = self.int()?;
             let _ = write!(text, "{kind}/{done}/{err}");
             if done != 0 {
                 return Some(text + "}");

@@ -73,7 +73,8 @@ fn compare_profile(
 ) -> Result<(), String> {
     let mut rig = Rig::start(profile, other)?;
     let first: u64 = setting("OXKEEPER_ORACLE_SEED").and_then(|s| s.parse().ok()).unwrap_or(1);
-    let (mut made, mut found) = (0, 0);
+    let mut made = 0;
+    let mut found = 0;
     for seed in first.. {
         if made >= requests || found >= MAX_DIFFERENCES {
             break;

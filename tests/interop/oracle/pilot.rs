@@ -170,7 +170,8 @@ impl ScriptRunner {
         seen: i64,
     ) -> Result<(), String> {
         let of = if let Connect::Steal(other) = how { *other } else { slot };
-        let (mut id, mut password) = (self.slots[of].id, self.slots[of].password.clone());
+        let mut id = self.slots[of].id;
+        let mut password = self.slots[of].password.clone();
         match how {
             Connect::New => (id, password) = (0, vec![0; 16]),
             Connect::WrongPassword => password = vec![7; 16],

@@ -88,7 +88,8 @@ impl Rig {
             let a = java.run(script);
             (a, other.join().map_err(|_| "the script runner of the second server panicked".to_owned()))
         });
-        let (a, b) = (a.map_err(|e| format!("reference: {e}"))?, b?.map_err(|e| format!("under test: {e}"))?);
+        let a = a.map_err(|e| format!("reference: {e}"))?;
+        let b = b?.map_err(|e| format!("under test: {e}"))?;
         self.coverage.add(&std::mem::take(&mut self.runners[0].coverage));
         let found = compare(script, &a, &b);
         for name in found.iter().filter_map(|d| d.intended) {
@@ -119,19 +120,22 @@ fn compare(script: &Script, a: &Trace, b: &Trace) -> Vec<Difference> {
         let of = |t: &Trace| -> Vec<(Option<usize>, String)> {
             t.lines.iter().filter(|l| l.0 == step).map(|l| (l.1, l.2.clone())).collect()
         };
-        let (x, y) = (of(a), of(b));
+        let x = of(a);
+        let y = of(b);
         if x == y {
             continue;
         }
         let longest = x.len().max(y.len());
         for at in 0..longest {
-            let (p, q) = (x.get(at), y.get(at));
+            let p = x.get(at);
+            let q = y.get(at);
             if p == q {
                 continue;
             }
             let frame = p.and_then(|l| l.0).or_else(|| q.and_then(|l| l.0));
             let line = |l: Option<&(Option<usize>, String)>| l.map(|l| l.1.clone()).unwrap_or_default();
-            let (java, ours) = (line(p), line(q));
+            let java = line(p);
+            let ours = line(q);
             let intended: Option<&'static Intended> = explain(script, step, frame, &java, &ours);
             found.push(Difference { step, java, ours, intended: intended.map(|i| i.name) });
         }

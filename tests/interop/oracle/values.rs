@@ -159,7 +159,10 @@ pub fn data(rng: &mut Rng) -> Option<Vec<u8>> {
 /// Returns random contents for a quota's `zookeeper_limits` znode.
 pub fn limits(rng: &mut Rng) -> Vec<u8> {
     let mut limit = |scale: usize| if rng.chance(40) { -1 } else { rng.below(scale) as i64 };
-    let (count, bytes, hard_bytes, hard_count) = (limit(6), limit(40), limit(60), limit(8));
+    let count = limit(6);
+    let bytes = limit(40);
+    let hard_bytes = limit(60);
+    let hard_count = limit(8);
     match rng.below(4) {
         0 => format!("count={count},bytes={bytes}"),
         1 => format!("count={count},bytes={bytes}=;byteHardLimit={hard_bytes}"),

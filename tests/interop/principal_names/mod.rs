@@ -157,7 +157,8 @@ fn ids_match_javas_and_no_additional_names_are_accepted() {
     assert!(cases.len() >= 200);
     let answers = need!("names against Java", java(&cases));
     assert_eq!(answers.len(), cases.len());
-    let (mut same, mut stricter) = (0, 0);
+    let mut same = 0;
+    let mut stricter = 0;
     for (case, java) in cases.iter().zip(&answers) {
         let what = format!("{:?} {:?} -> Java: {java}", case.rules, case.name);
         match (java.split_once('\t'), ours(case)) {

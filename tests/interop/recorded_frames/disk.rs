@@ -36,7 +36,8 @@ impl Recorded {
 
     fn load(dir: PathBuf) -> Recorded {
         let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let (disk, dirs) = (MemDisk::new(), Dirs::new(Path::new(HOME), Path::new(HOME)));
+        let disk = MemDisk::new();
+        let dirs = Dirs::new(Path::new(HOME), Path::new(HOME));
         disk.create_dir_all(&dirs.log()).expect("a folder");
         for entry in fs::read_dir(&dir).expect("the recording").map(|e| e.expect("an entry").path()) {
             if entry.extension().is_some_and(|e| e == "txt") {
@@ -235,7 +236,8 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
 }
 
 fn encode_snapshot(all: &Collected, info: &oxkeeper::storage::SnapshotInfo, path: &Path) -> Vec<u8> {
-    let (disk, folder) = (MemDisk::new(), path.parent().expect("a folder"));
+    let disk = MemDisk::new();
+    let folder = path.parent().expect("a folder");
     disk.create_dir_all(folder).expect("a folder");
     let mut head = Vec::new();
     let acls: Vec<_> = all.head.acls.iter().map(|(id, list)| (*id, list.as_slice())).collect();

@@ -124,7 +124,9 @@ impl ScriptedMember {
     }
 
     fn send_notification(&self, to: i64, state: PeerState, round: i64) {
-        let (leader, zxid, config) = (ServerId(2), Zxid(0), Some(self.text.clone()));
+        let leader = ServerId(2);
+        let zxid = Zxid(0);
+        let config = Some(self.text.clone());
         let note = Notification { state, leader, zxid, election_epoch: round, peer_epoch: 0, config };
         self.election.send(ServerId(to), &note);
     }

@@ -75,7 +75,8 @@ fn payload(packet: &Packet, from_dialler: bool) -> String {
         PacketKind::FollowerInfo | PacketKind::ObserverInfo => {
             let info = LearnerInfo::decode(data).expect("a learner");
             assert_eq!(info.encode(), data);
-            let (server, version) = (info.server.expect("an id"), info.config_version.expect("a version"));
+            let server = info.server.expect("an id");
+            let version = info.config_version.expect("a version");
             format!("sid={} protocol={:#x} version={version:#x}", server.0, info.protocol)
         }
         PacketKind::LeaderInfo | PacketKind::AckEpoch => {
@@ -109,7 +110,8 @@ fn packet_line(message: &Message) -> String {
     let mut stream = BytesMut::from(&message.bytes[..]);
     let packet = Packet::decode(&mut stream, 1 << 20).expect("a packet").expect("a whole one");
     assert!(stream.is_empty(), "{}", message.location);
-    let (again, mut bytes) = (packet.to_bytes(), message.bytes.clone());
+    let again = packet.to_bytes();
+    let mut bytes = message.bytes.clone();
     if packet.kind == PacketKind::Request && bytes.ends_with(&[0xff; 4]) {
         // ZooKeeper's learner sends a null list of auth ids when it opens or closes a session. Oxkeeper
         // always writes a list in a request.
@@ -153,7 +155,8 @@ fn streams_of_java_decode_to_the_same_packets_in_any_chunk_size() {
             stream.1 += 1;
         }
         for (which, (stream, packets)) in streams {
-            let (mut buffer, mut got) = (BytesMut::new(), 0);
+            let mut buffer = BytesMut::new();
+            let mut got = 0;
             for piece in stream.chunks(size) {
                 buffer.extend_from_slice(piece);
                 while Packet::decode(&mut buffer, 1 << 20).expect("packets").is_some() {

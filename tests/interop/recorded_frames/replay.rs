@@ -126,7 +126,8 @@ fn replay(server: &Server, name: &str, sessions: &mut Sessions, old: bool) -> us
             continue;
         }
         let shown = replies::format_reply(&f.name, &body).unwrap_or_else(|e| panic!("{place}: {e}"));
-        let (mut ours, mut theirs) = (normalize(&shown, sessions), normalize(&f.fields, &Sessions::new()));
+        let mut ours = normalize(&shown, sessions);
+        let mut theirs = normalize(&f.fields, &Sessions::new());
         if old {
             (ours, theirs) = (without_event_zxid(&ours), without_event_zxid(&theirs));
         }

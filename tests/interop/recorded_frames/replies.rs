@@ -19,7 +19,9 @@ fn server_frames() -> impl Iterator<Item = Frame> {
 
 #[test]
 fn connect_responses_are_read_and_written_as_recorded() {
-    let (mut refused, mut read_only, mut short) = (0, 0, 0);
+    let mut refused = 0;
+    let mut read_only = 0;
+    let mut short = 0;
     for f in server_frames().filter(|f| f.name == "connected") {
         let response = ConnectResponse::decode(f.body()).unwrap_or_else(|e| panic!("{}: {e}", f.location));
         assert_eq!(show::connected(&response), f.fields, "{}", f.location);
@@ -192,7 +194,8 @@ fn round_trip_multi(body: &Bytes, out: &mut Vec<u8>) -> Result<String, ClientErr
 }
 
 fn codes(body: &[u8]) -> Result<Vec<i32>, ClientError> {
-    let (mut r, mut codes) = (Reader::new(body), Vec::new());
+    let mut r = Reader::new(body);
+    let mut codes = Vec::new();
     loop {
         let header = MultiHeader::decode(&mut r)?;
         if header.done {

@@ -36,7 +36,8 @@ fn connect_requests_are_read_and_written_as_recorded() {
 
 #[test]
 fn requests_are_read_and_written_as_recorded() {
-    let (mut known, mut refused) = (0, 0);
+    let mut known = 0;
+    let mut refused = 0;
     for f in client_frames("") {
         if f.name == "connect" {
             continue;

@@ -78,7 +78,8 @@ pub fn differences(command: Command, java: &Response, ox: &Response) -> Vec<Stri
     if java.status != ox.status || java.header("content-type") != ox.header("content-type") {
         found.push(format!("{name}: {:?} and {:?}", java.head, ox.head));
     }
-    let (of_java, of_ox) = (java.fields(), ox.fields());
+    let of_java = java.fields();
+    let of_ox = ox.fields();
     let free = matches!(command, Command::Monitor | Command::Environment | Command::SystemProperties);
     if free {
         let have: BTreeSet<&String> = of_ox.iter().collect();
@@ -94,7 +95,8 @@ pub fn differences(command: Command, java: &Response, ox: &Response) -> Vec<Stri
     if of_java != of_ox {
         found.push(format!("{name}: fields {of_java:?} and {of_ox:?}"));
     }
-    let (of_java, of_ox) = (shape("", &java.json()), shape("", &ox.json()));
+    let of_java = shape("", &java.json());
+    let of_ox = shape("", &ox.json());
     if of_java != of_ox {
         found.push(format!("{name}: shapes\n  {of_java}\n  {of_ox}"));
     }
@@ -124,14 +126,15 @@ fn every_command_answers_with_javas_fields() {
         }
     }
     for odd in ["nonsense", "stmk", "stmk?traceMask=x", "Ruok", "snapshot", "ruok/"] {
-        let (java, ox) =
-            (get(java_port, &format!("/commands/{odd}")), get(ox_port, &format!("/commands/{odd}")));
+        let java = get(java_port, &format!("/commands/{odd}"));
+        let ox = get(ox_port, &format!("/commands/{odd}"));
         if (java.status, java.text()) != (ox.status, ox.text()) {
             found.push(format!("{odd}: {} {} and {} {}", java.status, java.text(), ox.status, ox.text()));
         }
     }
     let links = |port| get(port, "/commands/").text().lines().map(str::to_owned).collect::<BTreeSet<_>>();
-    let (java, ox) = (links(java_port), links(ox_port));
+    let java = links(java_port);
+    let ox = links(ox_port);
     found.extend(java.difference(&ox).map(|line| format!("no link {line}")));
     let beyond: Vec<&String> = ox
         .difference(&java)

@@ -124,7 +124,8 @@ fn overview_lists_problems_first_with_their_remedies() {
     let spec = Spec::new().cfg("skipACL=yes").cfg("limit.batch.who=ip:*").cfg("limit.batch.reads=1000");
     let (_server, port) = start(Kind::Oxkeeper, spec).expect("Oxkeeper");
     let overview = get(port, "/").text();
-    let (wrong, server) = (overview.find("no ACL is checked"), overview.find("Last transaction"));
+    let wrong = overview.find("no ACL is checked");
+    let server = overview.find("Last transaction");
     assert!(wrong.is_some() && wrong < server && overview.contains("drop skipACL"), "{overview}");
     assert!(get(port, "/console/usage").text().contains(">limit.batch.reads<"));
 }

@@ -42,8 +42,9 @@ fn kerberos_opens_what_the_role_allows_and_nothing_more() {
         let keytab = realm.keytab(&[name]).expect("a keytab");
         realm.env_with(&realm.kinit_keytab(name, &keytab, &[]).expect("tickets"))
     };
-    let (ops, reader, other) =
-        (login("ops@ADMIN.TEST"), login("reader@ADMIN.TEST"), login("other@ADMIN.TEST"));
+    let ops = login("ops@ADMIN.TEST");
+    let reader = login("reader@ADMIN.TEST");
+    let other = login("other@ADMIN.TEST");
     let mut spec = Spec::new()
         .cfg("admin.auth.kerberos=true")
         .cfg(&format!("admin.auth.kerberos.keytab={}", server.display()))
@@ -106,7 +107,8 @@ fn https_get(
     path: &str,
     more: &[&str],
 ) -> Result<(u16, String), String> {
-    let (ca, url) = (pki.path("ca.pem").display().to_string(), format!("https://localhost:{port}{path}"));
+    let ca = pki.path("ca.pem").display().to_string();
+    let url = format!("https://localhost:{port}{path}");
     let mut args = vec!["--cacert", &ca];
     let cert = key.map(|key| pki.path(key).display().to_string());
     if let Some(cert) = &cert {

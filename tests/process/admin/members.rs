@@ -62,7 +62,8 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
         .filter(|(n, _)| n % 3 == 0)
         .map(|(_, a)| populate(&a))
         .collect();
-    let (of_java, of_ox) = (ports_by_state(&java_ports), ports_by_state(&ox_ports));
+    let of_java = ports_by_state(&java_ports);
+    let of_ox = ports_by_state(&ox_ports);
     // A leader lists its observer some time after the observer has begun to serve.
     for (_, leader) in [&of_java[1], &of_ox[1]] {
         eventually("the leader lists its observer", || {

@@ -59,7 +59,8 @@ fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
         let session = session(server);
         create_znode(&session, "/before");
     }
-    let (of_java, of_ox) = (snapshot(java_port), snapshot(ox_port));
+    let of_java = snapshot(java_port);
+    let of_ox = snapshot(ox_port);
     for (kind, answer) in [("Java", &of_java), ("Oxkeeper", &of_ox)] {
         assert_eq!(answer.status, 200, "{kind}: {}", answer.text());
         assert_eq!(answer.header("content-type"), Some("application/octet-stream"), "{kind}");

@@ -31,7 +31,8 @@ impl Model {
             Some(bytes) => self.sizes.insert(path.to_owned(), bytes),
             None => self.sizes.remove(path),
         };
-        let (out, data) = (&mut self.pending.0, vec![b'x'; bytes.unwrap_or(0)]);
+        let out = &mut self.pending.0;
+        let data = vec![b'x'; bytes.unwrap_or(0)];
         match (before, bytes) {
             (None, None) => return,
             (None, Some(_)) => self.wire.put(out, OpCode::Create, |w| create_record(w, path, &data, 0)),
@@ -82,7 +83,8 @@ fn running_counts_equal_an_offline_count() {
     let (mut server, port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let wire = Wire::connect(server.port(), 40_000).expect("a session");
     let mut model = Model { wire, pending: (Vec::new(), 0), sizes: BTreeMap::new(), written: Vec::new() };
-    let (znodes, mut rng) = (rounds(10_000, 1_000_000) as u64, SplitMix64::new(17));
+    let znodes = rounds(10_000, 1_000_000) as u64;
+    let mut rng = SplitMix64::new(17);
     let parent = |n: u64| format!("/u/{}/{}", n % 3, n % 5);
     let leaf = |n: u64| format!("{}/n{n}", parent(n));
     ["/u", "/u/0", "/u/1", "/u/2"].iter().for_each(|path| model.write(path, Some(1)));

@@ -53,7 +53,8 @@ fn ensemble_keeps_serving_while_a_member_is_paused() {
     need!("ensemble: Kerberos", available());
     let mut loaded = LoadedGroup::start(&plan()).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 6) {
-        let (leader, follower) = (loaded.leader(), loaded.follower());
+        let leader = loaded.leader();
+        let follower = loaded.follower();
         for id in [follower, leader] {
             loaded.record_event(format!("SIGSTOP of server {id}"));
             loaded.group.member(id).signal(Signal::STOP);
@@ -126,7 +127,8 @@ fn slow_disks(plan: &Plan) {
         drop(disk);
         waits.sort_by(f64::total_cmp);
         let waited = |place: usize| waits.get(place).copied().unwrap_or(f64::INFINITY);
-        let (median, longest) = (waited(waits.len() / 2), waited(waits.len().saturating_sub(1)));
+        let median = waited(waits.len() / 2);
+        let longest = waited(waits.len().saturating_sub(1));
         let said = format!("{} writes, median {median:.0} ms, longest {longest:.0} ms", waits.len());
         println!("server {id}, leader: {leads}, syncs slowly: {said}");
         assert!(longest * 2.0 < SYNC_DELAY.as_millis() as f64, "writes wait for the slow disk: {said}");

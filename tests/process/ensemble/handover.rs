@@ -25,7 +25,8 @@ fn ensemble_leadership_is_transferred_without_losing_sessions() {
     let lines = vec!["rescue.socket={home}/rescue.sock".to_owned()];
     let mut loaded = LoadedGroup::start(&Plan { lines, ..plan() }).unwrap_or_else(|why| panic!("{why}"));
     for _ in 0..rounds(1, 10) {
-        let (leader, follower) = (loaded.leader(), loaded.follower());
+        let leader = loaded.leader();
+        let follower = loaded.follower();
         let (code, said) = transfer(&mut loaded.group, follower, None);
         assert_eq!((code, said.contains("does not lead")), (Some(1), true), "{said}");
         let (code, said) = transfer(&mut loaded.group, leader, Some(9));

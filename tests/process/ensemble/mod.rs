@@ -79,7 +79,8 @@ impl LoadedGroup {
 
     /// Waits until a write that was sent after this call began has been acknowledged.
     fn wait_for_progress(&self) {
-        let (from, deadline) = (now(), Instant::now() + SETTLE);
+        let from = now();
+        let deadline = Instant::now() + SETTLE;
         while self.load.so_far().gap_after(from).is_none() {
             assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", self.group.logs());
             std::thread::sleep(Duration::from_millis(20));

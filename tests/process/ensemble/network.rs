@@ -44,7 +44,8 @@ fn ensemble_partitions_lose_nothing_and_heal() {
     let plan = Plan { in_namespaces: true, ..plan().secured(security) };
     let mut loaded = LoadedGroup::start(&plan).unwrap_or_else(|why| panic!("{why}"));
     for shape in FAULTS.iter().cycle().take(rounds(3, 20)) {
-        let (leader, follower) = (loaded.leader(), loaded.follower());
+        let leader = loaded.leader();
+        let follower = loaded.follower();
         loaded.record_event(format!("{shape:?}: leader {leader}, follower {follower}"));
         let network = loaded.group.network();
         let hurt = match shape {

@@ -148,7 +148,8 @@ fn shell(group: &Group, lines: &str) -> String {
     let input = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(input.path(), lines).expect("written");
     let keytab = site.client_keytab().expect("clients log in");
-    let (servers, user) = (group.addresses().join(","), format!("{USER}@{REALM}"));
+    let servers = group.addresses().join(",");
+    let user = format!("{USER}@{REALM}");
     let keytab = keytab.display().to_string();
     let words = ["shell", "-server", &servers, "--keytab", &keytab, "--principal", &user];
     let mut command = ox::command(&words);

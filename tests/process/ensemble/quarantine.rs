@@ -90,7 +90,8 @@ fn alter_last_create(data_dir: &Path) -> String {
 /// body, and the offset of its single data byte.
 fn last_create(log: &[u8]) -> Option<(usize, usize, usize)> {
     // The first record follows the 16-byte file header.
-    let (mut at, mut found) = (16, None);
+    let mut at = 16;
+    let mut found = None;
     while let Some(head) = log.get(at..at + RECORD_HEADER_LEN) {
         let length = u32::from_be_bytes(head[8..].try_into().expect("four bytes")) as usize;
         let Some(body) =
@@ -114,7 +115,8 @@ fn last_create(log: &[u8]) -> Option<(usize, usize, usize)> {
 }
 
 fn adler32(bytes: &[u8]) -> u32 {
-    let (mut a, mut b) = (1u32, 0u32);
+    let mut a = 1u32;
+    let mut b = 0u32;
     for byte in bytes {
         a = (a + u32::from(*byte)) % 65_521;
         b = (b + a) % 65_521;

@@ -72,7 +72,8 @@ fn write_mixed_load(zk: &Blocking, range: std::ops::Range<u32>) {
                 zk.wait(c.set_acl(&path, &acl, -1)).expect("set");
             }
             3 => {
-                let (path, how) = (format!("{path}/e"), CreateMode::Ephemeral);
+                let path = format!("{path}/e");
+                let how = CreateMode::Ephemeral;
                 drop(zk.wait(c.create(&path, None, &[Acl::open()], how)).expect("created"));
             }
             4 => {
@@ -142,7 +143,8 @@ fn back_up_and_destroy(group: &mut Group, backup: &Path, kept: &Path) -> LostEns
 fn restore(group: &mut Group, backup: &Path, lost: &LostEnsemble) {
     let mut epoch = None;
     for id in group.ids() {
-        let (config, number_of) = (group.member(id).config(), id.to_string());
+        let config = group.member(id).config();
+        let number_of = id.to_string();
         let from =
             ["restore", "--from", path_str(backup), "--at", &lost.point, "--config", path_str(&config)];
         let given = epoch.map(|epoch: u32| epoch.to_string());
@@ -286,7 +288,8 @@ fn ensemble_is_restored_from_a_backup_after_all_disks_were_lost() {
     let plan = Plan { lines, ..Plan::of(&[Kind::Oxkeeper; 3]) };
     let mut group = Group::start(&plan).unwrap_or_else(|why| panic!("{why}"));
     let home = Dir::new("restored");
-    let (backup, kept) = (home.path().join("backup"), home.path().join("kept"));
+    let backup = home.path().join("backup");
+    let kept = home.path().join("kept");
     let lost = back_up_and_destroy(&mut group, &backup, &kept);
     run_ok(&["backup", "verify", path_str(&backup)]);
     restore(&mut group, &backup, &lost);

@@ -40,7 +40,8 @@ pub(super) fn prepare(security: Security, more: &[&str]) -> (Group, Wan) {
         "ssl.quorum.clientHostnameVerification=false",
     ];
     plan.lines.extend(lines.iter().chain(more).map(|line| (*line).to_owned()));
-    let (mut group, wan) = (Group::new(&plan).unwrap_or_else(|why| panic!("{why}")), Wan::new());
+    let mut group = Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
+    let wan = Wan::new();
     for id in group.ids() {
         let member = group.member(id);
         let [quorum, election] = member.peer_ports().map(|port| wan.relay(&member.host, port));
@@ -165,14 +166,17 @@ impl SiteLoss {
 /// Kills the site that was active in the previous generation, promotes the standby site, and restarts the old
 /// site.
 fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> SiteLoss {
-    let (old, new, leader) = (site_members(generation - 1), site_members(generation), loaded.leader());
+    let old = site_members(generation - 1);
+    let new = site_members(generation);
+    let leader = loaded.leader();
     let group = &mut loaded.group;
     let caught_up =
         |group: &mut Group| promote(group, *new.start(), &["--planned", "--dry-run"]).0 == Some(0);
     wait_until(group, "the standby site catches up", caught_up);
     // Give each member time to receive a heartbeat, which it needs to know its lag.
     std::thread::sleep(Duration::from_millis(600));
-    let (at, begun) = (now(), Instant::now());
+    let at = now();
+    let begun = Instant::now();
     wan.cut(true);
     old.clone().for_each(|id| group.member(id).signal(Signal::KILL));
     old.clone().for_each(|id| group.member(id).kill());
@@ -250,7 +254,8 @@ fn session(group: &mut Group, at: u64) -> Blocking {
 }
 
 fn create(session: &Blocking, path: &str, bytes: usize) {
-    let (data, open) = (vec![b'x'; bytes], [Acl::open()]);
+    let data = vec![b'x'; bytes];
+    let open = [Acl::open()];
     session.wait(session.client().create(path, Some(&data), &open, CreateMode::Persistent)).expect("created");
 }
 
@@ -260,7 +265,8 @@ fn ensemble_the_link_between_sites_is_rate_limited_and_resumes_from_the_log() {
     let (mut group, wan) =
         start(Security::PLAIN, &["secondSite.bandwidth=8", "snapshotSizeFactor=1", "snapCount=400"]);
     let writer = session(&mut group, 1);
-    let (carried, begun) = (wan.bytes_delivered(), Instant::now());
+    let carried = wan.bytes_delivered();
+    let begun = Instant::now();
     (0..30).for_each(|n| create(&writer, &format!("/large{n}"), 100_000));
     wait_until(&mut group, "a lag", |group| mntr_value(group, 6, "zk_oxkeeper_site_lag_transactions") > 0);
     group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));

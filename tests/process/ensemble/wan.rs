@@ -43,7 +43,8 @@ impl Wan {
 
     /// Starts a relay to `host:port`. Returns the port on the same host where the relay listens.
     pub fn relay(&self, host: &str, port: u16) -> u16 {
-        let (target, front) = (SocketAddr::new(host.parse().expect("an address"), port), ports::free());
+        let target = SocketAddr::new(host.parse().expect("an address"), port);
+        let front = ports::free();
         let listener = self.runtime.block_on(TcpListener::bind((target.ip(), front))).expect("a free port");
         let state = Arc::clone(&self.state);
         self.runtime.spawn(async move {

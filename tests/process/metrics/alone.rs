@@ -29,8 +29,10 @@ fn series(text: &str) -> BTreeSet<String> {
 fn a_java_server_exposes_the_same_series_live() {
     let java = need!("metrics beside Java's", start(Kind::Java396, &[]));
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
-    let (theirs, mine) = (get(java.1, "/metrics").expect("Java's"), get(ours.1, "/metrics").expect("ours"));
-    let (theirs, mine) = (series(&theirs), series(&mine));
+    let theirs = get(java.1, "/metrics").expect("Java's");
+    let mine = get(ours.1, "/metrics").expect("ours");
+    let theirs = series(&theirs);
+    let mine = series(&mine);
     // ZooKeeper declares keyed families before they have a key, and already has one key after startup, so
     // neither is compared.
     let has_samples = |line: &String| match line.strip_prefix("# TYPE ").and_then(|l| l.split_once(' ')) {

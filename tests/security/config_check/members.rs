@@ -33,7 +33,8 @@ fn check_warns_about_principals_that_prevent_a_quorum() {
     need!("logins between members by Kerberos", available());
     let mut group = two_members(Security::KERBEROS).expect("two members");
     let host = group.members[0].host.clone();
-    let (own, shared) = (format!("zkquorum/{host}"), "zkquorum/cluster.test");
+    let own = format!("zkquorum/{host}");
+    let shared = "zkquorum/cluster.test";
     let keytab = group.site.realm().expect("a realm").keytab(&[shared]).expect("a keytab");
     std::fs::copy(keytab, group.site.host_keytab(&host)).expect("a keytab");
     change_jaas(&group, &own, shared);

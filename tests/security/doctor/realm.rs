@@ -99,7 +99,8 @@ int gettimeofday(struct timeval *out, void *zone) {
 "#;
 
 fn shifted_kdc(realm: &mut Realm) -> Result<Process, String> {
-    let (source, library) = (realm.path("clock.c"), realm.path("clock.so"));
+    let source = realm.path("clock.c");
+    let library = realm.path("clock.so");
     fs::write(&source, CLOCK).map_err(|e| e.to_string())?;
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source);

@@ -23,7 +23,8 @@ fn recorder(server: u16) -> (u16, Arc<Mutex<Vec<u8>>>) {
     std::thread::spawn(move || {
         let (mut client, _) = listener.accept().unwrap();
         let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, server)).unwrap();
-        let (mut back, mut from) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+        let mut back = client.try_clone().unwrap();
+        let mut from = server.try_clone().unwrap();
         std::thread::spawn(move || std::io::copy(&mut from, &mut back));
         let mut bytes = [0; 4096];
         while let Ok(n @ 1..) = client.read(&mut bytes) {
@@ -53,9 +54,11 @@ fn logins_that_are_presented_twice() {
         .cfg(&format!("java.security.krb5.conf={}", realm.krb5_conf().display()))
         .cfg(&format!("rescue.socket={}", realm.path("rescue.sock").display()));
     let server = ox::start(&spec).expect("a server");
-    let (env, config) = (realm.env(), server.config().display().to_string());
+    let env = realm.env();
+    let config = server.config().display().to_string();
     let (port, said) = recorder(server.port());
-    let (at, file) = (format!("127.0.0.1:{port}"), clients.display().to_string());
+    let at = format!("127.0.0.1:{port}");
+    let file = clients.display().to_string();
     let login = ["--keytab", &file, "--principal", "alice@ZK.TEST", "--server-principal", SERVICE];
     let mut shell = ox::command(&[&["shell", "-server", &at][..], &login, &["ls", "/"]].concat());
     shell.envs(env.iter().map(|(n, v)| (n, v)));

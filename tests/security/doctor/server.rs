@@ -28,7 +28,8 @@ fn services_that_are_not_in_the_keytab() {
         .cfg(&format!("kerberos.keytab={}", keytab.display()))
         .cfg(&format!("java.security.krb5.conf={}", realm.krb5_conf().display()));
     let server = ox::start(&spec).expect("a server");
-    let (config, address) = (server.config().display().to_string(), format!("localhost:{}", server.port()));
+    let config = server.config().display().to_string();
+    let address = format!("localhost:{}", server.port());
     let look = ["client", address.as_str(), "--config", &config];
     let told = doctor(&realm.env(), &look);
     told.assert_finding(
@@ -46,7 +47,8 @@ fn services_that_are_not_in_the_keytab() {
     );
     // Once the keytab has the names that clients on this host request, doctor must report nothing.
     for fact in told.json["facts"].as_array().unwrap() {
-        let (name, value) = (fact["name"].as_str().unwrap(), fact["value"].as_str().unwrap());
+        let name = fact["name"].as_str().unwrap();
+        let value = fact["value"].as_str().unwrap();
         if name.starts_with(&address) {
             realm.principals(&[value]).unwrap();
             realm.export(value, &keytab).unwrap();
@@ -66,7 +68,8 @@ fn acl_args<'a>(server: &'a str, path: &'a str, who: &'a str) -> [&'a str; 6] {
 fn acls_with_another_form_of_the_name() {
     let realm = need!("doctor: ids", Realm::start("ZK.TEST"));
     let server = ox::start(&Spec::new().cfg(SASL)).expect("a server");
-    let (env, at) = (realm.env(), server.address());
+    let env = realm.env();
+    let at = server.address();
     shell(&server, &["create", "/hadoop-ha", "x", "sasl:hdfs@ZK.TEST:cdrwa,world:anyone:r"]);
     doctor(&env, &acl_args(&at, "/hadoop-ha", "hdfs@ZK.TEST")).assert_healthy();
     let told = doctor(&env, &acl_args(&at, "/hadoop-ha", "hdfs/hadoop.zk.test@ZK.TEST"));
@@ -87,7 +90,8 @@ fn acls_with_another_form_of_the_name() {
 fn the_fencing_acl_of_a_resource_manager() {
     let realm = need!("doctor: fencing", Realm::start("ZK.TEST"));
     let server = ox::start(&Spec::new().cfg(SASL)).expect("a server");
-    let (env, at) = (realm.env(), server.address());
+    let env = realm.env();
+    let at = server.address();
     shell(&server, &["create", "/rmstore", "x"]);
     let path = "/rmstore/ZKRMStateRoot";
     shell(&server, &["create", path, "x", "sasl:rm@ZK.TEST:cdrwa,world:anyone:r"]);
@@ -103,7 +107,8 @@ fn the_fencing_acl_of_a_resource_manager() {
 fn trees_that_anybody_may_change() {
     let realm = need!("doctor: open trees", Realm::start("ZK.TEST"));
     let server = ox::start(&Spec::new().cfg(SASL)).expect("a server");
-    let (env, at) = (realm.env(), server.address());
+    let env = realm.env();
+    let at = server.address();
     shell(&server, &["create", "/kafka", "x"]);
     shell(&server, &["create", "/kafka/brokers", "x"]);
     let told = doctor(&env, &["acl-audit", "--server", &at, "--owner", "sasl:admin@ZK.TEST"]);
@@ -123,7 +128,8 @@ fn trees_that_anybody_may_change() {
 fn trees_that_nobody_can_change_any_more() {
     let realm = need!("doctor: locked out", Realm::start("ZK.TEST"));
     let server = ox::start(&Spec::new().cfg(SASL).cfg("skipACL=yes")).expect("a server");
-    let (env, at) = (realm.env(), server.address());
+    let env = realm.env();
+    let at = server.address();
     shell(&server, &["create", "/locked", "x", "world:anyone:r"]);
     let told = doctor(&env, &acl_args(&at, "/locked", "alice@ZK.TEST"));
     told.assert_finding("23", "DOC_NO_ADMIN", "oxkeeper rescue").assert_no_finding("DOC_SUPER_SET");

@@ -64,7 +64,9 @@ fn sessions_that_outlive_their_tickets_and_sessions_without_a_login() {
         .cfg(&format!("java.security.krb5.conf={}", realm.krb5_conf().display()))
         .cfg(&format!("rescue.socket={}", socket.display()));
     let server = ox::start(&spec).expect("a server");
-    let (env, config, at) = (realm.env(), server.config().display().to_string(), server.address());
+    let env = realm.env();
+    let config = server.config().display().to_string();
+    let at = server.address();
     let look = ["sessions", "--config", config.as_str()];
     doctor(&env, &look).assert_healthy();
 

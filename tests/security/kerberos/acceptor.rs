@@ -345,8 +345,10 @@ fn unusable_server_files(step: impl Fn(&str) -> SaslStep) {
         SaslStep::ServerError(why) => assert!(why.reason == reason && why.detail.contains(words), "{why:?}"),
         other => panic!("our own fault, not the client's: {other:?}"),
     };
-    let (keytab, replays) = (path_from_parent("KEYTAB"), path_from_parent("REPLAYS"));
-    let (away, kept) = (keytab.with_extension("away"), replays.with_extension("kept"));
+    let keytab = path_from_parent("KEYTAB");
+    let replays = path_from_parent("REPLAYS");
+    let away = keytab.with_extension("away");
+    let kept = replays.with_extension("kept");
     std::fs::rename(&keytab, &away).unwrap();
     broken(Reason::KrbKeytab, "No such file");
     std::fs::write(&keytab, "half a key").unwrap();

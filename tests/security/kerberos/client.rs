@@ -32,7 +32,8 @@ pub struct LoginOptions {
 impl LoginOptions {
     /// Returns the options that a Java client uses, but with an empty authorization id.
     pub fn of(service: &str) -> LoginOptions {
-        let (service, authzid) = (service.to_owned(), String::new());
+        let service = service.to_owned();
+        let authzid = String::new();
         LoginOptions { service, mutual: false, delegate: false, choice: [1, 0, 0, 0], authzid }
     }
 
@@ -116,7 +117,8 @@ impl Client {
 
     /// Runs the complete exchange against a server in this process.
     pub fn login(self, exchange: &mut SaslExchange) -> LoginOutcome {
-        let (mut last, mut spent) = (None, Duration::ZERO);
+        let mut last = None;
+        let mut spent = Duration::ZERO;
         let sent = self.converse(&mut |token| {
             let begun = cpu();
             let step = exchange.step(Some(token));

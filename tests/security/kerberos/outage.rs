@@ -61,7 +61,8 @@ fn keys_change_under_load() {
     let clients = realm.keytab(&["alice"]).unwrap();
     let alice = realm.kinit_keytab("alice", &clients, &[]).unwrap();
     realm.service_ticket(&alice, SERVICE).unwrap();
-    let (replays, dir) = (realm.path("replays"), realm.path(""));
+    let replays = realm.path("replays");
+    let dir = realm.path("");
     let given: [(&str, &Path); 5] = [
         ("KEYTAB", &keytab),
         ("ALICE", &alice),
@@ -77,7 +78,8 @@ fn bump_under_load() {
     use_tickets(&path_from_parent("ALICE"));
     let keytab = path_from_parent("KEYTAB");
     let (server, seen) = server(&keytab);
-    let (over, failed) = (AtomicBool::new(false), AtomicU32::new(0));
+    let over = AtomicBool::new(false);
+    let failed = AtomicU32::new(0);
     let count = std::thread::scope(|scope| {
         let load = scope.spawn(|| {
             let mut count = 0_u32;

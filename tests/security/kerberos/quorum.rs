@@ -16,7 +16,8 @@ use crate::support::platform::give_to_server;
 
 /// Waits until a write that was issued after this call is acknowledged.
 fn wait_for_progress(group: &Group, load: &Load) {
-    let (from, deadline) = (now(), Instant::now() + SETTLE);
+    let from = now();
+    let deadline = Instant::now() + SETTLE;
     while load.so_far().gap_after(from).is_none() {
         assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
         sleep(Duration::from_millis(20));

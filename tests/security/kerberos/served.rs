@@ -230,7 +230,8 @@ fn a_keytab_that_is_behind_turns_nobody_away_for_good() {
     use_tickets(&path_from_parent("ALICE"));
     let server = start();
     // Rotate the key in the KDC now, but install it in the server's keytab only later.
-    let (keytab, ahead) = (path_from_parent("KEYTAB"), path_from_parent("REALM_DIR").join("ahead.keytab"));
+    let keytab = path_from_parent("KEYTAB");
+    let ahead = path_from_parent("REALM_DIR").join("ahead.keytab");
     crate::kerberos::outage::new_key(&ahead);
     crate::kerberos::outage::fresh_ticket();
     let closed = log_in(server.port(), LoginOptions::of(SERVICE))
@@ -259,7 +260,8 @@ fn keys_change_under_a_loaded_server() {
     use_tickets(&path_from_parent("ALICE"));
     let server = start();
     let port = server.port();
-    let (over, retries) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let over = AtomicBool::new(false);
+    let retries = AtomicUsize::new(0);
     let (operations, logins) = std::thread::scope(|scope| {
         let long = scope.spawn(|| {
             let (mut wire, _) = log_in(port, LoginOptions::of(SERVICE).mutual()).expect("a login");

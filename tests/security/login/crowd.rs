@@ -78,7 +78,9 @@ fn an_authenticated_session_survives_many_unauthenticated_clients() {
     assert_eq!(neighbour.create("/kept", b"x", 1).expect("an answer"), 0);
 
     let over = AtomicBool::new(false);
-    let (refused, closed, answered) = (AtomicU32::new(0), AtomicU32::new(0), AtomicU32::new(0));
+    let refused = AtomicU32::new(0);
+    let closed = AtomicU32::new(0);
+    let answered = AtomicU32::new(0);
     let crowd = || {
         let _ends = SetOnDrop(&over);
         let half_open: Vec<_> =
@@ -111,7 +113,8 @@ fn an_authenticated_session_survives_many_unauthenticated_clients() {
             thread::sleep(Duration::from_millis(2));
         }
     });
-    let (closed, answered) = (closed.into_inner(), answered.into_inner());
+    let closed = closed.into_inner();
+    let answered = answered.into_inner();
     println!(
         "{HALF_OPEN} half open, {} bad logins, {closed} strangers without a place, {answered} gets answered",
         refused.into_inner()

@@ -187,7 +187,8 @@ fn users_of_both_realms_log_in_with_every_client_and_own_what_they_make() {
     let issued =
         |host: &str| site.realm.kdc_log().matches(&format!("for zookeeper/{host}@CORP.TEST")).count();
     let held = issued("localhost");
-    let (mut wrong, mut logins) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut logins = 0;
     for (client, login) in CLIENTS {
         for (user, (principal, id)) in users.iter().zip(USERS) {
             match login(&site, &ours, user) {

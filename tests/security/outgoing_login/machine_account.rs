@@ -12,7 +12,8 @@ const MEMBER: &str = "zkquorum/localhost@CORP.TEST";
 #[test]
 fn servers_authenticate_to_each_other_with_machine_account_keys() {
     let directory = need!("a site like Active Directory's", ActiveDirectory::start());
-    let (corp, keytab) = (&directory.corp, directory.keytab.display().to_string());
+    let corp = &directory.corp;
+    let keytab = directory.keytab.display().to_string();
     let ours = |task: &[&str]| {
         let mut command = child::command(task);
         command.envs(corp.env());

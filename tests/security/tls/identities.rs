@@ -28,7 +28,8 @@ fn make_certificates(pki: &Pki) -> Vec<String> {
     let mut trusted = pki.ca.pem.clone();
     let mut files = Vec::new();
     for (i, subject) in SUBJECTS.iter().enumerate() {
-        let (key, pem) = (format!("key{i}"), format!("id{i}.pem"));
+        let key = format!("key{i}");
+        let pem = format!("id{i}.pem");
         let args = [
             "req",
             "-x509",
@@ -94,8 +95,10 @@ fn the_super_user_is_known_by_its_name() {
     let spec = spec.cfg("X509AuthenticationProvider.superUser=CN=admin");
     let _server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");
     pki.write("admin.pem", &pki.ca.issue("admin", 9, |_| ()));
-    let (admin, client) = (pki.connect("admin.pem", port), pki.connect("client.pem", port));
-    let (admin, client) = (admin.expect("admin is served"), client.expect("the client is served"));
+    let admin = pki.connect("admin.pem", port);
+    let client = pki.connect("client.pem", port);
+    let admin = admin.expect("admin is served");
+    let client = client.expect("the client is served");
     let schemes = |who: &oxkeeper::client::Blocking| -> Vec<String> {
         who.wait(who.client().who_am_i()).expect("identities").into_iter().map(|(scheme, _)| scheme).collect()
     };

@@ -128,7 +128,8 @@ async fn certificates_made_by_following_zookeepers_guide_are_accepted() {
                 (Secret::new(PASSWORD), Secret::new(PASSWORD));
         }))
     };
-    let (one, two) = (of("one.jks"), of("two.jks"));
+    let one = of("one.jks");
+    let two = of("two.jks");
     assert_eq!(handshake_at(&one, &two, "localhost").await, Ok(true));
     let (listener, port) = listener().await;
     let command = need!(
@@ -199,7 +200,9 @@ async fn adjacent_steps_of_a_rolling_switch_to_tls_interoperate() {
             (s.quorum.ssl_quorum, s.quorum.port_unification) = (ssl, unified);
         }))
     };
-    let (first, second, last) = (step(false, true), step(true, true), step(true, false));
+    let first = step(false, true);
+    let second = step(true, true);
+    let last = step(true, false);
     assert_eq!(handshake(&first, &first).await, Ok(false));
     assert_eq!(handshake(&first, &second).await, Ok(true));
     assert_eq!(handshake(&second, &first).await, Ok(false));

@@ -26,10 +26,14 @@ fn a_certificate_is_exchanged_under_load_and_no_operation_fails() {
     let pki = Pki::new();
     let (spec, port) = pki.spec("server.pem", "ca.pem");
     let server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");
-    let (stop, done, sessions) = (AtomicBool::new(false), AtomicU64::new(0), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let done = AtomicU64::new(0);
+    let sessions = AtomicU64::new(0);
     thread::scope(|scope| {
         for worker in 0..2 {
-            let (pki, stop, done) = (&pki, &stop, &done);
+            let pki = &pki;
+            let stop = &stop;
+            let done = &done;
             scope.spawn(move || {
                 let client = pki.connect("client.pem", port).expect("a session");
                 let zk = client.client();
@@ -43,7 +47,10 @@ fn a_certificate_is_exchanged_under_load_and_no_operation_fails() {
                 client.close();
             });
         }
-        let (pki_of, stop_of, done_of, sessions_of) = (&pki, &stop, &done, &sessions);
+        let pki_of = &pki;
+        let stop_of = &stop;
+        let done_of = &done;
+        let sessions_of = &sessions;
         scope.spawn(move || {
             while !stop_of.load(Ordering::Relaxed) {
                 let client = pki_of.connect("client.pem", port).expect("a new session");
@@ -70,7 +77,8 @@ fn a_certificate_is_exchanged_under_load_and_no_operation_fails() {
         eventually("new sessions go on", || sessions.load(Ordering::Relaxed) > before + 2);
         stop.store(true, Ordering::Relaxed);
     });
-    let (done, sessions) = (done.into_inner(), sessions.into_inner());
+    let done = done.into_inner();
+    let sessions = sessions.into_inner();
     println!("{ROTATIONS} certificates exchanged: {done} operations, {sessions} new sessions, 0 failed");
     assert!(done > 100 && sessions > 5, "{done} operations, {sessions} sessions");
 }

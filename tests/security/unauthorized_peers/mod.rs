@@ -117,7 +117,8 @@ fn ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them() {
     let member = ["server.pem", "zkquorum/localhost@ZK.TEST"];
     for (name, how, what, reason) in PROFILES {
         for port in ["election", "quorum"] {
-            let (before, log) = (victim.events(), victim.process.log().len());
+            let before = victim.events();
+            let log = victim.process.log().len();
             let outcome = run_peer(&site, how, port, INTRUDER_WAIT_MS, what);
             assert!(outcome.starts_with("closed"), "{name} at the {port} port: {outcome}");
             println!("{port}: {name}: outcome {outcome}");

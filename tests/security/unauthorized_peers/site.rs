@@ -56,7 +56,8 @@ impl Site {
     /// # Errors
     /// Fails if the Kerberos tools are missing on this machine.
     pub fn new() -> Result<Site, String> {
-        let (mut realm, mut other) = (Realm::start("ZK.TEST")?, Realm::start("OTHER.TEST")?);
+        let mut realm = Realm::start("ZK.TEST")?;
+        let mut other = Realm::start("OTHER.TEST")?;
         let own =
             ["zkquorum/localhost", "zkquorum/127.0.0.1", "zkquorum/elsewhere", "HTTP/localhost", "alice"];
         let keytabs = [realm.keytab(&own)?, other.keytab(&["zkquorum/localhost"])?];
@@ -102,7 +103,8 @@ impl Site {
         let jaas = home.join("jaas.conf");
         std::fs::write(&jaas, login("QuorumServer") + &login("QuorumLearner")).expect("sections");
         let members = (1..=3u16).map(|id| {
-            let (host, first) = (if id == 1 { "127.0.0.1" } else { "localhost" }, self.ports + 2 * (id - 1));
+            let host = if id == 1 { "127.0.0.1" } else { "localhost" };
+            let first = self.ports + 2 * (id - 1);
             format!("server.{id}={host}:{first}:{}", first + 1)
         });
         let at = |name: &str| self.dir.path().join(name).display().to_string();

@@ -159,7 +159,8 @@ impl Target for InProcess {
 
     fn execute(&mut self, who: usize, ask: &Request) -> (Response, Vec<(usize, Event)>) {
         self.request(who, ask.op(), &ask.encode());
-        let (mut told, mut answer) = (Vec::new(), None);
+        let mut told = Vec::new();
+        let mut answer = None;
         for slot in 0..self.conns.len() {
             for frame in self.frames(slot) {
                 match frame {

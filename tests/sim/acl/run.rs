@@ -153,7 +153,8 @@ impl Run<'_> {
     fn close_session(&mut self, who: usize, target: &mut dyn Target) -> Result<(), String> {
         target.close(who);
         self.model.close(who);
-        let (mut model, mut server) = (self.model.take_events(), target.events());
+        let mut model = self.model.take_events();
+        let mut server = target.events();
         model.retain(|(to, _)| *to != who);
         server.retain(|(to, _)| *to != who);
         // The server may delete the ephemerals in any order.

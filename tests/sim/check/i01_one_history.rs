@@ -14,7 +14,8 @@ impl Check for OneHistory {
 
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         let Observation::Delivering { who, upto: zxid } = seen else { return Ok(()) };
-        let (own, all) = (&view.book.members[*who].log, &view.history.log);
+        let own = &view.book.members[*who].log;
+        let all = &view.history.log;
         let Some(mine) = count_up_to(own, *zxid).checked_sub(1).map(|i| &own[i]) else { return Ok(()) };
         // Compare the two logs at the point where the shorter one ends. If the chain hashes are equal there,
         // so are all earlier entries.

@@ -35,7 +35,8 @@ impl Check for PersistFirst {
                     }
                     PacketKind::Ack => check_durable(page, *who, packet.zxid, "acknowledges"),
                     PacketKind::LeaderInfo if page.accepted < packet.zxid.epoch() => {
-                        let (epoch, accepted) = (packet.zxid.epoch(), page.accepted);
+                        let epoch = packet.zxid.epoch();
+                        let accepted = page.accepted;
                         return Err(format!(
                             "{} sends LEADERINFO for epoch {epoch}, but its durable acceptedEpoch is \
                              {accepted}",
@@ -43,7 +44,8 @@ impl Check for PersistFirst {
                         ));
                     }
                     PacketKind::AckEpoch if page.accepted < page.offered_epoch => {
-                        let (epoch, accepted) = (page.offered_epoch, page.accepted);
+                        let epoch = page.offered_epoch;
+                        let accepted = page.accepted;
                         return Err(format!(
                             "{} sends ACKEPOCH for epoch {epoch}, but its durable acceptedEpoch is \
                              {accepted}",

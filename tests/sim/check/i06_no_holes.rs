@@ -17,7 +17,8 @@ impl Check for NoHoles {
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
             Observation::Appended { who, before, zxid } => {
-                let (old, new) = (Zxid(*before), Zxid(*zxid));
+                let old = Zxid(*before);
+                let new = Zxid(*zxid);
                 let follows = new.epoch() == old.epoch() && new.counter() == old.counter().wrapping_add(1);
                 let begins = new.epoch() > old.epoch() && new.counter() == 1;
                 if follows || begins {

@@ -19,7 +19,8 @@ impl Check for ExactSync {
             return Ok(());
         }
         let Some(leader) = change.leader.map(crate::book::who) else { return Ok(()) };
-        let (own, its) = (&view.book.members[*who].log, &view.book.members[leader].log);
+        let own = &view.book.members[*who].log;
+        let its = &view.book.members[leader].log;
         let Some(mine) = own.last() else { return Ok(()) };
         let here = id(*who);
         match history::entry(its, mine.zxid) {

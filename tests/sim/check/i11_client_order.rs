@@ -67,7 +67,8 @@ impl Check for ClientOrder {
             }
             Observation::Replied { client, sent, header, who, .. } => {
                 if sent.xid != header.xid {
-                    let (want, got) = (sent.xid, header.xid);
+                    let want = sent.xid;
+                    let got = header.xid;
                     return Err(format!(
                         "{} replies to xid {got}, but the oldest pending request has xid {want}: {:?}",
                         id(*who),
@@ -78,7 +79,8 @@ impl Check for ClientOrder {
                     && !client.reads_only
                     && !view.history.was_discarded(client.last_zxid);
                 if counts && header.zxid.0 > 0 && header.zxid.0 < client.last_zxid {
-                    let (back, from) = (header.zxid, z(client.last_zxid));
+                    let back = header.zxid;
+                    let from = z(client.last_zxid);
                     return Err(format!(
                         "{} sends client {} a zxid that goes backwards, from {from} to {back}",
                         id(*who),
@@ -140,7 +142,8 @@ impl ClientOrder {
                 && header.cxid <= *last_xid
                 && header.zxid.0 > *proposed
             {
-                let (session, xid) = (header.client_id, header.cxid);
+                let session = header.client_id;
+                let xid = header.cxid;
                 return Err(format!(
                     "request {xid} of session {session:x} was proposed as {} after its client had moved \
                      to a new connection",
@@ -149,7 +152,8 @@ impl ClientOrder {
             }
             let before = self.last.insert(header.client_id, header.cxid);
             if let Some(before) = before.filter(|b| *b >= header.cxid) {
-                let (session, xid) = (header.client_id, header.cxid);
+                let session = header.client_id;
+                let xid = header.cxid;
                 return Err(format!(
                     "request {xid} of session {session:x} is committed after its request {before}, at {}",
                     header.zxid

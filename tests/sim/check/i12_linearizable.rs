@@ -42,7 +42,8 @@ impl Check for Linearizable {
                     }
                     ask => {
                         if is_read(ask) && header.err == 0 && header.zxid.0 < client.synced {
-                            let (at, synced) = (header.zxid, z(client.synced));
+                            let at = header.zxid;
+                            let synced = z(client.synced);
                             return Err(format!(
                                 "{ask:?} is answered at {at}, although it follows a sync that was sent \
                                  after {synced} was acknowledged"
@@ -84,7 +85,8 @@ fn check_write(
     };
     let txn = known.record.header;
     if (txn.client_id, txn.cxid) != (session, sent.xid) {
-        let (id, xid) = (txn.client_id, sent.xid);
+        let id = txn.client_id;
+        let xid = sent.xid;
         return Err(format!(
             "request {xid} of session {session:x} is answered with zxid {at}, which belongs to request \
              {} of session {id:x}",

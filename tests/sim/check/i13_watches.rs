@@ -88,7 +88,8 @@ fn check_set_watches(view: &View<'_>, client: &Client, at: i64) -> Result<(), St
             (_, before, now) => before.is_some() != now.is_some(),
         };
         if changed {
-            let (number, path) = (client.number, &watch.path);
+            let number = client.number;
+            let path = &watch.path;
             return Err(format!(
                 "client {number} set its watch on {path} again at {}, but received no event for the \
                  change that it missed",

@@ -25,7 +25,8 @@ impl Check for DiskFaults {
             Observation::Sent { who, packet, .. } if view.book.members[*who].knows_disk_failed => {
                 match packet.kind {
                     PacketKind::Ack | PacketKind::AckEpoch => {
-                        let (kind, zxid) = (packet.kind, packet.zxid);
+                        let kind = packet.kind;
+                        let zxid = packet.zxid;
                         Err(format!("{} sends {kind:?} {zxid} after its disk failed", id(*who)))
                     }
                     _ => Ok(()),
@@ -56,7 +57,8 @@ impl Check for DiskFaults {
                     && view.book.members[*who].damaged
                     && *last < view.book.members[*who].durable_before_last_group =>
             {
-                let (last, least) = (z(*last), z(*least));
+                let last = z(*last);
+                let least = z(*least);
                 Err(format!(
                     "{} does not notice that its disk is damaged: it recovers up to {last}, but its log \
                      was durable up to {least}",

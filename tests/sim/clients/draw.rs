@@ -106,7 +106,9 @@ impl Client {
             }
             70..=74 => match self.owned.len() < 8 {
                 true => {
-                    let (path, kind, flags) = ("/q/n-".to_owned(), CreateKind::Create, 2);
+                    let path = "/q/n-".to_owned();
+                    let kind = CreateKind::Create;
+                    let flags = 2;
                     (path.clone(), Request::Create { kind, path: path.into(), data, acl, flags })
                 }
                 false => self.delete_own(),
@@ -118,7 +120,8 @@ impl Client {
                 (path.clone(), Request::SetAcl { path: path.into(), acl, version: -1 })
             }
             87 => {
-                let (path, kind) = (["/q", "/e"][self.rng.below(2) as usize].to_owned(), CreateKind::Create);
+                let path = ["/q", "/e"][self.rng.below(2) as usize].to_owned();
+                let kind = CreateKind::Create;
                 (path.clone(), Request::Create { kind, path: path.into(), data, acl, flags: 0 })
             }
             88 if self.rng.below(8) == 0 => {
@@ -183,7 +186,8 @@ impl Client {
     /// these from time to time, and they fail if the znode already exists.
     pub fn create_base_znode(&mut self, step: u64, floor: i64, now: Time) -> Vec<u8> {
         let path = ["/q", "/e", "/r0", "/r1", "/r2", "/r3"][step as usize % 6].to_owned();
-        let (kind, acl) = (CreateKind::Create, vec![Acl::open()]);
+        let kind = CreateKind::Create;
+        let acl = vec![Acl::open()];
         let request = Request::Create { kind, path: path.clone().into(), data: Some(b""), acl, flags: 0 };
         let bytes = body(OpCode::Create, &request);
         self.raw(OpCode::Create, &bytes, RequestKind::Write { op: OpCode::Create, path }, floor, now)

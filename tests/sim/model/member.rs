@@ -322,7 +322,8 @@ impl Member {
 
     fn reloaded(&mut self) {
         self.appended.clone_from(&self.log);
-        let (last, window) = (durable(self.end()), self.log.clone());
+        let last = durable(self.end());
+        let window = self.log.clone();
         self.learner_input(LearnerInput::Reloaded { last, window });
     }
 

@@ -105,6 +105,7 @@ fn written(history: &History, session: i64, op: OpCode, a: &Answer) {
 /// Checks that `/left` and `/right` either both exist or are both missing (I12). Clients change them only
 /// together, in a multi.
 fn twins(tree: &Tree) {
-    let (left, right) = (tree.find("/left").is_some(), tree.find("/right").is_some());
+    let left = tree.find("/left").is_some();
+    let right = tree.find("/right").is_some();
     assert_eq!(left, right, "I12: a multi was only partially applied");
 }

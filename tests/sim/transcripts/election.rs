@@ -138,7 +138,8 @@ impl ElectionHarness {
         while let Some(output) = election.poll_output() {
             let text = match output {
                 ElectionOutput::Send { to, note } => {
-                    let (zxid, peer_epoch) = (note.zxid, note.peer_epoch);
+                    let zxid = note.zxid;
+                    let peer_epoch = note.peer_epoch;
                     let vote =
                         Vote { leader: note.leader, zxid, peer_epoch, election_epoch: note.election_epoch };
                     format!(

@@ -29,7 +29,8 @@ trait Harness: Default {
 
 /// Executes the inputs of a transcript, and returns the transcript with the actual outputs.
 fn play<S: Harness>(text: &str) -> String {
-    let (mut stage, mut out) = (S::default(), String::new());
+    let mut stage = S::default();
+    let mut out = String::new();
     for line in text.lines().filter(|line| !line.starts_with(' ')) {
         out += line;
         out.push('\n');

@@ -73,7 +73,9 @@ pub fn time(word: &str) -> Instant {
 
 /// Parses a configuration such as `voters 1 2 3 observers 4 groups 1:2 3 weights 3=0 version 5`.
 pub fn configuration(words: &mut Words<'_>) -> Quorum {
-    let (mut text, mut version, mut group) = (String::new(), "0", 0);
+    let mut text = String::new();
+    let mut version = "0";
+    let mut group = 0;
     let mut part = "";
     for word in words {
         if let "voters" | "observers" | "groups" | "weights" | "version" = word {

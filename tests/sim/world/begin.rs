@@ -45,7 +45,8 @@ impl World {
         }
         let tree = &mut self.history.tree;
         let mut cursor = tree.begin_snapshot();
-        let (mut head, mut nodes) = (Vec::new(), Vec::new());
+        let mut head = Vec::new();
+        let mut nodes = Vec::new();
         cursor.encode_head(&[], &mut head);
         while tree.snapshot_chunk(&mut cursor, usize::MAX, &mut nodes) {}
         tree.end_snapshot(cursor);

@@ -213,7 +213,8 @@ impl World {
     /// Returns a failure message if too many sessions are still open, which means that those of the crowd
     /// have not expired.
     pub(super) fn leftover_crowd_sessions(&self) -> Option<String> {
-        let (sessions, clients) = (self.history.sessions.len(), self.clients.len());
+        let sessions = self.history.sessions.len();
+        let clients = self.clients.len();
         let left = self.plan.shape.crowd > 0 && sessions > 4 * clients;
         left.then(|| format!("{sessions} sessions are still open, but there are only {clients} clients"))
     }

@@ -179,7 +179,8 @@ impl World {
                 // A LOOKING member has reloaded its own log, and trusts it from now on. A learner remains in
                 // doubt, because a snapshot may not include the leader's whole history.
                 page.doubtful_since = page.doubtful_since.filter(|_| page.role != ServerRole::Looking);
-                let (found, doubtful) = (recovered, false);
+                let found = recovered;
+                let doubtful = false;
                 self.see(&Observation::Recovered { who, last, least, doubtful, found, differences: 0 });
             }
             DiskDone::Settled { last } => {
@@ -222,7 +223,8 @@ impl World {
     }
 
     fn begin_snapshot(&mut self, who: MemberIndex) {
-        let (dir, life) = (self.dirs.snap(), self.machines[who].life);
+        let dir = self.dirs.snap();
+        let life = self.machines[who].life;
         let disk = self.machines[who].disk.clone();
         let Some(p) = &mut self.machines[who].process else { return };
         if p.job.is_none() {

@@ -219,7 +219,8 @@ impl World {
         let path = dir.join(&names[self.rng.below(names.len() as u64) as usize]);
         // Pick a byte within the written data, and not among the preallocated zeros.
         let end = state.read(&path).and_then(|b| b.iter().rposition(|b| *b != 0)).unwrap_or(0);
-        let (at, bit) = (self.rng.below(end as u64 + 1) as usize, 1u8 << self.rng.below(8));
+        let at = self.rng.below(end as u64 + 1) as usize;
+        let bit = 1u8 << self.rng.below(8);
         let flipped = disk.damage(&path, |bytes| {
             if let Some(byte) = bytes.get_mut(at) {
                 *byte ^= bit;

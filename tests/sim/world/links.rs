@@ -93,7 +93,8 @@ impl World {
         if self.plan.shape.dials {
             return self.begin_dial(from, to, Purpose::Link { link, relay });
         }
-        let (wait, life) = (2 * self.net.draw_delay(from, to), self.machines[from].life);
+        let wait = 2 * self.net.draw_delay(from, to);
+        let life = self.machines[from].life;
         match self.net.connects(from, to, Port::Quorum) {
             true => self.heap.after(wait, Event::Dialled { from, to, link, life, relay }),
             // The attempt gets no answer, and fails after `cnxTimeout`.
@@ -161,7 +162,8 @@ impl World {
     /// in the meantime.
     fn schedule_sent(&mut self, who: MemberIndex, link: u64, pipe: u64) {
         let Some(p) = self.net.pipes.get(&pipe) else { return };
-        let (at, life) = (p.last_arrival[p.end(who)].max(self.heap.now()), self.machines[who].life);
+        let at = p.last_arrival[p.end(who)].max(self.heap.now());
+        let life = self.machines[who].life;
         self.heap.at(at, Event::Sent { who, link, life });
     }
 
@@ -284,7 +286,8 @@ impl World {
 
     /// Decodes the complete packets and the snapshot data in a link's inbox, and passes them to the member.
     fn read(&mut self, who: MemberIndex, link: u64) {
-        let (life, batches) = (self.machines[who].life, self.plan.shape.commit_batches);
+        let life = self.machines[who].life;
+        let batches = self.plan.shape.commit_batches;
         loop {
             let Some(l) = self.link(who, link) else { return };
             if l.receiver.is_some() {
@@ -329,7 +332,9 @@ impl World {
     }
 
     fn begin_receiving(&mut self, who: MemberIndex, link: u64, zxid: Zxid) {
-        let (dir, disk, tree) = (self.dirs.snap(), self.machines[who].disk.clone(), self.replica.tree);
+        let dir = self.dirs.snap();
+        let disk = self.machines[who].disk.clone();
+        let tree = self.replica.tree;
         let receiver = SnapshotReceiver::begin(&disk, &dir, &self.rules, tree, LinkId(link), zxid);
         match (receiver, self.link(who, link)) {
             (Ok(receiver), Some(l)) => l.receiver = Some(receiver),

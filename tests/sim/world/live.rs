@@ -156,7 +156,8 @@ impl World {
             }
             let store = p.shared.store();
             if dump(&store.tree, &store.sessions) != wanted {
-                let (own, all) = (store.tree.last_zxid(), self.history.last());
+                let own = store.tree.last_zxid();
+                let all = self.history.last();
                 return Some(format!(
                     "the state of {} at {own} differs from the reference state at {all:x}",
                     id(who)

@@ -230,7 +230,8 @@ impl World {
         self.see(&Observation::Recovered { who, last, least, doubtful, found: recovered, differences });
         let promises = found.promises;
         self.record_recovery(who, last);
-        let (accepted, current) = (*promises.accepted_epoch.get(), *promises.current_epoch.get());
+        let accepted = *promises.accepted_epoch.get();
+        let current = *promises.current_epoch.get();
         self.see(&Observation::Epoch { who, accepted: true, epoch: accepted });
         self.book.members[who].accepted = accepted;
         self.see(&Observation::Epoch { who, accepted: false, epoch: current });
@@ -253,7 +254,8 @@ impl World {
         let integrity = found.integrity();
         let committed = found.start.storage.committed();
         let worker = MemberWorker::new(found.start.storage, found.epochs, promises.last_zxid, policy, rules);
-        let (recovered, window) = (found.start.recovered, found.window);
+        let recovered = found.start.recovered;
+        let window = found.window;
         let start = MemberStart { recovered, integrity, committed, promises, window };
         let now = self.now(who);
         let member = Member::new(config, start, now, self.watcher.clone());
@@ -363,7 +365,8 @@ impl World {
         }
         for peer in 0..self.machines.len() {
             if peer != who && self.net.reaches(who, peer, Port::Election) {
-                let (wait, life) = (self.net.draw_delay(who, peer), self.machines[peer].life);
+                let wait = self.net.draw_delay(who, peer);
+                let life = self.machines[peer].life;
                 self.heap.after(wait, Event::PeerLost { at: peer, peer: who, life });
             }
         }
@@ -403,7 +406,8 @@ impl World {
     /// If the member is already paused, a long step is charged after that pause ends. Extending the pause
     /// instead would let later events overtake those that are waiting for its end.
     fn charge_work(&mut self, who: MemberIndex) -> bool {
-        let (now, life) = (self.heap.now(), self.machines[who].life);
+        let now = self.heap.now();
+        let life = self.machines[who].life;
         let machine = &mut self.machines[who];
         let Some(p) = &mut machine.process else { return false };
         let visited = p.shared.take_visited();
@@ -460,7 +464,8 @@ impl World {
     }
 
     fn set_timer(&mut self, who: MemberIndex) {
-        let (now, life) = (self.heap.now(), self.machines[who].life);
+        let now = self.heap.now();
+        let life = self.machines[who].life;
         let drift = self.machines[who].drift;
         let pause = if self.plan.shape.small_steps && self.plan.shape.crowd == 0 { SMALL_STEP } else { 0 };
         let Some(p) = &mut self.machines[who].process else { return };

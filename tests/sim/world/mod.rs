@@ -469,7 +469,8 @@ impl World {
         }
         self.summary.images += 1;
         let rules = &StorageRules { self_repair: false, ..self.rules.clone() };
-        let (dirs, tree) = (&self.dirs, self.replica.tree);
+        let dirs = &self.dirs;
+        let tree = self.replica.tree;
         let recover = |disk: &MemDisk| -> Result<i64, String> {
             let found = start_member(&disk.crash_losing_all(), dirs, rules, tree, 0);
             found.map(|f| f.start.last.0).map_err(|e| format!("the image does not recover: {e}"))

@@ -48,7 +48,8 @@ enum Stage {
 impl World {
     /// Returns the members of the site that is active in `generation`, and the members of the other site.
     fn sites(&self, generation: Generation) -> (Range<MemberIndex>, Range<MemberIndex>) {
-        let (first, second) = (0..self.plan.shape.voters, self.plan.shape.voters..self.machines.len());
+        let first = 0..self.plan.shape.voters;
+        let second = self.plan.shape.voters..self.machines.len();
         if generation.is_of_second_site() { (second, first) } else { (first, second) }
     }
 

@@ -41,7 +41,9 @@ pub struct ClientConnection {
 /// borrows the whole world mutably.
 macro_rules! show {
     ($world:ident, $seen:expr) => {{
-        let (book, history, now) = (&$world.book, &$world.history, $world.heap.now());
+        let book = &$world.book;
+        let history = &$world.history;
+        let now = $world.heap.now();
         let view = View { book, history, now, tick: TICK, image: None };
         if let Err(what) = $world.checks.see(&view, &$seen) {
             panic!("{what}");
@@ -65,7 +67,8 @@ impl World {
 
     /// Runs one iteration of a client's main loop, and schedules the next one.
     pub(super) fn run_client(&mut self, number: usize) {
-        let (now, depth) = (self.heap.now(), self.plan.shape.pipeline_depth);
+        let now = self.heap.now();
+        let depth = self.plan.shape.pipeline_depth;
         let c = &mut self.clients[number];
         let is_idle = self.plan.shape.idle_from.is_some_and(|from| (from..self.plan.length).contains(&now));
         if is_idle && number > 0 {
@@ -177,7 +180,8 @@ impl World {
     /// Handles a frame that has arrived at a member. `None` means that the client has closed the connection.
     pub(super) fn receive_client_frame(&mut self, wire: u64, body: Option<Vec<u8>>) {
         let Some(w) = self.wires.get(&wire) else { return };
-        let (who, life) = (w.who, w.life);
+        let who = w.who;
+        let life = w.life;
         let Some(body) = body else { return self.handle_client_close(wire) };
         if life == 0 {
             return self.first_frame(wire, &body);
@@ -325,7 +329,9 @@ impl World {
     /// Handles frames that have arrived at a client.
     pub(super) fn receive_member_frames(&mut self, wire: u64, bytes: &[u8], close: bool, last: i64) {
         let Some(w) = self.wires.get(&wire) else { return };
-        let (number, who, left) = (w.client, w.who, w.dropped_by_client);
+        let number = w.client;
+        let who = w.who;
+        let left = w.dropped_by_client;
         // A real client has a timer for its read timeout, so data that arrives after the deadline must not
         // revive the connection.
         if self.clients[number].wire == wire && self.clients[number].is_timed_out(self.heap.now()) {
@@ -385,7 +391,8 @@ impl World {
         let event = WatcherEvent::decode(r).expect("an event");
         self.summary.events += 1;
         self.trace(|| format!("client {number} receives {event:?} at {zxid:x}"));
-        let (kind, path) = (event.kind, event.path);
+        let kind = event.kind;
+        let path = event.path;
         show!(self, Observation::Event { client: &self.clients[number], zxid, kind, path: &path });
         self.clients[number].handle_event(zxid, kind, &path);
     }

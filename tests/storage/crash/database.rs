@@ -63,7 +63,8 @@ pub fn nodes(zxids: &[i64]) -> Vec<u8> {
     let mut out = Vec::new();
     for z in zxids {
         let stat = StatPersisted { czxid: *z, ..StatPersisted::default() };
-        let (path, data) = (format!("/{z}"), contents(*z));
+        let path = format!("/{z}");
+        let data = contents(*z);
         encode_node(&SnapshotNode { path: &path, data: Some(&data), acl: 1, stat }, &mut out);
     }
     encode_end(&mut out);

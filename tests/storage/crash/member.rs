@@ -102,7 +102,8 @@ impl<'a> Script<'a> {
 
     /// Records that a crash from now on may leave any of these histories.
     fn expect(&mut self, histories: Vec<AllowedHistory>) {
-        let (epochs, adopted) = (Some(self.epochs), self.adopted.clone());
+        let epochs = Some(self.epochs);
+        let adopted = self.adopted.clone();
         self.trace.expect(now(self.disk), Expectation { histories, epochs, adopted });
     }
 
@@ -187,9 +188,11 @@ impl<'a> Script<'a> {
         let new = AllowedHistory { history: history.clone(), min: history.len() };
         self.expect_current_history();
         let zxid = Zxid(history.last().copied().unwrap_or(0));
-        let (dir, tree) = (dirs().snap(), TreeConfig::default());
+        let dir = dirs().snap();
+        let tree = TreeConfig::default();
         let mut receiver = SnapshotReceiver::begin(self.disk, &dir, &rules(), tree, LINK, zxid)?;
-        let (mut complete, mut buffer) = (false, BytesMut::new());
+        let mut complete = false;
+        let mut buffer = BytesMut::new();
         for piece in snapshot_on_the_wire(&history).chunks(900) {
             buffer.extend_from_slice(piece);
             complete = receiver.feed(&mut buffer).map_err(|e| StorageError::bug(e.to_string()))?;

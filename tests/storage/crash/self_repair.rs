@@ -37,7 +37,8 @@ fn files(state: &FsState) -> Vec<(PathBuf, Vec<u8>)> {
 
 /// Returns the path that the first repair moves a damaged file to.
 fn set_aside_path(path: &Path) -> PathBuf {
-    let (dir, name) = (path.parent().unwrap(), path.file_name().unwrap());
+    let dir = path.parent().unwrap();
+    let name = path.file_name().unwrap();
     dir.with_file_name("version-2.damaged-1").join(name)
 }
 
@@ -47,7 +48,9 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
     let before = files(&disk.state());
     let start = disk.record();
     let [adopting, adopted] = sync_from_leader(&disk).unwrap();
-    let (mut images, mut in_place, mut learned) = (0, 0, 0);
+    let mut images = 0;
+    let mut in_place = 0;
+    let mut learned = 0;
     each_image(start, &disk.history(), |done, image| {
         images += 1;
         let state = image.state();
@@ -77,7 +80,8 @@ fn no_damage_of_the_files_keeps_a_member_from_starting() {
     segments(&disk);
     let state = disk.state();
     let whole = start_member(&disk, &dirs(), &rules(), TreeConfig::default(), 4).unwrap().start.last;
-    let (mut same, mut waiting) = (0, 0);
+    let mut same = 0;
+    let mut waiting = 0;
     let mut judge = |what: &str, edit: &dyn Fn(&MemDisk)| {
         let disk = MemDisk::with(state.clone());
         edit(&disk);

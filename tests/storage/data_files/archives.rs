@@ -121,7 +121,8 @@ fn a_backup_of_another_history_or_another_directory_is_refused() {
     let log = fs::read_dir(data.join("version-2")).unwrap().map(|f| f.unwrap().path());
     let log = log.filter(|p| p.file_name().unwrap().to_string_lossy().starts_with("log.")).max().unwrap();
     let mut bytes = fs::read(&log).unwrap();
-    let (mut at, mut last) = (16, 16);
+    let mut at = 16;
+    let mut last = 16;
     while bytes.get(at + 8..at + 12).is_some_and(|l| l != [0; 4]) {
         last = at;
         at += 13 + u32::from_be_bytes(bytes[at + 8..at + 12].try_into().unwrap()) as usize;
@@ -140,7 +141,8 @@ fn restore_does_not_cross_a_gap_left_by_purged_logs() {
     let home = Dir::new("gap");
     let rolled = recorded().into_iter().find(|d| d.ends_with("java-3.9.5-rolled")).unwrap();
     let all = copy_recorded(&rolled, &home);
-    let (data, backup) = (home.path().join("part"), home.path().join("backup"));
+    let data = home.path().join("part");
+    let backup = home.path().join("backup");
     let part = |names: &[&str]| {
         let _ = fs::remove_dir_all(&data);
         fs::create_dir_all(data.join("version-2")).unwrap();
@@ -153,8 +155,10 @@ fn restore_does_not_cross_a_gap_left_by_purged_logs() {
     let logs = oxkeeper::storage::names::logs(&disk, &dirs.log()).unwrap();
     let snapshots = oxkeeper::storage::names::snapshots(&disk, &dirs.snap()).unwrap();
     let name = |path: &Path| path.file_name().unwrap().to_string_lossy().into_owned();
-    let (first, last) = (name(&logs[0].path), name(&logs.last().unwrap().path));
-    let (old, new) = (name(&snapshots.last().unwrap().path), name(&snapshots[0].path));
+    let first = name(&logs[0].path);
+    let last = name(&logs.last().unwrap().path);
+    let old = name(&snapshots.last().unwrap().path);
+    let new = name(&snapshots[0].path);
     let take = || run(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup), "--all"]);
     let oldest = snapshots.last().unwrap().zxid;
     let before: Vec<&str> =
@@ -249,8 +253,9 @@ fn run_with_memory_limit(args: &[&str]) -> (i32, String) {
 #[test]
 fn a_large_tree_is_backed_up_restored_and_compared_in_little_memory() {
     let home = Dir::new("large");
-    let (data, backup, restored) =
-        (home.path().join("data"), home.path().join("backup"), home.path().join("restored"));
+    let data = home.path().join("data");
+    let backup = home.path().join("backup");
+    let restored = home.path().join("restored");
     write_large_tree(&data);
     let (code, said) =
         run_with_memory_limit(&["dump", "snapshot", path_str(&data.join("version-2/snapshot.a"))]);

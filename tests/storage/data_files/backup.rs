@@ -118,7 +118,8 @@ struct BackupRun {
 /// Starts a server and backs it up repeatedly under load. Then kills it and deletes its data directory.
 fn back_up_under_load(kind: Kind) -> Result<BackupRun, String> {
     let home = Dir::new("backup");
-    let (data, backup) = (home.path().join("data"), home.path().join("backup"));
+    let data = home.path().join("data");
+    let backup = home.path().join("backup");
     let mut server = Server::start(kind, &spec(&data))?;
     let take = || run_ok(&["backup", "--data-dir", path_str(&data), "--to", path_str(&backup)]);
     take();
@@ -234,7 +235,8 @@ fn zookeeper_backed_up_under_load_can_be_restored_to_any_point() {
 #[test]
 fn a_subtree_is_restored_into_a_running_server_and_acls_are_planned_and_undone() {
     let home = Dir::new("subtree");
-    let (data, backup) = (home.path().join("data"), home.path().join("backup"));
+    let data = home.path().join("data");
+    let backup = home.path().join("backup");
     let server = ox::start(&spec(&data)).unwrap();
     let (zk, _events) = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap();
     zk.wait(zk.client().create("/load", None, &[Acl::open()], CreateMode::Persistent)).unwrap();
@@ -276,7 +278,8 @@ fn a_subtree_is_restored_into_a_running_server_and_acls_are_planned_and_undone()
 }
 
 fn check_acl_commands(home: &Dir, at: &str, zk: &Blocking) {
-    let (plan, undo) = (home.path().join("plan"), home.path().join("undo"));
+    let plan = home.path().join("plan");
+    let undo = home.path().join("undo");
     let audit = |more: &[&str]| run(&[&["acl", "audit", "/load", "--server", at], more].concat());
     let (code, said) = audit(&["--plan", path_str(&plan), "--owner", "ip:127.0.0.1"]);
     assert!(code == 1 && said.contains("world-writable"), "{said}");

@@ -31,7 +31,8 @@ fn a_restore_exchanges_data_and_log_directory_together() {
     let zk = connect(&server.address());
     zk.wait(zk.client().create("/load", None, &[Acl::open()], CreateMode::Persistent)).unwrap();
     load(&zk, 0..60);
-    let (seen, point) = (read_tree(&server.address()), zxid(&server));
+    let seen = read_tree(&server.address());
+    let point = zxid(&server);
     load(&zk, 60..80);
     run_ok(&["backup", "--config", path_str(&config), "--to", path_str(&backup), "--all"]);
     let later = read_tree(&server.address());
@@ -102,7 +103,8 @@ fn acl_commands_work_with_kerberos_principals() {
         "kerberos.removeRealmFromPrincipal=true",
     ];
     let file = |name: &str, lines: &[&str]| home.write(name, &(lines.join("\n") + "\n"));
-    let (full, short) = (file("full.cfg", &lines[..4]), file("short.cfg", &lines));
+    let full = file("full.cfg", &lines[..4]);
+    let short = file("short.cfg", &lines);
     let can = |who: &str, what: &str, path: &str, shortened: bool| {
         let rules = if shortened { &short } else { &full };
         run(&["acl", "can", who, what, path, "--server", &at, "--rules", path_str(rules)])
@@ -148,7 +150,8 @@ fn du_reports_the_same_sizes_for_server_directory_and_backup() {
     let home = Dir::new("sizes");
     let [data, backup] = ["data", "backup"].map(|name| home.path().join(name));
     let mut server = ox::start(&spec(&data)).unwrap();
-    let (at, config) = (server.address(), server.config().to_path_buf());
+    let at = server.address();
+    let config = server.config().to_path_buf();
     let zk = connect(&at);
     let create = |path: &str, bytes: usize| {
         let data = vec![b'x'; bytes];

@@ -27,7 +27,9 @@ fn a_data_directory_and_a_plan_of_an_earlier_release_are_served() {
     assert!(!seen.contains_key("/app/n7"), "it was deleted");
     let others = written.nodes.keys().filter(|path| !path.starts_with("/zookeeper") && *path != "/");
     assert_eq!(seen.keys().filter(|path| *path != "/").collect::<Vec<_>>(), others.collect::<Vec<_>>());
-    let (plan, undo, at) = (released().join("acl.plan"), home.path().join("undo"), server.address());
+    let plan = released().join("acl.plan");
+    let undo = home.path().join("undo");
+    let at = server.address();
     run_ok(&["acl", "apply", path_str(&plan), "--undo", path_str(&undo), "--server", &at]);
     assert_eq!(read_tree(&at)["/app/open"].1[0].id.scheme, "ip");
     run_ok(&[

@@ -68,7 +68,8 @@ const DAMAGES: &[Damage] = &[
 
 /// Waits until a write that was issued after this call is acknowledged.
 fn wait_for_progress(load: &Load, group: &Group) {
-    let (from, deadline) = (now(), Instant::now() + TIMEOUT);
+    let from = now();
+    let deadline = Instant::now() + TIMEOUT;
     while load.so_far().gap_after(from).is_none() {
         assert!(Instant::now() < deadline, "no write is acknowledged any more:\n{}", group.logs());
         std::thread::sleep(Duration::from_millis(20));

@@ -166,7 +166,8 @@ fn zookeeper_reads_our_compressed_snapshots() {
         let mut sessions: Vec<(i64, i32)> = start.recovered.sessions.into_iter().collect();
         sessions.sort_unstable();
         let mut cursor = tree.begin_snapshot();
-        let (mut head, mut nodes) = (Vec::new(), Vec::new());
+        let mut head = Vec::new();
+        let mut nodes = Vec::new();
         cursor.encode_head(&sessions, &mut head);
         while tree.snapshot_chunk(&mut cursor, 1000, &mut nodes) {}
         let snap = data.join("version-2");

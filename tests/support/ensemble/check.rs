@@ -71,7 +71,8 @@ fn is_acknowledged_write(op: &Op) -> bool {
 
 /// Checks that no two acknowledged writes have the same zxid, and that no value is written twice.
 fn check_uniqueness(history: &History, faults: &mut Faults) {
-    let (mut zxids, mut texts) = (BTreeMap::new(), BTreeSet::new());
+    let mut zxids = BTreeMap::new();
+    let mut texts = BTreeSet::new();
     for op in history.0.iter().filter(|op| op.writes() || op.act == Act::Create) {
         if op.done() && op.zxid <= 0 {
             faults.push(format!("{} was acknowledged without a transaction", op.value));
@@ -150,7 +151,8 @@ fn check_versions(history: &History, chains: &BTreeMap<&str, Chain<'_>>, faults:
         let seen = history.0.iter().filter(|op| op.writes() && op.unknown() && op.key == *key);
         let seen = seen.filter(|op| values.contains(op.value.as_str())).count() as i64;
         let unseen = lost.get(key).copied().unwrap_or(0) - seen;
-        let (mut before, mut missing) = (None::<(i64, i32)>, 0_i64);
+        let mut before = None::<(i64, i32)>;
+        let mut missing = 0_i64;
         for (zxid, known) in chain {
             let (from, step) = match before {
                 Some((from, version)) => (from, i64::from(known.version) - i64::from(version)),

@@ -180,8 +180,10 @@ impl Worker {
     }
 
     fn op(&self, act: Act, key: String, session: i64) -> Op {
-        let (client, begin) = (self.name(), now());
-        let (value, failure) = (String::new(), String::new());
+        let client = self.name();
+        let begin = now();
+        let value = String::new();
+        let failure = String::new();
         Op { client, session, act, key, value, begin, end: None, zxid: 0, version: 0, failure }
     }
 
@@ -214,7 +216,9 @@ impl Worker {
     /// Creates a znode and returns its czxid. A plain `create` does not return the stat, so without `create2`
     /// it is read separately.
     async fn create(&self, client: &Client, path: &str) -> Result<i64, ClientError> {
-        let (data, open, mode) = (Some(&b"c"[..]), [Acl::open()], CreateMode::Persistent);
+        let data = Some(&b"c"[..]);
+        let open = [Acl::open()];
+        let mode = CreateMode::Persistent;
         if self.plan.create2 {
             return client.create2(path, data, &open, mode).await.map(|(_, stat)| stat.czxid);
         }
@@ -279,8 +283,11 @@ fn session_of(client: &Client) -> i64 {
 async fn record_connects(plan: LoadTask, name: String, client: Client, mut events: Events) {
     while let Some(event) = events.recv().await {
         if event.kind == EventType::None && event.state == KeeperState::SyncConnected {
-            let (begin, session) = (now(), session_of(&client));
-            let (key, value, failure) = (String::new(), String::new(), String::new());
+            let begin = now();
+            let session = session_of(&client);
+            let key = String::new();
+            let value = String::new();
+            let failure = String::new();
             let act = Act::Connected;
             let client = name.clone();
             let end = Some(begin);

@@ -40,7 +40,8 @@ pub struct Plan {
 impl Plan {
     /// Returns a plan with these voters on loopback, without observers, authentication or TLS.
     pub fn of(voters: &[Kind]) -> Plan {
-        let (voters, security) = (voters.to_vec(), Security::PLAIN);
+        let voters = voters.to_vec();
+        let security = Security::PLAIN;
         Plan {
             voters,
             observers: Vec::new(),
@@ -131,7 +132,8 @@ impl Group {
             group.launch(id)?;
         }
         group.lines.pop();
-        let (site, limit) = (first, SETTLE);
+        let site = first;
+        let limit = SETTLE;
         match group.member(site).wait_serving(limit)? {
             Mode::Leader => {}
             mode => return Err(format!("server {first} is {mode:?}:\n{}", group.logs())),
@@ -174,9 +176,11 @@ impl Group {
     /// # Errors
     /// Fails if that server is not installed.
     pub fn launch(&mut self, id: u64) -> Result<(), String> {
-        let (servers, lines) = (self.server_lines(), self.lines.clone());
+        let servers = self.server_lines();
+        let lines = self.lines.clone();
         let at = usize::try_from(id).expect("a small number") - 1;
-        let (site, member) = (&self.site, &mut self.members[at]);
+        let site = &self.site;
+        let member = &mut self.members[at];
         let config = member.write_config(site, &servers, &lines)?;
         member.launch(site, &config)
     }

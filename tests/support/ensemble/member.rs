@@ -239,7 +239,8 @@ impl Member {
     pub fn wait_serving(&mut self, limit: Duration) -> Result<Mode, String> {
         let deadline = Instant::now() + limit;
         loop {
-            let (mode, ended) = (self.mode(), self.process.as_mut().and_then(Process::ended));
+            let mode = self.mode();
+            let ended = self.process.as_mut().and_then(Process::ended);
             if let Some(mut verdict) = self.verdict.take_if(|_| mode.is_some() || ended.is_some()) {
                 verdict.verify(mode.is_some(), &self.log_end());
                 self.verdict = Some(verdict);

@@ -53,7 +53,8 @@ impl Network {
         ip(&["link", "set", &network.bridge, "up"])?;
         for host in (1..=count).filter_map(|host| u8::try_from(host).ok()) {
             let name = format!("ox{tag}-{host}");
-            let (port, inside) = (format!("ov{tag}{host}"), format!("oi{tag}{host}"));
+            let port = format!("ov{tag}{host}");
+            let inside = format!("oi{tag}{host}");
             ip(&["netns", "add", &name])?;
             let address = net(host);
             network.namespaces.push(Namespace {

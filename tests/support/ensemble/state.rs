@@ -83,7 +83,9 @@ impl State {
             && let Some(node) = decode_node(&mut r).map_err(|e| e.to_string())?
         {
             let acl = acls.get(&node.acl).cloned().unwrap_or_else(|| node.acl.to_string());
-            let (czxid, mzxid, mut version) = (node.stat.czxid, node.stat.mzxid, node.stat.version);
+            let czxid = node.stat.czxid;
+            let mzxid = node.stat.mzxid;
+            let mut version = node.stat.version;
             // Each server writes this znode locally when it starts, without a transaction, and it reaches the
             // disk only with the next snapshot. Its data and stat can therefore differ between members and
             // are ignored.

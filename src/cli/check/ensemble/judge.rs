@@ -150,7 +150,8 @@ fn check_serving(
         ))),
     }
     if let Some(members) = members.filter(|m| m.members.len() > servers.len()) {
-        let (asked, all) = (servers.len(), members.members.len());
+        let asked = servers.len();
+        let all = members.members.len();
         lines.push(EnsembleFinding::note(format!(
             "only {asked} of {all} members were queried; list all of them in --against"
         )));
@@ -215,7 +216,8 @@ fn check_synced_followers(
 /// exactly the members of the second site, the same swap is applied here so that it is not reported as a
 /// difference.
 fn with_active_site(settings: &Settings, theirs: &Ensemble, lines: &mut Vec<EnsembleFinding>) -> Ensemble {
-    let (ours, site) = (&settings.quorum.ensemble, &settings.quorum.second_site);
+    let ours = &settings.quorum.ensemble;
+    let site = &settings.quorum.second_site;
     let voters = theirs.members.iter().filter(|(_, member)| member.role == MemberKind::Participant);
     if site.is_empty() || !voters.map(|(id, _)| id).eq(site) {
         return ours.clone();
@@ -391,7 +393,8 @@ fn check_timeouts(settings: &Settings, servers: &[ProbeResult], lines: &mut Vec<
         ("minSessionTimeout", i64::from(settings.session.min_session_timeout)),
         ("maxSessionTimeout", i64::from(settings.session.max_session_timeout)),
     ]);
-    let (mut compared, mut differ) = (0, false);
+    let mut compared = 0;
+    let mut differ = false;
     for seen in servers.iter().filter(|s| !s.conf.is_empty()) {
         compared += 1;
         for (key, here) in &ours {

@@ -200,7 +200,8 @@ mod tests {
     fn packets_are_joined_and_order_is_kept() {
         let mut outbox = MemberOutbox::default();
         let packet = Packet::bare(PacketKind::Commit, Zxid(1));
-        let (a, b) = (LinkId(1), LinkId(2));
+        let a = LinkId(1);
+        let b = LinkId(2);
         outbox.packet(a, &packet);
         outbox.packet(b, &packet);
         outbox.packet(a, &packet);
@@ -224,7 +225,8 @@ mod tests {
     fn items_after_a_snapshot_wait_for_it() {
         let mut outbox = MemberOutbox::default();
         let packet = Packet::bare(PacketKind::Commit, Zxid(1));
-        let (a, b) = (LinkId(1), LinkId(2));
+        let a = LinkId(1);
+        let b = LinkId(2);
         outbox.packet(a, &packet);
         outbox.block(a, Zxid(5));
         outbox.block(b, Zxid(4));

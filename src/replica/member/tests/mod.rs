@@ -122,7 +122,8 @@ fn three_members_elect_write_through_followers_lose_the_leader_and_go_on() {
     let mut cluster = Cluster::new(3, |_| {});
     let leader = cluster.elect();
     assert_eq!(leader, 3, "with equal histories, the highest server id wins");
-    let (mut one, mut three) = (cluster.connect(1), cluster.connect(3));
+    let mut one = cluster.connect(1);
+    let mut three = cluster.connect(3);
     assert_eq!(cluster.create(&mut one, "/a"), Some(0), "through a follower");
     assert_eq!(cluster.create(&mut three, "/b"), Some(0), "at the leader");
     assert_eq!(cluster.create(&mut one, "/b"), Some(-110));

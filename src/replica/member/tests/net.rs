@@ -87,7 +87,8 @@ impl Cluster {
             all.clone().map(|i| format!("server.{i}=h{i}:2888:3888:{}", role(i))).collect();
         let ensemble = Ensemble::parse(&format!("{}\nversion=0", lines.join("\n")), false).unwrap();
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
-        let (servers, disks) = (BTreeMap::new(), BTreeMap::new());
+        let servers = BTreeMap::new();
+        let disks = BTreeMap::new();
         let files = BTreeMap::new();
         let mut cluster = Cluster {
             servers,
@@ -194,7 +195,8 @@ impl Cluster {
 
     /// Delivers messages and executes disk operations until there are none left. No time passes.
     pub fn settle(&mut self) {
-        let (mut moved, mut last) = (true, Vec::new());
+        let mut moved = true;
+        let mut last = Vec::new();
         for step in 0.. {
             assert!(step < 20_000, "the ensemble never becomes idle; the last outputs were: {last:#?}");
             if !std::mem::take(&mut moved) {

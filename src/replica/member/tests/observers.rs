@@ -22,7 +22,8 @@ fn an_observer_learns_from_a_follower_and_its_clients_write_through_it() {
     let through = master(&cluster, 4);
     assert_ne!(through, leader, "the observer is connected to a follower");
     assert_eq!(cluster.servers[&through].member.status().synced_observers, 1);
-    let (mut four, mut other) = (cluster.connect(4), cluster.connect(leader));
+    let mut four = cluster.connect(4);
+    let mut other = cluster.connect(leader);
     assert_eq!(cluster.create(&mut four, "/a"), Some(0));
     assert_eq!(cluster.create(&mut other, "/b"), Some(0));
     assert_eq!(sync(&mut cluster, &mut four), Some(0));

@@ -23,7 +23,8 @@ fn reconfig(
     leaving: &str,
 ) -> Option<(i32, String)> {
     let given = |text: &'static str| Some(text).filter(|t| !t.is_empty()).map(Into::into);
-    let (joining, leaving) = (joining.to_owned().leak(), leaving.to_owned().leak());
+    let joining = joining.to_owned().leak();
+    let leaving = leaving.to_owned().leak();
     let request =
         Asked::Reconfig { joining: given(joining), leaving: given(leaving), members: None, config_id: -1 };
     client.xid += 1;

@@ -45,7 +45,8 @@ pub struct ActiveLimit {
 
 impl ActiveLimit {
     pub(super) fn new(limit: Limit) -> Arc<ActiveLimit> {
-        let (delayed, refused) = (AtomicU64::new(0), AtomicU64::new(0));
+        let delayed = AtomicU64::new(0);
+        let refused = AtomicU64::new(0);
         Arc::new(ActiveLimit { limit, delayed, refused, log_limiters: Default::default() })
     }
 
@@ -58,7 +59,8 @@ impl ActiveLimit {
         {
             return;
         }
-        let (delayed, refused) = (self.delayed.load(Ordering::Relaxed), self.refused.load(Ordering::Relaxed));
+        let delayed = self.delayed.load(Ordering::Relaxed);
+        let refused = self.refused.load(Ordering::Relaxed);
         warn!(limit = self.limit.name, who, delayed, refused, "limit.{}: {what}", self.limit.name);
     }
 }
@@ -110,7 +112,8 @@ pub struct Meter {
 
 impl Meter {
     pub(super) fn new(rule: &Arc<ActiveLimit>, who: String) -> Arc<Meter> {
-        let (rule, connections) = (Arc::clone(rule), AtomicU64::new(0));
+        let rule = Arc::clone(rule);
+        let connections = AtomicU64::new(0);
         Arc::new(Meter { rule, who, connections, used: Mutex::default() })
     }
 
@@ -197,7 +200,8 @@ mod tests {
     #[test]
     fn a_second_is_saved_up_and_then_the_rate_holds() {
         let meter = meter(LimitAllowances { writes: Some(50), ..LimitAllowances::default() });
-        let (write, read) = (Cost { writes: 1, ..Cost::default() }, Cost { reads: 1, ..Cost::default() });
+        let write = Cost { writes: 1, ..Cost::default() };
+        let read = Cost { reads: 1, ..Cost::default() };
         let at = Instant::from_millis;
         assert_eq!(at_once(&meter, &write, at(60_000)), 51);
         assert_eq!(at_once(&meter, &read, at(60_000)), 10_000, "reads are not limited");

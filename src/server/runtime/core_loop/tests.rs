@@ -96,7 +96,8 @@ struct Rig {
 
 impl Rig {
     fn new() -> Rig {
-        let (settings, medium) = (Settings::default(), MemDisk::new());
+        let settings = Settings::default();
+        let medium = MemDisk::new();
         let dirs = Dirs::new(Path::new("/data"), Path::new("/data"));
         medium.create_dir_all(Path::new("/data")).expect("a folder");
         let tree = TreeConfig::default();
@@ -108,7 +109,9 @@ impl Rig {
         let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone());
         let config = ReplicaConfig::standalone(&settings, 1);
         let node = Node::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
-        let (inbox, seen, due) = (Arc::new(Queue::default()), Arc::default(), Arc::default());
+        let inbox = Arc::new(Queue::default());
+        let seen = Arc::default();
+        let due = Arc::default();
         let core = CoreLoop::new(Core {
             machine: Recorder { node, seen: Arc::clone(&seen), due: Arc::clone(&due) },
             inbox: Arc::clone(&inbox),
@@ -207,8 +210,10 @@ impl Wake for SlowWake {
 
 #[test]
 fn many_connections_are_woken_in_order_before_the_loop_finishes() {
-    let (mut rig, woken) = (Rig::new(), Arc::<Mutex<Vec<u64>>>::default());
-    let (crowd, peer) = (0..2 * WOKEN_AT_ONCE as u64, "127.0.0.1:1".parse().expect("an address"));
+    let mut rig = Rig::new();
+    let woken = Arc::<Mutex<Vec<u64>>>::default();
+    let crowd = 0..2 * WOKEN_AT_ONCE as u64;
+    let peer = "127.0.0.1:1".parse().expect("an address");
     let conn = |n| Conn::new(ConnId(n), peer, false, clock::now(), Arc::new(SlowWake(n, Arc::clone(&woken))));
     rig.core.dirty_conns.extend(crowd.clone().map(conn));
     rig.inbox.close();

@@ -115,7 +115,8 @@ fn observers_that_lag_are_informed_later() {
 /// A commit that is read from the log does not name the designated leader.
 #[test]
 fn a_reconfiguration_disconnects_a_lagging_learner() {
-    let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 2, 3], &[9], 0x500000005));
+    let old = quorum(&[1, 2, 3], &[], 0x100);
+    let new = quorum(&[1, 2, 3], &[9], 0x500000005);
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
     rig.leader.set_lag_limits(LagLimits { queue: 2 * ENTRY, gap: 0, ..LagLimits::default() });

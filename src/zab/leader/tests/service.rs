@@ -177,7 +177,8 @@ fn a_hand_over_that_fails_early_changes_nothing() {
 
 #[test]
 fn a_reconfiguration_needs_both_quorums() {
-    let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 4, 5], &[], 0x500000001));
+    let old = quorum(&[1, 2, 3], &[], 0x100);
+    let new = quorum(&[1, 4, 5], &[], 0x500000001);
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
     rig.join(B, PacketKind::FollowerInfo, 4, z(3, 2));
@@ -202,7 +203,8 @@ fn a_reconfiguration_needs_both_quorums() {
 /// Removed servers may be stopped as soon as the reconfiguration is committed.
 #[test]
 fn proposals_after_a_reconfiguration_do_not_wait_for_removed_members() {
-    let (old, new) = (quorum(&[1, 2, 3], &[], 0x100), quorum(&[1, 4, 5], &[], 0x500000001));
+    let old = quorum(&[1, 2, 3], &[], 0x100);
+    let new = quorum(&[1, 4, 5], &[], 0x500000001);
     let mut rig = Rig::with(Quorums::from(old), |c| c.reconfig = true);
     rig.establish(&[(A, 2)]);
     rig.join(B, PacketKind::FollowerInfo, 4, z(3, 2));

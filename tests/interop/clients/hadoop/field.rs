@@ -51,7 +51,8 @@ impl Tools {
     /// # Errors
     /// Fails if the jars are not in the cache or `javac` cannot be run.
     pub fn prepare() -> Result<Tools, String> {
-        let (hadoop, hbase) = (cache::jars("hadoop-3.4.1")?, cache::jars("hbase-2.5.11")?);
+        let hadoop = cache::jars("hadoop-3.4.1")?;
+        let hbase = cache::jars("hbase-2.5.11")?;
         let kafka = cache::jars("kafka-3.9.1")?;
         let tools = Tools {
             classes: Dir::new("hadoop"),
@@ -116,13 +117,15 @@ impl<'a> Testbed<'a> {
         }
         group.wait_all()?;
         let realm = group.site.realm().ok_or("no realm")?;
-        let (mut keytabs, mut caches) = (BTreeMap::new(), BTreeMap::new());
+        let mut keytabs = BTreeMap::new();
+        let mut caches = BTreeMap::new();
         for (who, principal) in PRINCIPALS {
             let keytab = realm.keytab(&[principal])?;
             caches.insert(who, realm.kinit_keytab(principal, &keytab, &[])?);
             keytabs.insert(who, keytab);
         }
-        let (dir, notes) = (Dir::new("field"), Vec::new());
+        let dir = Dir::new("field");
+        let notes = Vec::new();
         Ok(Testbed { group, mode: way, tools, dir, kind, secure_ports: secure, keytabs, caches, notes })
     }
 
@@ -206,7 +209,8 @@ impl<'a> Testbed<'a> {
     /// Runs one `oxkeeper shell` command as the user `who`, and returns its output without the connection
     /// messages.
     pub fn run_shell(&self, who: &str, words: &[&str]) -> String {
-        let (servers, keytab) = (self.group.addresses().join(","), self.keytab(who).display().to_string());
+        let servers = self.group.addresses().join(",");
+        let keytab = self.keytab(who).display().to_string();
         let principal = Self::principal(who);
         let login = ["--keytab", &keytab, "--principal", &principal];
         let mut command = ox::command(&["shell", "-server", &servers, "-waitforconnection"]);

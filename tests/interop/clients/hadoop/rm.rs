@@ -140,7 +140,8 @@ fn store(rm: &mut Actor, key: u32, all: &str) {
 /// Checks that another principal is denied access, and that the `yarn` principal cannot change the store
 /// unless it is the active ResourceManager.
 fn check_access_denied(field: &mut Testbed<'_>) {
-    let (lock, child) = (format!("{STORE}/RM_ZK_FENCING_LOCK"), format!("{STORE}/RMAppRoot/x"));
+    let lock = format!("{STORE}/RM_ZK_FENCING_LOCK");
+    let child = format!("{STORE}/RMAppRoot/x");
     for words in [
         &["get", STORE][..],
         &["ls", STORE],

@@ -46,7 +46,8 @@ fn c_client(field: &mut Testbed<'_>, servers: &str) {
         Err(why) => return skip::not_run("C client at the secure ensemble", &why),
     };
     let site = &field.group.site;
-    let (password, own) = (field.dir.write("no-password", "x"), field.dir.path().join("of-c-client"));
+    let password = field.dir.write("no-password", "x");
+    let own = field.dir.path().join("of-c-client");
     let keytab = site.client_keytab().expect("clients log in");
     let run = |mechanism: &str, keytab: &std::path::Path| {
         let mut command = Command::new(&login);
@@ -57,7 +58,8 @@ fn c_client(field: &mut Testbed<'_>, servers: &str) {
             process::run(command, None, super::actor::LIMIT).unwrap_or_else(|why| panic!("{why}"));
         output.lines().last().unwrap_or_default().to_owned()
     };
-    let (with, without) = (run("GSSAPI", &keytab), run("-", &keytab));
+    let with = run("GSSAPI", &keytab);
+    let without = run("-", &keytab);
     assert_eq!(with, format!("in as {USER}"));
     assert!(without.starts_with("refused"), "{without}");
     field.note("C client with a login", &with);
