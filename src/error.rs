@@ -83,7 +83,8 @@ impl Code {
 
 impl Code {
     /// Returns the meaning of the code and the recommended remedy, for `docs/errors.md`.
-    pub const fn explained(self) -> (&'static str, &'static str) {
+    #[cfg(test)]
+    pub(crate) const fn explained(self) -> (&'static str, &'static str) {
         match self {
             Code::Ok => ("the request succeeded", "nothing"),
             Code::SystemError => ("the server's disk is nearly full or has failed", "check the server's log"),
@@ -200,7 +201,7 @@ impl Code {
 }
 
 /// Every code, in descending order of number.
-pub const ALL: &[Code] = &[
+pub(crate) const ALL: &[Code] = &[
     Code::Ok,
     Code::SystemError,
     Code::RuntimeInconsistency,
@@ -290,14 +291,15 @@ pub enum ExitCode {
 
 impl ExitCode {
     /// Returns the numeric exit status.
-    pub const fn number(self) -> i32 {
+    pub(crate) const fn number(self) -> i32 {
         self as i32
     }
 }
 
 impl ExitCode {
     /// Every exit code.
-    pub const ALL: [ExitCode; 9] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [ExitCode; 9] = [
         ExitCode::Finished,
         ExitCode::Unexpected,
         ExitCode::Invocation,
@@ -310,7 +312,8 @@ impl ExitCode {
     ];
 
     /// Returns the meaning of the exit status and the recommended remedy, for `docs/errors.md`.
-    pub const fn explained(self) -> (&'static str, &'static str) {
+    #[cfg(test)]
+    pub(crate) const fn explained(self) -> (&'static str, &'static str) {
         match self {
             ExitCode::Finished => ("the server stopped normally", "nothing"),
             ExitCode::Unexpected => (

@@ -26,6 +26,11 @@
 //! * Code below L4 does not directly access clocks, files, threads, sockets or sources of randomness.
 //! * Code below L4 is deterministic: the same inputs produce the same outputs, byte for byte.
 
+// An item is `pub` only if the binary or a test program needs it, so that the compiler finds unused code.
+#![warn(unreachable_pub)]
+// This documentation is for contributors, and is built with `--document-private-items`.
+#![allow(rustdoc::private_intra_doc_links)]
+
 pub mod error;
 pub mod limits;
 pub mod types;

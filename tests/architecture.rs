@@ -232,7 +232,7 @@ fn assert_no_problems(problems: &[String]) {
 fn import_table_lists_exactly_the_modules_of_the_crate() {
     let lib = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/lib.rs")).expect("lib.rs");
     let mut modules: Vec<&str> =
-        lib.lines().filter_map(|l| l.strip_prefix("pub mod ")?.strip_suffix(';')).collect();
+        production_lines(&lib).into_iter().filter_map(|(_, line)| declared_module(line)).collect();
     modules.sort_unstable();
     let mut rows: Vec<&str> = ALLOWED.iter().map(|(module, _)| *module).collect();
     rows.sort_unstable();

@@ -30,7 +30,7 @@ use crate::types::{ServerRole, Usage};
 const DIGEST_VERSION: i32 = 2;
 
 /// Completes a response by appending the `command` and `error` fields, unless `data` already has them.
-pub fn finish(command: &str, mut data: JsonObject, error: Option<&str>) -> JsonObject {
+pub(crate) fn finish(command: &str, mut data: JsonObject, error: Option<&str>) -> JsonObject {
     if !data.contains("command") {
         data.push("command", command);
     }
@@ -41,14 +41,14 @@ pub fn finish(command: &str, mut data: JsonObject, error: Option<&str>) -> JsonO
 }
 
 /// Returns the response to an unknown command name.
-pub fn unknown(name: &str) -> JsonObject {
+pub(crate) fn unknown(name: &str) -> JsonObject {
     finish(name, JsonObject::new(), Some(&format!("Unknown command: {name}")))
 }
 
 /// Returns an error response if `command` requires a serving server and this server is not serving.
 ///
 /// `asked_as` is the name or alias that the client used. The response repeats it.
-pub fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -> Option<JsonObject> {
+pub(crate) fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -> Option<JsonObject> {
     let refuses = command.needs_serving() && !source.serving();
     refuses.then(|| finish(asked_as, JsonObject::new(), Some(NOT_SERVING)))
 }
@@ -57,7 +57,7 @@ pub fn not_serving(command: Command, asked_as: &str, source: &dyn AdminSource) -
 ///
 /// `parameter` looks up a query parameter of the request. The caller must handle `snapshot`, `restore` and
 /// `shed_connections` itself; this function does nothing for them.
-pub fn answer(
+pub(crate) fn answer(
     command: Command,
     parameter: &dyn Fn(&str) -> Option<String>,
     source: &dyn AdminSource,

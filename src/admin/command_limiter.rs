@@ -19,7 +19,7 @@ const RATE: Rate = Rate::new(FOUR_LETTER_PER_SECOND, FOUR_LETTER_BURST);
 
 /// Decides whether an expensive command may run.
 #[derive(Debug, Default)]
-pub struct CommandLimiter {
+pub(crate) struct CommandLimiter {
     bucket: Mutex<TokenBucket>,
     /// Number of permits that have not been dropped yet.
     running: Arc<AtomicUsize>,
@@ -28,7 +28,7 @@ pub struct CommandLimiter {
 /// Permission to run one expensive command. Hold it until the response has been sent; dropping it frees the
 /// slot for another command.
 #[derive(Debug)]
-pub struct CommandPermit(Arc<AtomicUsize>);
+pub(crate) struct CommandPermit(Arc<AtomicUsize>);
 
 impl Drop for CommandPermit {
     fn drop(&mut self) {
@@ -39,7 +39,7 @@ impl Drop for CommandPermit {
 impl CommandLimiter {
     /// Returns a permit for one expensive command, or `None` if the concurrency limit or the rate limit has
     /// been reached.
-    pub fn admit(&self, now: Instant) -> Option<CommandPermit> {
+    pub(crate) fn admit(&self, now: Instant) -> Option<CommandPermit> {
         let take = |n: usize| (n < FOUR_LETTER_AT_ONCE).then_some(n + 1);
         self.running.fetch_update(AcqRel, Relaxed, take).ok()?;
         // Create the permit before checking the bucket. If the bucket is empty, the permit is dropped,

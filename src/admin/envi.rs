@@ -7,7 +7,7 @@ use crate::types::process::EnvironmentFacts;
 use crate::types::version::FULL_VERSION;
 
 /// The placeholder for an unknown value.
-pub const NOT_AVAILABLE: &str = "<NA>";
+pub(crate) const NOT_AVAILABLE: &str = "<NA>";
 
 /// Returns the CPU architecture under the name that Java uses in `os.arch`.
 fn architecture() -> &'static str {
@@ -23,7 +23,7 @@ fn architecture() -> &'static str {
 ///
 /// ZooKeeper's `os.memory.*` keys describe the Java heap. Here, `os.memory.max` is the memory limit of the
 /// process and `os.memory.total` is its resident memory.
-pub fn environment(facts: &EnvironmentFacts) -> Vec<(&'static str, String)> {
+pub(crate) fn environment(facts: &EnvironmentFacts) -> Vec<(&'static str, String)> {
     let known = |fact: &Option<String>| fact.clone().unwrap_or_else(|| NOT_AVAILABLE.to_owned());
     let absent = || NOT_AVAILABLE.to_owned();
     let megabytes = |bytes: Option<u64>| match bytes {

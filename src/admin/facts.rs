@@ -12,7 +12,7 @@ use crate::types::{ServerId, Subtree, Usage, Zxid};
 
 /// The size of a subtree and of its largest parts, for the `usage` command and the console.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct UsageFacts {
+pub(crate) struct UsageFacts {
     /// Total usage of the requested znode and all of its descendants.
     pub total: Usage,
     /// The largest subtrees below the requested znode, largest first.
@@ -28,7 +28,7 @@ pub struct UsageFacts {
 
 /// This server's position in its ensemble.
 #[derive(Debug, Clone, PartialEq)]
-pub struct MemberFacts {
+pub(crate) struct MemberFacts {
     /// This server's ID.
     pub me: ServerId,
     /// The ID of the leader, which may be this server. It is `None` during an election.
@@ -43,14 +43,14 @@ pub struct MemberFacts {
 
 impl MemberFacts {
     /// Returns whether this server is the leader.
-    pub fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.leader == Some(self.me)
     }
 }
 
 /// An observer that is connected to this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ObserverRow {
+pub(crate) struct ObserverRow {
     /// The remote address of the observer's connection, if it is known.
     pub address: Option<SocketAddr>,
     /// The observer's server ID.
@@ -66,7 +66,7 @@ pub struct ObserverRow {
 }
 
 /// Provides the server state for HTTP admin commands.
-pub trait AdminSource: StatusSource {
+pub(crate) trait AdminSource: StatusSource {
     /// Visits the connections of the TLS port, for `connections` and `stats`. [`StatusSource::connections`]
     /// visits those of the plaintext port.
     fn secure_connections(&self, visit: ConnectionVisitor<'_>);

@@ -23,14 +23,14 @@ use crate::types::version::FULL_VERSION;
 use crate::types::{Instant, ServerRole};
 
 /// ZooKeeper's message for a server that is not serving requests.
-pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
+pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// ZooKeeper's initial trace mask, which selects client requests, server packets, sessions and warnings.
-pub const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
+pub(crate) const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
 
 /// The response to a four-letter word. The server closes the connection after sending it.
 #[derive(Debug)]
-pub struct WordResponse {
+pub(crate) struct WordResponse {
     /// The text to send, which may be empty.
     pub text: String,
     /// The limiter's permit, if the word is expensive. The caller must hold it until the text has been sent,
@@ -41,7 +41,7 @@ pub struct WordResponse {
 /// The handler for four-letter words. It holds the whitelist, the limiter for expensive words and the trace
 /// mask.
 #[derive(Debug)]
-pub struct FourLetterWords {
+pub(crate) struct FourLetterWords {
     whitelist: AtomicU32,
     limiter: CommandLimiter,
     trace_mask: AtomicI64,
@@ -49,32 +49,32 @@ pub struct FourLetterWords {
 
 impl FourLetterWords {
     /// Creates a handler that accepts the words in `whitelist`.
-    pub fn new(whitelist: Whitelist) -> Self {
+    pub(crate) fn new(whitelist: Whitelist) -> Self {
         let whitelist = AtomicU32::new(whitelist.bits());
         let limiter = CommandLimiter::default();
         Self { whitelist, limiter, trace_mask: AtomicI64::new(DEFAULT_TRACE_MASK) }
     }
 
     /// Replaces the whitelist.
-    pub fn set_whitelist(&self, whitelist: Whitelist) {
+    pub(crate) fn set_whitelist(&self, whitelist: Whitelist) {
         self.whitelist.store(whitelist.bits(), Relaxed);
     }
 
     /// Returns whether `word` is in the whitelist.
-    pub fn allows(&self, word: Word) -> bool {
+    pub(crate) fn allows(&self, word: Word) -> bool {
         Whitelist::from_bits(self.whitelist.load(Relaxed)).allows(word)
     }
 
     /// Returns the number of bytes that the caller must read after `word`. This is 8 for `stmk` if it is in
     /// the whitelist, and 0 otherwise.
-    pub fn argument_len(&self, word: Word) -> usize {
+    pub(crate) fn argument_len(&self, word: Word) -> usize {
         if self.allows(word) { word.argument_len() } else { 0 }
     }
 
     /// Runs `word` and returns its response. `argument` holds the bytes that followed the word.
     ///
     /// This call may block while it waits for the server's threads.
-    pub fn answer(
+    pub(crate) fn answer(
         &self,
         word: Word,
         argument: &[u8],
@@ -113,17 +113,17 @@ impl FourLetterWords {
     }
 
     /// Sets the trace mask.
-    pub fn store_trace_mask(&self, mask: i64) {
+    pub(crate) fn store_trace_mask(&self, mask: i64) {
         self.trace_mask.store(mask, Relaxed);
     }
 
     /// Returns the limiter that expensive four-letter words and expensive admin commands share.
-    pub fn limiter(&self) -> &CommandLimiter {
+    pub(crate) fn limiter(&self) -> &CommandLimiter {
         &self.limiter
     }
 
     /// Returns the trace mask. It is stored only so that `gtmk` can report it, and has no effect on logging.
-    pub fn trace_mask(&self) -> i64 {
+    pub(crate) fn trace_mask(&self) -> i64 {
         self.trace_mask.load(Relaxed)
     }
 }
@@ -131,7 +131,7 @@ impl FourLetterWords {
 /// Returns the response text for `word`, without checking the whitelist or the limiter.
 ///
 /// The text is at most `limit` bytes long, plus one final line if it had to be truncated.
-pub fn render(word: Word, source: &dyn StatusSource, limit: usize) -> String {
+pub(crate) fn render(word: Word, source: &dyn StatusSource, limit: usize) -> String {
     if word.needs_serving() && !source.serving() {
         // ZooKeeper ends this message with a newline for every word except `hash`.
         let end = if word == Word::Hash { "" } else { "\n" };

@@ -19,16 +19,16 @@ use crate::types::text::is_control;
 
 /// A JSON object whose fields keep their insertion order.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct JsonObject(Vec<(String, Fragment)>);
+pub(crate) struct JsonObject(Vec<(String, Fragment)>);
 
 impl JsonObject {
     /// Creates an empty object.
-    pub fn new() -> JsonObject {
+    pub(crate) fn new() -> JsonObject {
         JsonObject::default()
     }
 
     /// Appends a field. If the field already exists, it keeps its position and its value is replaced.
-    pub fn put(&mut self, name: impl Into<String>, value: impl Serialize) {
+    pub(crate) fn put(&mut self, name: impl Into<String>, value: impl Serialize) {
         let name = name.into();
         match self.0.iter_mut().find(|(existing, _)| *existing == name) {
             Some((_, old)) => *old = Fragment(print(&value)),
@@ -38,19 +38,19 @@ impl JsonObject {
 
     /// Appends a field without checking for a duplicate name. This avoids the linear search of `put`, which
     /// matters for objects with many fields.
-    pub fn push(&mut self, name: impl Into<String>, value: impl Serialize) {
+    pub(crate) fn push(&mut self, name: impl Into<String>, value: impl Serialize) {
         self.0.push((name.into(), Fragment(print(&value))));
     }
 
     /// Sets a field like `put` and returns the object, so that calls can be chained.
     #[must_use]
-    pub fn with(mut self, name: &str, value: impl Serialize) -> JsonObject {
+    pub(crate) fn with(mut self, name: &str, value: impl Serialize) -> JsonObject {
         self.put(name, value);
         self
     }
 
     /// Returns whether the object has a field with this name.
-    pub fn contains(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|(existing, _)| existing == name)
     }
 }
@@ -64,7 +64,7 @@ impl Serialize for JsonObject {
 /// A number that may be `NaN` or infinite. It is printed as in Java, whereas a plain `f64` that is not finite
 /// becomes `null`.
 #[derive(Debug, Clone, Copy)]
-pub struct JavaDouble(pub f64);
+pub(crate) struct JavaDouble(pub f64);
 
 impl Serialize for JavaDouble {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -86,7 +86,7 @@ impl Serialize for Fragment {
 }
 
 /// Serializes a value to pretty-printed JSON.
-pub fn print(value: &impl Serialize) -> String {
+pub(crate) fn print(value: &impl Serialize) -> String {
     let mut text = Vec::new();
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, JacksonFormatter::default());
     value.serialize(&mut serializer).expect("a response has only plain values and string keys");

@@ -33,26 +33,28 @@
 //! * The memory that commands use is bounded: each response has a maximum size, and only a limited number of
 //!   expensive commands run at the same time.
 
-pub mod answers;
-pub mod command;
-pub mod command_limiter;
+pub(crate) mod answers;
+pub(crate) mod command;
+pub(crate) mod command_limiter;
 pub mod console;
-pub mod envi;
-pub mod facts;
-pub mod fourlw;
+pub(crate) mod envi;
+pub(crate) mod facts;
+pub(crate) mod fourlw;
 #[cfg(test)]
 mod golden;
-pub mod json;
+pub(crate) mod json;
 mod lists;
 mod members;
-pub mod status;
-pub mod text;
-pub mod word;
+pub(crate) mod status;
+pub(crate) mod text;
+pub(crate) mod word;
 
 pub use command::Command;
-pub use facts::{AdminSource, MemberFacts, ObserverRow, UsageFacts};
-pub use fourlw::{FourLetterWords, WordResponse, render};
-pub use status::{
+pub(crate) use facts::{AdminSource, MemberFacts, ObserverRow, UsageFacts};
+#[cfg(test)]
+pub(crate) use fourlw::render;
+pub(crate) use fourlw::{FourLetterWords, WordResponse};
+pub(crate) use status::{
     ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
     ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, QuorumConf, ServerStatus, SessionsStatus,
     StatusSource,

@@ -13,7 +13,7 @@ use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The values that `srvr` and `stat` print.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ServerStatus {
+pub(crate) struct ServerStatus {
     /// The server's current role.
     pub mode: ServerRole,
     /// Minimum request latency, in milliseconds.
@@ -41,7 +41,7 @@ pub struct ServerStatus {
 impl ServerStatus {
     /// Creates a status with the latencies and packet counts from `stats`. The caller must fill in the other
     /// fields, which start at zero.
-    pub fn from_stats(mode: ServerRole, stats: &ServerStats) -> Self {
+    pub(crate) fn from_stats(mode: ServerRole, stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         Self {
             mode,
@@ -61,7 +61,7 @@ impl ServerStatus {
 
 /// The values that `conf` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfStatus {
+pub(crate) struct ConfStatus {
     /// The plaintext client port, or -1 if there is none.
     pub client_port: i32,
     /// The TLS client port, or -1 if there is none.
@@ -90,7 +90,7 @@ pub struct ConfStatus {
 
 /// The additional values that `conf` prints on a member of an ensemble.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct QuorumConf {
+pub(crate) struct QuorumConf {
     /// The value of `initLimit`, in ticks.
     pub init_limit: i32,
     /// The value of `syncLimit`, in ticks.
@@ -110,7 +110,7 @@ pub struct QuorumConf {
 
 /// The sizes of the data directories in bytes, including space that is preallocated in files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct DirSizes {
+pub(crate) struct DirSizes {
     /// Size of the snapshot directory.
     pub data: u64,
     /// Size of the transaction log directory.
@@ -119,7 +119,7 @@ pub struct DirSizes {
 
 /// A client connection, as listed by `cons` and `stat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConnectionRow {
+pub(crate) struct ConnectionRow {
     /// The client's address.
     pub peer: SocketAddr,
     /// A bit mask like the interest set of a Java NIO selection key: 1 if the server is reading from the
@@ -138,7 +138,7 @@ pub struct ConnectionRow {
 
 /// The session details that `cons` prints for a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConnectionSession {
+pub(crate) struct ConnectionSession {
     pub id: SessionId,
     /// ZooKeeper's abbreviation for the last operation, such as `GETD`, or `NA` if there has been none.
     pub last_operation: &'static str,
@@ -164,7 +164,7 @@ pub struct ConnectionSession {
 
 /// Sessions or connections grouped by expiry time, like the contents of ZooKeeper's `ExpiryQueue`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExpiryBuckets<T> {
+pub(crate) struct ExpiryBuckets<T> {
     /// Each expiry time, in milliseconds since the Unix epoch, with the elements that expire then. The
     /// buckets are sorted by time.
     pub buckets: Vec<(i64, Vec<T>)>,
@@ -179,7 +179,7 @@ impl<T> Default for ExpiryBuckets<T> {
 impl<T> ExpiryBuckets<T> {
     /// Groups elements by expiry time. Each item pairs that time, in milliseconds since the Unix epoch, with
     /// an element.
-    pub fn group(elements: impl IntoIterator<Item = (i64, T)>) -> Self {
+    pub(crate) fn group(elements: impl IntoIterator<Item = (i64, T)>) -> Self {
         let mut buckets = std::collections::BTreeMap::<i64, Vec<T>>::new();
         for (time, element) in elements {
             buckets.entry(time).or_default().push(element);
@@ -188,19 +188,14 @@ impl<T> ExpiryBuckets<T> {
     }
 
     /// Returns the total number of elements in all buckets.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.buckets.iter().map(|(_, elements)| elements.len()).sum()
-    }
-
-    /// Returns whether all buckets are empty.
-    pub fn is_empty(&self) -> bool {
-        self.buckets.iter().all(|(_, elements)| elements.is_empty())
     }
 }
 
 /// The sessions that `dump` lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SessionsStatus {
+pub(crate) enum SessionsStatus {
     /// The sessions on a leader or a standalone server, which tracks the expiry of all global sessions.
     Tracker {
         /// The local sessions, or `None` if local sessions are disabled.
@@ -219,7 +214,7 @@ pub enum SessionsStatus {
 
 /// The values that `wchs` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct DataWatchCounts {
+pub(crate) struct DataWatchCounts {
     /// Number of connections that have data watches.
     pub connections: usize,
     /// Number of paths that have data watches.
@@ -230,7 +225,7 @@ pub struct DataWatchCounts {
 
 /// The values that `mntr` prints before the metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MonitorStatus {
+pub(crate) struct MonitorStatus {
     /// The server's current role.
     pub mode: ServerRole,
     /// The role and the ZAB phase, such as `leading - broadcast`. Only members of an ensemble report it.
@@ -243,22 +238,22 @@ pub struct MonitorStatus {
 /// An element of a flattened list, in which each session is followed by its paths or each path is followed by
 /// its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ListItem<'a> {
+pub(crate) enum ListItem<'a> {
     Session(SessionId),
     Path(&'a str),
 }
 
 /// A callback that receives one connection at a time. It returns `Break` to stop the iteration.
-pub type ConnectionVisitor<'a> = &'a mut dyn FnMut(&ConnectionRow) -> ControlFlow<()>;
+pub(crate) type ConnectionVisitor<'a> = &'a mut dyn FnMut(&ConnectionRow) -> ControlFlow<()>;
 
 /// A callback that receives one session or path at a time. It returns `Break` to stop the iteration.
-pub type ItemVisitor<'a> = &'a mut dyn FnMut(ListItem<'_>) -> ControlFlow<()>;
+pub(crate) type ItemVisitor<'a> = &'a mut dyn FnMut(ListItem<'_>) -> ControlFlow<()>;
 
 /// Provides the server state for four-letter words and admin commands.
 ///
 /// A method may block while it waits for the server's threads, so commands must run on a thread that is
 /// allowed to block.
-pub trait StatusSource {
+pub(crate) trait StatusSource {
     /// Returns whether the server is currently serving requests.
     fn serving(&self) -> bool;
     /// Returns the role and the statistics, for `srvr`, `stat` and `isro`.

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 /// A response that is being built. Once a part does not fit, that part and all later ones are dropped.
 #[derive(Debug)]
-pub struct BoundedText {
+pub(crate) struct BoundedText {
     text: String,
     limit: usize,
     truncated: bool,
@@ -13,13 +13,13 @@ pub struct BoundedText {
 
 impl BoundedText {
     /// Creates an empty buffer that holds at most `limit` bytes.
-    pub fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self { text: String::new(), limit, truncated: false }
     }
 
     /// Appends `part` if all of it fits. Otherwise returns `Break`, as does every later call, so that the
     /// response has no gaps.
-    pub fn append(&mut self, part: fmt::Arguments<'_>) -> ControlFlow<()> {
+    pub(crate) fn append(&mut self, part: fmt::Arguments<'_>) -> ControlFlow<()> {
         if self.truncated {
             return ControlFlow::Break(());
         }
@@ -35,7 +35,7 @@ impl BoundedText {
     }
 
     /// Returns the text. If anything was dropped, a final line says so; that line may exceed the limit.
-    pub fn finish(mut self) -> String {
+    pub(crate) fn finish(mut self) -> String {
         if self.truncated {
             let note = format!("(cut here: the answer is longer than {} bytes)\n", self.limit);
             self.text.push_str(&note);

@@ -68,12 +68,12 @@ impl Word {
     }
 
     /// Returns whether the word is available only while the server is serving requests.
-    pub fn needs_serving(self) -> bool {
+    pub(crate) fn needs_serving(self) -> bool {
         !matches!(self, Word::Ruok | Word::Gtmk | Word::Stmk | Word::Envi | Word::Isro | Word::TelnetClose)
     }
 
     /// Returns the access rule for this word.
-    pub const fn rule(self) -> WordRule {
+    pub(crate) const fn rule(self) -> WordRule {
         match self {
             // The start script depends on `srvr`.
             Word::Srvr => WordRule::Everybody,
@@ -95,7 +95,7 @@ impl Word {
     }
 
     /// Returns whether the word is subject to the rate and concurrency limits.
-    pub fn is_expensive(self) -> bool {
+    pub(crate) fn is_expensive(self) -> bool {
         self.rule() == WordRule::ListedAndLimited
     }
 }

@@ -37,7 +37,7 @@ impl ChainLink {
 
     /// Parses `<number>:<hash>`. Only the exact form that `Display` writes is accepted: the number has no
     /// leading zeros, and the hash is in lower-case hexadecimal.
-    pub fn parse(text: &str) -> Option<ChainLink> {
+    pub(crate) fn parse(text: &str) -> Option<ChainLink> {
         let (number, hash) = text.split_once(':')?;
         let plain = number.bytes().all(|b| b.is_ascii_digit()) && (number == "0" || !number.starts_with('0'));
         // Check every digit here, because `from_str_radix` accepts a sign. The hash does not cover its own
@@ -101,7 +101,7 @@ pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut ChainL
 
 /// A line of an audit file, split into the record and its link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChainedLine<'a> {
+pub(crate) struct ChainedLine<'a> {
     /// The record without its `chain` field. A JSON record also lacks its closing brace.
     pub record: &'a str,
     /// The link that is written in the line. It has not been verified.
@@ -113,7 +113,7 @@ pub struct ChainedLine<'a> {
 impl<'a> ChainedLine<'a> {
     /// Parses a line without its newline. Returns `None` if it is not valid UTF-8 or does not end with a
     /// `chain` field.
-    pub fn parse(line: &'a [u8]) -> Option<ChainedLine<'a>> {
+    pub(crate) fn parse(line: &'a [u8]) -> Option<ChainedLine<'a>> {
         let line = std::str::from_utf8(line).ok()?;
         // Parse backwards from the end of the line, where the format is fixed. The content of the record then
         // cannot affect the result.
@@ -131,17 +131,17 @@ impl<'a> ChainedLine<'a> {
     }
 
     /// Computes the link that this line must have if it follows `last`.
-    pub fn expected_link(&self, last: &ChainLink) -> ChainLink {
+    pub(crate) fn expected_link(&self, last: &ChainLink) -> ChainLink {
         last.successor(self.hashed_text.as_bytes())
     }
 
     /// Returns whether this line is unmodified and directly follows `last`.
-    pub fn follows(&self, last: &ChainLink) -> bool {
+    pub(crate) fn follows(&self, last: &ChainLink) -> bool {
         self.expected_link(last) == self.link
     }
 
     /// Returns the value of a field, without unescaping it.
-    pub fn value(&self, key: &str) -> Option<&'a str> {
+    pub(crate) fn value(&self, key: &str) -> Option<&'a str> {
         RecordFields::of(self.record).value(key)
     }
 }

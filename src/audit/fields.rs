@@ -11,14 +11,14 @@ const TIMESTAMP_LEN: usize = 23;
 
 /// A view of the fields of one record. The record may or may not include its `chain` field.
 #[derive(Clone, Copy, Debug)]
-pub struct RecordFields<'a> {
+pub(crate) struct RecordFields<'a> {
     layout: Layout,
     record: &'a str,
 }
 
 impl<'a> RecordFields<'a> {
     /// Wraps a record and detects its layout.
-    pub fn of(record: &'a str) -> RecordFields<'a> {
+    pub(crate) fn of(record: &'a str) -> RecordFields<'a> {
         let layout = if record.starts_with('{') {
             Layout::Json
         } else if record.get(TIMESTAMP_LEN..).is_some_and(|rest| rest.starts_with(" | ")) {
@@ -29,13 +29,13 @@ impl<'a> RecordFields<'a> {
         RecordFields { layout, record }
     }
 
-    pub fn layout(self) -> Layout {
+    pub(crate) fn layout(self) -> Layout {
         self.layout
     }
 
     /// Returns the record's timestamp in UTC. All layouts yield the format `2026-12-21 20:55:00,619`, so
     /// timestamps can be compared as strings.
-    pub fn time(self) -> Option<String> {
+    pub(crate) fn time(self) -> Option<String> {
         match self.layout {
             Layout::Json => {
                 Some(self.value("time")?.get(..TIMESTAMP_LEN)?.replace('T', " ").replace('.', ","))
@@ -46,7 +46,7 @@ impl<'a> RecordFields<'a> {
 
     /// Returns the value of the first field named `key`, without unescaping it. A JSON value is cut off at
     /// its first quotation mark, even if that is escaped.
-    pub fn value(self, key: &str) -> Option<&'a str> {
+    pub(crate) fn value(self, key: &str) -> Option<&'a str> {
         if self.layout != Layout::Json {
             return self.pairs().find(|(name, _)| *name == key).map(|(_, value)| value);
         }
@@ -55,7 +55,7 @@ impl<'a> RecordFields<'a> {
     }
 
     /// Returns the keys and the escaped values of a record. Only the `java` and `mrs` layouts are supported.
-    pub fn pairs(self) -> impl Iterator<Item = (&'a str, &'a str)> {
+    pub(crate) fn pairs(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let (logger, separator) = match self.layout {
             Layout::Mrs => (" | audit | ", '?'),
             Layout::Java | Layout::Json => (" audit.Slf4jAuditLogger: ", '\t'),

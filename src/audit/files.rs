@@ -39,7 +39,7 @@ const CHAIN_FIELD_BYTES: usize = 96;
 
 /// The location, layout and rotation settings of the audit files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FilesConfig {
+pub(crate) struct FilesConfig {
     /// The path of the current file. The names of the other files are derived from it.
     pub path: PathBuf,
     /// The layout of the records that this module writes itself, such as the header of a file.
@@ -52,7 +52,7 @@ pub struct FilesConfig {
 
 /// The writer of one chain of audit files.
 #[derive(Debug)]
-pub struct AuditFiles {
+pub(crate) struct AuditFiles {
     config: FilesConfig,
     /// The current file. `None` during a rotation, and after a failed rotation until the next attempt
     /// succeeds.
@@ -92,7 +92,7 @@ impl AuditFiles {
     /// # Errors
     ///
     /// Fails if a file cannot be read or written. The error message includes the path.
-    pub fn open(config: FilesConfig) -> io::Result<AuditFiles> {
+    pub(crate) fn open(config: FilesConfig) -> io::Result<AuditFiles> {
         AuditFiles::open_with(config, Retention::Fair { usage: UsageByCause::default(), kept: None })
     }
 
@@ -115,7 +115,7 @@ impl AuditFiles {
     }
 
     /// Returns the link of the last record written.
-    pub fn last_link(&self) -> ChainLink {
+    pub(crate) fn last_link(&self) -> ChainLink {
         self.last
     }
 
@@ -126,7 +126,7 @@ impl AuditFiles {
     ///
     /// Fails on an I/O error. The records that remain in the queue were not written, so the caller can retry
     /// with them.
-    pub fn append(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
+    pub(crate) fn append(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
         // An earlier rotation failed before it could start the new file.
         if self.file.is_none() {
             self.start_new_file()?;
@@ -175,7 +175,7 @@ impl AuditFiles {
     /// # Errors
     ///
     /// Fails on an I/O error.
-    pub fn sync(&self) -> io::Result<()> {
+    pub(crate) fn sync(&self) -> io::Result<()> {
         self.file.as_ref().map_or(Ok(()), File::sync_data)
     }
 
@@ -502,7 +502,7 @@ pub(super) fn kept_path(path: &Path) -> PathBuf {
 }
 
 /// Returns `<path>.head`, the file that stores the last link written.
-pub fn head_path(path: &Path) -> PathBuf {
+pub(crate) fn head_path(path: &Path) -> PathBuf {
     with_suffix(path, "head")
 }
 

@@ -31,7 +31,7 @@ pub enum Layout {
 
 impl Layout {
     /// Parses a value of `audit.layout`.
-    pub fn from_name(name: &str) -> Option<Layout> {
+    pub(crate) fn from_name(name: &str) -> Option<Layout> {
         Some(match name {
             "java" => Layout::Java,
             "mrs" => Layout::Mrs,
@@ -41,7 +41,7 @@ impl Layout {
     }
 
     /// Formats a record for the server's main log, without the timestamp and level that the logger adds.
-    pub fn event(self, decision: &Decision<'_>) -> String {
+    pub(crate) fn event(self, decision: &Decision<'_>) -> String {
         match self {
             Layout::Java => FieldWriter::new('\t').event(decision),
             Layout::Mrs => FieldWriter::new('?').event(decision),
@@ -53,7 +53,7 @@ impl Layout {
     ///
     /// The line starts with the timestamp and the level, in the format of ZooKeeper's sample logging
     /// configuration or of MRS. A JSON record has no such prefix.
-    pub fn line(self, decision: &Decision<'_>) -> String {
+    pub(crate) fn line(self, decision: &Decision<'_>) -> String {
         let time = java_iso8601(decision.wall_ms);
         let level = if is_error(decision) { "ERROR" } else { "INFO" };
         let event = self.event(decision);
@@ -67,7 +67,7 @@ impl Layout {
 
 /// Returns whether the record is logged at the `ERROR` level. Like ZooKeeper's `Slf4jAuditLogger`, this
 /// applies to every failure.
-pub fn is_error(decision: &Decision<'_>) -> bool {
+pub(crate) fn is_error(decision: &Decision<'_>) -> bool {
     result(decision.outcome) == "failure"
 }
 
@@ -132,7 +132,7 @@ fn push_escaped(line: &mut String, value: &str, separator: char) {
 }
 
 /// Returns `value` with control characters and `separator` written as `\uXXXX`.
-pub fn escaped(value: &str, separator: char) -> String {
+pub(crate) fn escaped(value: &str, separator: char) -> String {
     let mut text = String::with_capacity(value.len());
     push_escaped(&mut text, value, separator);
     text

@@ -25,16 +25,16 @@
 
 pub mod chain;
 mod fields;
-pub mod files;
+pub(crate) mod files;
 mod json;
 pub mod layout;
-pub mod queue;
-pub mod records;
+pub(crate) mod queue;
+pub(crate) mod records;
 mod retention;
-pub mod scan;
-pub mod shorten;
-pub mod trail;
+pub(crate) mod scan;
+pub(crate) mod shorten;
+pub(crate) mod trail;
 pub mod verify;
 
 pub use layout::Layout;
-pub use trail::{Trail, TrailListener};
+pub(crate) use trail::{Trail, TrailListener};

@@ -20,7 +20,7 @@ use crate::limits::AUDIT_QUEUE;
 
 /// What happens to a new record when the queue is full (`audit.whenFull`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum WhenFull {
+pub(crate) enum WhenFull {
     /// The producer blocks until there is space.
     #[default]
     Block,
@@ -43,7 +43,7 @@ struct AuditQueueState {
 }
 
 /// A queue of formatted records, with many producers and one consumer.
-pub struct AuditQueue {
+pub(crate) struct AuditQueue {
     state: Mutex<AuditQueueState>,
     /// Wakes the writer when a record is added or the queue is closed.
     filled: Condvar,
@@ -54,7 +54,7 @@ pub struct AuditQueue {
 
 /// The records that the writer takes from the queue at one time.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct RecordBatch {
+pub(crate) struct RecordBatch {
     /// The records, oldest first.
     pub records: VecDeque<String>,
     /// The sequence number of the last record in this or an earlier batch.
@@ -67,13 +67,13 @@ pub struct RecordBatch {
 
 impl AuditQueue {
     /// Creates an empty queue.
-    pub fn new(when_full: WhenFull) -> AuditQueue {
+    pub(crate) fn new(when_full: WhenFull) -> AuditQueue {
         AuditQueue { state: Mutex::default(), filled: Condvar::new(), emptied: Condvar::new(), when_full }
     }
 
     /// Adds a record and returns its sequence number, or `None` if the record was dropped. May block if the
     /// queue is full.
-    pub fn push(&self, record: String) -> Option<u64> {
+    pub(crate) fn push(&self, record: String) -> Option<u64> {
         self.insert(record, false)
     }
 
@@ -81,7 +81,7 @@ impl AuditQueue {
     ///
     /// This is for a record that a write request is waiting for. The number of such records is bounded,
     /// because the server accepts no new requests while the file is unwritable.
-    pub fn push_awaited(&self, record: String) -> Option<u64> {
+    pub(crate) fn push_awaited(&self, record: String) -> Option<u64> {
         self.insert(record, true)
     }
 
@@ -105,7 +105,7 @@ impl AuditQueue {
 
     /// Removes and returns all queued records. Blocks until there is a record, a loss to report, or the queue
     /// is closed.
-    pub fn take(&self) -> RecordBatch {
+    pub(crate) fn take(&self) -> RecordBatch {
         let mut state = self.state.lock();
         while state.records.is_empty() && state.lost == 0 && !state.closed {
             self.filled.wait(&mut state);
@@ -122,14 +122,14 @@ impl AuditQueue {
 
     /// Sets whether the audit file is unwritable. While it is, producers do not block on a full queue,
     /// because space might never become available.
-    pub fn set_unwritable(&self, stuck: bool) {
+    pub(crate) fn set_unwritable(&self, stuck: bool) {
         self.state.lock().unwritable = stuck;
         self.emptied.notify_all();
     }
 
     /// Closes the queue. New records are dropped, but the writer still receives those that are already
     /// queued.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.filled.notify_all();
         self.emptied.notify_all();
@@ -137,7 +137,7 @@ impl AuditQueue {
 
     /// Sleeps for at most `patience`, and returns whether the queue is closed. Adding a record or closing the
     /// queue ends the sleep early.
-    pub fn pause(&self, patience: Duration) -> bool {
+    pub(crate) fn pause(&self, patience: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.closed {
             self.filled.wait_for(&mut state, patience);

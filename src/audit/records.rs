@@ -25,7 +25,7 @@ use crate::types::java::iso8601_to_rfc3339;
 /// # Errors
 ///
 /// Fails if a file cannot be read.
-pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
+pub(crate) fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
     RecordSearch::new(znode, most, AUDIT_SEARCHED).run(file)
 }
 
@@ -35,7 +35,7 @@ pub fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditR
 /// # Errors
 ///
 /// Fails if a file cannot be read.
-pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
+pub(crate) fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
     RecordSearch::new(znode, most, u64::MAX).run(file)
 }
 

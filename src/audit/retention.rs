@@ -45,7 +45,7 @@ fn cause(fields: RecordFields<'_>) -> Cause<'_> {
 
 /// The number of bytes of records, broken down by who caused them.
 #[derive(Debug, Default, Clone)]
-pub struct UsageByCause {
+pub(crate) struct UsageByCause {
     by_address: HashMap<String, u64>,
     cleanup: u64,
     total: u64,
@@ -53,7 +53,7 @@ pub struct UsageByCause {
 
 impl UsageByCause {
     /// Adds the size of `record` to the total and to the count of its cause.
-    pub fn count(&mut self, record: &str) {
+    pub(crate) fn count(&mut self, record: &str) {
         let bytes = record.len() as u64;
         self.total += bytes;
         match cause(RecordFields::of(record)) {
@@ -80,14 +80,14 @@ impl UsageByCause {
     ///
     /// The header record of the next file stores it in the `usage` field. The summary thus survives a
     /// restart, and flood detection only has to read the first line of each file.
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let (address, bytes) = self.busiest();
         format!("{address},{bytes},{},{}", self.cleanup, self.total)
     }
 
     /// Adds the summary from the header record of the file at `path`. Returns `None` and adds nothing if the
     /// file is missing or has no valid summary, as in files from earlier releases.
-    pub fn add_summary_in(&mut self, path: &Path) -> Option<()> {
+    pub(crate) fn add_summary_in(&mut self, path: &Path) -> Option<()> {
         let mut first = String::new();
         BufReader::new(File::open(path).ok()?.take(AUDIT_TEXT as u64)).read_line(&mut first).ok()?;
         let mut items = RecordFields::of(&first).value("usage")?.split(',');
@@ -104,7 +104,7 @@ impl UsageByCause {
     }
 
     /// Returns the flood if the busiest address and cleanup together account for more than half of all bytes.
-    pub fn flood(&self) -> Option<Flood> {
+    pub(crate) fn flood(&self) -> Option<Flood> {
         let (address, bytes) = self.busiest();
         // Blame the address only if it has a substantial share. If the flood is mostly cleanup, the client
         // that causes it is connected to another member, and none of this server's clients is responsible.
@@ -116,14 +116,14 @@ impl UsageByCause {
 /// A flood: cleanup records and the records of at most one address, which together fill more than half of the
 /// audit files.
 #[derive(Debug)]
-pub struct Flood {
+pub(crate) struct Flood {
     /// The address that causes the flood, or `None` if the flood is mostly cleanup.
     pub address: Option<String>,
 }
 
 /// The reason for preserving a record from a file that is about to be removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeepReason {
+pub(crate) enum KeepReason {
     /// The record is not part of the flood.
     Bystander,
     /// The record belongs to the flood, but its user caused only a small share of the file. This may be
@@ -146,7 +146,7 @@ impl Flood {
     /// # Errors
     ///
     /// Fails if the file cannot be read or `keep` fails.
-    pub fn select(
+    pub(crate) fn select(
         &self,
         file: &Path,
         mut keep: impl FnMut(&str, KeepReason) -> io::Result<()>,

@@ -72,7 +72,7 @@ pub struct Period {
 
 impl Period {
     /// Returns the smallest period that covers both `self` and `other`.
-    pub fn union(self, other: Option<Period>) -> Period {
+    pub(crate) fn union(self, other: Option<Period>) -> Period {
         match other {
             Some(other) => Period { from: self.from.min(other.from), to: self.to.max(other.to) },
             None => self,
@@ -82,7 +82,7 @@ impl Period {
 
 /// The result of scanning one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scan {
+pub(crate) struct Scan {
     /// The last link of the previous file, according to this file's header record.
     pub previous: Option<ChainLink>,
     /// The number of the first record.
@@ -126,7 +126,7 @@ struct ChainScanner {
 /// # Errors
 ///
 /// Fails if the file cannot be read. Problems with its content are returned in the result instead.
-pub fn scan(mut input: impl BufRead) -> io::Result<Scan> {
+pub(crate) fn scan(mut input: impl BufRead) -> io::Result<Scan> {
     let mut reader = ChainScanner {
         scan: Scan::default(),
         previous_link: None,
@@ -265,7 +265,7 @@ impl ChainScanner {
 }
 
 /// Returns the value with which an `auditRepair` record identifies a partial line: `<length>:<SHA-256>`.
-pub fn fragment_fingerprint(bytes: &[u8]) -> String {
+pub(crate) fn fragment_fingerprint(bytes: &[u8]) -> String {
     // This is not a link of the chain. It only uses the same text format.
     ChainLink { number: bytes.len() as u64, hash: Sha256::digest(bytes).into() }.to_string()
 }

@@ -46,7 +46,7 @@ fn truncate_text(text: &str, limit: usize) -> Cow<'_, str> {
 
 /// Returns a path in the form in which it is recorded. A long path is truncated and followed by the hash of
 /// the full path, so that different znodes remain distinguishable.
-pub fn path(path: &str) -> Cow<'_, str> {
+pub(crate) fn path(path: &str) -> Cow<'_, str> {
     let Some(start) = prefix_if_too_long(path, AUDIT_PATH) else { return path.into() };
     let hash: String = Sha256::digest(path).iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{start}...(sha256 {hash})").into()
@@ -69,7 +69,7 @@ fn identity(id: &Id, digest_name_limit: usize) -> Id {
 /// identities share that allowance equally, so they cannot displace each other either. If there are more,
 /// only the newest are listed, which ensures that every identity appears at least in the record of its own
 /// authentication.
-pub fn identities(all: &[Id]) -> Vec<Id> {
+pub(crate) fn identities(all: &[Id]) -> Vec<Id> {
     let mut digests = all.iter().filter(|id| id.scheme == "digest").count().min(AUDIT_DIGEST_IDENTITIES);
     let name_limit = (AUDIT_DIGEST_NAMES / digests.max(1)).min(AUDIT_DIGEST_NAME);
     let mut proven_room = AUDIT_PROVEN_NAMES;
@@ -113,7 +113,7 @@ fn acl(entries: &[Acl]) -> Vec<Acl> {
 ///
 /// The list of identities is not shortened here. The caller must apply [`identities`] first, because it
 /// derives the user names from the result.
-pub fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) -> R) -> R {
+pub(crate) fn bounded<R>(decision: &Decision<'_>, format: impl FnOnce(&Decision<'_>) -> R) -> R {
     let user = decision.who.user.map(|user| truncate_text(user, 2 * AUDIT_PROVEN_NAMES));
     let principal = decision.who.principal.map(|principal| truncate_text(principal, AUDIT_TEXT));
     let znode = decision.path.map(path);

@@ -36,10 +36,10 @@ use crate::os::clock;
 use crate::types::decision::{AuditSubject, Decision, Operation};
 
 /// The `tracing` target of audit records in the server's main log.
-pub const TARGET: &str = "audit";
+pub(crate) const TARGET: &str = "audit";
 
 /// Receives progress reports from the writer thread. It is only called with `audit.required`.
-pub trait TrailListener: Send + Sync {
+pub(crate) trait TrailListener: Send + Sync {
     /// Reports that all records up to the sequence number `upto` are durable.
     fn on_durable(&self, upto: u64);
     /// Reports that the audit files have become writable (`true`) or unwritable (`false`). The server may
@@ -48,7 +48,7 @@ pub trait TrailListener: Send + Sync {
 }
 
 /// The audit log of a running server.
-pub struct Trail {
+pub(crate) struct Trail {
     layout: Layout,
     /// The server's operating system account or its principal. It is recorded as the user of the actions that
     /// the server takes by itself.
@@ -76,7 +76,7 @@ impl Trail {
     ///
     /// Fails if a file cannot be opened or the thread cannot be started. For a file, the message gives the
     /// path and a remedy.
-    pub fn start(
+    pub(crate) fn start(
         audit: &settings::AuditSettings,
         account: String,
         metrics: Arc<Metrics>,
@@ -100,7 +100,7 @@ impl Trail {
     }
 
     /// Returns the path of the current audit file, or `None` if records go to the server's main log.
-    pub fn file(&self) -> Option<&Path> {
+    pub(crate) fn file(&self) -> Option<&Path> {
         self.files.as_ref().map(|files| files.path.as_path())
     }
 
@@ -108,7 +108,7 @@ impl Trail {
     ///
     /// With `audit.required`, returns the record's sequence number, and the caller must hold back the reply
     /// until that record is durable. Otherwise returns `None`.
-    pub fn record(&self, decision: &Decision<'_>) -> Option<u64> {
+    pub(crate) fn record(&self, decision: &Decision<'_>) -> Option<u64> {
         if !decision.is_audited() {
             return None;
         }
@@ -141,7 +141,7 @@ impl Trail {
 
     /// Records an action of the server itself. `decided` can add details to the decision before it is
     /// recorded.
-    pub fn record_server_action(&self, operation: Operation, decided: impl FnOnce(&mut Decision<'_>)) {
+    pub(crate) fn record_server_action(&self, operation: Operation, decided: impl FnOnce(&mut Decision<'_>)) {
         let mut decision = Decision::new(AuditSubject::default(), operation, Code::Ok, clock::wall_ms());
         decided(&mut decision);
         self.record(&decision);
@@ -149,7 +149,7 @@ impl Trail {
 
     /// Closes the queue, and waits for at most `patience` until the writer thread has written the remaining
     /// records.
-    pub fn stop(&self, patience: Duration) {
+    pub(crate) fn stop(&self, patience: Duration) {
         if let Some(files) = &self.files {
             files.queue.close();
             // After a timeout, unwritten records are lost when the process exits.

@@ -23,7 +23,7 @@ pub struct AclCaller<'a> {
 }
 
 /// Returns whether the identities include that of a super user.
-pub fn is_super(identities: &[Id]) -> bool {
+pub(crate) fn is_super(identities: &[Id]) -> bool {
     identities.iter().any(|id| id.scheme == "super")
 }
 
@@ -75,7 +75,7 @@ fn check_cost(list: &[Acl], caller: AclCaller<'_>) -> u64 {
 
 /// The result of a permission check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CheckOutcome {
+pub(crate) struct CheckOutcome {
     pub is_allowed: bool,
     /// The cost of the check, in work units.
     pub cost: u64,
@@ -84,7 +84,7 @@ pub struct CheckOutcome {
 impl CheckOutcome {
     /// Runs [`any_of`] and computes its cost.
     #[inline]
-    pub fn of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> CheckOutcome {
+    pub(crate) fn of(list: &[Acl], perms: i32, caller: AclCaller<'_>) -> CheckOutcome {
         CheckOutcome { is_allowed: any_of(list, perms, caller), cost: check_cost(list, caller) }
     }
 }
@@ -94,7 +94,7 @@ impl CheckOutcome {
 /// It adds up their cost, so that the caller can yield when its work budget is used up. It also caches the
 /// results of expensive checks, because the operations in a multi often check the same ACL many times.
 #[derive(Debug, Default)]
-pub struct AclChecks {
+pub(crate) struct AclChecks {
     /// The cached results, keyed by the memory address of the ACL and the permission bits.
     verdicts: RefCell<BTreeMap<(usize, i32), CachedCheck>>,
     cost: Cell<u64>,
@@ -110,13 +110,18 @@ struct CachedCheck {
 impl AclChecks {
     /// Like [`any_of`], but uses the cache. `caller` must be the same in all calls until
     /// [`AclChecks::clear_cache`] is called.
-    pub fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: AclCaller<'_>) -> bool {
+    pub(crate) fn any_of(&self, list: &Arc<[Acl]>, perms: i32, caller: AclCaller<'_>) -> bool {
         self.check_once(list, perms, || CheckOutcome::of(list, perms, caller))
     }
 
     /// Returns the cached result for `list` and `perms`, or calls `check` if there is none.
     #[inline]
-    pub fn check_once(&self, list: &Arc<[Acl]>, perms: i32, check: impl FnOnce() -> CheckOutcome) -> bool {
+    pub(crate) fn check_once(
+        &self,
+        list: &Arc<[Acl]>,
+        perms: i32,
+        check: impl FnOnce() -> CheckOutcome,
+    ) -> bool {
         let key = (list.as_ptr().addr(), perms);
         if let Some(verdict) = self.verdicts.borrow().get(&key) {
             return verdict.is_allowed;
@@ -132,7 +137,7 @@ impl AclChecks {
 
     /// Discards the cached results. Must be called before checking the request of a different caller.
     #[inline]
-    pub fn clear_cache(&self) {
+    pub(crate) fn clear_cache(&self) {
         let mut verdicts = self.verdicts.borrow_mut();
         if !verdicts.is_empty() {
             verdicts.clear();
@@ -141,12 +146,12 @@ impl AclChecks {
 
     /// Returns the work units accumulated since the last call to [`AclChecks::take_cost`].
     #[inline]
-    pub fn cost(&self) -> u64 {
+    pub(crate) fn cost(&self) -> u64 {
         self.cost.get()
     }
 
     #[inline]
-    pub fn take_cost(&self) -> u64 {
+    pub(crate) fn take_cost(&self) -> u64 {
         self.cost.take()
     }
 }
@@ -162,7 +167,7 @@ fn matches(held: &Id, entry: &Acl, caller: AclCaller<'_>) -> bool {
 }
 
 /// The result of [`fix_up`]: the ACL to store, or an error that the client receives as `INVALIDACL`.
-pub type Fixup = Result<Vec<Acl>, InvalidAcl>;
+pub(crate) type Fixup = Result<Vec<Acl>, InvalidAcl>;
 
 /// The error for an ACL that is empty, or that has an entry with an unknown scheme or an invalid ID. An
 /// `auth` entry is also invalid if the caller has no authenticated identity, or if its expansion would be too
@@ -210,7 +215,7 @@ fn expand_auth(
 
 /// Returns the ACL as it is shown to a caller without the `ADMIN` permission, with the hash in each digest ID
 /// replaced by `x`.
-pub fn masked(list: &[Acl]) -> Vec<Acl> {
+pub(crate) fn masked(list: &[Acl]) -> Vec<Acl> {
     let mask = |a: &Acl| match a.id.id.split_once(':') {
         Some((user, _)) if a.id.scheme == "digest" => {
             Acl { perms: a.perms, id: Id::new("digest", format!("{user}:x")) }

@@ -45,7 +45,7 @@ fn encoded_with_length<D: ExtendableOutput + Default, const BYTES: usize>(text: 
 
 /// Returns whether `id` consists of exactly two colon-separated parts. Trailing empty parts are not counted,
 /// because Java's `String.split` drops them.
-pub fn valid(id: &str) -> bool {
+pub(crate) fn valid(id: &str) -> bool {
     let mut parts: Vec<&str> = id.split(':').collect();
     while parts.len() > 1 && parts.last() == Some(&"") {
         parts.pop();

@@ -25,7 +25,7 @@ pub struct Enforcement {
 impl Enforcement {
     /// Derives the requirements from the settings. `sessionRequireClientSASLAuth` takes precedence over
     /// `enforce.auth.*`.
-    pub fn of(auth: &AuthSettings) -> Enforcement {
+    pub(crate) fn of(auth: &AuthSettings) -> Enforcement {
         let schemes = if auth.session_require_client_sasl_auth {
             Some(vec!["sasl".to_owned()])
         } else {
@@ -35,14 +35,14 @@ impl Enforcement {
     }
 
     /// Returns whether the server is in secure mode, that is, whether `sasl` is one of the required schemes.
-    pub fn is_secure(&self) -> bool {
+    pub(crate) fn is_secure(&self) -> bool {
         self.schemes.as_ref().is_some_and(|schemes| schemes.iter().any(|s| s == "sasl"))
     }
 }
 
 /// Checks the settings against the realms in `names`. If the server must not start with them, returns a
 /// message with the problem and the remedy.
-pub fn configuration_error(auth: &AuthSettings, names: &NamePolicy) -> Option<String> {
+pub(crate) fn configuration_error(auth: &AuthSettings, names: &NamePolicy) -> Option<String> {
     if auth.require_kerberos_config && names.default_realm().is_none() {
         return Some(
             "requireKerberosConfig=true, but krb5.conf has no default_realm: set default_realm in its \

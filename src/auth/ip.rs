@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 /// Formats an address like Java's `InetAddress.getHostAddress`. An IPv6 address is written as eight groups
 /// without `::` compression, and an IPv4-mapped address is written as IPv4.
-pub fn java_text(addr: IpAddr) -> String {
+pub(crate) fn java_text(addr: IpAddr) -> String {
     match addr {
         IpAddr::V4(v4) => v4.to_string(),
         IpAddr::V6(v6) => match v6.to_ipv4_mapped() {
@@ -19,7 +19,7 @@ pub fn java_text(addr: IpAddr) -> String {
 }
 
 /// Returns whether `id` is a valid address or network.
-pub fn valid(id: &str) -> bool {
+pub(crate) fn valid(id: &str) -> bool {
     match id.split_once('/') {
         None => parse(id).is_some(),
         Some((addr, bits)) => match (parse(addr), bits.parse::<i64>()) {
@@ -30,7 +30,7 @@ pub fn valid(id: &str) -> bool {
 }
 
 /// Returns whether the client's address `held` matches the address or network `wanted`.
-pub fn matches(held: &str, wanted: &str) -> bool {
+pub(crate) fn matches(held: &str, wanted: &str) -> bool {
     let (addr, bits) = match wanted.split_once('/') {
         None => (wanted, None),
         Some((addr, bits)) => (addr, Some(bits)),

@@ -14,7 +14,7 @@
 
 mod acl;
 mod digest;
-pub mod enforce;
+pub(crate) mod enforce;
 mod ip;
 pub mod names;
 pub mod reason;
@@ -22,7 +22,8 @@ pub mod rules;
 pub mod sasl;
 mod x509;
 
-pub use acl::{AclCaller, AclChecks, CheckOutcome, Fixup, all_of, any_of, fix_up, is_super, masked};
+pub use acl::{AclCaller, all_of, any_of, fix_up};
+pub(crate) use acl::{AclChecks, CheckOutcome, is_super, masked};
 pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;
@@ -143,7 +144,7 @@ impl Providers {
     }
 
     /// Returns whether a provider is registered for `scheme`.
-    pub fn is_registered(&self, scheme: &str) -> bool {
+    pub(crate) fn is_registered(&self, scheme: &str) -> bool {
         match scheme {
             "ip" => true,
             "digest" => self.digest.is_some(),
@@ -156,7 +157,7 @@ impl Providers {
 
     /// Returns whether an identity of `scheme` counts as authenticated. An `auth` entry in an ACL expands to
     /// these identities.
-    pub fn counts_as_authenticated(&self, scheme: &str) -> bool {
+    pub(crate) fn counts_as_authenticated(&self, scheme: &str) -> bool {
         !matches!(scheme, "ip" | "ensemble") && self.is_registered(scheme)
     }
 
@@ -207,7 +208,7 @@ impl Providers {
 
     /// Returns the name that `whoAmI` reports: the user part of a digest ID, or the whole ID for any other
     /// scheme.
-    pub fn user_name<'a>(&self, id: &'a Id) -> &'a str {
+    pub(crate) fn user_name<'a>(&self, id: &'a Id) -> &'a str {
         match id.scheme.as_str() {
             "digest" => id.id.split(':').next().unwrap_or_default(),
             _ => &id.id,

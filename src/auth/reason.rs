@@ -103,7 +103,7 @@ pub enum Reason {
 
 impl Reason {
     /// All reasons.
-    pub const ALL: [Reason; 43] = [
+    pub(crate) const ALL: [Reason; 43] = [
         Reason::KrbSkew,
         Reason::KrbReplay,
         Reason::KrbWrongKey,
@@ -156,12 +156,12 @@ impl Reason {
     }
 
     /// Returns a short description of the problem.
-    pub const fn cause(self) -> &'static str {
+    pub(crate) const fn cause(self) -> &'static str {
         self.text().1
     }
 
     /// Returns what the operator should do about the problem.
-    pub const fn remedy(self) -> &'static str {
+    pub(crate) const fn remedy(self) -> &'static str {
         self.text().2
     }
 

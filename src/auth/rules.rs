@@ -36,7 +36,7 @@ pub enum AccessRule {
 impl AccessRule {
     /// Returns the permission bits, of which at least one must be granted. Returns 0 if the rule does not
     /// refer to an ACL.
-    pub const fn bits(self) -> i32 {
+    pub(crate) const fn bits(self) -> i32 {
         match self {
             AccessRule::Node(bits)
             | AccessRule::Parent(bits)
@@ -84,11 +84,11 @@ pub const fn rule(op: OpCode) -> AccessRule {
 
 /// The permission that is needed to see the digest hashes in an ACL. Other callers see `x` instead of each
 /// hash.
-pub const VIEW_HASHES_PERMISSION: i32 = perms::ADMIN;
+pub(crate) const VIEW_HASHES_PERMISSION: i32 = perms::ADMIN;
 
 /// The kind of compound request in which an operation may appear.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PartOf {
+pub(crate) enum PartOf {
     /// A `multi`, whose operations are applied atomically.
     Multi,
     MultiRead,
@@ -98,7 +98,7 @@ pub enum PartOf {
 
 /// Returns the kind of compound request that may contain `op`. Compound requests cannot be nested. A
 /// sub-operation requires the same permission as it would on its own (see [`rule`]).
-pub const fn part_of(op: OpCode) -> PartOf {
+pub(crate) const fn part_of(op: OpCode) -> PartOf {
     match op {
         OpCode::Create
         | OpCode::Create2
@@ -137,7 +137,7 @@ pub const fn part_of(op: OpCode) -> PartOf {
 ///
 /// It is checked against the ACL of the new znode for a creation, the ACL that the znode had for a deletion
 /// or a data change, and the parent's ACL for a change of children.
-pub const fn event_bits(kind: EventKind) -> i32 {
+pub(crate) const fn event_bits(kind: EventKind) -> i32 {
     match kind {
         EventKind::Created | EventKind::Deleted | EventKind::DataChanged | EventKind::ChildrenChanged => {
             perms::READ
@@ -147,7 +147,7 @@ pub const fn event_bits(kind: EventKind) -> i32 {
 
 /// The access rule for a four-letter word. No four-letter word modifies the tree or a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WordRule {
+pub(crate) enum WordRule {
     /// Always allowed, regardless of the whitelist.
     Everybody,
     /// Allowed if the word is in the whitelist.
@@ -169,9 +169,6 @@ pub enum AdminRole {
 }
 
 impl AdminRole {
-    /// All roles, from the least to the most privileged.
-    pub const ALL: [AdminRole; 3] = [AdminRole::Read, AdminRole::Operate, AdminRole::Restore];
-
     /// Returns the name of the role as it appears in settings and messages.
     pub const fn name(self) -> &'static str {
         match self {

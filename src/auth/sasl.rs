@@ -23,7 +23,7 @@ pub enum Mechanism {
 
 impl Mechanism {
     /// Returns the mechanism's registered SASL name.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Mechanism::Gssapi => "GSSAPI",
             Mechanism::DigestMd5 => "DIGEST-MD5",

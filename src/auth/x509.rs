@@ -53,7 +53,7 @@ const ESCAPED: &str = ",+<>#;\"\\= ";
 ///
 /// A name is a list of `keyword=value` attributes separated by `,`, `;` or `+`. A keyword is either one that
 /// Java knows or a numeric OID. Special characters in a value must be escaped or quoted.
-pub fn valid(id: &str) -> bool {
+pub(crate) fn valid(id: &str) -> bool {
     // Java accepts the empty name, but not one that consists of whitespace.
     if id.trim().is_empty() {
         return id.is_empty();

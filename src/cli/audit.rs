@@ -17,11 +17,11 @@ use clap::{Args, Subcommand};
 use crate::audit::layout::escaped;
 use crate::audit::verify::{VerificationReport, verify};
 use crate::config::EXIT_BAD_CONFIG;
-pub use znode::ZnodeArgs;
+pub(crate) use znode::ZnodeArgs;
 
 /// Verify and search audit files
 #[derive(Debug, Clone, Args)]
-pub struct AuditArgs {
+pub(crate) struct AuditArgs {
     /// The subcommand to run.
     #[command(subcommand)]
     pub command: AuditCommand,
@@ -29,7 +29,7 @@ pub struct AuditArgs {
 
 /// The subcommands of `oxkeeper audit`.
 #[derive(Debug, Clone, Subcommand)]
-pub enum AuditCommand {
+pub(crate) enum AuditCommand {
     /// Verify the hash chain of audit files, to find changed or missing records
     #[command(after_help = "Examples:
   oxkeeper audit verify /var/log/oxkeeper")]
@@ -40,7 +40,7 @@ pub enum AuditCommand {
 
 /// Arguments of `oxkeeper audit verify`.
 #[derive(Debug, Clone, Args)]
-pub struct VerifyArgs {
+pub(crate) struct VerifyArgs {
     /// Audit files, or directories that contain them; include the older, rotated files to verify the whole
     /// chain
     #[arg(value_name = "FILE_OR_DIR", required = true)]
@@ -48,7 +48,7 @@ pub struct VerifyArgs {
 }
 
 /// Runs `oxkeeper audit` and returns the exit status.
-pub fn run(args: &AuditArgs) -> i32 {
+pub(crate) fn run(args: &AuditArgs) -> i32 {
     let args = match &args.command {
         AuditCommand::Verify(args) => args,
         AuditCommand::Znode(args) => return znode::run(args),

@@ -44,7 +44,7 @@ const FAILED: i32 = 1;
 #[command(after_help = "Examples:
   oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to /backup/zk
   oxkeeper backup --config /etc/oxkeeper/zoo.cfg --to - > zk.tar")]
-pub struct BackupArgs {
+pub(crate) struct BackupArgs {
     #[command(subcommand)]
     what: Option<BackupCommand>,
     /// The server whose data is backed up.
@@ -76,7 +76,7 @@ enum BackupCommand {
 }
 
 /// Runs `oxkeeper backup` and returns the exit status.
-pub fn run(args: &BackupArgs) -> i32 {
+pub(crate) fn run(args: &BackupArgs) -> i32 {
     let done = match &args.what {
         Some(BackupCommand::Verify { archive }) => verify_archive(archive),
         None => backup(args),

@@ -11,7 +11,7 @@ use crate::tls::material::Material;
 use crate::tls::quorum::QuorumTls;
 
 /// Adds the warnings about the key and trust stores of the TLS ports.
-pub fn check(loaded: &mut LoadedConfig) {
+pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let mut told = Vec::new();
     for (prefix, notice) in notices(settings) {

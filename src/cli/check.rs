@@ -12,7 +12,7 @@
 //! * The command changes nothing and never prints a secret.
 
 mod addresses;
-pub mod ensemble;
+pub(crate) mod ensemble;
 mod kerberos;
 mod limits;
 mod ports;
@@ -48,7 +48,7 @@ use super::configuration::ConfigArgs;
   oxkeeper check --config /etc/oxkeeper/zoo.cfg
   oxkeeper check --config /etc/oxkeeper/zoo.cfg --against
   oxkeeper check --config new.cfg --against zk1:2281,zk2:2281,zk3:2281 --adding 4")]
-pub struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// The configuration to check.
     #[command(flatten)]
     pub config: ConfigArgs,
@@ -64,7 +64,7 @@ pub struct CheckArgs {
 }
 
 /// Runs `oxkeeper check` and returns the exit status.
-pub fn run(args: &CheckArgs) -> i32 {
+pub(crate) fn run(args: &CheckArgs) -> i32 {
     let mut loaded = args.config.load();
     if args.directories {
         return print_directories(&loaded);

@@ -14,7 +14,7 @@ use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, loa
 
 /// The arguments that select a server's configuration.
 #[derive(Debug, Clone)]
-pub struct ConfigArgs {
+pub(crate) struct ConfigArgs {
     /// Either the path of zoo.cfg, or the positional arguments that ZooKeeper accepts instead:
     /// `port dataDir [tickTime [maxClientCnxns]]`.
     pub config: Vec<OsString>,
@@ -62,13 +62,13 @@ impl FromArgMatches for ConfigArgs {
 
 impl ConfigArgs {
     /// Loads the configuration, taking this process's environment variables into account.
-    pub fn load(&self) -> LoadedConfig {
+    pub(crate) fn load(&self) -> LoadedConfig {
         load(&self.request(), &OnDisk)
     }
 
     /// Builds the request to load this configuration. Environment variables that are not valid UTF-8 are
     /// skipped.
-    pub fn request(&self) -> LoadRequest {
+    pub(crate) fn request(&self) -> LoadRequest {
         let invocation = match self.config.as_slice() {
             [file] => Invocation::File(PathBuf::from(file)),
             arguments => {
@@ -88,7 +88,7 @@ impl ConfigArgs {
 
 /// Reads configuration files from the real file system.
 #[derive(Debug, Clone, Copy)]
-pub struct OnDisk;
+pub(crate) struct OnDisk;
 
 impl ConfigFileReader for OnDisk {
     fn read(&self, path: &Path, limit: usize) -> Result<Option<Vec<u8>>, String> {

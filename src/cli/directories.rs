@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 /// The arguments that locate a server's data directories.
 #[derive(Debug, Clone, Default, Args)]
-pub struct DataArgs {
+pub(crate) struct DataArgs {
     /// The server's zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", conflicts_with = "data_dir")]
     pub config: Option<PathBuf>,
@@ -27,7 +27,7 @@ pub struct DataArgs {
 
 impl DataArgs {
     /// Returns whether `--config` or `--data-dir` was given.
-    pub fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.config.is_some() || self.data_dir.is_some()
     }
 
@@ -37,7 +37,7 @@ impl DataArgs {
     ///
     /// Fails if neither `--config` nor `--data-dir` was given, or if the directories cannot be determined
     /// from the configuration.
-    pub fn dirs(&self) -> Result<Dirs, CommandError> {
+    pub(crate) fn dirs(&self) -> Result<Dirs, CommandError> {
         match (&self.config, &self.data_dir) {
             (Some(config), _) => {
                 let request =

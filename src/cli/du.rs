@@ -27,7 +27,7 @@ const FAILED: i32 = 2;
 #[command(after_help = "Examples:
   oxkeeper du --live --config /etc/oxkeeper/zoo.cfg
   oxkeeper du /hbase --depth 1 --data-dir /var/lib/oxkeeper")]
-pub struct DuArgs {
+pub(crate) struct DuArgs {
     /// The root of the subtree to measure
     #[arg(default_value = "/")]
     path: String,
@@ -52,7 +52,7 @@ pub struct DuArgs {
 }
 
 /// Runs `oxkeeper du` and returns the exit status.
-pub fn run(args: &DuArgs) -> i32 {
+pub(crate) fn run(args: &DuArgs) -> i32 {
     match measure_and_print(args) {
         Ok(near) => i32::from(near),
         Err(fault) => fault.report("du", FAILED),

@@ -44,17 +44,17 @@ pub enum CommandError {
 
 impl CommandError {
     /// Creates the error for a problem at `offset` in the archive file `member`.
-    pub fn archive(member: &str, offset: u64, what: impl Into<String>) -> CommandError {
+    pub(crate) fn archive(member: &str, offset: u64, what: impl Into<String>) -> CommandError {
         CommandError::Archive(ArchiveDamage { member: sanitize(member), offset, what: what.into() })
     }
 
     /// Creates the error for a failed file operation. `doing` starts the message, as in "cannot read".
-    pub fn io(doing: &str, path: &Path, e: &io::Error) -> CommandError {
+    pub(crate) fn io(doing: &str, path: &Path, e: &io::Error) -> CommandError {
         CommandError::Storage(StorageError::io(doing, path, e))
     }
 
     /// Returns the exit status for this error: 2 for a usage error, and `failed` for any other.
-    pub fn exit_code(&self, failed: i32) -> i32 {
+    pub(crate) fn exit_code(&self, failed: i32) -> i32 {
         match self {
             CommandError::Usage(_) => EXIT_BAD_CONFIG,
             _ => failed,
@@ -62,7 +62,7 @@ impl CommandError {
     }
 
     /// Prints the error to standard error and returns the exit status.
-    pub fn report(&self, command: &str, failed: i32) -> i32 {
+    pub(crate) fn report(&self, command: &str, failed: i32) -> i32 {
         match self {
             // The reader has stopped reading (`| head`), which is not worth a message.
             CommandError::Output(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
@@ -114,6 +114,6 @@ impl From<io::Error> for CommandError {
 }
 
 /// Truncates and escapes untrusted text so that it can be quoted in a message.
-pub fn sanitize(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     text.chars().take(QUOTED_INPUT).flat_map(char::escape_debug).collect()
 }

@@ -16,7 +16,7 @@ use clap_mangen::Man;
 
 /// Write man pages or shell completions into a directory
 #[derive(Debug, Clone, Args)]
-pub struct GenerateArgs {
+pub(crate) struct GenerateArgs {
     #[command(subcommand)]
     what: GenerateCommand,
 }
@@ -38,7 +38,7 @@ enum GenerateCommand {
 }
 
 /// Runs `oxkeeper generate` for the command line that `command` defines, and returns the exit status.
-pub fn run(args: &GenerateArgs, command: Command) -> i32 {
+pub(crate) fn run(args: &GenerateArgs, command: Command) -> i32 {
     let done = match &args.what {
         GenerateCommand::Man { directory } => write_man_pages(command, directory),
         GenerateCommand::Completions { shell, directory } => {

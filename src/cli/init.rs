@@ -29,7 +29,7 @@ use super::configuration::OnDisk;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper init --config /etc/oxkeeper/zoo.cfg --myid 1")]
-pub struct InitArgs {
+pub(crate) struct InitArgs {
     /// The server's zoo.cfg [default: $ZOOCFGDIR/$ZOOCFG, or conf/zoo.cfg]
     #[arg(long = "config", alias = "configfile", value_name = "ZOO_CFG")]
     pub configfile: Option<PathBuf>,
@@ -45,7 +45,7 @@ pub struct InitArgs {
 const REFUSED: i32 = 1;
 
 /// Runs `oxkeeper init` and returns the exit status.
-pub fn run(args: &InitArgs) -> i32 {
+pub(crate) fn run(args: &InitArgs) -> i32 {
     let config = args.configfile.clone().unwrap_or_else(|| default_config(&|name| std::env::var_os(name)));
     match initialize(&config, args, &mut output::stdout()) {
         Ok(()) => 0,

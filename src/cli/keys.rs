@@ -14,13 +14,13 @@ use crate::config::describe;
 #[command(after_help = "Examples:
   oxkeeper keys
   oxkeeper keys ssl.quorum")]
-pub struct KeysArgs {
+pub(crate) struct KeysArgs {
     /// Show only the keys whose names contain this text, ignoring case
     text: Option<String>,
 }
 
 /// Runs `oxkeeper keys` and returns the exit status.
-pub fn run(args: &KeysArgs) -> i32 {
+pub(crate) fn run(args: &KeysArgs) -> i32 {
     let part = args.text.as_deref().unwrap_or_default();
     let text = describe::text(part);
     if text.is_empty() {

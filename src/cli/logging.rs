@@ -20,7 +20,7 @@ use super::configuration::OnDisk;
 
 /// The settings in the logging file. A key that is absent or empty is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Logging {
+pub(crate) struct Logging {
     /// `level`: the log level, optionally with levels for individual targets.
     pub level: Option<String>,
     /// `format`: the format of log lines.
@@ -39,7 +39,7 @@ pub struct Logging {
 ///
 /// Fails if the file cannot be read or is invalid. The message gives the file, the line if there is one, and
 /// the remedy.
-pub fn read(path: &Path) -> Result<Logging, String> {
+pub(crate) fn read(path: &Path) -> Result<Logging, String> {
     let shown = path.display();
     let bytes = OnDisk
         .read(path, CONFIG_MAX_BYTES)

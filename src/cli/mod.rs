@@ -9,46 +9,46 @@
 
 // This module must be declared first, so that its macros are in scope in the modules below.
 #[macro_use]
-pub mod output;
+pub(crate) mod output;
 
-pub mod acl;
+pub(crate) mod acl;
 pub mod archive;
-pub mod audit;
-pub mod backup;
+pub(crate) mod audit;
+pub(crate) mod backup;
 mod certificates;
-pub mod check;
-pub mod configuration;
-pub mod connection;
-pub mod container;
-pub mod diff;
-pub mod directories;
-pub mod doctor;
-pub mod du;
-pub mod dump;
+pub(crate) mod check;
+pub(crate) mod configuration;
+pub(crate) mod connection;
+pub(crate) mod container;
+pub(crate) mod diff;
+pub(crate) mod directories;
+pub(crate) mod doctor;
+pub(crate) mod du;
+pub(crate) mod dump;
 #[cfg(test)]
 mod errors_page;
 pub mod fault;
-pub mod fsck;
-pub mod generate;
+pub(crate) mod fsck;
+pub(crate) mod generate;
 mod help;
-pub mod init;
-pub mod keys;
-pub mod logging;
-pub mod point_in_time;
+pub(crate) mod init;
+pub(crate) mod keys;
+pub(crate) mod logging;
+pub(crate) mod point_in_time;
 pub mod progress;
-pub mod promote;
-pub mod purge;
+pub(crate) mod promote;
+pub(crate) mod purge;
 #[cfg(test)]
 mod released;
-pub mod rescue;
-pub mod restore;
-pub mod serve;
-pub mod setup;
+pub(crate) mod rescue;
+pub(crate) mod restore;
+pub(crate) mod serve;
+pub(crate) mod setup;
 pub mod shell;
-pub mod status;
-pub mod transfer;
-pub mod tree_args;
-pub mod txnlog;
+pub(crate) mod status;
+pub(crate) mod transfer;
+pub(crate) mod tree_args;
+pub(crate) mod txnlog;
 pub mod walking;
 
 use std::path::Path;
@@ -60,7 +60,7 @@ use crate::types::version::LONG_VERSION;
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
-pub struct RawArgs {
+pub(crate) struct RawArgs {
     /// Options and arguments of the command
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<String>,

@@ -37,12 +37,12 @@ macro_rules! eprintln {
 }
 
 /// Returns an escaping writer for standard output, for text and JSON.
-pub fn stdout() -> impl Write {
+pub(crate) fn stdout() -> impl Write {
     Escaping(io::stdout().lock())
 }
 
 /// Returns an escaping writer for standard error.
-pub fn stderr() -> impl Write {
+pub(crate) fn stderr() -> impl Write {
     Escaping(io::stderr().lock())
 }
 
@@ -52,7 +52,7 @@ pub fn stderr() -> impl Write {
 /// A closed pipe is not reported, because the reader has chosen to stop reading (`| head`). A command whose
 /// purpose is its output should fail if this returns `true`. A command whose exit status is a verdict keeps
 /// that status, so that a script can still act on it when the disk is full.
-pub fn report_write_error(command: &str, written: io::Result<()>) -> bool {
+pub(crate) fn report_write_error(command: &str, written: io::Result<()>) -> bool {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => {
             // Standard error may be on the same full disk, where `eprintln!` would panic.
@@ -65,7 +65,7 @@ pub fn report_write_error(command: &str, written: io::Result<()>) -> bool {
 
 /// What standard output is connected to. This determines whether znode data is escaped when it is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Destination {
+pub(crate) enum Destination {
     /// A terminal. Data is escaped like any other value.
     #[default]
     Terminal,
@@ -75,12 +75,12 @@ pub enum Destination {
 
 impl Destination {
     /// Returns the destination of this process's standard output.
-    pub fn of_stdout() -> Destination {
+    pub(crate) fn of_stdout() -> Destination {
         if io::stdout().is_terminal() { Destination::Terminal } else { Destination::Program }
     }
 
     /// Formats znode data for use in a line of text. Invalid UTF-8 is replaced, as in ZooKeeper's tools.
-    pub fn data_text(self, data: &[u8]) -> String {
+    pub(crate) fn data_text(self, data: &[u8]) -> String {
         let data = String::from_utf8_lossy(data);
         match self {
             Destination::Terminal => text::escape(&data).into_owned(),
@@ -92,7 +92,7 @@ impl Destination {
     ///
     /// For a pipe or a file, the writer passes every byte through unchanged, so the caller must escape all
     /// other values itself.
-    pub fn stdout(self) -> Box<dyn Write> {
+    pub(crate) fn stdout(self) -> Box<dyn Write> {
         match self {
             Destination::Terminal => Box::new(stdout()),
             Destination::Program => Box::new(io::stdout().lock()),

@@ -29,7 +29,7 @@ use std::ops::{Bound, ControlFlow};
 
 /// The snapshot and the range of transactions from which a state is rebuilt.
 #[derive(Clone, Debug)]
-pub struct ReplayRange {
+pub(crate) struct ReplayRange {
     pub snapshot: SnapshotFile,
     /// The log segments that may contain transactions after the snapshot, oldest first.
     pub logs: Vec<SegmentFile>,
@@ -43,7 +43,7 @@ impl ReplayRange {
     /// # Errors
     ///
     /// Fails if the directory cannot be read or has no valid snapshot.
-    pub fn newest<D: Disk>(disk: &D, dirs: &Dirs) -> Result<ReplayRange, CommandError> {
+    pub(crate) fn newest<D: Disk>(disk: &D, dirs: &Dirs) -> Result<ReplayRange, CommandError> {
         let logs = names::logs(disk, &dirs.log())?;
         let mut damage = None;
         for snapshot in find_valid(disk, &dirs.snap(), crate::limits::SNAPSHOT_CANDIDATES)? {
@@ -86,7 +86,7 @@ impl SnapshotVisitor for DiscardingVisitor {
 /// Selects the znodes to rebuild in memory, and receives the znodes of the snapshot that it does not select.
 ///
 /// Paths are absolute, and the path of the root is `/`.
-pub trait ZnodeSelector {
+pub(crate) trait ZnodeSelector {
     /// Returns whether the znode should be rebuilt. If it is selected, all of its ancestors must be selected
     /// too.
     fn wants(&self, path: &str) -> bool;
@@ -98,7 +98,7 @@ pub trait ZnodeSelector {
 
 /// Rebuilds the selected znodes from the snapshot and the log. Returns their tree and the zxid that it is
 /// current to.
-pub fn rebuild<D: Disk, W: ZnodeSelector>(
+pub(crate) fn rebuild<D: Disk, W: ZnodeSelector>(
     disk: &D,
     base: &ReplayRange,
     wanted: &mut W,
@@ -141,7 +141,7 @@ pub fn rebuild<D: Disk, W: ZnodeSelector>(
 /// # Errors
 ///
 /// Stops at the first error that `visit` returns, and returns it.
-pub fn for_each_znode<E>(
+pub(crate) fn for_each_znode<E>(
     tree: &Tree,
     visit: &mut dyn FnMut(&str, &NodeView<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
@@ -238,7 +238,7 @@ impl<W: ZnodeSelector> SnapshotVisitor for SelectiveLoader<'_, W> {
 
 /// The znodes that the transactions in a [`ReplayRange`] change, together with all of their ancestors.
 #[derive(Default)]
-pub struct TouchedPaths {
+pub(crate) struct TouchedPaths {
     /// The changed paths. Ancestors are not stored, because their total length grows with the square of a
     /// path's depth.
     paths: BTreeSet<String>,
@@ -253,7 +253,7 @@ impl TouchedPaths {
     /// # Errors
     ///
     /// Fails if the log or the snapshot cannot be read.
-    pub fn collect<D: Disk>(disk: &D, base: &ReplayRange) -> Result<TouchedPaths, CommandError> {
+    pub(crate) fn collect<D: Disk>(disk: &D, base: &ReplayRange) -> Result<TouchedPaths, CommandError> {
         let mut touched = TouchedPaths::default();
         walk(disk, &base.logs, base.snapshot.zxid, &mut |step| {
             let zxid = step.entry.zxid;
@@ -300,7 +300,7 @@ impl TouchedPaths {
     }
 
     /// Returns whether the log changes this znode or one of its descendants.
-    pub fn contains(&self, path: &str) -> bool {
+    pub(crate) fn contains(&self, path: &str) -> bool {
         if self.paths.contains(path) {
             return true;
         }

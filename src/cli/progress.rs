@@ -22,12 +22,12 @@ pub struct Progress {
 
 impl Progress {
     /// Reports progress on standard error, even if that is not a terminal.
-    pub fn to_stderr() -> Progress {
+    pub(crate) fn to_stderr() -> Progress {
         Progress::new(Some(Box::new(io::stderr())))
     }
 
     /// Reports progress only if standard error is a terminal, so that scheduled jobs stay quiet.
-    pub fn on_terminal() -> Progress {
+    pub(crate) fn on_terminal() -> Progress {
         if io::stderr().is_terminal() { Progress::to_stderr() } else { Progress::silent() }
     }
 
@@ -41,20 +41,20 @@ impl Progress {
     }
 
     /// Starts reporting on `file`, at byte offset `at`.
-    pub fn begin(&mut self, file: &Path, at: u64) {
+    pub(crate) fn begin(&mut self, file: &Path, at: u64) {
         self.file_name = file.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
         self.set_offset(at);
     }
 
     /// Reports that the current file has been processed up to byte offset `at`.
-    pub fn set_offset(&mut self, at: u64) {
+    pub(crate) fn set_offset(&mut self, at: u64) {
         if self.is_due() {
             self.print_line(format!("{}: {} MiB  ", self.file_name, at >> 20));
         }
     }
 
     /// Reports that `done` items have been processed. `what` is their plural name, such as "znodes".
-    pub fn count(&mut self, done: u64, what: &str) {
+    pub(crate) fn count(&mut self, done: u64, what: &str) {
         if self.is_due() {
             self.print_line(format!("{done} {what}  "));
         }

@@ -66,7 +66,7 @@ const OUTCOME_UNKNOWN: &str = "The promotion may be recorded. Before the other s
 #[command(after_help = "Examples:
   oxkeeper promote --planned --config /etc/oxkeeper/zoo.cfg
   oxkeeper promote --dry-run --config /etc/oxkeeper/zoo.cfg")]
-pub struct PromoteArgs {
+pub(crate) struct PromoteArgs {
     #[command(flatten)]
     socket: rescue::SocketArgs,
     /// Print the plan without changing anything
@@ -85,7 +85,7 @@ pub struct PromoteArgs {
 }
 
 /// Runs `oxkeeper promote` and returns the exit status.
-pub fn run(args: &PromoteArgs) -> i32 {
+pub(crate) fn run(args: &PromoteArgs) -> i32 {
     rescue::print(promote(args))
 }
 

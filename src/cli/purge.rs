@@ -26,7 +26,7 @@ const USAGE: &str = "Usage:\nPurgeTxnLog dataLogDir [snapDir] -n count\n\tdataLo
 const FAILED: i32 = 1;
 
 /// Runs `oxkeeper purge` and returns the exit status.
-pub fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> i32 {
     if matches!(words, [word] if word == "-h" || word == "--help") {
         println!("{USAGE}");
         return 0;

@@ -29,7 +29,7 @@ const OUTCOME_UNKNOWN: &str = "The session may have been given super user rights
 
 /// The arguments that locate the rescue socket of the local server.
 #[derive(Debug, Clone, Args)]
-pub struct SocketArgs {
+pub(crate) struct SocketArgs {
     /// Read the path of rescue.socket from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
@@ -79,7 +79,7 @@ fn default_socket(exists: impl Fn(&str) -> bool) -> &'static str {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper rescue --session 0x100000a1b2c0000 --minutes 10 --config /etc/oxkeeper/zoo.cfg")]
-pub struct RescueArgs {
+pub(crate) struct RescueArgs {
     #[command(flatten)]
     pub socket: SocketArgs,
     /// The session id, as shown by the four-letter words `cons` and `dump`
@@ -91,7 +91,7 @@ pub struct RescueArgs {
 }
 
 /// Runs `oxkeeper rescue` and returns the exit status.
-pub fn run(args: &RescueArgs) -> i32 {
+pub(crate) fn run(args: &RescueArgs) -> i32 {
     // The request is a single line of space-separated fields, so whitespace would change its meaning.
     if args.session.contains(char::is_whitespace) {
         eprintln!("oxkeeper rescue: --session must be a session id, such as 0x100000a1b2c0000");

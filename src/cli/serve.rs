@@ -32,7 +32,7 @@ use crate::server::lifecycle::reload::ReloadedConfig;
 #[command(after_help = "Examples:
   oxkeeper serve --config /etc/oxkeeper/zoo.cfg
   oxkeeper serve 2181 /tmp/data --log-level debug")]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// The server's configuration.
     #[command(flatten)]
     pub config: ConfigArgs,
@@ -64,7 +64,7 @@ pub struct ServeArgs {
 
 /// Additional input that the container's entry point passes to `serve`.
 #[derive(Default)]
-pub struct ContainerOverrides {
+pub(crate) struct ContainerOverrides {
     /// Environment variables that override those of the process when the configuration is loaded.
     pub environment: BTreeMap<String, String>,
     /// Warnings that arose before logging was set up.
@@ -135,12 +135,12 @@ impl ServeArgs {
 }
 
 /// Runs `oxkeeper serve` and returns the exit status.
-pub fn run(args: &ServeArgs) -> i32 {
+pub(crate) fn run(args: &ServeArgs) -> i32 {
     run_with(args, &ContainerOverrides::default())
 }
 
 /// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
-pub fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 {
+pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> i32 {
     // The Kerberos library takes the path of `krb5.conf` only from an environment variable, and setting one
     // is safe only before the first thread starts. So this comes before logging is set up, and a failure is
     // reported afterwards.

@@ -19,7 +19,7 @@ const OUTCOME_UNKNOWN: &str =
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper transfer --to 2 --config /etc/oxkeeper/zoo.cfg")]
-pub struct TransferArgs {
+pub(crate) struct TransferArgs {
     #[command(flatten)]
     pub socket: SocketArgs,
     /// The server id of the new leader [default: the most up-to-date follower]
@@ -28,7 +28,7 @@ pub struct TransferArgs {
 }
 
 /// Runs `oxkeeper transfer` and returns the exit status.
-pub fn run(args: &TransferArgs) -> i32 {
+pub(crate) fn run(args: &TransferArgs) -> i32 {
     let to = args.to.map(|id| format!(" {id}")).unwrap_or_default();
     print(
         args.socket

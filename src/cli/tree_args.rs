@@ -27,7 +27,7 @@ use std::path::PathBuf;
 
 /// The arguments that select the tree to inspect.
 #[derive(Debug, Clone, Args)]
-pub struct TreeArgs {
+pub(crate) struct TreeArgs {
     /// Read the tree from this archive, written by oxkeeper backup
     #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir"])]
     archive: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub struct TreeArgs {
 }
 
 /// The information about a znode that a visitor receives.
-pub struct VisitedZnode<'a> {
+pub(crate) struct VisitedZnode<'a> {
     /// The absolute path of the znode.
     pub path: &'a str,
     /// The znode's ACL.
@@ -53,7 +53,7 @@ pub struct VisitedZnode<'a> {
 }
 
 /// A callback that is called once for each znode.
-pub type ZnodeVisitor<'v> = dyn FnMut(&VisitedZnode<'_>) -> Result<(), CommandError> + 'v;
+pub(crate) type ZnodeVisitor<'v> = dyn FnMut(&VisitedZnode<'_>) -> Result<(), CommandError> + 'v;
 
 impl TreeArgs {
     /// Returns whether the tree is read from a data directory. With `--live` or `--server`, `--config` only
@@ -74,7 +74,7 @@ impl TreeArgs {
     ///
     /// Fails if the tree or the ACL cannot be read. For a data directory or an archive, a missing znode is
     /// also an error.
-    pub fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, CommandError> {
+    pub(crate) fn acl_of(&self, property: &[String], path: &str) -> Result<Option<Vec<Acl>>, CommandError> {
         if self.archive.is_some() || self.reads_directory() {
             let mut found = None;
             self.visit(property, path, &mut |seen| {
@@ -101,7 +101,7 @@ impl TreeArgs {
     /// # Errors
     ///
     /// Fails if `visit` returns an error, or if the tree cannot be read.
-    pub fn visit(
+    pub(crate) fn visit(
         &self,
         property: &[String],
         top: &str,
@@ -132,7 +132,7 @@ impl TreeArgs {
 /// # Errors
 ///
 /// Fails if `visit` returns an error, or if the session fails.
-pub fn visit_live_tree(
+pub(crate) fn visit_live_tree(
     session: &Blocking,
     top: &str,
     visit: &mut ZnodeVisitor<'_>,

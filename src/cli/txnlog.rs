@@ -57,7 +57,7 @@ fn io_failure(e: &io::Error) -> EarlyExit {
 }
 
 /// Runs `oxkeeper txnlog` and returns the exit status.
-pub fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> i32 {
     let flags = match TxnlogOptions::parse(words) {
         Ok(flags) => TxnlogOptions { destination: Destination::of_stdout(), ..flags },
         Err(why) => {

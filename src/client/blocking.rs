@@ -58,7 +58,7 @@ impl Blocking {
     }
 
     /// Spawns a background task on the session's runtime.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
     }
 

@@ -12,7 +12,7 @@ use crate::types::path;
 use std::fmt;
 
 /// The port used for a server that is listed without one.
-pub const DEFAULT_PORT: u16 = 2181;
+pub(crate) const DEFAULT_PORT: u16 = 2181;
 
 /// The address of one server in a connect string.
 #[derive(Clone, PartialEq, Eq, Debug)]

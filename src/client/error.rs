@@ -10,7 +10,7 @@ use std::fmt;
 
 /// The message for `SESSIONCLOSEDREQUIRESASLAUTH`, the error with which a server closes the session of an
 /// unauthenticated client. It lists the options that enable authentication.
-pub const NEEDS_LOGIN: &str = "the server requires authentication: use --keytab FILE --principal NAME, --kerberos (with a ticket \
+pub(crate) const NEEDS_LOGIN: &str = "the server requires authentication: use --keytab FILE --principal NAME, --kerberos (with a ticket \
      from kinit), or --user NAME --password-file FILE";
 
 /// The reason why a request or a whole session failed.
@@ -55,7 +55,7 @@ pub enum ClientError {
 
 impl ClientError {
     /// Returns the ZooKeeper error code that the Java client would report for this failure.
-    pub fn code(&self) -> Code {
+    pub(crate) fn code(&self) -> Code {
         match self {
             ClientError::Refused { code, .. } | ClientError::Multi { code, .. } => *code,
             ClientError::ConnectionLost(_) | ClientError::Unreachable(_) | ClientError::Protocol(_) => {
@@ -68,7 +68,7 @@ impl ClientError {
     }
 
     /// Returns the class of the error's cause, which determines the prefix of the message.
-    pub fn culprit(&self) -> Culprit {
+    pub(crate) fn culprit(&self) -> Culprit {
         match self {
             ClientError::Refused { .. } | ClientError::Multi { .. } => Culprit::Refused,
             ClientError::Protocol(_) | ClientError::ConnectionLost(_) | ClientError::Unreachable(_) => {
@@ -81,7 +81,7 @@ impl ClientError {
 
     /// Sets the path of a `Refused` error, and returns any other error unchanged. The session task does not
     /// know the path of a request, so the handle adds it.
-    pub fn with_path(self, path: &str) -> ClientError {
+    pub(crate) fn with_path(self, path: &str) -> ClientError {
         match self {
             ClientError::Refused { code, .. } => ClientError::Refused { code, path: path.to_owned() },
             other => other,

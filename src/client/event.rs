@@ -36,7 +36,7 @@ pub enum EventType {
 impl EventType {
     /// Converts the type number in a notification. Returns `None` for a number that servers never send. The
     /// client generates the other event types itself.
-    pub fn from_wire(n: i32) -> Option<EventType> {
+    pub(crate) fn from_wire(n: i32) -> Option<EventType> {
         Some(match n {
             1 => EventType::NodeCreated,
             2 => EventType::NodeDeleted,
@@ -62,7 +62,7 @@ pub struct WatchedEvent {
 
 impl WatchedEvent {
     /// Creates the event that reports a change of the session's state.
-    pub fn of_state(state: KeeperState) -> WatchedEvent {
+    pub(crate) fn of_state(state: KeeperState) -> WatchedEvent {
         WatchedEvent { state, kind: EventType::None, path: None, zxid: -1 }
     }
 }

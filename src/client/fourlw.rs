@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 ///
 /// The addresses of the host are tried in order until one accepts the connection. For each address, `limit`
 /// covers the connection and the whole response.
-pub fn four_letter_word(host: &str, port: u16, word: &str, limit: Duration) -> io::Result<String> {
+pub(crate) fn four_letter_word(host: &str, port: u16, word: &str, limit: Duration) -> io::Result<String> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in (host, port).to_socket_addrs()? {
         let deadline = Instant::now() + limit;
@@ -33,7 +33,7 @@ pub fn four_letter_word(host: &str, port: u16, word: &str, limit: Duration) -> i
 ///
 /// `limit` applies to the whole exchange. This function starts its own runtime, so it must not be called from
 /// asynchronous code.
-pub fn four_letter_word_via(
+pub(crate) fn four_letter_word_via(
     connector: &dyn Connector,
     server: &HostPort,
     word: &str,
@@ -58,14 +58,14 @@ pub fn four_letter_word_via(
 
 /// Parses the `key<separator>value` lines of a response and skips all other lines. Keys and values are made
 /// safe to print.
-pub fn parse_pairs(answer: &str, separator: &str) -> BTreeMap<String, String> {
+pub(crate) fn parse_pairs(answer: &str, separator: &str) -> BTreeMap<String, String> {
     let pair = |line: &str| line.split_once(separator).map(|(k, v)| (sanitize(k), sanitize(v)));
     answer.lines().filter_map(pair).collect()
 }
 
 /// Makes untrusted text from a server safe to print: trims it, escapes control characters and truncates it to
 /// 200 characters.
-pub fn sanitize(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     text.trim().escape_debug().take(200).collect()
 }
 

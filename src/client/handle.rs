@@ -39,7 +39,7 @@ pub struct Client {
 }
 
 /// Receives the server's reply to an identity that was submitted with [`Client::offer_auth`].
-pub type AuthReceiver = oneshot::Receiver<Result<Reply, ClientError>>;
+pub(crate) type AuthReceiver = oneshot::Receiver<Result<Reply, ClientError>>;
 
 /// Receives the events of a session, in order.
 ///
@@ -70,7 +70,8 @@ impl Client {
     }
 
     /// Starts a session and waits until it is connected, for at most the session timeout.
-    pub async fn connect(config: ClientConfig) -> Result<(Client, Events), ClientError> {
+    #[cfg(test)]
+    pub(crate) async fn connect(config: ClientConfig) -> Result<(Client, Events), ClientError> {
         let limit = config.timeout;
         let (client, events) = Client::start(config);
         client.wait_connected(limit).await?;
@@ -113,11 +114,6 @@ impl Client {
         self.state.borrow().clone()
     }
 
-    /// Returns a receiver that is notified whenever the state of the session changes.
-    pub fn subscribe_state(&self) -> watch::Receiver<SessionState> {
-        self.state.clone()
-    }
-
     /// Closes the session, which deletes its ephemeral znodes. Requests made earlier are completed first.
     ///
     /// If the client is not connected, it only stops reconnecting, and the session remains on the server
@@ -129,23 +125,12 @@ impl Client {
         }
     }
 
-    /// Drops the current connection and connects to the next server in the list.
-    pub async fn reconnect(&self) {
-        let _ = self.control.send(Control::Reconnect).await;
-    }
-
     /// Returns the reason why the session has ended.
     fn end_reason(&self) -> ClientError {
         match &*self.state.borrow() {
             SessionState::Ended(why) => why.clone(),
             _ => ClientError::Closed,
         }
-    }
-
-    /// Sends an encoded request body with an arbitrary opcode and returns the reply. Neither the opcode nor
-    /// the body is validated.
-    pub async fn raw(&self, op: i32, record: Vec<u8>) -> Result<Reply, ClientError> {
-        self.send(op, record, WatchEffect::None).await
     }
 
     /// Queues an encoded request for the session task and waits for the reply.
@@ -190,7 +175,7 @@ impl Client {
 ///
 /// Waiting on `answer` alone could hang. A message that is sent while the queue's receiver is being dropped
 /// can stay in the queue for as long as any sender exists, and with it the sending half of `answer`.
-pub async fn wait_for_reply<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T>) -> Option<T> {
+pub(crate) async fn wait_for_reply<C, T>(queue: &mpsc::Sender<C>, answer: oneshot::Receiver<T>) -> Option<T> {
     // The reply is polled first, so that it is not lost if the task ends directly after sending it.
     tokio::select! {
         biased;
@@ -328,7 +313,11 @@ impl Client {
     }
 
     /// Returns the names of a znode's children and the znode's stat.
-    pub async fn children2(&self, mine: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
+    pub(crate) async fn children2(
+        &self,
+        mine: &str,
+        watch: bool,
+    ) -> Result<(Vec<String>, Stat), ClientError> {
         let body = self.send_get_children(mine, watch, true).await?;
         reply::strings_and_stat(&body)
     }
@@ -367,7 +356,7 @@ impl Client {
     }
 
     /// Returns the paths of this session's ephemeral znodes that start with `prefix`.
-    pub async fn ephemerals(&self, prefix: &str) -> Result<Vec<String>, ClientError> {
+    pub(crate) async fn ephemerals(&self, prefix: &str) -> Result<Vec<String>, ClientError> {
         let request = Request::GetEphemerals { prefix: self.server_path(prefix)?.into() };
         let body = self.request(OpCode::GetEphemerals, request, WatchEffect::None, prefix).await?;
         let theirs = reply::strings(&body)?;
@@ -375,7 +364,7 @@ impl Client {
     }
 
     /// Returns the number of descendants of a znode.
-    pub async fn all_children_number(&self, mine: &str) -> Result<i32, ClientError> {
+    pub(crate) async fn all_children_number(&self, mine: &str) -> Result<i32, ClientError> {
         let request = Request::GetAllChildrenNumber { path: self.server_path(mine)?.into() };
         let body = self.request(OpCode::GetAllChildrenNumber, request, WatchEffect::None, mine).await?;
         reply::number(&body)
@@ -396,18 +385,11 @@ impl Client {
             .map(drop)
     }
 
-    /// Checks that the server has a watch of this kind on the path for this session. Fails with `NoWatcher`
-    /// if it has none.
-    pub async fn check_watches(&self, mine: &str, kind: WatcherType) -> Result<(), ClientError> {
-        let request = Request::CheckWatches { path: self.server_path(mine)?.into(), kind };
-        self.request(OpCode::CheckWatches, request, WatchEffect::None, mine).await.map(drop)
-    }
-
     /// Removes the watches of this kind from a path.
     ///
     /// If `local` is true, the client removes its own record of the watches even if the server replies with
     /// an error. If the connection is lost before the reply arrives, the watches are kept.
-    pub async fn remove_watches(
+    pub(crate) async fn remove_watches(
         &self,
         mine: &str,
         kind: WatcherType,
@@ -447,7 +429,7 @@ impl Client {
     ///
     /// The caller does not have to wait on the returned receiver: if the server rejects the identity, the
     /// session ends with an `AuthFailed` event.
-    pub async fn offer_auth(&self, scheme: &str, auth: &[u8]) -> Result<AuthReceiver, ClientError> {
+    pub(crate) async fn offer_auth(&self, scheme: &str, auth: &[u8]) -> Result<AuthReceiver, ClientError> {
         let (answer, reply) = oneshot::channel();
         let command = SessionCommand::Auth { scheme: scheme.to_owned(), auth: auth.to_vec().into(), answer };
         self.commands.send(command).await.map_err(|_| self.end_reason())?;
@@ -456,7 +438,7 @@ impl Client {
 
     /// Returns the data and stat of `/zookeeper/config`, which holds the ensemble's configuration. The chroot
     /// is not applied.
-    pub async fn config(&self, watch: bool) -> Result<DataAndStat, ClientError> {
+    pub(crate) async fn config(&self, watch: bool) -> Result<DataAndStat, ClientError> {
         const NODE: &str = "/zookeeper/config";
         let effect = if watch { WatchEffect::Data(NODE.to_owned()) } else { WatchEffect::None };
         let request = Request::GetData { path: NODE.into(), watch };

@@ -21,10 +21,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The prefix of the reason in an `AuthFailed` error that SASL authentication caused. The shell uses it to
 /// distinguish this case from a rejected `addauth`.
-pub const LOGIN_ERROR_PREFIX: &str = "login: ";
+pub(crate) const LOGIN_ERROR_PREFIX: &str = "login: ";
 
 /// The result of a successful handshake: an open connection with a session.
-pub struct Established {
+pub(crate) struct Established {
     pub stream: Box<dyn ByteStream>,
     /// The id and password of the session.
     pub credentials: SessionCredentials,
@@ -38,7 +38,7 @@ pub struct Established {
 
 /// Builds the connect request, which is the first frame on a connection. With `credentials` it resumes that
 /// session, and without them it asks for a new one.
-pub fn connect_request(
+pub(crate) fn connect_request(
     config: &ClientConfig,
     credentials: Option<SessionCredentials>,
     last_zxid: i64,
@@ -57,7 +57,7 @@ pub fn connect_request(
 
 /// Connects to `server`, opens or resumes the session, and authenticates if SASL is configured. The caller
 /// must apply a timeout.
-pub async fn establish(
+pub(crate) async fn establish(
     config: &ClientConfig,
     server: &HostPort,
     request: ConnectRequest,

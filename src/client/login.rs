@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// A function that reads a whole file. Tests pass one that does not use the disk.
-pub type ReadFile<'a> = &'a dyn Fn(&Path) -> std::io::Result<Vec<u8>>;
+pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> std::io::Result<Vec<u8>>;
 
 /// The flags and properties that determine how a tool authenticates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -51,11 +51,11 @@ pub struct LoginOptions {
 
 impl LoginOptions {
     /// The authentication flags that take a value.
-    pub const FLAGS: [&str; 6] =
+    pub(crate) const FLAGS: [&str; 6] =
         ["--keytab", "--ccache", "--principal", "--server-principal", "--user", "--password-file"];
 
     /// Stores the value of a flag. Returns `false` if the flag is not one of [`LoginOptions::FLAGS`].
-    pub fn set_flag(&mut self, flag: &str, value: &str) -> bool {
+    pub(crate) fn set_flag(&mut self, flag: &str, value: &str) -> bool {
         match flag {
             "--keytab" => self.keytab = Some(value.into()),
             "--ccache" => self.ccache = Some(value.to_owned()),
@@ -69,7 +69,7 @@ impl LoginOptions {
     }
 
     /// Returns the value of a property. An empty value counts as unset.
-    pub fn property(&self, name: &str) -> Option<&str> {
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(Secret::reveal).filter(|v| !v.is_empty())
     }
 
@@ -102,7 +102,7 @@ impl LoginOptions {
 
     /// Returns the rule for deriving the server's principal, from the same properties that the Java client
     /// uses. `--server-principal` overrides `zookeeper.server.principal`.
-    pub fn service(&self) -> ServiceRule {
+    pub(crate) fn service(&self) -> ServiceRule {
         let text = |name: &str| self.property(name).map(str::to_owned);
         let default = ServiceRule::default();
         ServiceRule {

@@ -34,7 +34,7 @@ pub enum MultiOperation {
 
 impl MultiOperation {
     /// Returns the path of the znode that the operation applies to.
-    pub fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         match self {
             MultiOperation::Create { path, .. }
             | MultiOperation::Delete(path, _)
@@ -42,15 +42,6 @@ impl MultiOperation {
             | MultiOperation::Check(path, _) => path,
         }
     }
-}
-
-/// One read of a `multiRead`.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ReadOperation {
-    /// Reads the data and stat of a znode.
-    Data(String),
-    /// Reads the names of a znode's children.
-    Children(String),
 }
 
 impl Client {
@@ -114,29 +105,5 @@ impl Client {
                 request: Request::Check { path: self.server_path(path)?.into(), version: *version },
             },
         })
-    }
-
-    /// Sends all of `reads` in one request. Each read succeeds or fails independently.
-    pub async fn multi_read(&self, reads: &[ReadOperation]) -> Result<Vec<ReadResult>, ClientError> {
-        let mut parts = Vec::with_capacity(reads.len());
-        for read in reads {
-            let watch = false;
-            parts.push(match read {
-                ReadOperation::Data(path) => MultiOp {
-                    op: OpCode::GetData,
-                    request: Request::GetData { path: self.server_path(path)?.into(), watch },
-                },
-                ReadOperation::Children(path) => MultiOp {
-                    op: OpCode::GetChildren,
-                    request: Request::GetChildren {
-                        path: self.server_path(path)?.into(),
-                        watch,
-                        with_stat: false,
-                    },
-                },
-            });
-        }
-        let body = self.request(OpCode::MultiRead, Request::MultiRead(parts), WatchEffect::None, "").await?;
-        reply::multi_read(&body)
     }
 }

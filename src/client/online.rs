@@ -40,7 +40,7 @@ struct PendingRequest {
 }
 
 /// The state of one connection to a server.
-pub struct ClientConnection {
+pub(crate) struct ClientConnection {
     read: ReadHalf<Box<dyn ByteStream>>,
     write: WriteHalf<Box<dyn ByteStream>>,
     /// Encoded frames to send. The first `written` bytes have already been written to the socket.
@@ -82,7 +82,7 @@ struct ReadWriteSearch {
 impl ClientConnection {
     /// Sets up a new connection, and queues the session's identities and watches so that they are sent before
     /// any request.
-    pub fn new(
+    pub(crate) fn new(
         s: &mut SessionTask,
         stream: Box<dyn ByteStream>,
         negotiated: Duration,
@@ -136,7 +136,7 @@ impl ClientConnection {
     }
 
     /// Fails every request that is still waiting for a reply.
-    pub fn fail_pending(&mut self, why: &ClientError) {
+    pub(crate) fn fail_pending(&mut self, why: &ClientError) {
         for answer in self.pending.drain(..).filter_map(|p| p.answer) {
             let _ = answer.send(Err(why.clone()));
         }
@@ -154,7 +154,7 @@ impl ClientConnection {
 }
 
 /// Runs the I/O loop until the connection ends, and returns why it ended.
-pub async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionEnd {
+pub(crate) async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionEnd {
     let mut batch: Vec<SessionCommand> = Vec::new();
     loop {
         let unwritten = c.out.len() - c.written;
@@ -185,9 +185,6 @@ pub async fn serve(s: &mut SessionTask, c: &mut ClientConnection) -> ConnectionE
                 Some(Control::Close(done)) => {
                     s.closing = Some(done);
                     close(s, c);
-                }
-                Some(Control::Reconnect) => {
-                    return ConnectionEnd::Lost(ClientError::ConnectionLost("the application requested a reconnect".into()));
                 }
                 None => return ConnectionEnd::SessionEnded(ClientError::Closed),
             },

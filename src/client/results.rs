@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// The data and stat of a znode. The data is `None` if it is null, which ZooKeeper distinguishes from empty
 /// data.
-pub type DataAndStat = (Option<Bytes>, Stat);
+pub(crate) type DataAndStat = (Option<Bytes>, Stat);
 
 /// The result of one operation in a successful multi.
 #[derive(Clone, PartialEq, Debug)]

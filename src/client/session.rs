@@ -18,11 +18,11 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 /// The channel through which the session task returns the result of a request to the caller.
-pub type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
+pub(crate) type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
 
 /// A request from a handle to the session task. It does not implement `Debug`, because it may contain a
 /// password.
-pub enum SessionCommand {
+pub(crate) enum SessionCommand {
     /// Sends a request with the next xid.
     Request {
         /// The opcode, which does not have to be a known one.
@@ -47,12 +47,10 @@ pub enum SessionCommand {
 /// A control message to the session task. These have their own channel, so that they do not wait behind
 /// queued requests.
 #[derive(Debug)]
-pub enum Control {
+pub(crate) enum Control {
     /// Closes the session after the requests that are already queued. The sender is notified when the session
     /// is closed.
     Close(oneshot::Sender<()>),
-    /// Drops the connection and connects again. Used to move to another server, and in tests.
-    Reconnect,
 }
 
 /// The state of a session (Java's `ZooKeeper.States`).
@@ -76,7 +74,7 @@ pub enum SessionState {
 
 /// An identity that was added with `add_auth`. It does not implement `Debug`, because it may contain a
 /// password.
-pub struct Identity {
+pub(crate) struct Identity {
     pub scheme: String,
     /// The credentials, such as `user:password`. They are erased from memory when dropped.
     pub auth: Zeroizing<Vec<u8>>,
@@ -86,7 +84,7 @@ pub struct Identity {
 
 /// Why a connection or a connection attempt ended.
 #[derive(Debug)]
-pub enum ConnectionEnd {
+pub(crate) enum ConnectionEnd {
     /// The connection was lost, but the session may still be alive. The client tries the next server.
     Lost(ClientError),
     /// The session has ended, so the client does not reconnect.
@@ -94,7 +92,7 @@ pub enum ConnectionEnd {
 }
 
 /// The state that the session task keeps across connections.
-pub struct SessionTask {
+pub(crate) struct SessionTask {
     pub(super) config: ClientConfig,
     pub(super) commands: mpsc::Receiver<SessionCommand>,
     pub(super) control: mpsc::Receiver<Control>,
@@ -125,11 +123,11 @@ pub struct SessionTask {
 
 /// The reason why the last connection attempt failed. It is shared with the handles, so that `wait_connected`
 /// can report it after a timeout.
-pub type LastConnectError = Arc<Mutex<Option<String>>>;
+pub(crate) type LastConnectError = Arc<Mutex<Option<String>>>;
 
 impl SessionTask {
     /// Creates the state of a session that has not connected yet.
-    pub fn new(
+    pub(crate) fn new(
         config: ClientConfig,
         commands: mpsc::Receiver<SessionCommand>,
         control: mpsc::Receiver<Control>,

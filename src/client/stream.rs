@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// A boxed future, as returned by the methods of the traits in this module.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A bidirectional byte stream, such as a TCP or TLS connection.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -24,7 +24,7 @@ pub trait Connector: Send + Sync {
 
 /// The connector for plain TCP.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tcp;
+pub(crate) struct Tcp;
 
 impl Connector for Tcp {
     fn connect<'a>(&'a self, server: &'a HostPort) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>> {

@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 impl SessionTask {
     /// Runs the session until it is closed, expires or fails.
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let why = loop {
             let ending = match self.try_connect().await {
                 Ok(mut online) => {
@@ -115,9 +115,6 @@ impl SessionTask {
                 self.closing = Some(done);
                 ConnectionEnd::SessionEnded(ClientError::Closed)
             }
-            Some(Control::Reconnect) => ConnectionEnd::Lost(ClientError::ConnectionLost(
-                "the application requested a reconnect".into(),
-            )),
             None => ConnectionEnd::SessionEnded(ClientError::Closed),
         }
     }

@@ -30,7 +30,7 @@ impl TlsConnector {
     ///
     /// Fails if a setting is invalid or a file cannot be used. The message names the setting or file and says
     /// how to fix it.
-    pub fn new(side: &TlsSide) -> Result<(TlsConnector, Vec<String>), ClientError> {
+    pub(crate) fn new(side: &TlsSide) -> Result<(TlsConnector, Vec<String>), ClientError> {
         let tls = ClientTls::new(side, &TlsRole::Client);
         tls.map(|(tls, notices)| (TlsConnector(tls), notices)).map_err(|e| ClientError::Config(e.to_string()))
     }

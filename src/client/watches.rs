@@ -17,7 +17,7 @@ use std::collections::HashSet;
 
 /// How the reply to a request changes the watch table.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum WatchEffect {
+pub(crate) enum WatchEffect {
     /// The request does not affect any watch.
     #[default]
     None,
@@ -42,7 +42,7 @@ pub enum WatchEffect {
 
 /// The watched paths of a session, with one set for each list in a `setWatches2` request.
 #[derive(Debug, Default)]
-pub struct ClientWatches {
+pub(crate) struct ClientWatches {
     data: HashSet<String>,
     exist: HashSet<String>,
     child: HashSet<String>,
@@ -53,7 +53,7 @@ pub struct ClientWatches {
 impl ClientWatches {
     /// Registers the watch that a request has set. `found` is whether the znode exists, which only matters
     /// for `exists`.
-    pub fn set(&mut self, effect: WatchEffect, found: bool) {
+    pub(crate) fn set(&mut self, effect: WatchEffect, found: bool) {
         match effect {
             WatchEffect::Data(path) => {
                 self.data.insert(path);
@@ -76,7 +76,7 @@ impl ClientWatches {
 
     /// Removes the watches of the given kind from `path`. Returns the types of the removal events to deliver,
     /// in the order that the Java client uses.
-    pub fn remove(&mut self, path: &str, kind: WatcherType) -> Vec<EventType> {
+    pub(crate) fn remove(&mut self, path: &str, kind: WatcherType) -> Vec<EventType> {
         let any = kind == WatcherType::Any;
         let mut removed = Vec::new();
         if (any || kind == WatcherType::Children) && self.child.remove(path) {
@@ -99,7 +99,7 @@ impl ClientWatches {
 
     /// Removes the one-shot watches that a notification triggers. Returns whether any watch matches the
     /// notification, including persistent ones.
-    pub fn fire(&mut self, kind: EventType, path: &str) -> bool {
+    pub(crate) fn fire(&mut self, kind: EventType, path: &str) -> bool {
         // These use `|` instead of `||`, because the path must be removed from every set.
         let one_shot = match kind {
             EventType::NodeCreated | EventType::NodeDataChanged => {
@@ -140,7 +140,7 @@ impl ClientWatches {
     /// The watches are split over several requests, so that each stays well below the maximum frame size.
     /// `relative_zxid` is the last zxid that the client has seen. The server immediately triggers the
     /// one-shot watches whose znodes have changed since then.
-    pub fn restore_requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
+    pub(crate) fn restore_requests(&self, relative_zxid: i64) -> Vec<(OpCode, Vec<u8>)> {
         let mut parts: Vec<SetWatches<'_>> = Vec::new();
         // Start at the maximum, so that the first path begins a new request and an empty table produces none.
         let mut size = usize::MAX;
@@ -182,7 +182,7 @@ fn encode(part: SetWatches<'_>) -> (OpCode, Vec<u8>) {
 }
 
 /// Creates the event that notifies the application that a watch was removed.
-pub fn removal_event(kind: EventType, state: KeeperState, path: &str) -> WatchedEvent {
+pub(crate) fn removal_event(kind: EventType, state: KeeperState, path: &str) -> WatchedEvent {
     WatchedEvent { state, kind, path: Some(path.to_owned()), zxid: -1 }
 }
 

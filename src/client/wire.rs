@@ -13,7 +13,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 /// A reply whose header has been decoded and whose body has not.
 #[derive(Clone, Debug)]
-pub struct Reply {
+pub(crate) struct Reply {
     /// The xid, zxid and error code.
     pub header: ReplyHeader,
     /// The encoded body. It is empty if the header has an error code.
@@ -21,7 +21,7 @@ pub struct Reply {
 }
 
 /// Appends a request frame to `out`: the length, the xid, the opcode and the encoded `record`.
-pub fn request(out: &mut Vec<u8>, xid: i32, op: i32, record: &[u8]) {
+pub(crate) fn request(out: &mut Vec<u8>, xid: i32, op: i32, record: &[u8]) {
     let frame = FrameBuilder::begin(out);
     let mut w = Writer::new(out);
     w.i32(xid);
@@ -51,7 +51,7 @@ pub fn take_frame(input: &mut BytesMut, max: usize) -> Result<Option<Bytes>, Cli
 }
 
 /// Splits a frame into the reply header and the body.
-pub fn parse_reply(mut frame: Bytes) -> Result<Reply, ClientError> {
+pub(crate) fn parse_reply(mut frame: Bytes) -> Result<Reply, ClientError> {
     let mut r = Reader::new(&frame);
     let header = ReplyHeader::decode(&mut r)?;
     let used = frame.len() - r.remaining();

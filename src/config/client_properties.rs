@@ -6,17 +6,17 @@
 use super::keys;
 
 /// `false` disables SASL.
-pub const SASL_ENABLED: &str = "zookeeper.sasl.client";
+pub(crate) const SASL_ENABLED: &str = "zookeeper.sasl.client";
 /// The name of the client's JAAS section.
-pub const JAAS_SECTION: &str = "zookeeper.sasl.clientconfig";
+pub(crate) const JAAS_SECTION: &str = "zookeeper.sasl.clientconfig";
 /// The service name in the server's principal.
-pub const SERVICE_NAME: &str = "zookeeper.sasl.client.username";
+pub(crate) const SERVICE_NAME: &str = "zookeeper.sasl.client.username";
 /// The server's full principal.
-pub const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
+pub(crate) const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
 /// Whether the server's principal is built from its canonical host name.
-pub const CANONICALIZE_HOSTNAME: &str = "zookeeper.sasl.client.canonicalize.hostname";
+pub(crate) const CANONICALIZE_HOSTNAME: &str = "zookeeper.sasl.client.canonicalize.hostname";
 
-pub const SERVER_REALM: &str = keys::SERVER_REALM.entry().property;
-pub const FIPS_MODE: &str = keys::FIPS_MODE.entry().property;
-pub const JAAS_CONFIG: &str = keys::JAAS_CONFIG.entry().property;
-pub const KRB5_CONF: &str = keys::KRB5_CONF.entry().property;
+pub(crate) const SERVER_REALM: &str = keys::SERVER_REALM.entry().property;
+pub(crate) const FIPS_MODE: &str = keys::FIPS_MODE.entry().property;
+pub(crate) const JAAS_CONFIG: &str = keys::JAAS_CONFIG.entry().property;
+pub(crate) const KRB5_CONF: &str = keys::KRB5_CONF.entry().property;

@@ -9,13 +9,13 @@ use super::finding::Findings;
 use super::sources::{CollectedSettings, LoadRequest};
 
 /// The environment variable in which systemd passes the credentials directory.
-pub const VARIABLE: &str = "CREDENTIALS_DIRECTORY";
+pub(crate) const VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 const PREFIX: &str = "${CREDENTIALS_DIRECTORY}/";
 
 /// Expands the credentials prefix in every collected setting, and records the directory for later use by the
 /// JAAS parser.
-pub fn resolve(collected: &mut CollectedSettings, request: &LoadRequest, findings: &mut Findings) {
+pub(crate) fn resolve(collected: &mut CollectedSettings, request: &LoadRequest, findings: &mut Findings) {
     let directory = request.environment.get(VARIABLE).filter(|directory| !directory.is_empty());
     collected.credentials = directory.cloned();
     for raw in &mut collected.raws {

@@ -90,7 +90,7 @@ fn areas() -> Vec<(Area, Vec<&'static Key>)> {
 
 /// Formats the keys whose name or property contains `part`, ignoring case, as plain text wrapped at about 100
 /// columns.
-pub fn text(part: &str) -> String {
+pub(crate) fn text(part: &str) -> String {
     let part = part.to_lowercase();
     let mut out = String::new();
     for (area, mut keys) in areas() {
@@ -124,6 +124,7 @@ pub fn text(part: &str) -> String {
     out
 }
 
+#[cfg(test)]
 const INTRODUCTION: &str = "# Configuration keys
 
 <!-- Generated from the tables in src/config/keys. Do not edit. -->
@@ -155,9 +156,11 @@ refused `ssl.` key that is not in use. `oxkeeper check zoo.cfg` shows how each l
 /// The known differences from ZooKeeper in how values are interpreted, as verified by `tests/interop/config_values`. Each
 /// line has four tab-separated fields: the key, the values concerned, the value that Oxkeeper uses, and the
 /// reason.
+#[cfg(test)]
 const DIFFERENCES: &str = include_str!("../../tests/data/config-differences.txt");
 
 /// Renders the differences as a Markdown table. Keys whose other three fields are identical share a row.
+#[cfg(test)]
 fn differences_table() -> String {
     let mut rows: Vec<(Vec<&str>, &str)> = Vec::new();
     for line in DIFFERENCES.lines().filter(|line| !line.starts_with('#')) {
@@ -185,7 +188,8 @@ fn differences_table() -> String {
 }
 
 /// Renders the key table as Markdown, which is the content of `docs/configuration.md`.
-pub fn markdown() -> String {
+#[cfg(test)]
+pub(crate) fn markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for (area, keys) in areas() {
         let _ = write!(
@@ -221,12 +225,14 @@ pub fn markdown() -> String {
 }
 
 /// Formats the name of a key for the first column of a Markdown table.
+#[cfg(test)]
 fn markdown_name(key: &Key) -> String {
     let (name, property) = names(key);
     format!("`{name}`{}", property.map(|p| format!(" ({})", p.replace('<', "\\<"))).unwrap_or_default())
 }
 
 /// Renders the table of ZooKeeper keys that have no effect in Oxkeeper, grouped by reason.
+#[cfg(test)]
 fn no_effect_table() -> String {
     let mut rows: Vec<(&str, Vec<String>)> = Vec::new();
     for key in all() {

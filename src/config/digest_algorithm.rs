@@ -47,7 +47,7 @@ const NAMES: [(DigestAlgorithm, &str, &[&str]); 15] = [
 
 impl DigestAlgorithm {
     /// Looks up a standard name, an alias or an object identifier (with or without `OID.`), ignoring case.
-    pub fn from_name(name: &str) -> Option<DigestAlgorithm> {
+    pub(crate) fn from_name(name: &str) -> Option<DigestAlgorithm> {
         let name = name.to_ascii_uppercase();
         let as_oid = name.strip_prefix("OID.").unwrap_or(&name);
         let entry = NAMES.iter().find(|(_, oid, names)| *oid == as_oid || names.contains(&name.as_str()));

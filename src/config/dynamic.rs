@@ -11,18 +11,18 @@ use super::properties::{BadProperties, parse_properties};
 use super::quorum::Ensemble;
 
 /// Returns the path of a committed configuration, for example `zoo.cfg.dynamic.100000000`.
-pub fn dynamic_path(config: &Path, version: u64) -> PathBuf {
+pub(crate) fn dynamic_path(config: &Path, version: u64) -> PathBuf {
     with_suffix(config, &format!(".dynamic.{version:x}"))
 }
 
 /// Returns the path that holds a proposed configuration until it is committed: `zoo.cfg.dynamic.next`.
-pub fn next_path(config: &Path) -> PathBuf {
+pub(crate) fn next_path(config: &Path) -> PathBuf {
     with_suffix(config, ".dynamic.next")
 }
 
 /// Returns the path of the backup that is made of zoo.cfg before its server lines move to a dynamic
 /// configuration file.
-pub fn backup_path(config: &Path) -> PathBuf {
+pub(crate) fn backup_path(config: &Path) -> PathBuf {
     with_suffix(config, ".bak")
 }
 
@@ -36,7 +36,7 @@ fn with_suffix(config: &Path, suffix: &str) -> PathBuf {
 ///
 /// Set `with_version` for a proposed configuration, whose file has a `version` line. A committed
 /// configuration has its version in the file name instead.
-pub fn dynamic_text(ensemble: &Ensemble, with_version: bool) -> String {
+pub(crate) fn dynamic_text(ensemble: &Ensemble, with_version: bool) -> String {
     let text = ensemble.to_string();
     let mut lines: Vec<&str> =
         text.lines().filter(|line| with_version || !line.starts_with("version")).collect();
@@ -53,7 +53,11 @@ pub fn dynamic_text(ensemble: &Ensemble, with_version: bool) -> String {
 /// # Errors
 ///
 /// Fails if `zoo_cfg` is not a valid properties file.
-pub fn static_text(zoo_cfg: &[u8], dynamic: &str, own_client_port: bool) -> Result<Vec<u8>, BadProperties> {
+pub(crate) fn static_text(
+    zoo_cfg: &[u8],
+    dynamic: &str,
+    own_client_port: bool,
+) -> Result<Vec<u8>, BadProperties> {
     // Remove whole line ranges and copy all other bytes unchanged, which preserves comments and formatting.
     // An entry spans several lines if it uses backslash continuations.
     let dropped: Vec<(usize, usize)> = parse_properties(zoo_cfg)?

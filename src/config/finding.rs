@@ -12,7 +12,7 @@ use std::fmt;
 use serde::Serialize;
 
 /// Exit code for an invalid command line or configuration (ZooKeeper's `ExitCode.INVALID_INVOCATION`).
-pub const EXIT_BAD_CONFIG: i32 = 2;
+pub(crate) const EXIT_BAD_CONFIG: i32 = 2;
 
 /// How serious a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -72,12 +72,12 @@ pub struct ConfigLocation {
 
 impl ConfigLocation {
     /// Refers to one line of a file.
-    pub fn line(source: &str, line: usize) -> Self {
+    pub(crate) fn line(source: &str, line: usize) -> Self {
         ConfigLocation { source: source.to_owned(), line: Some(line) }
     }
 
     /// Refers to a whole source, without a line number.
-    pub fn whole(source: &str) -> Self {
+    pub(crate) fn whole(source: &str) -> Self {
         ConfigLocation { source: source.to_owned(), line: None }
     }
 }
@@ -98,7 +98,7 @@ pub struct Findings(pub Vec<Finding>);
 
 impl Findings {
     /// Adds a finding. Pass an empty `key` if the finding does not concern a particular key.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         severity: Severity,
         place: &ConfigLocation,
@@ -117,7 +117,7 @@ impl Findings {
     }
 
     /// Adds an error.
-    pub fn error(
+    pub(crate) fn error(
         &mut self,
         at: &ConfigLocation,
         key: &str,
@@ -128,12 +128,24 @@ impl Findings {
     }
 
     /// Adds a warning.
-    pub fn warn(&mut self, at: &ConfigLocation, key: &str, what: impl Into<String>, cure: impl Into<String>) {
+    pub(crate) fn warn(
+        &mut self,
+        at: &ConfigLocation,
+        key: &str,
+        what: impl Into<String>,
+        cure: impl Into<String>,
+    ) {
         self.add(Severity::Warning, at, key, what, cure);
     }
 
     /// Adds a note.
-    pub fn note(&mut self, at: &ConfigLocation, key: &str, what: impl Into<String>, cure: impl Into<String>) {
+    pub(crate) fn note(
+        &mut self,
+        at: &ConfigLocation,
+        key: &str,
+        what: impl Into<String>,
+        cure: impl Into<String>,
+    ) {
         self.add(Severity::Note, at, key, what, cure);
     }
 
@@ -154,7 +166,7 @@ impl Findings {
 
 /// Truncates user-supplied text to 100 characters and replaces control characters with `?`. This keeps a
 /// message on one readable line, whatever the file contains.
-pub fn clip(text: &str) -> String {
+pub(crate) fn clip(text: &str) -> String {
     const KEEP: usize = 100;
     let mut out: String = text.chars().take(KEEP).map(|c| if c.is_control() { '?' } else { c }).collect();
     if text.chars().nth(KEEP).is_some() {

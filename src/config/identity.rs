@@ -16,7 +16,7 @@ pub struct ConfiguredId {
 }
 
 impl ConfiguredId {
-    pub fn new(scheme: &str, id: &str) -> ConfiguredId {
+    pub(crate) fn new(scheme: &str, id: &str) -> ConfiguredId {
         ConfiguredId { scheme: scheme.to_owned(), id: Secret::new(id) }
     }
 
@@ -26,11 +26,11 @@ impl ConfiguredId {
         ConfiguredId::new(scheme, id)
     }
 
-    pub fn scheme(&self) -> &str {
+    pub(crate) fn scheme(&self) -> &str {
         &self.scheme
     }
 
-    pub fn id(&self) -> &Secret {
+    pub(crate) fn id(&self) -> &Secret {
         &self.id
     }
 }
@@ -45,7 +45,7 @@ impl fmt::Display for ConfiguredId {
 ///
 /// Error messages quote mistyped values such as `user:hash` and `Digest:user:hash`. To cover those as well,
 /// this masks the id of every scheme that is not known to be public.
-pub fn without_hash(text: &str) -> Cow<'_, str> {
+pub(crate) fn without_hash(text: &str) -> Cow<'_, str> {
     match text.split_once(':') {
         // A value that starts with a slash is a znode path, which may contain a colon.
         Some((scheme, id)) if !text.starts_with('/') => format!("{scheme}:{}", shown_id(scheme, id)).into(),

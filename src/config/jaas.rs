@@ -69,7 +69,7 @@ pub enum JaasControlFlag {
 
 /// The kind of login module that a class name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LoginModuleKind {
+pub(crate) enum LoginModuleKind {
     /// Sun's or OpenJDK's Kerberos module.
     Kerberos,
     /// IBM's Kerberos module, which uses different option names.
@@ -113,7 +113,7 @@ pub struct BadJaas {
 
 impl Jaas {
     /// Returns the section with the given name.
-    pub fn section(&self, name: &str) -> Option<&JaasSection> {
+    pub(crate) fn section(&self, name: &str) -> Option<&JaasSection> {
         self.sections.iter().find(|s| s.name == name)
     }
 }
@@ -124,7 +124,7 @@ impl JaasSection {
     /// Java runs the modules in order until a `sufficient` one succeeds, and ZooKeeper uses Kerberos if any
     /// module that ran performed a Kerberos login. A Kerberos module is therefore chosen if it is preceded
     /// only by digest modules that are not `sufficient`. Otherwise the first module is chosen.
-    pub fn login_module(&self) -> Option<&LoginModule> {
+    pub(crate) fn login_module(&self) -> Option<&LoginModule> {
         let goes_on = |module: &&LoginModule| {
             module.kind() == LoginModuleKind::Digest && module.flag != JaasControlFlag::Sufficient
         };
@@ -133,14 +133,14 @@ impl JaasSection {
     }
 
     /// Returns the options of the section's login module, if that is a Kerberos module.
-    pub fn kerberos(&self) -> Option<KerberosLoginOptions> {
+    pub(crate) fn kerberos(&self) -> Option<KerberosLoginOptions> {
         self.login_module()?.kerberos()
     }
 }
 
 impl LoginModule {
     /// Classifies the module by its class name.
-    pub fn kind(&self) -> LoginModuleKind {
+    pub(crate) fn kind(&self) -> LoginModuleKind {
         match self.class.rsplit('.').next() {
             Some("Krb5LoginModule") if self.class.starts_with("com.ibm.") => LoginModuleKind::IbmKerberos,
             Some("Krb5LoginModule") => LoginModuleKind::Kerberos,
@@ -199,7 +199,7 @@ impl LoginModule {
 }
 
 /// Converts a plain path, or one with a `file:` or `FILE:` prefix, to a file system path.
-pub fn path(text: &str) -> PathBuf {
+pub(crate) fn path(text: &str) -> PathBuf {
     let text = text.strip_prefix("FILE:").unwrap_or(text);
     let Some(rest) = text.strip_prefix("file:") else {
         return PathBuf::from(text);

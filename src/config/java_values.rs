@@ -112,7 +112,7 @@ const NEGATIVE_WORDS: [&str; 9] = ["0", "disable", "disabled", "f", "false", "n"
 
 /// Validates `text`, which must already be trimmed, for `key`. Where ZooKeeper tolerates an invalid value,
 /// this substitutes the value that ZooKeeper would use.
-pub fn interpret(key: &Key, text: &str) -> ValueCheck {
+pub(crate) fn interpret(key: &Key, text: &str) -> ValueCheck {
     let id = key.id();
     if CASE_SENSITIVE.contains(&id) && text != "true" && text.eq_ignore_ascii_case("true") {
         return treated_as(

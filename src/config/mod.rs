@@ -10,13 +10,13 @@
 //! * This module does no I/O. The caller supplies the environment and a way to read files.
 //! * No type in this module prints a secret.
 
-pub mod client_properties;
+pub(crate) mod client_properties;
 mod credentials;
-pub mod describe;
+pub(crate) mod describe;
 mod digest_algorithm;
-pub mod dynamic;
-pub mod fair_share;
-pub mod finding;
+pub(crate) mod dynamic;
+pub(crate) mod fair_share;
+pub(crate) mod finding;
 pub mod flags;
 mod identity;
 mod interval;
@@ -24,26 +24,28 @@ pub mod jaas;
 mod java_values;
 pub mod keys;
 pub mod load;
-pub mod parsed_values;
+pub(crate) mod parsed_values;
 pub mod properties;
 pub mod quorum;
-pub mod report;
+pub(crate) mod report;
 mod rules;
 mod second_site;
-pub mod secret;
+pub(crate) mod secret;
 mod secret_files;
 pub mod settings;
 pub mod shell;
 pub mod sources;
-pub mod suggest;
-pub mod tls_names;
+pub(crate) mod suggest;
+pub(crate) mod tls_names;
 mod tls_rules;
 mod value_lints;
-pub mod values;
+pub(crate) mod values;
 
-pub use finding::{ConfigLocation, EXIT_BAD_CONFIG, Finding, Findings, Severity};
+pub(crate) use finding::EXIT_BAD_CONFIG;
+pub use finding::{ConfigLocation, Findings, Severity};
 pub use identity::ConfiguredId;
 pub use load::{LoadedConfig, load};
 pub use secret::Secret;
 pub use settings::Settings;
-pub use sources::{ConfigFileReader, Invocation, LoadRequest};
+pub(crate) use sources::Invocation;
+pub use sources::{ConfigFileReader, LoadRequest};

@@ -15,23 +15,23 @@ use super::values::{ConfigValue, default_of};
 /// The explicitly configured values, indexed by key id. A member of a key family, such as `server.1`, is
 /// indexed by its full name.
 #[derive(Debug, Clone, Default)]
-pub struct ParsedValues {
+pub(crate) struct ParsedValues {
     values: BTreeMap<String, (ConfigValue, ConfigLocation)>,
 }
 
 impl ParsedValues {
     /// Stores a validated value.
-    pub fn insert(&mut self, id: String, value: ConfigValue, place: ConfigLocation) {
+    pub(crate) fn insert(&mut self, id: String, value: ConfigValue, place: ConfigLocation) {
         self.values.insert(id, (value, place));
     }
 
     /// Returns whether the key was set explicitly.
-    pub fn has<T>(&self, key: TypedKey<T>) -> bool {
+    pub(crate) fn has<T>(&self, key: TypedKey<T>) -> bool {
         self.values.contains_key(key.id())
     }
 
     /// Returns where the key was set.
-    pub fn location<T>(&self, key: TypedKey<T>) -> Option<&ConfigLocation> {
+    pub(crate) fn location<T>(&self, key: TypedKey<T>) -> Option<&ConfigLocation> {
         self.location_of_name(key.id())
     }
 
@@ -42,7 +42,7 @@ impl ParsedValues {
 
     /// Iterates over the text values whose keys start with the prefix of `family`. Each item is the rest of
     /// the key and the value.
-    pub fn family(&self, family: TypedKey<Family>) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn family(&self, family: TypedKey<Family>) -> impl Iterator<Item = (&str, &str)> {
         let prefix = family.prefix();
         let in_family = self.values.iter().filter_map(move |(id, (value, _))| {
             let ConfigValue::Text(text) = value else {
@@ -70,7 +70,7 @@ impl ParsedValues {
     }
 
     /// Returns a boolean value.
-    pub fn flag(&self, key: TypedKey<bool>) -> bool {
+    pub(crate) fn flag(&self, key: TypedKey<bool>) -> bool {
         match self.value(key) {
             Some(ConfigValue::Bool(v)) => v,
             // Some keys, such as `forceSync`, take `yes` or `no` instead.
@@ -80,7 +80,7 @@ impl ParsedValues {
     }
 
     /// Returns an integer value, or 0 if there is none.
-    pub fn int(&self, key: TypedKey<i64>) -> i64 {
+    pub(crate) fn int(&self, key: TypedKey<i64>) -> i64 {
         match self.value(key) {
             Some(ConfigValue::Int(v)) => v,
             _ => 0,
@@ -88,32 +88,32 @@ impl ParsedValues {
     }
 
     /// Returns an integer value, clamped to the range of `u32`.
-    pub fn number(&self, key: TypedKey<i64>) -> u32 {
+    pub(crate) fn number(&self, key: TypedKey<i64>) -> u32 {
         u32::try_from(self.int(key).max(0)).unwrap_or(u32::MAX)
     }
 
     /// Returns an integer value as a `u64`. Negative values become 0.
-    pub fn long(&self, key: TypedKey<i64>) -> u64 {
+    pub(crate) fn long(&self, key: TypedKey<i64>) -> u64 {
         u64::try_from(self.int(key)).unwrap_or(0)
     }
 
     /// Returns an integer value as a `usize`. Negative values become 0.
-    pub fn size(&self, key: TypedKey<i64>) -> usize {
+    pub(crate) fn size(&self, key: TypedKey<i64>) -> usize {
         usize::try_from(self.int(key)).unwrap_or(0)
     }
 
     /// Returns a positive integer value, or `None` for zero and negative values, which mean "disabled".
-    pub fn limit(&self, key: TypedKey<i64>) -> Option<u32> {
+    pub(crate) fn limit(&self, key: TypedKey<i64>) -> Option<u32> {
         Some(self.number(key)).filter(|&n| n > 0)
     }
 
     /// Returns a time interval, or `None` for zero and negative values, which mean "disabled".
-    pub fn interval(&self, key: TypedKey<Duration>) -> Option<Duration> {
+    pub(crate) fn interval(&self, key: TypedKey<Duration>) -> Option<Duration> {
         super::interval::parse(&self.stored_text(key)?).filter(|interval| !interval.is_zero())
     }
 
     /// Returns a port, or `None` if the key has no value or the value is outside the port range.
-    pub fn port(&self, key: TypedKey<i64>) -> Option<u16> {
+    pub(crate) fn port(&self, key: TypedKey<i64>) -> Option<u16> {
         match self.value(key) {
             Some(ConfigValue::Int(v)) => u16::try_from(v).ok(),
             _ => None,
@@ -121,7 +121,7 @@ impl ParsedValues {
     }
 
     /// Returns a floating-point value.
-    pub fn float(&self, key: TypedKey<f64>) -> f64 {
+    pub(crate) fn float(&self, key: TypedKey<f64>) -> f64 {
         match self.value(key) {
             Some(ConfigValue::Float(v)) => v,
             other => unreachable!("the floating-point key {key} has the value {other:?}"),
@@ -129,25 +129,25 @@ impl ParsedValues {
     }
 
     /// Returns a string value, or `None` if it is unset or empty.
-    pub fn text(&self, key: TypedKey<String>) -> Option<String> {
+    pub(crate) fn text(&self, key: TypedKey<String>) -> Option<String> {
         self.stored_text(key)
     }
 
     /// Returns a string value, which is empty if the key is unset and has no default.
-    pub fn word(&self, key: TypedKey<String>) -> String {
+    pub(crate) fn word(&self, key: TypedKey<String>) -> String {
         self.text(key).unwrap_or_default()
     }
 
-    pub fn path(&self, key: TypedKey<PathBuf>) -> Option<PathBuf> {
+    pub(crate) fn path(&self, key: TypedKey<PathBuf>) -> Option<PathBuf> {
         self.stored_text(key).map(PathBuf::from)
     }
 
-    pub fn secret(&self, key: TypedKey<Secret>) -> Option<Secret> {
+    pub(crate) fn secret(&self, key: TypedKey<Secret>) -> Option<Secret> {
         self.stored_text(key).map(Secret::new)
     }
 
     /// Splits a value at commas, trims the items and omits empty ones.
-    pub fn list(&self, key: TypedKey<Vec<String>>) -> Vec<String> {
+    pub(crate) fn list(&self, key: TypedKey<Vec<String>>) -> Vec<String> {
         let text = self.stored_text(key).unwrap_or_default();
         text.split(',').map(str::trim).filter(|t| !t.is_empty()).map(str::to_owned).collect()
     }

@@ -52,7 +52,7 @@ pub enum BadProperties {
 
 impl BadProperties {
     /// Returns the line of the error, if it concerns a single line.
-    pub fn line(&self) -> Option<usize> {
+    pub(crate) fn line(&self) -> Option<usize> {
         match self {
             BadProperties::BadEscape(line) => Some(*line),
             BadProperties::TooLarge(_) | BadProperties::Utf16 => None,
@@ -60,7 +60,7 @@ impl BadProperties {
     }
 
     /// Returns a message and a remedy for the operator.
-    pub fn explain(&self) -> (String, &'static str) {
+    pub(crate) fn explain(&self) -> (String, &'static str) {
         match self {
             BadProperties::TooLarge(size) => (
                 format!(
@@ -133,7 +133,7 @@ pub fn parse_properties(bytes: &[u8]) -> Result<Vec<PropertyEntry>, BadPropertie
 ///
 /// Returns [`BadProperties::TooLarge`] if the file exceeds [`CONFIG_MAX_BYTES`], and [`BadProperties::Utf16`]
 /// if it is encoded as UTF-16.
-pub fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
+pub(crate) fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
     if bytes.len() > CONFIG_MAX_BYTES {
         return Err(BadProperties::TooLarge(bytes.len()));
     }
@@ -151,7 +151,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
 /// Returns [`BadProperties::Utf16`] if the file starts with a UTF-16 byte order mark, or if one of its first
 /// two bytes is zero. The latter is how an ASCII character looks in UTF-16, and does not occur in a UTF-8
 /// text file.
-pub fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
+pub(crate) fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
     match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => Err(BadProperties::Utf16),
         [0xef, 0xbb, 0xbf, ..] => Ok(3),

@@ -196,7 +196,7 @@ impl Ensemble {
 
 /// The kinds of keys in a quorum configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum QuorumKeyKind {
+pub(crate) enum QuorumKeyKind {
     /// `server.N`.
     Server,
     /// `group.N`.
@@ -209,7 +209,7 @@ pub enum QuorumKeyKind {
 
 /// Classifies a key, or returns `None` if it is not part of a quorum configuration. As in ZooKeeper, any key
 /// that starts with `group` or `weight` matches, even without a dot.
-pub fn kind_of(key: &str) -> Option<QuorumKeyKind> {
+pub(crate) fn kind_of(key: &str) -> Option<QuorumKeyKind> {
     match key {
         "version" => Some(QuorumKeyKind::Version),
         // This is a Kerberos setting and not a server line. ZooKeeper accepts it only as a system property.
@@ -339,7 +339,7 @@ fn parse_client(text: &str) -> Result<ClientAddress, QuorumConfigError> {
 /// # Errors
 ///
 /// Fails for any other word.
-pub fn parse_role(text: &str) -> Result<MemberKind, QuorumConfigError> {
+pub(crate) fn parse_role(text: &str) -> Result<MemberKind, QuorumConfigError> {
     match text.trim().to_ascii_lowercase().as_str() {
         "participant" => Ok(MemberKind::Participant),
         "observer" => Ok(MemberKind::Observer),

@@ -72,7 +72,7 @@ pub struct KeyReport {
 
 impl KeyReport {
     /// Creates a report for the setting `name=text`. `key` is its entry in the key table, if it has one.
-    pub fn new(
+    pub(crate) fn new(
         name: &str,
         text: &str,
         place: &ConfigLocation,
@@ -107,7 +107,7 @@ fn sounds_secret(name: &str) -> bool {
 
 /// Returns the keys that were added, removed or changed between `before` and `now`, each once. Overridden
 /// settings are ignored.
-pub fn changed_keys(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
+pub(crate) fn changed_keys(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
     let settled = |reports: &[KeyReport]| -> BTreeMap<String, Secret> {
         let counts = |r: &&KeyReport| !matches!(r.verdict, KeyVerdict::Overridden { .. });
         reports.iter().filter(counts).map(|r| (r.key.clone(), r.written.clone())).collect()
@@ -121,7 +121,7 @@ pub fn changed_keys(before: &[KeyReport], now: &[KeyReport]) -> Vec<String> {
 impl KeyVerdict {
     /// Returns the verdict for a valid setting of a key with the given status. A refused key is tolerated as
     /// long as it has its default value.
-    pub fn of(status: KeySupport, is_default: bool) -> Self {
+    pub(crate) fn of(status: KeySupport, is_default: bool) -> Self {
         match status {
             KeySupport::Works => KeyVerdict::Works,
             KeySupport::NoMeaning(why) => KeyVerdict::NoMeaning { why: why.to_owned() },

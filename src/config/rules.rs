@@ -17,7 +17,7 @@ use super::value_lints;
 
 /// Runs all rules. Some of them also update `settings`: for example, this server's own server line determines
 /// its role and client address.
-pub fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
+pub(crate) fn check_all(given: &ParsedValues, settings: &mut Settings, findings: &mut Findings) {
     check_basic(given, settings, findings);
     check_ports(given, settings, findings);
     check_access(given, settings, findings);
@@ -476,7 +476,7 @@ fn may_be_same_host(host: &str, listed: &str) -> bool {
 }
 
 /// Warns about problems in the JAAS section that is used to authenticate clients.
-pub fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocation, findings: &mut Findings) {
+pub(crate) fn check_jaas(jaas: &Jaas, settings: &Settings, place: &ConfigLocation, findings: &mut Findings) {
     let name = &settings.auth.sasl_serverconfig;
     let Some(section) = jaas.section(name) else {
         let what = format!("the JAAS file has no {name} section, so clients cannot authenticate with SASL");

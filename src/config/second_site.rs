@@ -17,7 +17,7 @@ impl Ensemble {
     /// Returns the ensemble after a promotion: the members in `site` become voters, and all others become
     /// observers.
     #[must_use]
-    pub fn promoted(&self, site: &BTreeSet<u64>) -> Ensemble {
+    pub(crate) fn promoted(&self, site: &BTreeSet<u64>) -> Ensemble {
         let mut promoted = self.clone();
         for (id, member) in &mut promoted.members {
             member.role = if site.contains(id) { MemberKind::Participant } else { MemberKind::Observer };

@@ -28,18 +28,19 @@ impl Secret {
     }
 
     /// Returns the secret text. Call this only where the value itself is needed.
-    pub fn reveal(&self) -> &str {
+    pub(crate) fn reveal(&self) -> &str {
         &self.0
     }
 
     /// Returns whether the secret is empty, which ZooKeeper treats as "no password".
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Returns whether `proof`, as sent by a client, equals the secret. The time taken reveals only whether
     /// the lengths differ.
-    pub fn matches(&self, proof: &[u8]) -> bool {
+    pub(crate) fn matches(&self, proof: &[u8]) -> bool {
         let text = self.0.as_bytes();
         text.len() == proof.len() && openssl::memcmp::eq(text, proof)
     }

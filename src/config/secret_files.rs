@@ -20,7 +20,7 @@ pub struct SecretFile {
 
 /// Returns the files with secrets that the configuration consists of or refers to, sorted by path and without
 /// duplicates.
-pub fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretFile> {
+pub(crate) fn collect(loaded: &LoadedConfig, settings: &Settings) -> Vec<SecretFile> {
     let mut files: BTreeMap<PathBuf, &'static str> = BTreeMap::new();
     let in_a_file = |key: &&KeyReport| key.is_secret && key.line.is_some();
     for key in loaded.keys.iter().filter(in_a_file) {

@@ -63,7 +63,7 @@ pub fn parse_assignments(
 
 /// Trims whitespace and removes one pair of surrounding quotes from a value that was quoted as if for a
 /// shell.
-pub fn unquote(value: &str) -> &str {
+pub(crate) fn unquote(value: &str) -> &str {
     let value = value.trim();
     let inside =
         |quote: char| value.strip_prefix(quote)?.strip_suffix(quote).filter(|rest| !rest.contains(quote));

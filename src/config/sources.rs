@@ -79,7 +79,7 @@ impl LoadRequest {
 
 /// The name of a setting, and whether it was written as a key or as a system property.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SettingName {
+pub(crate) enum SettingName {
     /// A key of zoo.cfg.
     Key(String),
     /// A system property.
@@ -88,7 +88,7 @@ pub enum SettingName {
 
 impl SettingName {
     /// Returns the name as it was written.
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         match self {
             SettingName::Key(text) | SettingName::Property(text) => text,
         }
@@ -97,7 +97,7 @@ impl SettingName {
     /// Looks the name up in the key table. Returns the table entry, the id under which the value is stored,
     /// and whether the name is a fallback. A fallback is an unprefixed property, such as
     /// `fsync.warningthresholdms`, that applies only if the form with `zookeeper.` is not set.
-    pub fn resolve(&self) -> Option<(&'static Key, String, bool)> {
+    pub(crate) fn resolve(&self) -> Option<(&'static Key, String, bool)> {
         match self {
             SettingName::Key(name) => {
                 // ZooKeeper turns any other zoo.cfg key into the property `zookeeper.<key>`. Oxkeeper
@@ -123,7 +123,7 @@ impl SettingName {
 
 /// One setting as it was written, before validation.
 #[derive(Clone)]
-pub struct RawSetting {
+pub(crate) struct RawSetting {
     /// The key or property name.
     pub name: SettingName,
     /// The trimmed value, which may be a secret.
@@ -145,7 +145,7 @@ pub struct IgnoredFlag {
 
 /// The settings from all sources, before validation.
 #[derive(Default)]
-pub struct CollectedSettings {
+pub(crate) struct CollectedSettings {
     /// The settings, from lowest to highest precedence.
     pub raws: Vec<RawSetting>,
     /// JVM flags that have no effect.
@@ -160,12 +160,12 @@ pub struct CollectedSettings {
 }
 
 /// The source name that findings use for command-line arguments.
-pub const COMMAND_LINE: &str = "command line";
+pub(crate) const COMMAND_LINE: &str = "command line";
 
 const ENVIRONMENT_FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const AUTOCREATE_DISABLE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
 /// The variables that hold JVM flags, in the order in which ZooKeeper's start script passes them to the JVM.
-pub const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
+pub(crate) const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 /// Debian's service passes `JAVA_OPTS` to the server, and Debian's `zkServer.sh` passes the other two.
 const DEBIAN_FLAG_VARIABLES: [&str; 3] = ["JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
 const DEBIAN_CONFIG_DIRECTORY: &str = "/etc/zookeeper/conf";
@@ -186,7 +186,11 @@ type Variables = BTreeMap<String, Assigned>;
 
 impl CollectedSettings {
     /// Collects the settings from all sources. Sources that cannot be read are reported to `findings`.
-    pub fn gather(request: &LoadRequest, files: &dyn ConfigFileReader, findings: &mut Findings) -> Self {
+    pub(crate) fn gather(
+        request: &LoadRequest,
+        files: &dyn ConfigFileReader,
+        findings: &mut Findings,
+    ) -> Self {
         let mut all = CollectedSettings::default();
         match &request.invocation {
             Invocation::File(path) => {
@@ -230,7 +234,7 @@ impl CollectedSettings {
 
     /// Looks up `${name}` for the JAAS file. Returns the credentials directory, or the value of the system
     /// property with the highest precedence.
-    pub fn property(&self, name: &str) -> Option<&str> {
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
         if name == credentials::VARIABLE {
             return self.credentials.as_deref();
         }
@@ -404,7 +408,7 @@ fn read_shell_file(
 }
 
 /// Reads a required properties file. Problems are reported to `findings`.
-pub fn read_properties(
+pub(crate) fn read_properties(
     path: &Path,
     files: &dyn ConfigFileReader,
     findings: &mut Findings,

@@ -5,10 +5,10 @@ use super::sources::SettingName;
 
 /// The maximum length, in characters, of a name for which a suggestion is computed. This bounds the work. The
 /// longest real key has about 60 characters.
-pub const MAX_NAME_LENGTH: usize = 96;
+pub(crate) const MAX_NAME_LENGTH: usize = 96;
 
 /// Returns the key or system property that the operator probably meant by the unknown `name`.
-pub fn suggestion(name: &SettingName) -> Option<String> {
+pub(crate) fn suggestion(name: &SettingName) -> Option<String> {
     let written = name.text();
     let bare = written.strip_prefix(PREFIX).unwrap_or(written);
     if let Some((_, key)) = DOCUMENTED_ALIASES.iter().find(|(alias, _)| *alias == bare) {
@@ -33,7 +33,7 @@ pub fn suggestion(name: &SettingName) -> Option<String> {
 
 /// Returns the candidate with the smallest edit distance to `wrong`, if it is close enough to be a plausible
 /// typo. A difference in case counts less than a different letter. In a tie, the first candidate is returned.
-pub fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wrong: Vec<char> = wrong.chars().take(MAX_NAME_LENGTH + 1).collect();
     if wrong.is_empty() || wrong.len() > MAX_NAME_LENGTH {
         return None;

@@ -5,7 +5,7 @@
 
 /// The supported cipher suites under their Java (IANA) names, in order of preference. All of them use
 /// authenticated encryption.
-pub const SUITES: [&str; 9] = [
+pub(crate) const SUITES: [&str; 9] = [
     "TLS_AES_256_GCM_SHA384",
     "TLS_AES_128_GCM_SHA256",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -18,10 +18,10 @@ pub const SUITES: [&str; 9] = [
 ];
 
 /// The supported protocol versions.
-pub const PROTOCOLS: [&str; 2] = ["TLSv1.3", "TLSv1.2"];
+pub(crate) const PROTOCOLS: [&str; 2] = ["TLSv1.3", "TLSv1.2"];
 
 /// Returns the names in `asked` that are not in `known`, in their original order.
-pub fn unknown<'a>(asked: &'a [String], known: &[&str]) -> Vec<&'a str> {
+pub(crate) fn unknown<'a>(asked: &'a [String], known: &[&str]) -> Vec<&'a str> {
     asked.iter().map(|s| s.trim()).filter(|s| !s.is_empty() && !known.contains(s)).collect()
 }
 
@@ -29,7 +29,7 @@ pub fn unknown<'a>(asked: &'a [String], known: &[&str]) -> Vec<&'a str> {
 ///
 /// `enabled` takes precedence if it is not empty. Otherwise `protocol` selects a single version. If
 /// `protocol` is unset or is `TLS`, Java's name for the whole family, both versions are allowed.
-pub fn versions(protocol: Option<&str>, enabled: &[String]) -> Vec<&'static str> {
+pub(crate) fn versions(protocol: Option<&str>, enabled: &[String]) -> Vec<&'static str> {
     let asked: Vec<&str> = match (enabled, protocol) {
         ([], None | Some("TLS")) => PROTOCOLS.to_vec(),
         ([], Some(one)) => vec![one],

@@ -55,7 +55,7 @@ impl SideKeys {
 
 /// Checks the TLS settings for clients, for the quorum and for the metrics listener. Key stores and trust
 /// stores are required only where TLS is enabled.
-pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
+pub(crate) fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings) {
     let client = &settings.client;
     let clients = client.secure_client_port.is_some() || client.port_unification;
     check_side(given, &SideKeys::of(&keys::CLIENT_TLS), &settings.tls.client, clients, findings);
@@ -87,7 +87,7 @@ pub fn check(given: &ParsedValues, settings: &Settings, findings: &mut Findings)
 
 /// Downgrades errors to warnings for TLS and metrics keys whose feature is disabled. Those keys are never
 /// read, and ZooKeeper also starts with such a configuration.
-pub fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
+pub(crate) fn downgrade_unused_errors(settings: &Settings, findings: &mut Findings, keys: &mut [KeyReport]) {
     let client = &settings.client;
     let quorum = &settings.quorum;
     let admin = &settings.admin;

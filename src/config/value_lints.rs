@@ -11,7 +11,7 @@ const QUOTES: [&[char]; 2] = [&['"', '\'', '\u{201c}', '\u{201e}'], &['"', '\'',
 
 /// Returns a message if `text` contains an invisible character or one that resembles an ASCII character.
 /// These typically come from input methods, word processors or web pages.
-pub fn odd_character(text: &str) -> Option<&'static str> {
+pub(crate) fn odd_character(text: &str) -> Option<&'static str> {
     text.chars().find_map(|c| match c {
         '\u{ff01}'..='\u{ff5e}' => Some("the text contains a full-width character"),
         '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{3000}' => {
@@ -26,7 +26,7 @@ pub fn odd_character(text: &str) -> Option<&'static str> {
 
 /// Returns a message and a remedy if the value looks like a mistake. Free-form text and secrets may contain
 /// anything, so they are not checked.
-pub fn lint(kind: ConfigValueKind, text: &str) -> Option<(&'static str, &'static str)> {
+pub(crate) fn lint(kind: ConfigValueKind, text: &str) -> Option<(&'static str, &'static str)> {
     if matches!(kind, ConfigValueKind::Text | ConfigValueKind::Secret | ConfigValueKind::Environment) {
         return None;
     }

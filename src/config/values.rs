@@ -12,7 +12,7 @@ use super::keys::{ConfigValueKind, Key};
 
 /// A validated value.
 #[derive(Clone, PartialEq)]
-pub enum ConfigValue {
+pub(crate) enum ConfigValue {
     /// The value of a boolean key.
     Bool(bool),
     /// The value of an integer key.
@@ -49,7 +49,7 @@ impl std::fmt::Debug for ConfigValue {
 
 /// The result of validating a value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum ValueCheck {
+pub(crate) enum ValueCheck {
     /// The value is valid.
     Valid(ConfigValue),
     /// The value is usable after an adjustment. Holds the adjusted value, a warning and a remedy, which may
@@ -62,7 +62,7 @@ pub enum ValueCheck {
 }
 
 /// Validates `text`, which must already be trimmed, as a value of `key`.
-pub fn check(key: &Key, text: &str) -> ValueCheck {
+pub(crate) fn check(key: &Key, text: &str) -> ValueCheck {
     match key.kind {
         ConfigValueKind::Bool => match () {
             () if text.eq_ignore_ascii_case("true") => ValueCheck::Valid(ConfigValue::Bool(true)),
@@ -127,13 +127,13 @@ pub fn check(key: &Key, text: &str) -> ValueCheck {
 
 /// Returns whether `text` could be a host name or an IP address. This checks only the syntax and does not
 /// resolve the name.
-pub fn is_host(text: &str) -> bool {
+pub(crate) fn is_host(text: &str) -> bool {
     !text.contains(|c: char| c.is_whitespace() || "\"'/,;#=*".contains(c))
 }
 
 /// Returns the default value of `key`, or `None` if it has no default or the table only describes the default
 /// in words.
-pub fn default_of(key: &Key) -> Option<ConfigValue> {
+pub(crate) fn default_of(key: &Key) -> Option<ConfigValue> {
     if key.default.starts_with("= ") {
         return None;
     }

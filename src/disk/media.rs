@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// An inode number, which identifies a file independently of its name.
-pub type Ino = u64;
+pub(crate) type Ino = u64;
 
 /// An operation that changes or syncs the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,7 +83,7 @@ impl FsState {
     }
 
     /// Returns the contents of the file at `path` for modification.
-    pub fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
+    pub(crate) fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
         let ino = self.names.get(path)?;
         self.files.get_mut(ino).map(Arc::make_mut)
     }
@@ -93,7 +93,7 @@ impl FsState {
     }
 
     /// Applies one operation in full.
-    pub fn apply(&mut self, op: &FsOp) {
+    pub(crate) fn apply(&mut self, op: &FsOp) {
         match op {
             FsOp::Create(path, ino) => {
                 self.files.entry(*ino).or_default();
@@ -274,7 +274,7 @@ impl Media {
     }
 
     /// Returns the durable contents of a file for modification, to simulate corruption on disk.
-    pub fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
+    pub(crate) fn edit(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
         self.base.edit(path)
     }
 }

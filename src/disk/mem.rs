@@ -114,11 +114,6 @@ impl MemDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the disk violate the given durability assumptions from now on.
-    pub fn lie(&self, lies: DiskLies) {
-        self.world().media.lies = lies;
-    }
-
     /// Starts recording operations for [`MemDisk::history`], and returns the current state.
     pub fn record(&self) -> FsState {
         let mut w = self.world();
@@ -166,7 +161,8 @@ impl MemDisk {
     }
 
     /// Makes the file system at and below `dir` report no size. The capacity still applies.
-    pub fn hide_size(&self, dir: &Path) {
+    #[cfg(test)]
+    pub(crate) fn hide_size(&self, dir: &Path) {
         self.world().without_size.push(dir.to_owned());
     }
 

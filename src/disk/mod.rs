@@ -52,7 +52,7 @@ impl<T> Durable<T> {
     }
 
     /// Derives another durable value. The durability of the result must follow from that of the original.
-    pub fn map<U>(self, f: impl FnOnce(T) -> U) -> Durable<U> {
+    pub(crate) fn map<U>(self, f: impl FnOnce(T) -> U) -> Durable<U> {
         Durable(f(self.0))
     }
 }
@@ -187,6 +187,6 @@ pub trait DiskFile: Send + 'static {
 }
 
 /// Returns whether the error means that the disk is full or a quota is exceeded.
-pub fn is_full(e: &io::Error) -> bool {
+pub(crate) fn is_full(e: &io::Error) -> bool {
     matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

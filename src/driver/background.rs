@@ -8,7 +8,7 @@ use crate::replica::DiskDone;
 use crate::storage::StorageError;
 
 /// A task that the disk thread hands to a background thread.
-pub enum BackgroundWork<D: Disk> {
+pub(crate) enum BackgroundWork<D: Disk> {
     /// Look up a learner's last zxid in the log.
     Search(LogSearch<D>),
     /// Free a received snapshot that is no longer needed.
@@ -18,7 +18,7 @@ pub enum BackgroundWork<D: Disk> {
 impl<D: Disk> BackgroundWork<D> {
     /// Runs the task. Returns the completion to pass to the member, if there is one, and the error if a
     /// search failed.
-    pub fn run(self) -> (Option<DiskDone>, Option<StorageError>) {
+    pub(crate) fn run(self) -> (Option<DiskDone>, Option<StorageError>) {
         match self {
             BackgroundWork::Search(search) => {
                 let (found, failure) = search.run();

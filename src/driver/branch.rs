@@ -29,7 +29,7 @@ pub struct HistoryLock(Arc<Mutex<HistoryLockState>>);
 
 /// While this guard exists, no other thread can complete a snapshot or replace the history.
 #[derive(Debug)]
-pub struct HistoryGuard<'a>(MutexGuard<'a, HistoryLockState>);
+pub(crate) struct HistoryGuard<'a>(MutexGuard<'a, HistoryLockState>);
 
 impl HistoryGuard<'_> {
     /// Records that the files now contain a different history than the node's tree.

@@ -30,21 +30,21 @@ pub(super) struct ExactFrom {
 impl ExactFrom {
     /// Creates the record for a `snapshot` whose tree is exact from the transaction `last` onwards. Returns
     /// `None` if that transaction has no digest.
-    pub fn new(snapshot: Zxid, last: &Proposal) -> Option<ExactFrom> {
+    pub(crate) fn new(snapshot: Zxid, last: &Proposal) -> Option<ExactFrom> {
         let digest = txn::decode(&last.bytes).ok()?.digest?;
         let digest = ZxidDigest { zxid: last.zxid, version: digest.version, digest: digest.digest };
         Some(ExactFrom { snapshot, digest })
     }
 
     /// Writes the file. Errors are ignored, because a missing file only causes warnings at the next start.
-    pub fn store<D: Disk>(&self, storage: &Storage<D>) {
+    pub(crate) fn store<D: Disk>(&self, storage: &Storage<D>) {
         let ZxidDigest { zxid, version, digest } = self.digest;
         let text = format!("{:x} {:x} {version} {digest}\n", self.snapshot.0, zxid.0);
         let _ = storage.write_text_file(FILE_NAME, &text);
     }
 
     /// Reads the file. Returns `None` if it is missing or invalid.
-    pub fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Option<ExactFrom> {
+    pub(crate) fn load<D: Disk>(disk: &D, dirs: &Dirs) -> Option<ExactFrom> {
         let bytes = disk.read_small(&dirs.oxkeeper().join(FILE_NAME), MAX_FILE_BYTES).ok()?;
         let text = String::from_utf8(bytes).ok()?;
         let mut words = text.split_whitespace();

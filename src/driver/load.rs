@@ -73,7 +73,7 @@ impl<D: Disk> MemberFiles<D> {
 
 /// The progress of loading the database.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum LoadProgress {
+pub(crate) enum LoadProgress {
     /// The number of znodes read from the snapshot so far.
     Znodes(u64),
     /// The snapshot is loaded, and replaying the log starts.
@@ -191,7 +191,7 @@ pub fn start<D: Disk>(
 }
 
 /// Like [`start`], and calls `told` periodically with the progress.
-pub fn start_with_progress<D: Disk>(
+pub(crate) fn start_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,
@@ -215,7 +215,7 @@ pub fn start_member<D: Disk>(
 }
 
 /// Like [`start_member`], and calls `told` periodically with the progress.
-pub fn start_member_with_progress<D: Disk>(
+pub(crate) fn start_member_with_progress<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,

@@ -94,7 +94,7 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     /// Creates the worker for a standalone server, which has no epoch files.
-    pub fn standalone(
+    pub(crate) fn standalone(
         storage: Storage<D>,
         last: Durable<Zxid>,
         policy: SnapshotPolicy,
@@ -126,7 +126,7 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Sets the function that sends long-running work to another thread. That thread must deliver any
     /// resulting completion to the member.
-    pub fn set_background(&mut self, background: impl Fn(BackgroundWork<D>) + Send + 'static) {
+    pub(crate) fn set_background(&mut self, background: impl Fn(BackgroundWork<D>) + Send + 'static) {
         self.background = Some(Box::new(background));
     }
 
@@ -467,11 +467,6 @@ impl<D: Disk> MemberWorker<D> {
     /// Removes all but the newest `keep` snapshots, and the log files that are no longer needed.
     pub fn purge(&mut self, keep: usize) -> Result<Vec<Notice>> {
         self.worker.purge(keep)
-    }
-
-    /// Returns the permanent failure, if there is one. After it, nothing more is reported as durable.
-    pub fn failure(&self) -> Option<&StorageError> {
-        self.worker.failure()
     }
 
     pub fn storage(&self) -> &Storage<D> {

@@ -30,16 +30,15 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use background::BackgroundWork;
+pub(crate) use background::BackgroundWork;
 pub use branch::HistoryLock;
-pub use load::{
-    LoadProgress, LoadedDatabase, MemberFiles, start, start_member, start_member_with_progress,
-    start_with_progress,
-};
+pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
+pub use load::{LoadedDatabase, start, start_member};
 pub use member::{MemberWorker, MemberWorkerConfig};
 pub use policy::{SnapshotPolicy, SplitMix64};
-pub use receive::{InvalidSnapshot, SnapshotReceiveError, SnapshotReceiver, StagedSnapshot};
-pub use search::LogSearch;
-pub use send::{LogSender, SnapshotSendError, SnapshotSender};
+pub(crate) use receive::StagedSnapshot;
+pub use receive::{SnapshotReceiveError, SnapshotReceiver};
+pub use send::SnapshotSender;
+pub(crate) use send::{LogSender, SnapshotSendError};
 pub use snapshot::SnapshotJob;
-pub use worker::{AppendOutcome, LogWorker};
+pub use worker::LogWorker;

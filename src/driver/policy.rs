@@ -59,7 +59,7 @@ impl SnapshotPolicy {
 
     /// Counts newly logged transactions and bytes. Returns true if a snapshot is due, in which case counting
     /// starts again from zero.
-    pub fn record_logged(&mut self, transactions: u64, bytes: u64) -> bool {
+    pub(crate) fn record_logged(&mut self, transactions: u64, bytes: u64) -> bool {
         self.count += transactions;
         self.bytes += bytes;
         let due = self.count >= self.count_due || (self.size_limit.is_some() && self.bytes >= self.size_due);

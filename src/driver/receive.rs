@@ -62,7 +62,7 @@ pub struct StagedSnapshot<D: Disk> {
 
 impl<D: Disk> StagedSnapshot<D> {
     /// Creates a staged snapshot from its temporary file, its trailers and the database that it contains.
-    pub fn new(
+    pub(crate) fn new(
         writer: SnapshotWriter<D>,
         tail: SnapshotTrailers,
         recovered: RecoveredDatabase,
@@ -139,7 +139,8 @@ impl<D: Disk> SnapshotReceiver<D> {
 
     /// Returns the number of bytes consumed so far. The caller can use it to detect whether the transfer is
     /// making progress.
-    pub fn bytes(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 

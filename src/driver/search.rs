@@ -14,7 +14,7 @@ use crate::types::{LinkId, Zxid};
 use crate::zab::LogView;
 
 /// A prepared search that is ready to run.
-pub struct LogSearch<D: Disk> {
+pub(crate) struct LogSearch<D: Disk> {
     log: LogReader<D>,
     marks: Vec<SegmentMark>,
     until: Zxid,
@@ -39,7 +39,7 @@ impl<D: Disk> LogSearch<D> {
     }
 
     /// Runs the search. Returns the completion to pass to the member, and the error if the search failed.
-    pub fn run(&self) -> (DiskDone, Option<StorageError>) {
+    pub(crate) fn run(&self) -> (DiskDone, Option<StorageError>) {
         let (view, failure) = match self.search() {
             Ok(view) => (view, None),
             Err(e) => (LogView { floor: None, next: None, affordable: false }, Some(e)),

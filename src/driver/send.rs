@@ -44,7 +44,7 @@ impl SnapshotSender {
 
     /// Creates a sender for a snapshot that a member has opened. Returns `None` if its view has already been
     /// closed.
-    pub fn from_open(open: OpenSnapshot) -> Option<SnapshotSender> {
+    pub(crate) fn from_open(open: OpenSnapshot) -> Option<SnapshotSender> {
         open.into_parts().map(|(shared, task)| SnapshotSender::new(shared, task))
     }
 
@@ -94,7 +94,7 @@ impl Drop for SnapshotSender {
 
 /// Encodes a range of the log for a learner, one chunk at a time. Each transaction is sent as a PROPOSAL
 /// followed by a COMMIT, which is how a synchronizing learner expects to receive committed transactions.
-pub struct LogSender<D: Disk> {
+pub(crate) struct LogSender<D: Disk> {
     log: LogIter<D>,
 }
 
@@ -105,7 +105,7 @@ impl<D: Disk> LogSender<D> {
     /// # Errors
     ///
     /// Fails if the log files cannot be listed.
-    pub fn open(log: &LogReader<D>, after: Zxid, upto: Zxid) -> Result<LogSender<D>, StorageError> {
+    pub(crate) fn open(log: &LogReader<D>, after: Zxid, upto: Zxid) -> Result<LogSender<D>, StorageError> {
         log.after(after, upto).map(|log| LogSender { log })
     }
 
@@ -115,7 +115,7 @@ impl<D: Disk> LogSender<D> {
     /// # Errors
     ///
     /// Fails if the log cannot be read or does not contain the whole range, for example after a purge.
-    pub fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, StorageError> {
+    pub(crate) fn chunk(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<bool, StorageError> {
         let start = out.len();
         while out.len() - start < budget {
             let Some((zxid, entry)) = self.log.next_entry()? else { return Ok(false) };

@@ -85,7 +85,7 @@ impl<D: Disk> SnapshotJob<D> {
     }
 
     /// Returns the number of bytes written so far.
-    pub fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.writer.as_ref().map_or(0, SnapshotWriter::written)
     }
 

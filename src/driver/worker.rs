@@ -96,7 +96,7 @@ impl<D: Disk> LogWorker<D> {
     }
 
     /// Durably records exactly how far the log is synced. Called when the log is idle, and at shutdown.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         if self.failure.is_none()
             && let Err(e) = self.storage.sync_marks()
         {
@@ -110,11 +110,11 @@ impl<D: Disk> LogWorker<D> {
     }
 
     /// Returns the permanent failure, if there is one. After it, nothing more is reported as durable.
-    pub fn failure(&self) -> Option<&StorageError> {
+    pub(crate) fn failure(&self) -> Option<&StorageError> {
         self.failure.as_ref().or(self.storage.failure())
     }
 
-    pub fn storage(&self) -> &Storage<D> {
+    pub(crate) fn storage(&self) -> &Storage<D> {
         &self.storage
     }
 

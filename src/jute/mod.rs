@@ -16,7 +16,8 @@ pub mod records;
 mod write;
 
 pub use read::Reader;
-pub use write::{Buffer, Sink, Writer};
+pub use write::Writer;
+pub(crate) use write::{Buffer, Sink};
 
 use std::fmt;
 

@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads exactly `n` bytes.
-    pub fn take(&mut self, n: usize) -> Result<&'a [u8], JuteError> {
+    pub(crate) fn take(&mut self, n: usize) -> Result<&'a [u8], JuteError> {
         match self.rest.split_at_checked(n) {
             Some((head, tail)) => {
                 self.rest = tail;
@@ -55,12 +55,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads one byte.
-    pub fn u8(&mut self) -> Result<u8, JuteError> {
+    pub(crate) fn u8(&mut self) -> Result<u8, JuteError> {
         self.array::<1>().map(|b| b[0])
     }
 
     /// Reads a boolean. Any nonzero byte is true, as in Java's `DataInput`.
-    pub fn bool(&mut self) -> Result<bool, JuteError> {
+    pub(crate) fn bool(&mut self) -> Result<bool, JuteError> {
         self.u8().map(|b| b != 0)
     }
 

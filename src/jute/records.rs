@@ -18,7 +18,7 @@ pub fn read_acls(r: &mut Reader<'_>) -> Result<Vec<Acl>, JuteError> {
 /// An entry with a null id must be rejected with `InvalidACL`. Some schemes accept an empty id, so the scheme
 /// of such an entry is cleared as well, which makes validation fail. The exception is the scheme `auth`,
 /// which does not need an id.
-pub fn read_requested_acls(r: &mut Reader<'_>) -> Result<Vec<Acl>, JuteError> {
+pub(crate) fn read_requested_acls(r: &mut Reader<'_>) -> Result<Vec<Acl>, JuteError> {
     read_entries(r, |scheme, id| match id {
         Some(id) => Id { scheme, id },
         None if scheme == "auth" => Id { scheme, id: String::new() },
@@ -84,7 +84,7 @@ pub fn write_stat<S: Sink + ?Sized>(w: &mut Writer<'_, S>, s: &Stat) {
 }
 
 /// Reads a `StatPersisted`.
-pub fn read_stat_persisted(r: &mut Reader<'_>) -> Result<StatPersisted, JuteError> {
+pub(crate) fn read_stat_persisted(r: &mut Reader<'_>) -> Result<StatPersisted, JuteError> {
     Ok(StatPersisted {
         czxid: r.i64()?,
         mzxid: r.i64()?,
@@ -100,7 +100,7 @@ pub fn read_stat_persisted(r: &mut Reader<'_>) -> Result<StatPersisted, JuteErro
 
 /// Returns the 60 bytes of a `StatPersisted` as they appear in a snapshot. The node digest uses a different
 /// field order.
-pub fn stat_persisted_bytes(s: &StatPersisted) -> [u8; 60] {
+pub(crate) fn stat_persisted_bytes(s: &StatPersisted) -> [u8; 60] {
     let mut b = [0u8; 60];
     b[0..8].copy_from_slice(&s.czxid.to_be_bytes());
     b[8..16].copy_from_slice(&s.mzxid.to_be_bytes());

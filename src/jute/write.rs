@@ -62,7 +62,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
 
     /// Writes one byte.
     #[inline]
-    pub fn u8(&mut self, v: u8) {
+    pub(crate) fn u8(&mut self, v: u8) {
         self.out.put(&[v]);
     }
 

@@ -80,7 +80,7 @@ pub(super) struct Acceptor {
 impl Acceptor {
     /// Opens the keytab, checks that it has a key for the configured principal, and acquires the GSSAPI
     /// credentials.
-    pub fn open(
+    pub(crate) fn open(
         config: &GssapiConfig,
         names: NameMapper,
         meters: Arc<dyn KerberosMetrics>,
@@ -95,7 +95,7 @@ impl Acceptor {
 
     /// Lists the principals and key version numbers that the keytab currently holds for the service, as text
     /// for the log. Fails if the keytab is unreadable or has no key for the service.
-    pub fn describe_keys(&self) -> Result<String, String> {
+    pub(crate) fn describe_keys(&self) -> Result<String, String> {
         let keytab = self.keytab.current()?;
         let mut keys: Vec<String> =
             keytab.of_service(&self.service).map(|e| format!("{} kvno {}", e.principal(), e.kvno)).collect();
@@ -165,12 +165,12 @@ pub(super) struct GssapiExchange {
 
 impl GssapiExchange {
     /// Creates an exchange that expects the client's first token.
-    pub fn new(acceptor: Arc<Acceptor>) -> GssapiExchange {
+    pub(crate) fn new(acceptor: Arc<Acceptor>) -> GssapiExchange {
         GssapiExchange { acceptor, context: None, state: AcceptState::Start }
     }
 
     /// Processes the client's next token. After an error, every further token is rejected.
-    pub fn step(&mut self, token: &[u8]) -> Result<AcceptStep, AuthError> {
+    pub(crate) fn step(&mut self, token: &[u8]) -> Result<AcceptStep, AuthError> {
         // The state stays `Finished` unless a handler succeeds and sets the next one.
         match std::mem::replace(&mut self.state, AcceptState::Finished) {
             AcceptState::Start => self.handle_ap_req(token),

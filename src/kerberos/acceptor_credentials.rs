@@ -47,7 +47,7 @@ pub(super) struct AcceptorCredentials {
 }
 
 impl AcceptorCredentials {
-    pub fn acquire(
+    pub(crate) fn acquire(
         config: &GssapiConfig,
         service: &str,
         keytab: &Keytab,
@@ -108,7 +108,7 @@ impl AcceptorCredentials {
     /// the ticket as the ticket's target. If keys are shared, that may be Active Directory's `HOST$` instead
     /// of the service. The credential for `service/<host>` is therefore preferred. The one for all keys is
     /// needed for a principal without a host, which GSSAPI cannot select in any other way.
-    pub fn for_ticket(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
+    pub(crate) fn for_ticket(&self, service: &str, ticket: &str, keytab: Option<&Keytab>) -> Cred {
         let without_host = keytab.is_some_and(|keytab| keytab.entries.iter().any(|e| e.name == service));
         if ticket == service && without_host {
             return self.all.clone();
@@ -131,7 +131,7 @@ impl AcceptorCredentials {
     /// replays itself.
     ///
     /// This must be called with the encrypted authenticator of every token that the library has accepted.
-    pub fn refuse_replay(&self, authenticator: &[u8], client: Option<&str>) -> Result<(), AuthError> {
+    pub(crate) fn refuse_replay(&self, authenticator: &[u8], client: Option<&str>) -> Result<(), AuthError> {
         let ReplayProtection::Oxkeeper(cache) = &self.replays else { return Ok(()) };
         let of_client = |refusal: AuthRefusal| match client {
             Some(client) => refusal.with_peer_name(client),

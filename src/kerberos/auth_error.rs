@@ -19,13 +19,13 @@ use crate::auth::sasl::{AuthRefusal, SaslStep};
 
 /// The peer failed authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refused(pub AuthRefusal);
+pub(crate) struct Refused(pub AuthRefusal);
 
 /// The client could not be authenticated because of a server-side or temporary problem. The server closes the
 /// connection without a reply, so that the client retries, possibly on another server, instead of giving up
 /// permanently.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Broken(pub AuthRefusal);
+pub(crate) struct Broken(pub AuthRefusal);
 
 /// A failed authentication, classified by whether the client is at fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -70,7 +70,7 @@ mechanism_error!(Refused, Broken);
 
 /// Extracts the refusal from a session error. Returns `None` if the error came from rsasl rather than from a
 /// mechanism.
-pub fn refusal_of(error: &SessionError) -> Option<AuthRefusal> {
+pub(crate) fn refusal_of(error: &SessionError) -> Option<AuthRefusal> {
     downcast(error).map(|no| match no {
         AuthError::Refused(refusal) | AuthError::Broken(refusal) => refusal,
     })
@@ -78,7 +78,7 @@ pub fn refusal_of(error: &SessionError) -> Option<AuthRefusal> {
 
 /// Converts a session error into the step that the server takes. Errors from rsasl itself are reported as a
 /// token that is out of sequence.
-pub fn step_of(error: &SessionError) -> SaslStep {
+pub(crate) fn step_of(error: &SessionError) -> SaslStep {
     match downcast(error) {
         Some(AuthError::Refused(refusal)) => SaslStep::Refused(refusal),
         Some(AuthError::Broken(refusal)) => SaslStep::ServerError(refusal),

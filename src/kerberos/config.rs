@@ -79,7 +79,7 @@ pub fn from_settings(
 
 /// Returns the server's own principal, if it has one. The audit log records it as the user who starts and
 /// stops the server, like ZooKeeper's `Login.getUserName`.
-pub fn own_principal(settings: &Settings) -> Option<String> {
+pub(crate) fn own_principal(settings: &Settings) -> Option<String> {
     let auth = &settings.auth;
     match settings.jaas.as_ref().and_then(|jaas| jaas.section(&auth.sasl_serverconfig)) {
         Some(section) => section.kerberos()?.principal.filter(|p| p != "*"),

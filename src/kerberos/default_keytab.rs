@@ -12,7 +12,7 @@ use crate::config::jaas::{KerberosLoginOptions, path};
 const SYSTEM_KEYTAB: &str = "/etc/krb5.keytab";
 
 /// Returns the path of a login module's keytab, or `None` if the module does not use one.
-pub fn keytab_of(module: &KerberosLoginOptions) -> Option<PathBuf> {
+pub(crate) fn keytab_of(module: &KerberosLoginOptions) -> Option<PathBuf> {
     module.keytab.clone().or_else(|| module.default_keytab.then(default_keytab))
 }
 

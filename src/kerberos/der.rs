@@ -11,26 +11,26 @@ pub(super) struct DerReader<'a>(pub &'a [u8]);
 
 /// The DER tags that occur in Kerberos messages.
 pub(super) mod tag {
-    pub const INTEGER: u8 = 0x02;
-    pub const BIT_STRING: u8 = 0x03;
-    pub const OCTETS: u8 = 0x04;
-    pub const OID: u8 = 0x06;
-    pub const GENERAL_STRING: u8 = 0x1b;
-    pub const TIME: u8 = 0x18;
-    pub const SEQUENCE: u8 = 0x30;
+    pub(crate) const INTEGER: u8 = 0x02;
+    pub(crate) const BIT_STRING: u8 = 0x03;
+    pub(crate) const OCTETS: u8 = 0x04;
+    pub(crate) const OID: u8 = 0x06;
+    pub(crate) const GENERAL_STRING: u8 = 0x1b;
+    pub(crate) const TIME: u8 = 0x18;
+    pub(crate) const SEQUENCE: u8 = 0x30;
     /// Returns the tag of a constructed `[APPLICATION n]` element.
-    pub const fn application(n: u8) -> u8 {
+    pub(crate) const fn application(n: u8) -> u8 {
         0x60 | n
     }
     /// Returns the tag of a constructed context-specific element, written `[n]` in ASN.1.
-    pub const fn context(n: u8) -> u8 {
+    pub(crate) const fn context(n: u8) -> u8 {
         0xa0 | n
     }
 }
 
 impl<'a> DerReader<'a> {
     /// Reads the next element and returns its tag and contents.
-    pub fn element(&mut self) -> Option<(u8, DerReader<'a>)> {
+    pub(crate) fn element(&mut self) -> Option<(u8, DerReader<'a>)> {
         let mut reader = der::Der(self.0);
         let element = reader.loose_element().ok()?;
         self.0 = reader.0;
@@ -38,12 +38,12 @@ impl<'a> DerReader<'a> {
     }
 
     /// Reads the next element and returns its contents, or `None` if it has a different tag.
-    pub fn expect(&mut self, tag: u8) -> Option<DerReader<'a>> {
+    pub(crate) fn expect(&mut self, tag: u8) -> Option<DerReader<'a>> {
         self.element().filter(|(found, _)| *found == tag).map(|(_, inside)| inside)
     }
 
     /// Reads the next element if it has this tag. Otherwise, no input is consumed.
-    pub fn optional(&mut self, tag: u8) -> Option<DerReader<'a>> {
+    pub(crate) fn optional(&mut self, tag: u8) -> Option<DerReader<'a>> {
         let mut ahead = *self;
         let inside = ahead.expect(tag)?;
         *self = ahead;
@@ -51,7 +51,7 @@ impl<'a> DerReader<'a> {
     }
 
     /// Reads an INTEGER of up to five bytes, which covers both signed and unsigned 32-bit values.
-    pub fn integer(&mut self) -> Option<i64> {
+    pub(crate) fn integer(&mut self) -> Option<i64> {
         let digits = self.expect(tag::INTEGER)?.0;
         let (&first, _) = digits.split_first()?;
         // The encoding is two's complement, so start with the sign extension.
@@ -60,17 +60,17 @@ impl<'a> DerReader<'a> {
     }
 
     /// Reads a GeneralString. It is returned as bytes, because Kerberos does not guarantee an encoding.
-    pub fn string(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn string(&mut self) -> Option<&'a [u8]> {
         self.expect(tag::GENERAL_STRING).map(|inside| inside.0)
     }
 
     /// Reads an OCTET STRING.
-    pub fn octets(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn octets(&mut self) -> Option<&'a [u8]> {
         self.expect(tag::OCTETS).map(|inside| inside.0)
     }
 
     /// Reads a `KerberosTime` (`YYYYMMDDHHMMSSZ`) and returns it as seconds since the Unix epoch.
-    pub fn time(&mut self) -> Option<i64> {
+    pub(crate) fn time(&mut self) -> Option<i64> {
         let text: &[u8; 15] = self.expect(tag::TIME)?.0.try_into().ok()?;
         let (digits, zone) = text.split_at(14);
         if zone != b"Z" || !digits.iter().all(u8::is_ascii_digit) {

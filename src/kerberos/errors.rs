@@ -35,7 +35,7 @@ pub struct KerberosError {
 
 impl KerberosError {
     /// Creates an error caused by the configuration, or by a file that it refers to.
-    pub fn config(what: impl Into<String>, cure: impl Into<String>) -> KerberosError {
+    pub(crate) fn config(what: impl Into<String>, cure: impl Into<String>) -> KerberosError {
         KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: cure.into() }
     }
 
@@ -60,39 +60,39 @@ impl std::error::Error for KerberosError {}
 /// GSSAPI routine errors (RFC 2744, section 3.9.1). They are numbers stored in bits 16 to 23 of the major
 /// status, and must not be tested as bit flags.
 mod routine {
-    pub const BAD_MECH: u32 = 1;
-    pub const DEFECTIVE_TOKEN: u32 = 9;
-    pub const CREDENTIALS_EXPIRED: u32 = 11;
+    pub(crate) const BAD_MECH: u32 = 1;
+    pub(crate) const DEFECTIVE_TOKEN: u32 = 9;
+    pub(crate) const CREDENTIALS_EXPIRED: u32 = 11;
 }
 
 /// Error codes of libkrb5, from `krb5.h`.
 mod krb5 {
-    pub const ETYPE_NOSUPP: i32 = -1_765_328_370;
-    pub const BAD_INTEGRITY: i32 = -1_765_328_353;
-    pub const TKT_EXPIRED: i32 = -1_765_328_352;
-    pub const TKT_NYV: i32 = -1_765_328_351;
-    pub const REPEAT: i32 = -1_765_328_350;
-    pub const NOT_US: i32 = -1_765_328_349;
-    pub const BADMATCH: i32 = -1_765_328_348;
-    pub const SKEW: i32 = -1_765_328_347;
-    pub const BADVERSION: i32 = -1_765_328_345;
-    pub const MSG_TYPE: i32 = -1_765_328_344;
-    pub const MODIFIED: i32 = -1_765_328_343;
-    pub const ILL_CR_TKT: i32 = -1_765_328_341;
-    pub const BADKEYVER: i32 = -1_765_328_340;
-    pub const NOKEY: i32 = -1_765_328_339;
-    pub const INAPP_CKSUM: i32 = -1_765_328_334;
-    pub const PATH_NOT_ACCEPTED: i32 = -1_765_328_333;
-    pub const WRONG_PRINC: i32 = -1_765_328_240;
-    pub const PROG_ETYPE_NOSUPP: i32 = -1_765_328_234;
-    pub const RC_REPLAY: i32 = -1_765_328_221;
+    pub(crate) const ETYPE_NOSUPP: i32 = -1_765_328_370;
+    pub(crate) const BAD_INTEGRITY: i32 = -1_765_328_353;
+    pub(crate) const TKT_EXPIRED: i32 = -1_765_328_352;
+    pub(crate) const TKT_NYV: i32 = -1_765_328_351;
+    pub(crate) const REPEAT: i32 = -1_765_328_350;
+    pub(crate) const NOT_US: i32 = -1_765_328_349;
+    pub(crate) const BADMATCH: i32 = -1_765_328_348;
+    pub(crate) const SKEW: i32 = -1_765_328_347;
+    pub(crate) const BADVERSION: i32 = -1_765_328_345;
+    pub(crate) const MSG_TYPE: i32 = -1_765_328_344;
+    pub(crate) const MODIFIED: i32 = -1_765_328_343;
+    pub(crate) const ILL_CR_TKT: i32 = -1_765_328_341;
+    pub(crate) const BADKEYVER: i32 = -1_765_328_340;
+    pub(crate) const NOKEY: i32 = -1_765_328_339;
+    pub(crate) const INAPP_CKSUM: i32 = -1_765_328_334;
+    pub(crate) const PATH_NOT_ACCEPTED: i32 = -1_765_328_333;
+    pub(crate) const WRONG_PRINC: i32 = -1_765_328_240;
+    pub(crate) const PROG_ETYPE_NOSUPP: i32 = -1_765_328_234;
+    pub(crate) const RC_REPLAY: i32 = -1_765_328_221;
     /// The range of replay cache errors (`KRB5_RC_*`). It includes `RC_REPLAY`, which must therefore be
     /// matched first.
-    pub const RC: std::ops::RangeInclusive<i32> = -1_765_328_225..=-1_765_328_212;
-    pub const KT_NOTFOUND: i32 = -1_765_328_203;
-    pub const BAD_ENCTYPE: i32 = -1_765_328_196;
-    pub const KT_KVNONOTFOUND: i32 = -1_765_328_154;
-    pub const NOPERM_ETYPE: i32 = -1_765_328_148;
+    pub(crate) const RC: std::ops::RangeInclusive<i32> = -1_765_328_225..=-1_765_328_212;
+    pub(crate) const KT_NOTFOUND: i32 = -1_765_328_203;
+    pub(crate) const BAD_ENCTYPE: i32 = -1_765_328_196;
+    pub(crate) const KT_KVNONOTFOUND: i32 = -1_765_328_154;
+    pub(crate) const NOPERM_ETYPE: i32 = -1_765_328_148;
 }
 
 /// Everything that is known about an AP-REQ that the library has rejected.
@@ -114,7 +114,7 @@ pub(super) struct RejectedApReq<'a> {
 
 impl RejectedApReq<'_> {
     /// Determines why the request was rejected, and whether the client or the server is at fault.
-    pub fn explain(&self) -> AuthError {
+    pub(crate) fn explain(&self) -> AuthError {
         let major = self.error.major.bits();
         let minor = self.error.minor as i32;
         // The minor status holds the libkrb5 error code, which is more specific than the routine error.

@@ -91,7 +91,7 @@ impl fmt::Display for BadKeytab {
 
 /// An error in loading a keytab file.
 #[derive(Debug)]
-pub enum KeytabError {
+pub(crate) enum KeytabError {
     /// The file cannot be read.
     Io(io::Error),
     /// The file is not a valid keytab.
@@ -124,7 +124,7 @@ impl Keytab {
     ///
     /// If there is no exact match, case is ignored, because Java and Active Directory do not distinguish
     /// names by case.
-    pub fn find_principal(&self, principal: &str) -> Option<&KeytabEntry> {
+    pub(crate) fn find_principal(&self, principal: &str) -> Option<&KeytabEntry> {
         let realm = principal.contains('@');
         let name = |e: &KeytabEntry| if realm { e.principal() } else { e.name.clone() };
         let spelled = self.entries.iter().find(|e| name(e) == principal);
@@ -132,7 +132,7 @@ impl Keytab {
     }
 
     /// Returns the other principals that have a key in common with `principal`.
-    pub fn principals_sharing_key(&self, principal: &str) -> Vec<String> {
+    pub(crate) fn principals_sharing_key(&self, principal: &str) -> Vec<String> {
         let own: Vec<&KeytabEntry> = self.entries.iter().filter(|e| e.principal() == principal).collect();
         let shares = |e: &KeytabEntry| own.iter().any(|o| (o.enctype, &o.key) == (e.enctype, &e.key));
         let mut names = self.principals();
@@ -159,7 +159,7 @@ impl Keytab {
 /// # Errors
 ///
 /// Fails if the file cannot be read or is not a valid keytab.
-pub fn read(path: &Path) -> Result<Keytab, KeytabError> {
+pub(crate) fn read(path: &Path) -> Result<Keytab, KeytabError> {
     let mut bytes = Zeroizing::new(Vec::new());
     let file = File::open(path).map_err(KeytabError::Io)?;
     let limit = u64::try_from(KEYTAB_BYTES).unwrap_or(u64::MAX);
@@ -255,7 +255,7 @@ impl<'a> KeytabCursor<'a> {
 }
 
 /// Returns the name of an encryption type, as the MIT tools print it.
-pub fn enctype_name(enctype: i32) -> String {
+pub(crate) fn enctype_name(enctype: i32) -> String {
     let name = match enctype {
         1 => "des-cbc-crc",
         3 => "des-cbc-md5",

@@ -18,14 +18,14 @@ use std::path::{Path, PathBuf};
 use crate::limits::{KRB5_CONF_BYTES, KRB5_CONF_FILES};
 
 /// The file that libkrb5 reads if `KRB5_CONFIG` is not set.
-pub const DEFAULT_PATH: &str = "/etc/krb5.conf";
+pub(crate) const DEFAULT_PATH: &str = "/etc/krb5.conf";
 
 /// The default value of `clockskew`, in seconds.
-pub const DEFAULT_CLOCK_SKEW: i64 = 300;
+pub(crate) const DEFAULT_CLOCK_SKEW: i64 = 300;
 
 /// The merged contents of one or more krb5.conf files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Krb5Conf {
+pub(crate) struct Krb5Conf {
     /// The files that were read, in order.
     pub files: Vec<PathBuf>,
     /// Syntax errors and read errors, each with its file and, where known, its line.
@@ -37,7 +37,7 @@ pub struct Krb5Conf {
 impl Krb5Conf {
     /// Reads the given files and everything that they include. A file that cannot be read is recorded in
     /// `problems`.
-    pub fn read(paths: &[PathBuf]) -> Krb5Conf {
+    pub(crate) fn read(paths: &[PathBuf]) -> Krb5Conf {
         let mut conf = Krb5Conf::default();
         for path in paths {
             conf.read_file(path);
@@ -47,7 +47,7 @@ impl Krb5Conf {
 
     /// Reads the same files as libkrb5 does in this process: those listed in `KRB5_CONFIG`, or else
     /// `/etc/krb5.conf`.
-    pub fn of_process() -> Krb5Conf {
+    pub(crate) fn of_process() -> Krb5Conf {
         match std::env::var_os("KRB5_CONFIG").filter(|files| !files.is_empty()) {
             Some(files) => Krb5Conf::read(&std::env::split_paths(&files).collect::<Vec<_>>()),
             None => Krb5Conf::read(&[PathBuf::from(DEFAULT_PATH)]),
@@ -55,28 +55,28 @@ impl Krb5Conf {
     }
 
     /// Returns the first value of the relation at `path`, such as `["libdefaults", "default_realm"]`.
-    pub fn first(&self, path: &[&str]) -> Option<&str> {
+    pub(crate) fn first(&self, path: &[&str]) -> Option<&str> {
         self.relations.iter().find(|(at, _)| at == path).map(|(_, value)| value.as_str())
     }
 
     /// Returns the maximum difference between clocks that Kerberos tolerates, in seconds.
-    pub fn clock_skew(&self) -> i64 {
+    pub(crate) fn clock_skew(&self) -> i64 {
         let configured = self.first(&["libdefaults", "clockskew"]).and_then(|text| text.parse().ok());
         configured.unwrap_or(DEFAULT_CLOCK_SKEW)
     }
 
     /// Returns all values of the relation at `path`.
-    pub fn all<'a>(&'a self, path: &'a [&str]) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn all<'a>(&'a self, path: &'a [&str]) -> impl Iterator<Item = &'a str> {
         self.relations.iter().filter(move |(at, _)| at == path).map(|(_, value)| value.as_str())
     }
 
     /// Returns `default_realm` from `[libdefaults]`.
-    pub fn default_realm(&self) -> Option<&str> {
+    pub(crate) fn default_realm(&self) -> Option<&str> {
         self.first(&["libdefaults", "default_realm"])
     }
 
     /// Returns the distinct realms in the `[realms]` section.
-    pub fn realms(&self) -> Vec<&str> {
+    pub(crate) fn realms(&self) -> Vec<&str> {
         let mut names = Vec::new();
         for (at, _) in &self.relations {
             if let [section, realm, _] = at.as_slice()
@@ -90,7 +90,7 @@ impl Krb5Conf {
     }
 
     /// Returns the distinct realms named by `default_realm`, `[realms]` and `[domain_realm]`.
-    pub fn known_realms(&self) -> Vec<&str> {
+    pub(crate) fn known_realms(&self) -> Vec<&str> {
         let of_hosts =
             self.relations.iter().filter(|(at, _)| at.first().is_some_and(|s| s == "domain_realm"));
         let all = self.default_realm().into_iter().chain(self.realms());
@@ -104,7 +104,7 @@ impl Krb5Conf {
     }
 
     /// Returns a boolean setting from `[libdefaults]`, or `default` if it is not set.
-    pub fn bool_setting(&self, name: &str, default: bool) -> bool {
+    pub(crate) fn bool_setting(&self, name: &str, default: bool) -> bool {
         self.first(&["libdefaults", name]).map_or(default, |value| {
             matches!(value.to_ascii_lowercase().as_str(), "true" | "t" | "yes" | "y" | "on" | "1")
         })
@@ -112,13 +112,13 @@ impl Krb5Conf {
 
     /// Returns whether `dns_canonicalize_hostname` is `fallback`. In that mode, libkrb5 first tries a host
     /// name as given, and uses the canonical name only if the KDC does not know that principal.
-    pub fn canonicalizes_as_fallback(&self) -> bool {
+    pub(crate) fn canonicalizes_as_fallback(&self) -> bool {
         let value = self.first(&["libdefaults", "dns_canonicalize_hostname"]);
         value.is_some_and(|value| value.eq_ignore_ascii_case("fallback"))
     }
 
     /// Returns the realm that `[domain_realm]` maps a host to, or else the default realm.
-    pub fn realm_of(&self, host: &str) -> Option<&str> {
+    pub(crate) fn realm_of(&self, host: &str) -> Option<&str> {
         let host = host.to_ascii_lowercase();
         let mut name = host.as_str();
         loop {

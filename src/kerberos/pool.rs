@@ -23,11 +23,11 @@ use std::time::Instant;
 use crate::limits::{GSS_QUEUE, GSS_SLOW_QUEUE, GSS_THREADS, LOGIN_NICENESS, SLOW_LOGIN_NICENESS};
 
 /// One step of an authentication.
-pub type Job = Box<dyn FnOnce() + Send>;
+pub(crate) type Job = Box<dyn FnOnce() + Send>;
 
 /// The queue that a job is submitted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
+pub(crate) enum Lane {
     /// The default queue.
     Normal,
     /// The queue for addresses that repeatedly fail authentication.
@@ -36,7 +36,7 @@ pub enum Lane {
 
 /// The error returned when a queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AuthQueueFull;
+pub(crate) struct AuthQueueFull;
 
 impl fmt::Display for AuthQueueFull {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,7 +46,7 @@ impl fmt::Display for AuthQueueFull {
 
 /// The authentication threads and their queues. Dropping the pool waits until all queued jobs have run and
 /// the threads have exited.
-pub struct AuthThreadPool {
+pub(crate) struct AuthThreadPool {
     /// `None` only while the pool is being dropped.
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
@@ -64,7 +64,7 @@ impl AuthThreadPool {
     /// # Errors
     ///
     /// Fails if a thread cannot be spawned.
-    pub fn start() -> io::Result<AuthThreadPool> {
+    pub(crate) fn start() -> io::Result<AuthThreadPool> {
         let processors = thread::available_parallelism().map_or(1, usize::from);
         AuthThreadPool::with_sizes(processors.min(GSS_THREADS), GSS_QUEUE, GSS_SLOW_QUEUE)
     }
@@ -95,7 +95,7 @@ impl AuthThreadPool {
     /// # Errors
     ///
     /// Fails if the queue is full. The job is then dropped.
-    pub fn submit(&self, lane: Lane, job: Job) -> Result<(), AuthQueueFull> {
+    pub(crate) fn submit(&self, lane: Lane, job: Job) -> Result<(), AuthQueueFull> {
         let queues = self.queues.as_ref().ok_or(AuthQueueFull)?;
         let queue = match lane {
             Lane::Normal => &queues.usual,

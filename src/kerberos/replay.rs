@@ -88,7 +88,7 @@ impl ReplayCache {
     /// `clock_skew` is the clock difference that the library tolerates, in seconds. An authenticator's
     /// timestamp may be that far in the future, and it stays valid for that long after its timestamp. Entries
     /// are therefore retained for twice the clock skew.
-    pub fn load(path: &Path, clock_skew: i64) -> io::Result<ReplayCache> {
+    pub(crate) fn load(path: &Path, clock_skew: i64) -> io::Result<ReplayCache> {
         let current_path = path.with_extension("seen");
         let previous_path = path.with_extension("seen.old");
         Ok(ReplayCache {
@@ -102,7 +102,7 @@ impl ReplayCache {
     }
 
     /// Returns the file that new entries are written to.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.current_path
     }
 
@@ -112,7 +112,7 @@ impl ReplayCache {
     /// # Errors
     ///
     /// Fails if the cache is full or cannot be written. The client must then not be authenticated.
-    pub fn record(&mut self, authenticator: &[u8], now: i64) -> io::Result<Freshness> {
+    pub(crate) fn record(&mut self, authenticator: &[u8], now: i64) -> io::Result<Freshness> {
         let mut tag = Tag::default();
         tag.copy_from_slice(&Sha256::digest(authenticator)[..size_of::<Tag>()]);
         if self.current.tags.contains(&tag) || self.previous.tags.contains(&tag) {

@@ -35,7 +35,7 @@ unsafe extern "C" {
 struct SockaddrBuffer([u8; 28]);
 
 /// Returns the host name of an address, or `None` if the lookup fails. Blocks until the resolver answers.
-pub fn reverse_lookup(address: SocketAddr) -> Option<String> {
+pub(crate) fn reverse_lookup(address: SocketAddr) -> Option<String> {
     let raw = sockaddr_bytes(address);
     let mut aligned = SockaddrBuffer([0; 28]);
     aligned.0.get_mut(..raw.len())?.copy_from_slice(&raw);

@@ -64,7 +64,7 @@ pub struct SaslServerConfig {
 
 impl SaslServerConfig {
     /// Returns whether no mechanism is configured.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.gssapi.is_none() && self.digest.is_none()
     }
 }
@@ -179,7 +179,7 @@ impl SaslServer {
     /// # Errors
     ///
     /// Fails if the keytab is unreadable or has no key for the service.
-    pub fn describe_keys(&self) -> Option<Result<String, String>> {
+    pub(crate) fn describe_keys(&self) -> Option<Result<String, String>> {
         self.gssapi.as_ref().map(|acceptor| acceptor.describe_keys())
     }
 

@@ -41,7 +41,7 @@ impl Spnego {
     ///
     /// Fails if the keytab is unreadable or has no key for the configured principal, or if the replay cache
     /// cannot be written.
-    pub fn open(
+    pub(crate) fn open(
         config: &GssapiConfig,
         names: NameMapper,
         meters: Arc<dyn KerberosMetrics>,
@@ -57,7 +57,7 @@ impl Spnego {
     /// # Errors
     ///
     /// Returns the reason why the client is refused.
-    pub fn accept(&self, token: &[u8]) -> Result<(SaslLogin, Option<Vec<u8>>), AuthRefusal> {
+    pub(crate) fn accept(&self, token: &[u8]) -> Result<(SaslLogin, Option<Vec<u8>>), AuthRefusal> {
         if token.len() > SASL_TOKEN {
             return Err(AuthRefusal::new(Reason::SaslTooLong, format!("{} bytes", token.len())));
         }

@@ -30,7 +30,7 @@ impl KeytabFile {
     /// # Errors
     ///
     /// Fails if the file cannot be read or is not a valid keytab.
-    pub fn open(path: &Path) -> Result<KeytabFile, KerberosError> {
+    pub(crate) fn open(path: &Path) -> Result<KeytabFile, KerberosError> {
         let file = KeytabFile { path: path.to_path_buf(), cached: Mutex::new(None) };
         let cure = "check that the path is correct, that the server's user can read the file, and that it is a \
              keytab";
@@ -43,7 +43,7 @@ impl KeytabFile {
     /// # Errors
     ///
     /// Fails if the file cannot be read or is not a valid keytab. The message includes the path.
-    pub fn current(&self) -> Result<Arc<Keytab>, String> {
+    pub(crate) fn current(&self) -> Result<Arc<Keytab>, String> {
         let named = |why: &dyn std::fmt::Display| format!("keytab {}: {why}", self.path.display());
         // Take the fingerprint before reading. If the file changes in between, the stored fingerprint is
         // already out of date, and the next call reads the file again.

@@ -21,73 +21,73 @@ pub const READS_PER_PART: usize = 4;
 
 /// Maximum number of operations listed in the audit record of a failed multi. For a larger multi, the record
 /// lists a range that includes the failed operation.
-pub const AUDITED_PARTS: usize = 1000;
+pub(crate) const AUDITED_PARTS: usize = 1000;
 
 /// Maximum number of changes from applied transactions that one step matches against the watches, or removes
 /// from the table of outstanding changes. The rest follows in later steps.
-pub const CHANGES_AT_ONCE: usize = 4096;
+pub(crate) const CHANGES_AT_ONCE: usize = 4096;
 
 /// Maximum number of applied changes that may await removal from the table of outstanding changes, as a
 /// multiple of [`PARTS_AT_ONCE`]. Beyond it, client requests wait until the removal has caught up.
 ///
 /// Changes cannot be removed while a long request is being admitted, so an unbroken series of long requests
 /// would otherwise accumulate them without limit.
-pub const APPLIED_CHANGES_FACTOR: usize = 8;
+pub(crate) const APPLIED_CHANGES_FACTOR: usize = 8;
 
 /// Number of ACL entries and identities that a permission check examines per work unit.
-pub const ACL_ENTRIES_PER_UNIT: usize = 16;
+pub(crate) const ACL_ENTRIES_PER_UNIT: usize = 16;
 
 /// Number of bytes in the ID of an ACL entry that are charged as one additional entry, because long IDs take
 /// longer to compare.
-pub const ACL_ID_BYTES_PER_ENTRY: usize = 256;
+pub(crate) const ACL_ID_BYTES_PER_ENTRY: usize = 256;
 
 /// The size up to which a permission check compares every ACL entry with every identity. If the ACL and the
 /// client's list of identities are both longer than this, the identities are sorted and searched instead, to
 /// avoid quadratic cost.
-pub const ACL_COMPARED_PAIRWISE: usize = 8;
+pub(crate) const ACL_COMPARED_PAIRWISE: usize = 8;
 
 /// Minimum number of entries an ACL must have for a connection to cache the result of checking it. Shorter
 /// ACLs are checked every time.
-pub const ACL_CACHED_FROM_ENTRIES: usize = 64;
+pub(crate) const ACL_CACHED_FROM_ENTRIES: usize = 64;
 
 /// Maximum number of results of ACL checks that a connection caches. When the cache is full, the oldest
 /// result is evicted.
-pub const ACL_CACHED_VERDICTS: usize = 8;
+pub(crate) const ACL_CACHED_VERDICTS: usize = 8;
 
 /// Work units that a connection may spend on ACL checks before it yields its thread to other connections.
 /// This corresponds to about 4,000 ACL entries.
-pub const ACL_WORK_BEFORE_YIELD: u32 = 256;
+pub(crate) const ACL_WORK_BEFORE_YIELD: u32 = 256;
 
 /// Number of bytes of data, written or returned, that count as one work unit.
-pub const BYTES_PER_UNIT: usize = 512;
+pub(crate) const BYTES_PER_UNIT: usize = 512;
 
 /// Maximum number of session closes that the server has proposed on its own and not yet applied. Further
 /// closes wait. This keeps client writes from queuing behind a mass expiry, such as when a whole rack loses
 /// power.
-pub const CLOSES_IN_FLIGHT: usize = 256;
+pub(crate) const CLOSES_IN_FLIGHT: usize = 256;
 
 /// Maximum number of sessions that one step checks for expiry. The rest is checked in later steps.
-pub const SESSIONS_AT_ONCE: usize = 1024;
+pub(crate) const SESSIONS_AT_ONCE: usize = 1024;
 
 /// Maximum number of container and TTL nodes that one step of the expiry scan examines.
-pub const EXPIRY_SCAN_NODES: usize = 2048;
+pub(crate) const EXPIRY_SCAN_NODES: usize = 2048;
 
 /// Number of expired container and TTL nodes that may be queued for deletion. The expiry scan pauses while
 /// the queue is this long.
-pub const EXPIRED_NODES_LISTED: usize = 16_384;
+pub(crate) const EXPIRED_NODES_LISTED: usize = 16_384;
 
 /// Maximum number of container and TTL nodes that one step deletes, no matter how many are overdue.
-pub const REAPED_AT_ONCE: usize = 64;
+pub(crate) const REAPED_AT_ONCE: usize = 64;
 
 /// Maximum number of container and TTL deletes that have been proposed and not yet applied. Further deletes
 /// wait, so that client writes do not queue behind many nodes that expire together.
-pub const REAPED_IN_FLIGHT: usize = 256;
+pub(crate) const REAPED_IN_FLIGHT: usize = 256;
 
 /// Size in bytes from which a multi counts [`LONG_MULTI_WEIGHT`] times its size towards
 /// [`super::OUTSTANDING_BYTES`].
-pub const LONG_MULTI: usize = 2048;
+pub(crate) const LONG_MULTI: usize = 2048;
 
 /// The factor by which the size of a long multi is weighted. Each operation in a multi costs as much as a
 /// separate request, and later requests wait for all of them. This factor keeps about 5,000 operations in
 /// flight.
-pub const LONG_MULTI_WEIGHT: usize = 16;
+pub(crate) const LONG_MULTI_WEIGHT: usize = 16;

@@ -3,46 +3,46 @@
 
 /// Maximum number of configured limits, which is bounded because every client request is checked against all
 /// of them. Further limits are reported as configuration errors.
-pub const FAIR_SHARE_LIMITS: usize = 64;
+pub(crate) const FAIR_SHARE_LIMITS: usize = 64;
 
 /// The burst that a rate limit allows after an idle period, expressed as milliseconds' worth of the rate.
-pub const BURST_MS: u64 = 1000;
+pub(crate) const BURST_MS: u64 = 1000;
 
 /// How far ahead a request may reserve its share of a rate, in milliseconds. A request that has to wait
 /// longer is charged later. As a result, a client that disconnects leaves little debt for other clients under
 /// the same limit.
-pub const RESERVED_AHEAD_MS: u64 = 1000;
+pub(crate) const RESERVED_AHEAD_MS: u64 = 1000;
 
 /// Maximum memory for the delayed requests of one connection, in bytes. While it is reached, the server does
 /// not read from the socket.
-pub const QUEUED_BYTES: usize = 4 << 20;
+pub(crate) const QUEUED_BYTES: usize = 4 << 20;
 
 /// Delay before a connection's queue of delayed requests is tried again when the server or the client's
 /// socket is busy, in milliseconds.
-pub const BUSY_RETRY_MS: u64 = 10;
+pub(crate) const BUSY_RETRY_MS: u64 = 10;
 
 /// Interval at which delayed requests are released, in milliseconds. Releasing them together lets them share
 /// one wake-up and one sync of the log.
-pub const RELEASED_EVERY_MS: u64 = 50;
+pub(crate) const RELEASED_EVERY_MS: u64 = 50;
 
 /// Maximum number of delayed requests of one connection that are released in one step.
-pub const RELEASED_AT_ONCE: usize = 64;
+pub(crate) const RELEASED_AT_ONCE: usize = 64;
 
 /// Minimum interval between two log lines of the same kind about one limit, in milliseconds.
-pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
+pub(crate) const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// The amount added to the nice value of the thread that serves connections that are over a limit. It gives
 /// that thread about a third of the CPU time of a normal thread. With less, pings would be delayed, and so
 /// would any write that waits for this thread to finish reading the tree.
-pub const OVER_LIMIT_NICENESS: i32 = 5;
+pub(crate) const OVER_LIMIT_NICENESS: i32 = 5;
 
 /// The multiple of its `watches` limit that a connection may reach through `setWatches`. Beyond it, the
 /// connection is closed.
 ///
 /// The protocol cannot tell a client that a restored watch was refused, so this leaves a margin for watches
 /// that were set under an earlier, higher limit.
-pub const RESTORED_WATCHES_FACTOR: u64 = 2;
+pub(crate) const RESTORED_WATCHES_FACTOR: u64 = 2;
 
 /// Number of `setWatches` requests per connection that are exempt from rate limits. Further ones are charged
 /// normally. The Java client sends one such request for every 128 KiB of paths.
-pub const FREE_SET_WATCHES: u32 = 256;
+pub(crate) const FREE_SET_WATCHES: u32 = 256;

@@ -6,56 +6,56 @@
 
 /// Number of threads that serve the links between a leader and its learners. While one thread processes a
 /// packet that it has read, the other keeps reading and writing. Additional threads would be idle.
-pub const LINK_THREADS: usize = 2;
+pub(crate) const LINK_THREADS: usize = 2;
 
 /// Number of threads that serve election connections. One is enough, because an election takes only a few
 /// short messages.
-pub const ELECTION_THREADS: usize = 1;
+pub(crate) const ELECTION_THREADS: usize = 1;
 
 /// The amount subtracted from the nice value of the link and election threads, so that they run before other
 /// threads. It has no effect if the process is not allowed to raise its priority.
-pub const PEER_PRIORITY: i32 = 5;
+pub(crate) const PEER_PRIORITY: i32 = 5;
 
 /// Maximum number of threads per peer port for blocking work, such as reading snapshots and logs, resolving
 /// names and contacting a KDC. Threads are started on demand.
 ///
 /// The value is greater than [`PEER_HANDSHAKES`](super::PEER_HANDSHAKES), so that authentications can never
 /// occupy all threads and delay a snapshot.
-pub const PEER_BLOCKING_THREADS: usize = 256;
+pub(crate) const PEER_BLOCKING_THREADS: usize = 256;
 
 /// Maximum bytes of proposals queued in memory for a learner that is joining. Later proposals are sent to it
 /// from the log on disk instead. The value is well below [`LINK_OUTBOX_BYTES`](super::LINK_OUTBOX_BYTES), at
 /// which the link would be closed.
-pub const LEARNER_QUEUE_BYTES: usize = 64 << 20;
+pub(crate) const LEARNER_QUEUE_BYTES: usize = 64 << 20;
 
 /// The backlog, in bytes, below which a joining learner switches from the log to the live stream.
 ///
 /// While the leader sends a range of its log, new transactions accumulate. If they amount to no more than
 /// this, the leader sends them immediately, followed by NEWLEADER. Otherwise it sends another range from the
 /// log.
-pub const LEARNER_GAP_BYTES: u64 = 32 << 20;
+pub(crate) const LEARNER_GAP_BYTES: u64 = 32 << 20;
 
 /// Maximum bytes of large committed transactions that a follower may be missing before the leader delays
 /// further large commits for it. This equals four full writes of the follower's log, so a follower that keeps
 /// up stays below it.
-pub const FLOW_CONTROL_BYTES: usize = 8 << 20;
+pub(crate) const FLOW_CONTROL_BYTES: usize = 8 << 20;
 
 /// Maximum time for which flow control delays the commit of a large transaction, in milliseconds from its
 /// proposal. A follower that has acknowledged nothing for this long is not waited for at all.
 ///
 /// Even at the maximum delay, [`OUTSTANDING_BYTES`](super::OUTSTANDING_BYTES) per interval allows a
 /// throughput of 40 MB/s.
-pub const FLOW_CONTROL_MS: u64 = 100;
+pub(crate) const FLOW_CONTROL_MS: u64 = 100;
 
 /// Maximum number of active sessions that a learner reports to the leader in one packet. Longer lists are
 /// split. The leader processes a packet in one step, which takes a fraction of a millisecond at this size.
-pub const TOUCHES_PER_STEP: usize = 4096;
+pub(crate) const TOUCHES_PER_STEP: usize = 4096;
 
 /// Period of the timer with which a link detects that the core has stopped sending, in milliseconds. The link
 /// then sends keep-alives on its own. The period is slightly longer than
 /// [`PING_INTERVAL_MS`](super::PING_INTERVAL_MS), so that a healthy member sends none.
-pub const KEEP_ALIVE_TICK_MS: u64 = 125;
+pub(crate) const KEEP_ALIVE_TICK_MS: u64 = 125;
 
 /// Number of timer periods, four seconds in total, for which a link sends keep-alives on behalf of a silent
 /// core. It then stops, so that the peer notices a core that is stuck.
-pub const KEEP_ALIVE_TICKS: u32 = 32;
+pub(crate) const KEEP_ALIVE_TICKS: u32 = 32;

@@ -3,11 +3,11 @@
 /// Maximum bytes of committed transactions kept in memory for lagging learners. Older transactions are read
 /// from the log on disk. This applies in addition to `commitLogCount`, because 500 transactions of the
 /// maximum size would take half a gigabyte.
-pub const WINDOW_BYTES: usize = 64 << 20;
+pub(crate) const WINDOW_BYTES: usize = 64 << 20;
 
 /// Maximum number of learners that a leader serves at a time. Further connections are closed. Real ensembles
 /// have a few dozen at most.
-pub const LEADER_LINKS: usize = 4096;
+pub(crate) const LEADER_LINKS: usize = 4096;
 
 /// Number of recently ended sessions that a leader remembers when local sessions are enabled. The oldest is
 /// forgotten first.
@@ -15,79 +15,79 @@ pub const LEADER_LINKS: usize = 4096;
 /// The leader uses this list to refuse requests that a learner forwarded before it knew that the session had
 /// ended. A learner finds out within one round trip, and no server holds enough sessions for this many to end
 /// in that time.
-pub const LEADER_ENDED_SESSIONS: usize = 65_536;
+pub(crate) const LEADER_ENDED_SESSIONS: usize = 65_536;
 
 /// The session timeout divided by this value is the longest time for which a client connection is kept open
 /// during an election. After that, the connection is closed.
 ///
 /// Clients give up anyway when they get no reply for a third of the timeout (kazoo, counted from its ping) or
 /// for two thirds of it (the Java and C clients).
-pub const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
+pub(crate) const HOLD_SHARE_OF_TIMEOUT: u32 = 4;
 
 /// Maximum bytes of transactions that a member receives and leaves unapplied while it keeps client
 /// connections open during a change of leader. A member that has missed more than this closes the
 /// connections.
-pub const HELD_HISTORY_BYTES: usize = 128 << 20;
+pub(crate) const HELD_HISTORY_BYTES: usize = 128 << 20;
 
 /// Maximum bytes of packets that a learner buffers while its disk installs a snapshot or truncates the log.
 /// Beyond it, the learner disconnects from the leader and joins again.
-pub const LEARNER_HELD_BYTES: usize = 256 << 20;
+pub(crate) const LEARNER_HELD_BYTES: usize = 256 << 20;
 
 /// Minimum duration of a lease, in milliseconds. For this long after its last confirmed contact with the
 /// leader, a member answers even sessions with very short timeouts. In a healthy ensemble, that contact is at
 /// most four ping intervals old.
-pub const SHORTEST_LEASE_MS: u64 = 500;
+pub(crate) const SHORTEST_LEASE_MS: u64 = 500;
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in
 /// milliseconds.
-pub const OUTPUT_HELD_LOGGED_MS: u64 = 10_000;
+pub(crate) const OUTPUT_HELD_LOGGED_MS: u64 = 10_000;
 
 /// Maximum number of learners that may connect to a member before it has become the leader. Further
 /// connections are closed.
-pub const WAITING_LEARNERS: usize = 1024;
+pub(crate) const WAITING_LEARNERS: usize = 1024;
 
 /// Maximum number of packets that a learner may send before the member has become the leader. Beyond it, the
 /// connection is closed. A correct learner sends only one and then waits for the reply.
-pub const WAITING_PACKETS: usize = 4;
+pub(crate) const WAITING_PACKETS: usize = 4;
 
 /// Maximum number of times that a learner dials the same leader before it starts a new election. As in
 /// ZooKeeper, the attempts take about half a second in total.
-pub const DIAL_TRIES: u32 = 10;
+pub(crate) const DIAL_TRIES: u32 = 10;
 
 /// Time after the first attempt to connect to a leader from which a failed dial is no longer retried, in
 /// milliseconds. The network layer makes several attempts for each dial, so [`DIAL_TRIES`] alone would keep a
 /// member dialling the wrong leader for many seconds.
-pub const REDIAL_LEADER_MS: u64 = 1500;
+pub(crate) const REDIAL_LEADER_MS: u64 = 1500;
 
 /// If a leader closes a connection that has been open for this many milliseconds without sending a packet,
 /// the learner does not dial it again. Such a leader was not merely late; it has resigned or lost the
 /// election.
-pub const LEADER_RESIGNED_MS: u64 = 500;
+pub(crate) const LEADER_RESIGNED_MS: u64 = 500;
 
 /// Half of the delay before the second attempt to connect to a leader, in milliseconds. The delay doubles
 /// with each attempt, up to `leaderConnectDelayDuringRetryMs`. It starts short because a leader learns of its
 /// election at most a few messages after its followers.
-pub const DIAL_FIRST_MS: u64 = 2;
+pub(crate) const DIAL_FIRST_MS: u64 = 2;
 
 /// Maximum number of active sessions that a relaying follower collects from its observers between two pings
 /// of the leader. Further sessions are left for a later ping. A leader is not expected to have more sessions
 /// than this.
-pub const RELAY_TOUCHES: usize = 1 << 20;
+pub(crate) const RELAY_TOUCHES: usize = 1 << 20;
 /// Maximum number of ping replies that each end of a link remembers until the leader has confirmed them.
 /// Beyond it, the newest entry is replaced, which only delays a confirmation.
-pub const PENDING_ANSWERS: usize = 256;
+pub(crate) const PENDING_ANSWERS: usize = 256;
 /// Maximum interval between two regular rounds of a leader's pings, in milliseconds.
-pub const PING_INTERVAL_MS: u64 = 100;
+pub(crate) const PING_INTERVAL_MS: u64 = 100;
 /// How long a disk may leave an operation unanswered before it counts as stalled, in milliseconds. If
 /// `peerSilenceMs` is greater, that value is used instead.
-pub const DISK_STALL_TIMEOUT_MS: u64 = 1000;
+pub(crate) const DISK_STALL_TIMEOUT_MS: u64 = 1000;
 /// The multiple of the disk stall timeout that an established leader waits before it steps down. It can
 /// afford to wait longer, because a quorum of followers keeps committing without its disk.
-pub const LEADER_DISK_STALL_FACTOR: u32 = 5;
+pub(crate) const LEADER_DISK_STALL_FACTOR: u32 = 5;
 /// Maximum bytes of transactions that may queue up for a stalled disk. When it is reached, the member ends
 /// its role as leader or learner.
-pub const STALLED_BACKLOG_BYTES: usize = 256 << 20;
+pub(crate) const STALLED_BACKLOG_BYTES: usize = 256 << 20;
 
 /// Minimum interval at which a leader publishes the progress of its learners to the admin server, in
 /// milliseconds. The values are meant for people to read, so they need not be more current.
-pub const LEARNER_STATUS_INTERVAL_MS: u64 = 250;
+pub(crate) const LEARNER_STATUS_INTERVAL_MS: u64 = 250;

@@ -7,70 +7,70 @@
 
 /// Size of the blocks into which each file in an archive is divided for checksums, in bytes. Damage can be
 /// located to within one block.
-pub const ARCHIVE_BLOCK: usize = 1 << 20;
+pub(crate) const ARCHIVE_BLOCK: usize = 1 << 20;
 
 /// Maximum number of files in an archive. An archive with more is rejected. Each log segment is one file, so
 /// this covers months of hourly backups.
-pub const ARCHIVE_MEMBERS: usize = 100_000;
+pub(crate) const ARCHIVE_MEMBERS: usize = 100_000;
 
 /// Maximum size of an archive's manifest, in bytes. A larger one is rejected. The block checksums for a
 /// terabyte of files take 12 MiB.
-pub const ARCHIVE_MANIFEST_BYTES: usize = 32 << 20;
+pub(crate) const ARCHIVE_MANIFEST_BYTES: usize = 32 << 20;
 
 /// Default rate at which a backup reads, in bytes per second. It leaves disk and CPU capacity for the server.
 /// At this rate, a million znodes of 100 bytes take half a minute.
-pub const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
+pub(crate) const BACKUP_BYTES_PER_SECOND: u64 = 16 << 20;
 
 /// The nice value of a backup process, so that a server on the same machine has priority.
-pub const BACKUP_NICENESS: i32 = 10;
+pub(crate) const BACKUP_NICENESS: i32 = 10;
 
 /// Number of bytes after which a backup or a restored file is synced while it is being written. As with
 /// snapshots, frequent syncs keep a sync of the transaction log on the same disk from waiting behind a large
 /// backlog.
-pub const BACKUP_SYNC_BYTES: u64 = 256 << 10;
+pub(crate) const BACKUP_SYNC_BYTES: u64 = 256 << 10;
 
 /// Maximum number of attempts at a backup when the server purges a file that the backup is reading. After the
 /// last one, the backup fails.
-pub const BACKUP_ATTEMPTS: usize = 4;
+pub(crate) const BACKUP_ATTEMPTS: usize = 4;
 
 /// Number of times that the end of a log that is still being written is read again when there are records
 /// after a gap. If the gap persists, it counts as damage.
-pub const BACKUP_RESCANS: usize = 8;
+pub(crate) const BACKUP_RESCANS: usize = 8;
 
 /// Maximum number of operations in one multi when a subtree is restored.
-pub const RESTORE_BATCH_OPS: usize = 200;
+pub(crate) const RESTORE_BATCH_OPS: usize = 200;
 
 /// Maximum bytes of paths and data in one multi when a subtree is restored. The value is well below
 /// `jute.maxbuffer`.
-pub const RESTORE_BATCH_BYTES: usize = 256 << 10;
+pub(crate) const RESTORE_BATCH_BYTES: usize = 256 << 10;
 
 /// Default limit on the total number of steps by which a subtree restore advances sequence counters. The
 /// operator can raise it with `--sequence-steps`. Each step adds a create and a delete to the transaction log
 /// and the audit log.
-pub const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
+pub(crate) const RESTORE_SEQUENCE_STEPS: u64 = 100_000;
 
 /// Maximum number of steps by which one multi advances a sequence counter.
-pub const RESTORE_SEQUENCE_BATCH: usize = 500;
+pub(crate) const RESTORE_SEQUENCE_BATCH: usize = 500;
 
 /// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
-pub const DIFF_RUN_BYTES: usize = 16 << 20;
+pub(crate) const DIFF_RUN_BYTES: usize = 16 << 20;
 
 /// Number of requests that a tool pipelines when it walks or updates the znodes of a running ensemble.
-pub const WALK_AHEAD: usize = 64;
+pub(crate) const WALK_AHEAD: usize = 64;
 
 /// Maximum size of an ACL plan, in bytes, which is enough for a million znodes. A larger plan is rejected and
 /// has to be split.
-pub const ACL_PLAN_BYTES: usize = 256 << 20;
+pub(crate) const ACL_PLAN_BYTES: usize = 256 << 20;
 
 /// Number of example paths that an ACL audit prints for each finding. The plan that the audit produces
 /// contains all paths.
-pub const AUDIT_EXAMPLES: usize = 10;
+pub(crate) const AUDIT_EXAMPLES: usize = 10;
 
 /// Maximum number of distinct identities that an ACL audit counts individually. Further identities are
 /// counted together.
-pub const AUDIT_IDENTITIES: usize = 10_000;
+pub(crate) const AUDIT_IDENTITIES: usize = 10_000;
 
 /// How long the digests from a ZooKeeper leader may be wrong after a write to the root, in milliseconds. They
 /// become correct again as soon as that leader has no writes pending. A mismatch that lasts longer is treated
 /// as a real divergence of the tree.
-pub const MISPREDICTION_MS: u64 = 60_000;
+pub(crate) const MISPREDICTION_MS: u64 = 60_000;

@@ -7,24 +7,24 @@
 /// Maximum number of identities of one connection. An auth packet that would exceed it fails with AUTHFAILED.
 /// Clients normally add only a few. Every identity is examined in each ACL check, and is forwarded to the
 /// leader with each request.
-pub const IDENTITIES: usize = 256;
+pub(crate) const IDENTITIES: usize = 256;
 
 /// Maximum total size of a connection's identities, in bytes. An auth packet that would exceed it fails with
 /// AUTHFAILED.
-pub const IDENTITY_BYTES: usize = 64 << 10;
+pub(crate) const IDENTITY_BYTES: usize = 64 << 10;
 
 /// Size in bytes from which a request in flight counts towards [`OUTSTANDING_BYTES`]. Smaller requests are
 /// limited only by their number (`globalOutstandingLimit`).
-pub const LARGE_REQUEST: usize = 4 << 10;
+pub(crate) const LARGE_REQUEST: usize = 4 << 10;
 
 /// Maximum total size of the large requests in flight, in bytes. Beyond it, the server stops reading from
 /// connections that have such requests in flight.
 ///
 /// Small writes queue behind the large ones, so the value bounds their delay: 0.2 seconds on a disk that has
 /// slowed to 20 MB/s. It still holds two full writes of the log, which keeps the disk busy.
-pub const OUTSTANDING_BYTES: usize = 4 << 20;
+pub(crate) const OUTSTANDING_BYTES: usize = 4 << 20;
 
 /// Maximum total length of the ephemeral paths listed in a session's close transaction, in bytes. The path
 /// that reaches the limit is the last one listed; the remaining ephemerals are deleted without being listed.
 /// This keeps the transaction readable by ZooKeeper, which accepts up to twice `jute.maxbuffer`.
-pub const CLOSE_PATHS_BYTES: usize = 512 << 10;
+pub(crate) const CLOSE_PATHS_BYTES: usize = 512 << 10;

@@ -3,38 +3,38 @@
 
 /// Interval between a member's heartbeats, in milliseconds. This is also the precision with which the
 /// replication lag is known.
-pub const HEARTBEAT_MS: u64 = 250;
+pub(crate) const HEARTBEAT_MS: u64 = 250;
 
 /// Interval between heartbeats during a planned switch, in milliseconds. It is shorter because writes are
 /// paused during the switch. The resulting rate stays below
 /// [`ELECTION_NOTES_PER_SECOND`](super::ELECTION_NOTES_PER_SECOND), the rate at which an election connection
 /// is read.
-pub const SWITCH_HEARTBEAT_MS: u64 = 20;
+pub(crate) const SWITCH_HEARTBEAT_MS: u64 = 20;
 
 /// Time without a heartbeat after which `promote` no longer reports the other site as answering, in
 /// milliseconds. It then waits for that site to time out.
-pub const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
+pub(crate) const HEARTBEAT_OVERDUE_MS: u64 = 3 * HEARTBEAT_MS;
 
 /// Time without a heartbeat after which a member is considered lost, in milliseconds. This equals twelve
 /// missed heartbeats.
-pub const HEARTBEAT_TIMEOUT_MS: u64 = 3000;
+pub(crate) const HEARTBEAT_TIMEOUT_MS: u64 = 3000;
 
 /// Maximum lag of the standby site at which a planned switch is allowed, in milliseconds. With more lag the
 /// switch is refused, because writes would be paused until the standby has caught up.
-pub const SWITCH_LAG_MS: u64 = 2000;
+pub(crate) const SWITCH_LAG_MS: u64 = 2000;
 
 /// Maximum time for which the leader pauses writes during a planned switch, in milliseconds. After it, the
 /// switch is abandoned.
-pub const SWITCH_TIMEOUT_MS: u64 = 5000;
+pub(crate) const SWITCH_TIMEOUT_MS: u64 = 5000;
 
 /// How long an unplanned promotion waits for fresh heartbeats from the members of its own site, in
 /// milliseconds. After it, the request expires.
-pub const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
+pub(crate) const TAKE_OVER_MS: u64 = 4 * HEARTBEAT_MS;
 
 /// Maximum number of samples of the leader's position that a lagging member keeps to compute its lag. When it
 /// is reached, every second sample is dropped.
-pub const LAG_SAMPLES: usize = 1024;
+pub(crate) const LAG_SAMPLES: usize = 1024;
 
 /// The burst size of a link with a bandwidth limit, expressed as milliseconds' worth of that bandwidth. Data
 /// has to be sent in bursts, because timers have a resolution of only one millisecond.
-pub const BANDWIDTH_BURST_MS: u64 = 20;
+pub(crate) const BANDWIDTH_BURST_MS: u64 = 20;

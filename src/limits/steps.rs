@@ -8,17 +8,17 @@
 /// How long the core loop processes messages before it flushes its output (pings, proposals, acknowledgements
 /// and replies), in milliseconds. It is well below the 10 ms allowed for a step, because the last message may
 /// itself take several milliseconds.
-pub const CORE_BUDGET_MS: u64 = 2;
+pub(crate) const CORE_BUDGET_MS: u64 = 2;
 
 /// Number of connections that the core wakes between two checks of its time budget.
-pub const WOKEN_AT_ONCE: usize = 64;
+pub(crate) const WOKEN_AT_ONCE: usize = 64;
 
 /// Maximum number of connections that the calling thread closes itself when all connections have to be
 /// closed. Each takes about a microsecond. If there are more, a separate thread closes them.
-pub const KILLED_BY_CALLER: usize = 1024;
+pub(crate) const KILLED_BY_CALLER: usize = 1024;
 
 /// Duration beyond which a step is logged as slow, in milliseconds. It is ten times the allowed duration.
-pub const STEP_WARNING_MS: u64 = 100;
+pub(crate) const STEP_WARNING_MS: u64 = 100;
 
 /// Minimum interval between two warnings about slow steps of the same kind, in milliseconds.
-pub const STEP_WARNING_EVERY_MS: u64 = 10_000;
+pub(crate) const STEP_WARNING_EVERY_MS: u64 = 10_000;

@@ -11,7 +11,7 @@ use crate::error::Code;
 use crate::types::decision::{Operation, Outcome};
 
 /// The name of the metric.
-pub const NAME: &str = "oxkeeper_decisions";
+pub(crate) const NAME: &str = "oxkeeper_decisions";
 
 /// One counter for each combination of operation and outcome.
 pub struct DecisionCounts {
@@ -33,19 +33,19 @@ impl DecisionCounts {
 
     /// Counts a request that was answered with `code`.
     #[inline]
-    pub fn count(&self, operation: Operation, code: Code) {
+    pub(crate) fn count(&self, operation: Operation, code: Code) {
         if let Some(counter) = self.counter(operation, Outcome::of(code)) {
             counter.inc();
         }
     }
 
     /// Returns the number of `operation` requests that ended with `outcome`.
-    pub fn get(&self, operation: Operation, outcome: Outcome) -> u64 {
+    pub(crate) fn get(&self, operation: Operation, outcome: Outcome) -> u64 {
         self.counter(operation, outcome).map_or(0, Counter::get)
     }
 
     /// Returns all non-zero counts.
-    pub fn all(&self) -> Vec<(Operation, Outcome, u64)> {
+    pub(crate) fn all(&self) -> Vec<(Operation, Outcome, u64)> {
         let pairs = Operation::ALL.iter().flat_map(|op| Outcome::ALL.iter().map(move |out| (*op, *out)));
         pairs.map(|(op, out)| (op, out, self.get(op, out))).filter(|(_, _, n)| *n > 0).collect()
     }

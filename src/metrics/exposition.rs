@@ -31,7 +31,8 @@ const LABEL: &str = "key";
 /// Returns the metrics in the Prometheus text format, with quantiles computed over all recorded values.
 ///
 /// Use [`super::window::QuantileWindow`] to get quantiles over the last few minutes.
-pub fn exposition(metrics: &Metrics, gauges: &Gauges) -> String {
+#[cfg(test)]
+pub(crate) fn exposition(metrics: &Metrics, gauges: &Gauges) -> String {
     to_text(&families(metrics, gauges))
 }
 
@@ -46,7 +47,7 @@ pub(super) fn to_text(families: &[MetricFamily]) -> String {
 
 /// Returns the metric families, with quantiles computed over all recorded values. Families without samples
 /// are omitted.
-pub fn families(metrics: &Metrics, gauges: &Gauges) -> Vec<MetricFamily> {
+pub(crate) fn families(metrics: &Metrics, gauges: &Gauges) -> Vec<MetricFamily> {
     families_since(metrics, gauges, &SummaryCheckpoints::new())
 }
 

@@ -10,7 +10,7 @@ use crate::types::process::ProcessStats;
 
 /// A metric value. The variant determines the format in `mntr`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Value {
+pub(crate) enum Value {
     /// An integer, printed without a decimal point.
     Int(i64),
     /// A floating-point number, printed like a Java `double`.
@@ -19,7 +19,7 @@ pub enum Value {
 
 impl Value {
     /// Converts the value to an `f64`.
-    pub fn as_f64(self) -> f64 {
+    pub(crate) fn as_f64(self) -> f64 {
         match self {
             Self::Int(value) => value as f64,
             Self::Double(value) => value,
@@ -40,7 +40,7 @@ impl From<f64> for Value {
 }
 
 /// The values of a gauge for each top-level znode, as pairs of name and value.
-pub type GaugeSet = Vec<(String, i64)>;
+pub(crate) type GaugeSet = Vec<(String, i64)>;
 
 macro_rules! gauges {
     (
@@ -164,7 +164,7 @@ gauges! {
 impl Gauges {
     /// Creates the gauges that can be derived from `stats`. The caller must fill in the others, which start
     /// at zero.
-    pub fn from_stats(stats: &ServerStats) -> Self {
+    pub(crate) fn from_stats(stats: &ServerStats) -> Self {
         let latency = stats.request_latency.read();
         let replies = stats.client_responses.read();
         let count = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
@@ -204,7 +204,7 @@ impl From<&ProcessStats> for ProcessGauges {
 impl Gauges {
     /// Sets the file descriptor gauges. Also sets the `process_*` metrics if `exported`
     /// (`metricsProvider.exportJvmInfo`) is true.
-    pub fn set_process(&mut self, figures: &ProcessStats, exported: bool) {
+    pub(crate) fn set_process(&mut self, figures: &ProcessStats, exported: bool) {
         let number = |n: Option<u64>| n.and_then(|n| i64::try_from(n).ok()).unwrap_or(-1);
         self.open_file_descriptor_count = number(figures.open_fds);
         self.max_file_descriptor_count = number(figures.max_fds);

@@ -44,7 +44,7 @@ impl TimingTotals {
 
 /// The activity in the interval between two consecutive samples.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct HistoryPoint {
+pub(crate) struct HistoryPoint {
     /// The end of the interval.
     pub at: Instant,
     /// Number of requests per second.
@@ -61,7 +61,7 @@ pub struct History(Mutex<VecDeque<HistorySample>>);
 
 impl History {
     /// Takes a sample of the current totals, and drops the oldest sample if the history is full.
-    pub fn sample(&self, metrics: &Metrics, now: Instant) {
+    pub(crate) fn sample(&self, metrics: &Metrics, now: Instant) {
         let totals = HistorySample {
             at: now,
             requests: metrics.stats.packets_received.get(),
@@ -76,7 +76,7 @@ impl History {
     }
 
     /// Returns the points of the charts, oldest first.
-    pub fn points(&self) -> Vec<HistoryPoint> {
+    pub(crate) fn points(&self) -> Vec<HistoryPoint> {
         let all = self.0.lock();
         let pairs = all.iter().zip(all.iter().skip(1));
         pairs

@@ -33,7 +33,7 @@ impl Counter {
 
     /// Increments the counter by `n`.
     #[inline]
-    pub fn add(&self, n: u64) {
+    pub(crate) fn add(&self, n: u64) {
         if let Some(writer) = self.pool.writer() {
             writer.add(self.cell, n);
         }
@@ -41,12 +41,12 @@ impl Counter {
 
     /// Increments the counter by one.
     #[inline]
-    pub fn inc(&self) {
+    pub(crate) fn inc(&self) {
         self.add(1);
     }
 
     /// Returns the count since the server started or since the last reset by `srst`.
-    pub fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.pool.sum(self.cell)
     }
 
@@ -114,14 +114,14 @@ impl Summary {
 
     /// Records `value`, which must be in the unit that the metric exports.
     #[inline]
-    pub fn record(&self, value: i64) {
+    pub(crate) fn record(&self, value: i64) {
         self.record_many(value, 1);
     }
 
     /// Records `times` occurrences of `value`. This lets a caller time a batch once and record the result for
     /// each of its items.
     #[inline]
-    pub fn record_many(&self, value: i64, times: usize) {
+    pub(crate) fn record_many(&self, value: i64, times: usize) {
         let Some(writer) = self.pool.writer().filter(|_| times > 0) else {
             return;
         };
@@ -140,43 +140,43 @@ impl Summary {
     /// Divides the duration of a batch evenly among its items, and records that share once per item in whole
     /// milliseconds. `things` is the number of items.
     #[inline]
-    pub fn record_share(&self, took: Duration, things: usize) {
+    pub(crate) fn record_share(&self, took: Duration, things: usize) {
         let share = took.as_nanos() / things.max(1) as u128 / 1_000_000;
         self.record_many(i64::try_from(share).unwrap_or(i64::MAX), things);
     }
 
     /// Records a duration given in nanoseconds, rounded down to whole milliseconds.
     #[inline]
-    pub fn record_ns(&self, nanos: u64) {
+    pub(crate) fn record_ns(&self, nanos: u64) {
         self.record_ms(nanos / 1_000_000);
     }
 
     /// Records `times` occurrences of a duration given in nanoseconds, rounded down to whole milliseconds.
     #[inline]
-    pub fn record_ns_many(&self, nanos: u64, times: usize) {
+    pub(crate) fn record_ns_many(&self, nanos: u64, times: usize) {
         self.record_many(i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX), times);
     }
 
     /// Records a duration given in milliseconds.
     #[inline]
-    pub fn record_ms(&self, millis: u64) {
+    pub(crate) fn record_ms(&self, millis: u64) {
         self.record(i64::try_from(millis).unwrap_or(i64::MAX));
     }
 
     /// Records a count or a size.
     #[inline]
-    pub fn record_len(&self, len: usize) {
+    pub(crate) fn record_len(&self, len: usize) {
         self.record(i64::try_from(len).unwrap_or(i64::MAX));
     }
 
     /// Returns which statistics the summary exports.
-    pub fn detail(&self) -> Detail {
+    pub(crate) fn detail(&self) -> Detail {
         self.detail
     }
 
     /// Returns the statistics of the values recorded since the server started or since the last reset by
     /// `srst`.
-    pub fn read(&self) -> SummarySnapshot {
+    pub(crate) fn read(&self) -> SummarySnapshot {
         let count = self.pool.sum(self.first + COUNT);
         let (min, max) = if count == 0 {
             (0, 0)
@@ -203,7 +203,7 @@ impl Summary {
 ///
 /// Call [`RunLengthRecorder::finish`] to record the last run.
 #[derive(Debug, Default)]
-pub struct RunLengthRecorder {
+pub(crate) struct RunLengthRecorder {
     value: i64,
     times: usize,
 }
@@ -212,7 +212,7 @@ impl RunLengthRecorder {
     /// Adds `value` to the current run. If it differs from the previous value, that run is recorded in
     /// `summary` first.
     #[inline]
-    pub fn record(&mut self, summary: &Summary, value: i64) {
+    pub(crate) fn record(&mut self, summary: &Summary, value: i64) {
         if self.value != value {
             self.finish(summary);
             self.value = value;
@@ -222,14 +222,14 @@ impl RunLengthRecorder {
 
     /// Records the buffered run in `summary`.
     #[inline]
-    pub fn finish(&mut self, summary: &Summary) {
+    pub(crate) fn finish(&mut self, summary: &Summary) {
         summary.record_many(self.value, std::mem::take(&mut self.times));
     }
 }
 
 /// The statistics of a summary at one moment.
 #[derive(Debug, Clone)]
-pub struct SummarySnapshot {
+pub(crate) struct SummarySnapshot {
     /// Number of recorded values.
     pub count: u64,
     pub sum: i64,
@@ -242,12 +242,12 @@ pub struct SummarySnapshot {
 
 impl SummarySnapshot {
     /// Returns the mean rounded to four decimal places, or 0 if the summary is empty.
-    pub fn average(&self) -> f64 {
+    pub(crate) fn average(&self) -> f64 {
         java::java_average(self.sum, self.count)
     }
 
     /// Returns the quantile `q` (from 0 to 1), or 0 if the summary is empty.
-    pub fn quantile(&self, q: f64) -> f64 {
+    pub(crate) fn quantile(&self, q: f64) -> f64 {
         self.counts.quantile(q, self.min, self.max)
     }
 
@@ -277,7 +277,7 @@ impl SummarySnapshot {
     }
 
     /// Returns the quantile `q`, rounded half up like Java's `Math.round`.
-    pub fn quantile_rounded(&self, q: f64) -> i64 {
+    pub(crate) fn quantile_rounded(&self, q: f64) -> i64 {
         (self.quantile(q) + 0.5).floor() as i64
     }
 }

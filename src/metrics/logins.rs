@@ -13,22 +13,22 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use super::sets::CounterSet;
 
 /// The counter of successful SASL authentications, with the label `mechanism`.
-pub const LOGINS: &str = "oxkeeper_logins";
+pub(crate) const LOGINS: &str = "oxkeeper_logins";
 /// The counter of refused SASL authentications, refused auth packets and requests that lacked a required
 /// authentication, with the label `reason`.
-pub const REFUSALS: &str = "oxkeeper_login_refusals";
+pub(crate) const REFUSALS: &str = "oxkeeper_login_refusals";
 /// The counter of DIGEST-MD5 authentications on connections without TLS.
-pub const DIGEST_MD5_WITHOUT_TLS: &str = "oxkeeper_digest_md5_without_tls";
+pub(crate) const DIGEST_MD5_WITHOUT_TLS: &str = "oxkeeper_digest_md5_without_tls";
 /// The gauge of sessions that have not authenticated although the server requires it.
-pub const WITHOUT_LOGIN: &str = "oxkeeper_sessions_without_login";
+pub(crate) const WITHOUT_LOGIN: &str = "oxkeeper_sessions_without_login";
 /// The counter of Kerberos authentications by keytab key.
 ///
 /// The label `key` holds the service principal and the key version number for which the ticket was issued.
 /// When the count of an old key stops growing, that key can be removed from the keytab.
-pub const KEYS: &str = "oxkeeper_logins_by_key";
+pub(crate) const KEYS: &str = "oxkeeper_logins_by_key";
 /// The gauge of the largest clock skew among authenticated clients, in milliseconds. The label `furthest` is
 /// `ahead` or `behind`, and the value is negative for a clock that is behind the server's.
-pub const SKEW: &str = "oxkeeper_client_clock_skew_ms";
+pub(crate) const SKEW: &str = "oxkeeper_client_clock_skew_ms";
 
 /// The current values of the authentication metrics.
 #[derive(Default)]
@@ -46,29 +46,29 @@ pub struct LoginCounts {
 
 impl LoginCounts {
     /// Counts a successful authentication with `mechanism`.
-    pub fn login(&self, mechanism: &'static str) {
+    pub(crate) fn login(&self, mechanism: &'static str) {
         self.logins.add(mechanism, 1);
     }
 
     /// Counts a refusal with the reason code `reason`.
-    pub fn refused(&self, reason: &'static str) {
+    pub(crate) fn refused(&self, reason: &'static str) {
         self.refusals.add(reason, 1);
     }
 
     /// Counts a Kerberos ticket that was issued for key version `kvno` of the principal `service`.
-    pub fn key(&self, service: &str, kvno: u32) {
+    pub(crate) fn key(&self, service: &str, kvno: u32) {
         self.keys.add(&format!("{service} kvno {kvno}"), 1);
     }
 
     /// Counts a DIGEST-MD5 authentication without TLS. Returns whether it was the first, so that the caller
     /// can warn once.
-    pub fn record_digest_md5_without_tls(&self) -> bool {
+    pub(crate) fn record_digest_md5_without_tls(&self) -> bool {
         self.digest_md5_without_tls.fetch_add(1, Relaxed) == 0
     }
 
     /// Records that a client's clock is `ms` milliseconds ahead of the server's, or behind it if `ms` is
     /// negative. Returns whether this is the largest skew so far in that direction.
-    pub fn record_skew(&self, ms: i64) -> bool {
+    pub(crate) fn record_skew(&self, ms: i64) -> bool {
         let ahead = self.ahead_ms.fetch_max(ms, Relaxed);
         let behind = self.behind_ms.fetch_min(ms, Relaxed);
         ms > ahead || ms < behind
@@ -76,37 +76,37 @@ impl LoginCounts {
 
     /// Returns the largest skew ahead of the server's clock and the largest skew behind it, in milliseconds.
     /// The second value is zero or negative.
-    pub fn skews(&self) -> (i64, i64) {
+    pub(crate) fn skews(&self) -> (i64, i64) {
         (self.ahead_ms.load(Relaxed), self.behind_ms.load(Relaxed))
     }
 
     /// Sets the current number of unauthenticated sessions.
-    pub fn set_without_login(&self, sessions: usize) {
+    pub(crate) fn set_without_login(&self, sessions: usize) {
         self.without_login.store(sessions as u64 + 1, Relaxed);
     }
 
     /// Returns the number of successful authentications for each mechanism.
-    pub fn logins(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn logins(&self) -> Vec<(&str, u64)> {
         self.logins.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
     /// Returns the number of refusals for each reason code.
-    pub fn refusals(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn refusals(&self) -> Vec<(&str, u64)> {
         self.refusals.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
     /// Returns the number of Kerberos authentications for each keytab key.
-    pub fn keys(&self) -> Vec<(&str, u64)> {
+    pub(crate) fn keys(&self) -> Vec<(&str, u64)> {
         self.keys.all().into_iter().map(|(key, count)| (key, count.get())).collect()
     }
 
     /// Returns the number of DIGEST-MD5 authentications without TLS, or `None` if there have been none.
-    pub fn digest_md5_without_tls(&self) -> Option<u64> {
+    pub(crate) fn digest_md5_without_tls(&self) -> Option<u64> {
         Some(self.digest_md5_without_tls.load(Relaxed)).filter(|n| *n > 0)
     }
 
     /// Returns the number of unauthenticated sessions, or `None` if authentication is not required.
-    pub fn without_login(&self) -> Option<u64> {
+    pub(crate) fn without_login(&self) -> Option<u64> {
         self.without_login.load(Relaxed).checked_sub(1)
     }
 }

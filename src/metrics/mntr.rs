@@ -20,7 +20,7 @@ const PERCENTILES: [(&str, f64); 4] = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99
 
 /// Calls `line` with the key and the value of each line, in the format of the configured provider. The keys
 /// do not include the `zk_` prefix.
-pub fn lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, Value)) {
+pub(crate) fn lines(metrics: &Metrics, gauges: &Gauges, line: &mut dyn FnMut(&str, Value)) {
     match metrics.provider() {
         Provider::Default => default_lines(metrics, gauges, line),
         Provider::Prometheus => prometheus_lines(metrics, gauges, line),

@@ -15,11 +15,11 @@
 //! | [`table`] | the names, types and descriptions of ZooKeeper's counters and summaries |
 //! | [`gauges`] | the names and descriptions of ZooKeeper's gauges |
 //! | [`stats`] | the statistics that `srvr` prints |
-//! | [`absent`] | ZooKeeper's metrics that are missing or always zero in Oxkeeper |
+//! | `absent` | ZooKeeper's metrics that are missing or always zero in Oxkeeper |
 //! | [`mntr`], [`exposition`](mod@exposition) | the two output formats |
 //! | [`window`] | the sliding window for the quantiles in the Prometheus output |
 //! | [`history`] | samples of the last hour, for the console's charts |
-//! | [`reference`](mod@reference) | the generator for `docs/metrics.md` |
+//! | `reference` | the generator for `docs/metrics.md` |
 //!
 //! The remaining modules hold metrics that only Oxkeeper has:
 //!
@@ -39,47 +39,49 @@
 //!
 //! * Recording a value in a counter or a summary takes a few nanoseconds. It takes no lock, writes no cache
 //!   line that another thread writes, and allocates only for a thread's first sample.
-//! * Every metric of ZooKeeper 3.9.5 is either recorded, exported as a gauge, or listed in [`absent`] with a
+//! * Every metric of ZooKeeper 3.9.5 is either recorded, exported as a gauge, or listed in `absent` with a
 //!   reason.
 
-pub mod absent;
-pub mod decisions;
-pub mod exposition;
-pub mod gauges;
+#[cfg(test)]
+mod absent;
+pub(crate) mod decisions;
+pub(crate) mod exposition;
+pub(crate) mod gauges;
 mod histogram;
-pub mod history;
-pub mod kinds;
-pub mod logins;
-pub mod mntr;
-pub mod oxkeeper;
-pub mod reference;
-pub mod server_facts;
-pub mod sets;
+pub(crate) mod history;
+pub(crate) mod kinds;
+pub(crate) mod logins;
+pub(crate) mod mntr;
+pub(crate) mod oxkeeper;
+#[cfg(test)]
+pub(crate) mod reference;
+pub(crate) mod server_facts;
+pub(crate) mod sets;
 mod slots;
-pub mod slow;
-pub mod stages;
-pub mod stats;
-pub mod steps;
-pub mod table;
-pub mod tls;
-pub mod top;
-pub mod window;
+pub(crate) mod slow;
+pub(crate) mod stages;
+pub(crate) mod stats;
+pub(crate) mod steps;
+pub(crate) mod table;
+pub(crate) mod tls;
+pub(crate) mod top;
+pub(crate) mod window;
 
-pub use decisions::DecisionCounts;
-pub use exposition::exposition;
-pub use gauges::{GaugeSet, Gauges, ProcessGauges, Value};
-pub use kinds::{Counter, Detail, RunLengthRecorder, Summary, SummarySnapshot};
-pub use logins::LoginCounts;
-pub use server_facts::ServerFacts;
-pub use sets::{CounterSet, SummarySet, top_namespace};
-pub use slow::{SlowOperation, SlowOperations};
-pub use stages::Stages;
-pub use stats::{BufferSizes, BufferStats, ServerStats};
-pub use steps::{Step, StepStart, Steps};
-pub use table::{Kind, Metrics, Provider, Row};
-pub use tls::TlsCounts;
-pub use top::Top;
-pub use window::QuantileWindow;
+pub(crate) use exposition::exposition;
+pub(crate) use gauges::{Gauges, Value};
+#[cfg(test)]
+pub(crate) use kinds::Detail;
+pub(crate) use kinds::{Counter, RunLengthRecorder, Summary};
+#[cfg(test)]
+pub(crate) use sets::SummarySet;
+pub(crate) use sets::top_namespace;
+pub(crate) use slow::SlowOperation;
+pub(crate) use stats::{BufferSizes, ServerStats};
+pub(crate) use steps::{Step, StepStart};
+#[cfg(test)]
+pub(crate) use table::{Kind, Row};
+pub(crate) use table::{Metrics, Provider};
+pub(crate) use window::QuantileWindow;
 
 #[cfg(test)]
 mod tests {

@@ -17,27 +17,27 @@ pub struct Number(AtomicU64);
 
 impl Number {
     /// Increments the value by one.
-    pub fn inc(&self) {
+    pub(crate) fn inc(&self) {
         self.add(1);
     }
 
     /// Increments the value by `n`.
-    pub fn add(&self, n: u64) {
+    pub(crate) fn add(&self, n: u64) {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
 
     /// Decrements a gauge by one.
-    pub fn dec(&self) {
+    pub(crate) fn dec(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Sets a gauge to `n`.
-    pub fn set(&self, n: u64) {
+    pub(crate) fn set(&self, n: u64) {
         self.0.store(n, Ordering::Relaxed);
     }
 
     /// Returns the current value.
-    pub fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -52,6 +52,7 @@ macro_rules! own {
         }
 
         /// Returns the description of each metric, in the same order as [`Own::all`].
+#[cfg(test)]
         pub fn meanings() -> &'static [&'static str] {
             &[$($meaning,)*]
         }

@@ -27,7 +27,7 @@ use crate::types::usage::{LargeZnode, LargeZnodes};
 
 /// The state that the server collects for one scrape, in addition to ZooKeeper's gauges.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct ServerFacts {
+pub(crate) struct ServerFacts {
     /// The name of each TLS port with the seconds until its certificate expires. The value is negative if it
     /// has expired.
     pub certificates: Vec<(&'static str, i64)>,
@@ -57,7 +57,7 @@ pub struct ServerFacts {
 
 /// The newest key of one principal in the keytab.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeytabKey {
+pub(crate) struct KeytabKey {
     pub principal: String,
     /// The key version number.
     pub kvno: u32,
@@ -70,7 +70,7 @@ pub struct KeytabKey {
 
 /// How often one configured limit has delayed or refused clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LimitFacts {
+pub(crate) struct LimitFacts {
     pub name: String,
     /// Number of requests that the limit has delayed.
     pub delayed: u64,
@@ -80,7 +80,7 @@ pub struct LimitFacts {
 
 /// The free and total space of a file system, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DirectorySpace {
+pub(crate) struct DirectorySpace {
     /// The value of the label `dir`: `data` for `dataDir`, or `log` for `dataLogDir`.
     pub dir: &'static str,
     /// The space that is available to this server.
@@ -91,7 +91,7 @@ pub struct DirectorySpace {
 
 /// The figures that are exported under the names of JVM metrics.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct JvmAliasFigures {
+pub(crate) struct JvmAliasFigures {
     /// The resource usage of the process.
     pub figures: ProcessStats,
     /// The memory limit of the process in bytes, if it is known.
@@ -99,11 +99,13 @@ pub struct JvmAliasFigures {
 }
 
 /// The documentation of one Oxkeeper-specific metric, used for its help text and for `docs/metrics.md`.
-pub struct OwnRow {
+pub(crate) struct OwnRow {
     pub name: &'static str,
     /// The Prometheus metric type.
+    #[cfg(test)]
     pub kind: &'static str,
     /// The names of the labels, separated by commas.
+    #[cfg(test)]
     pub labels: &'static str,
     /// A description of the metric, including its unit.
     pub meaning: &'static str,
@@ -114,7 +116,9 @@ macro_rules! own_rows {
         /// The documentation of all Oxkeeper-specific metrics except those in [`super::oxkeeper`].
         pub const OWN: &[OwnRow] = &[$(OwnRow {
             name: $name,
+            #[cfg(test)]
             kind: $kind,
+            #[cfg(test)]
             labels: $labels,
             meaning: $meaning,
         },)*];

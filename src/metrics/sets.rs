@@ -15,7 +15,7 @@ use super::kinds::{Counter, Detail, Summary};
 use crate::limits::{METRIC_KEY_BYTES, METRIC_SET_KEYS};
 
 /// The key under which values are recorded if their own key is too long or the table is full.
-pub const OTHER_KEYS: &str = "*";
+pub(crate) const OTHER_KEYS: &str = "*";
 
 /// Number of slots in the hash table. It is twice the maximum number of keys, which keeps probe sequences
 /// short.
@@ -100,12 +100,12 @@ impl Default for CounterSet {
 
 impl CounterSet {
     /// Increments the counter for `key` by `n`.
-    pub fn add(&self, key: &str, n: u64) {
+    pub(crate) fn add(&self, key: &str, n: u64) {
         self.table.entry(key, Counter::with_own_pool).add(n);
     }
 
     /// Returns all keys with their counters, sorted by key.
-    pub fn all(&self) -> Vec<(&str, &Counter)> {
+    pub(crate) fn all(&self) -> Vec<(&str, &Counter)> {
         self.table.all()
     }
 
@@ -129,24 +129,24 @@ impl SummarySet {
     /// Returns the summary for `key`, and creates it if necessary. A caller that records often can keep the
     /// reference to avoid repeated lookups.
     #[inline]
-    pub fn entry(&self, key: &str) -> &Summary {
+    pub(crate) fn entry(&self, key: &str) -> &Summary {
         self.table.entry(key, || Summary::with_own_pool(self.detail, self.quantiles))
     }
 
     /// Records `value` under `key`.
     #[inline]
-    pub fn record(&self, key: &str, value: i64) {
+    pub(crate) fn record(&self, key: &str, value: i64) {
         self.entry(key).record(value);
     }
 
     /// Records `times` occurrences of `value` under `key`.
     #[inline]
-    pub fn record_many(&self, key: &str, value: i64, times: usize) {
+    pub(crate) fn record_many(&self, key: &str, value: i64, times: usize) {
         self.entry(key).record_many(value, times);
     }
 
     /// Returns all keys with their summaries, sorted by key.
-    pub fn all(&self) -> Vec<(&str, &Summary)> {
+    pub(crate) fn all(&self) -> Vec<(&str, &Summary)> {
         self.table.all()
     }
 
@@ -158,7 +158,7 @@ impl SummarySet {
 /// Returns the first component of `path`, or `None` for the root. This is the key of the `*_per_namespace`
 /// metrics, as in ZooKeeper's `PathUtils.getTopNamespace`.
 #[inline]
-pub fn top_namespace(path: &str) -> Option<&str> {
+pub(crate) fn top_namespace(path: &str) -> Option<&str> {
     let rest = path.strip_prefix('/')?;
     let end = rest.bytes().position(|byte| byte == b'/').unwrap_or(rest.len());
     rest.get(..end).filter(|first| !first.is_empty())

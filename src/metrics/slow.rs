@@ -18,11 +18,11 @@ use super::top::truncate;
 use crate::limits::{SLOW_KEPT, SLOW_TEXT};
 
 /// The name of the counter, which has the labels `operation` and `stage`.
-pub const NAME: &str = "oxkeeper_slow_operations";
+pub(crate) const NAME: &str = "oxkeeper_slow_operations";
 
 /// A request that took longer than `slow.operations.thresholdMs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SlowOperation {
+pub(crate) struct SlowOperation {
     /// When the request was answered, in milliseconds since the Unix epoch.
     pub at_ms: i64,
     pub session: i64,
@@ -52,7 +52,7 @@ const BETWEEN: char = ' ';
 
 impl SlowOperations {
     /// Counts a slow request and stores its details. The oldest entry is dropped if the list is full.
-    pub fn add(&self, mut slow: SlowOperation) {
+    pub(crate) fn add(&self, mut slow: SlowOperation) {
         self.counts.add(&format!("{}{BETWEEN}{}", slow.operation, slow.stage), 1);
         slow.path = truncate(&slow.path, SLOW_TEXT).to_owned();
         slow.principal = slow.principal.map(|who| truncate(&who, SLOW_TEXT).to_owned());
@@ -64,12 +64,13 @@ impl SlowOperations {
     }
 
     /// Returns the most recent slow requests, oldest first.
-    pub fn recent(&self) -> Vec<SlowOperation> {
+    #[cfg(test)]
+    pub(crate) fn recent(&self) -> Vec<SlowOperation> {
         self.recent.lock().iter().cloned().collect()
     }
 
     /// Returns the number of slow requests for each combination of operation and stage.
-    pub fn counts(&self) -> Vec<(String, String, u64)> {
+    pub(crate) fn counts(&self) -> Vec<(String, String, u64)> {
         let pair = |(key, count): (&str, &super::Counter)| {
             let (operation, stage) = key.split_once(BETWEEN).unwrap_or((key, ""));
             (operation.to_owned(), stage.to_owned(), count.get())

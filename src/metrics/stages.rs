@@ -20,10 +20,10 @@ use super::kinds::{Detail, SUMMARY_CELLS, Summary};
 use super::slots::Pool;
 
 /// The name of the metric, which has the label `stage`.
-pub const NAME: &str = "oxkeeper_stage_seconds";
+pub(crate) const NAME: &str = "oxkeeper_stage_seconds";
 
 /// The upper bounds of the exported buckets, in microseconds. They double from 32 µs up to about 8.4 s.
-pub const BOUNDS: [u64; 19] = {
+pub(crate) const BOUNDS: [u64; 19] = {
     let mut bounds = [32; 19];
     let mut at = 1;
     while at < bounds.len() {
@@ -42,21 +42,22 @@ pub struct Stage {
 impl Stage {
     /// Records that each of `requests` requests spent `took` in this stage.
     #[inline]
-    pub fn record_many(&self, took: Duration, requests: usize) {
+    pub(crate) fn record_many(&self, took: Duration, requests: usize) {
         self.summary.record_many(i64::try_from(took.as_micros()).unwrap_or(i64::MAX), requests);
     }
 
     /// Records that a batch of `requests` requests spent `took` in this stage in total. Each request is
     /// recorded with an equal share.
     #[inline]
-    pub fn record_share(&self, took: Duration, requests: usize) {
+    pub(crate) fn record_share(&self, took: Duration, requests: usize) {
         let share = u32::try_from(requests.max(1)).unwrap_or(u32::MAX);
         self.record_many(took / share, requests);
     }
 
     /// Records that one request spent `nanos` nanoseconds in this stage.
     #[inline]
-    pub fn record_ns(&self, nanos: u64) {
+    #[cfg(test)]
+    pub(crate) fn record_ns(&self, nanos: u64) {
         self.record_many(Duration::from_nanos(nanos), 1);
     }
 }

@@ -34,7 +34,7 @@ impl BufferStats {
     /// A value is written only if it changes, so that threads that record equal sizes do not contend for the
     /// cache line.
     #[inline]
-    pub fn record(&self, size: usize) {
+    pub(crate) fn record(&self, size: usize) {
         let size = i64::try_from(size).unwrap_or(i64::MAX);
         if self.last.load(Relaxed) != size {
             self.last.store(size, Relaxed);
@@ -57,7 +57,7 @@ impl BufferStats {
     }
 
     /// Returns the current sizes.
-    pub fn read(&self) -> BufferSizes {
+    pub(crate) fn read(&self) -> BufferSizes {
         BufferSizes {
             last: self.last.load(Relaxed),
             min: self.min.load(Relaxed),
@@ -66,7 +66,7 @@ impl BufferStats {
     }
 
     /// Resets all three sizes to -1.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         for size in [&self.last, &self.min, &self.max] {
             size.store(NONE, Relaxed);
         }
@@ -75,7 +75,7 @@ impl BufferStats {
 
 /// The values of a [`BufferStats`], in bytes. Each is -1 if no size has been recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BufferSizes {
+pub(crate) struct BufferSizes {
     /// The most recent size.
     pub last: i64,
     /// The smallest size.
@@ -119,12 +119,12 @@ pub struct LifetimeCounter(AtomicI64);
 
 impl LifetimeCounter {
     /// Increments the counter by one.
-    pub fn inc(&self) {
+    pub(crate) fn inc(&self) {
         self.0.fetch_add(1, Relaxed);
     }
 
     /// Returns the count since the server started.
-    pub fn get(&self) -> i64 {
+    pub(crate) fn get(&self) -> i64 {
         self.0.load(Relaxed)
     }
 }
@@ -149,7 +149,7 @@ impl Default for ServerStats {
 
 impl ServerStats {
     /// Resets the packet counts, the latencies, and the sizes of replies and proposals, for `srst`.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         self.pool.reset();
         self.client_responses.reset();
         self.proposals.reset();

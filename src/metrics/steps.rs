@@ -21,9 +21,9 @@ use crate::os::clock;
 use crate::types::{Frequency, Instant, IntervalLimiter};
 
 /// The name of the metric for the elapsed time, which has the label `step`.
-pub const NAME: &str = "oxkeeper_longest_step_seconds";
+pub(crate) const NAME: &str = "oxkeeper_longest_step_seconds";
 /// The name of the metric for the CPU time, which has the label `step`.
-pub const CPU_NAME: &str = "oxkeeper_longest_step_cpu_seconds";
+pub(crate) const CPU_NAME: &str = "oxkeeper_longest_step_cpu_seconds";
 
 /// How long a reading of the thread's CPU time is reused.
 const CPU_READ_EVERY: Duration = Duration::from_millis(1);
@@ -67,7 +67,7 @@ steps! {
 
 /// The start of a step. The step must end on the same thread, because CPU time is measured per thread.
 #[derive(Debug, Clone, Copy)]
-pub struct StepStart {
+pub(crate) struct StepStart {
     /// The start time on the monotonic clock.
     pub at: Instant,
     /// The thread's CPU time, read at most `CPU_READ_EVERY` before the start.
@@ -77,7 +77,7 @@ pub struct StepStart {
 impl StepStart {
     /// Starts a step. `at` is the current time.
     #[inline]
-    pub fn new(at: Instant) -> StepStart {
+    pub(crate) fn new(at: Instant) -> StepStart {
         thread_local! {
             static READ: Cell<StepStart> = const { Cell::new(StepStart { at: Instant(0), cpu_time: Instant(0) }) };
         }
@@ -128,7 +128,7 @@ pub struct Steps([StepStats; KINDS]);
 impl Steps {
     /// Records a step that started at `start` and lasted for `took`. Logs a warning if it took far too long.
     #[inline]
-    pub fn record(&self, step: Step, start: StepStart, took: Duration) {
+    pub(crate) fn record(&self, step: Step, start: StepStart, took: Duration) {
         let kind = &self.0[step as usize];
         let cpu = start.cpu(took);
         kind.elapsed.record(took);
@@ -140,7 +140,7 @@ impl Steps {
 
     /// Records how long a step waited for disk syncs. This logs nothing, because `fsync.warningthresholdms`
     /// already controls the warning about slow syncs.
-    pub fn record_sync(&self, waited: Duration) {
+    pub(crate) fn record_sync(&self, waited: Duration) {
         self.0[Step::DiskSync as usize].elapsed.record(waited);
     }
 
@@ -163,12 +163,12 @@ impl Steps {
     }
 
     /// Returns the duration of the longest step of this kind since the server started.
-    pub fn longest(&self, step: Step) -> Duration {
+    pub(crate) fn longest(&self, step: Step) -> Duration {
         self.0[step as usize].elapsed.get()
     }
 
     /// Returns the highest CPU time that a step of this kind has used since the server started.
-    pub fn longest_cpu(&self, step: Step) -> Duration {
+    pub(crate) fn longest_cpu(&self, step: Step) -> Duration {
         self.0[step as usize].cpu.get()
     }
 }

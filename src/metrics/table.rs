@@ -45,7 +45,7 @@ pub enum Kind {
 
 /// The name, type and description of one of ZooKeeper's metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Row {
+pub(crate) struct Row {
     /// The metric's name in ZooKeeper.
     pub name: &'static str,
     pub kind: Kind,
@@ -55,7 +55,7 @@ pub struct Row {
 
 /// The ZooKeeper metrics provider whose behavior is emulated (`metricsProvider.className`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Provider {
+pub(crate) enum Provider {
     /// `DefaultMetricsProvider`: `mntr` prints means and percentiles, and `srst` resets the metrics.
     #[default]
     Default,
@@ -115,6 +115,7 @@ macro_rules! metrics {
         }
 
         /// The name, kind and description of every counter and summary.
+#[cfg(test)]
         pub const RECORDED: &[Row] = &[
             $(Row { name: stringify!($counter), kind: Kind::Counter, meaning: $counter_is },)*
             $(Row { name: stringify!($counters), kind: Kind::CounterSet, meaning: $counters_are },)*
@@ -371,7 +372,7 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Creates empty metrics that behave like those of `provider`.
-    pub fn new(provider: Provider) -> Self {
+    pub(crate) fn new(provider: Provider) -> Self {
         let histograms = match provider {
             Provider::Default | Provider::Null => ADVANCEDS,
             Provider::Prometheus => BASICS + ADVANCEDS,
@@ -383,14 +384,14 @@ impl Metrics {
     }
 
     /// Returns the provider whose behavior is emulated.
-    pub fn provider(&self) -> Provider {
+    pub(crate) fn provider(&self) -> Provider {
         self.provider
     }
 
     /// Records the latency of an answered request, like ZooKeeper's `ServerStats.updateLatency`. `write` is
     /// true if the request produced a transaction.
     #[inline]
-    pub fn request_served(&self, latency_ns: u64, write: bool) {
+    pub(crate) fn request_served(&self, latency_ns: u64, write: bool) {
         let millis = latency_ns / 1_000_000;
         self.stats.request_latency.record_ms(millis);
         let by_kind = if write { &self.updatelatency } else { &self.readlatency };
@@ -399,7 +400,7 @@ impl Metrics {
 
     /// Handles `srst`: resets the statistics of `srvr` and, with the default provider, ZooKeeper's counters
     /// and summaries.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         self.stats.reset();
         if self.provider == Provider::Default {
             self.pool.reset();

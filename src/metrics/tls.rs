@@ -10,11 +10,11 @@ use super::slots::Pool;
 use crate::auth::reason::Reason;
 
 /// The counter of refused handshakes, with the label `reason`.
-pub const REFUSED: &str = "oxkeeper_tls_refused";
+pub(crate) const REFUSED: &str = "oxkeeper_tls_refused";
 /// The counter of successful reloads of keys, trusted certificates and revocation lists.
-pub const RELOADS: &str = "oxkeeper_tls_reloads";
+pub(crate) const RELOADS: &str = "oxkeeper_tls_reloads";
 /// The counter of reloads that failed because the changed files could not be used.
-pub const RELOAD_FAILURES: &str = "oxkeeper_tls_reload_failures";
+pub(crate) const RELOAD_FAILURES: &str = "oxkeeper_tls_reload_failures";
 
 /// The current values of the TLS metrics.
 pub struct TlsCounts {
@@ -38,7 +38,7 @@ impl Default for TlsCounts {
 
 impl TlsCounts {
     /// Counts a refused handshake.
-    pub fn refused(&self, reason: Reason) {
+    pub(crate) fn refused(&self, reason: Reason) {
         let at = Reason::ALL.iter().position(|r| *r == reason);
         if let Some(counter) = at.and_then(|at| self.refused.get(at)) {
             counter.inc();
@@ -46,23 +46,23 @@ impl TlsCounts {
     }
 
     /// Counts a successful reload.
-    pub fn reloaded(&self) {
+    pub(crate) fn reloaded(&self) {
         self.reloads.inc();
     }
 
     /// Counts a failed reload.
-    pub fn reload_failed(&self) {
+    pub(crate) fn reload_failed(&self) {
         self.failures.inc();
     }
 
     /// Returns the number of refused handshakes for each reason that has occurred.
-    pub fn all_refused(&self) -> Vec<(Reason, u64)> {
+    pub(crate) fn all_refused(&self) -> Vec<(Reason, u64)> {
         let counts = Reason::ALL.iter().zip(&self.refused).map(|(reason, counter)| (*reason, counter.get()));
         counts.filter(|(_, n)| *n > 0).collect()
     }
 
     /// Returns the number of successful reloads and the number of failed reloads.
-    pub fn reloads(&self) -> (u64, u64) {
+    pub(crate) fn reloads(&self) -> (u64, u64) {
         (self.reloads.get(), self.failures.get())
     }
 }

@@ -16,7 +16,7 @@ use crate::limits::{TOP_HALVED_AT, TOP_KEYS, TOP_TEXT};
 
 /// A key and its estimated frequency.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyCount {
+pub(crate) struct KeyCount {
     pub key: String,
     /// An upper bound on the number of occurrences.
     pub count: u64,
@@ -41,7 +41,7 @@ pub(super) fn truncate(text: &str, most: usize) -> &str {
 
 impl Top {
     /// Records `weight` occurrences of `key`.
-    pub fn add(&self, key: &str, weight: u64) {
+    pub(crate) fn add(&self, key: &str, weight: u64) {
         let Some(mut seen) = self.entries.try_lock() else { return };
         let key = truncate(key, TOP_TEXT);
         if let Some(known) = seen.iter_mut().find(|s| s.key == key) {
@@ -63,7 +63,7 @@ impl Top {
     }
 
     /// Returns up to `most` keys, the most frequent first.
-    pub fn most_frequent(&self, most: usize) -> Vec<KeyCount> {
+    pub(crate) fn most_frequent(&self, most: usize) -> Vec<KeyCount> {
         let mut seen = self.entries.lock().clone();
         seen.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.key.cmp(&b.key)));
         seen.truncate(most);
@@ -73,7 +73,7 @@ impl Top {
 
 /// Returns the first two components of a path. In the znode layouts of Hadoop components, they identify the
 /// owner of the data.
-pub fn prefix(path: &str) -> &str {
+pub(crate) fn prefix(path: &str) -> &str {
     let second = path.char_indices().filter(|(_, c)| *c == '/').nth(2);
     second.map_or(path, |(at, _)| path.get(..at).unwrap_or(path))
 }

@@ -26,19 +26,19 @@ use crate::types::Instant;
 pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;
 
 /// Produces the Prometheus output with quantiles over roughly the last ten minutes.
-pub struct QuantileWindow {
+pub(crate) struct QuantileWindow {
     /// The checkpoints with the times at which they were taken, oldest first.
     checkpoints: VecDeque<(Instant, SummaryCheckpoints)>,
 }
 
 impl QuantileWindow {
     /// Creates a window that starts at `start`, a time at which nothing had been recorded yet.
-    pub fn new(start: Instant) -> Self {
+    pub(crate) fn new(start: Instant) -> Self {
         Self { checkpoints: VecDeque::from([(start, SummaryCheckpoints::new())]) }
     }
 
     /// Returns the complete response to a scrape at time `now`, in the Prometheus text format.
-    pub fn exposition(
+    pub(crate) fn exposition(
         &mut self,
         metrics: &Metrics,
         gauges: &Gauges,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Counts the bytes of the large requests that the server is currently processing.
 #[derive(Debug)]
-pub struct LargeBudget {
+pub(crate) struct LargeBudget {
     threshold: usize,
     limit: usize,
     reserved: AtomicUsize,
@@ -17,19 +17,19 @@ pub struct LargeBudget {
 impl LargeBudget {
     /// Creates a budget. A request of more than `threshold` bytes is large, and all large requests together
     /// may use up to `limit` bytes.
-    pub fn new(threshold: usize, limit: usize) -> LargeBudget {
+    pub(crate) fn new(threshold: usize, limit: usize) -> LargeBudget {
         LargeBudget { threshold, limit, reserved: AtomicUsize::new(0) }
     }
 
     /// Returns whether a request of `length` bytes would fit now. This reserves nothing, so a later
     /// [`LargeBudget::reserve`] can still fail.
-    pub fn has_room(&self, length: usize) -> bool {
+    pub(crate) fn has_room(&self, length: usize) -> bool {
         length <= self.threshold || self.reserved.load(Ordering::Relaxed).saturating_add(length) <= self.limit
     }
 
     /// Reserves room for a request of `length` bytes, or returns `None` if the budget is exhausted. A request
     /// that is not large always succeeds and reserves nothing.
-    pub fn reserve(self: &Arc<Self>, length: usize) -> Option<LargeGuard> {
+    pub(crate) fn reserve(self: &Arc<Self>, length: usize) -> Option<LargeGuard> {
         if length <= self.threshold {
             return Some(LargeGuard { budget: Arc::clone(self), length: 0 });
         }
@@ -39,14 +39,15 @@ impl LargeBudget {
     }
 
     /// Returns the number of bytes currently reserved.
-    pub fn reserved(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn reserved(&self) -> usize {
         self.reserved.load(Ordering::Relaxed)
     }
 }
 
 /// One request's reservation in a [`LargeBudget`]. Dropping the guard releases it.
 #[derive(Debug)]
-pub struct LargeGuard {
+pub(crate) struct LargeGuard {
     budget: Arc<LargeBudget>,
     length: usize,
 }

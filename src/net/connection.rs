@@ -77,7 +77,7 @@ use crate::types::Now;
 
 /// Limits on request sizes, shared by all connections of a listener.
 #[derive(Debug, Clone)]
-pub struct ConnectionLimits {
+pub(crate) struct ConnectionLimits {
     /// Maximum length of a frame's body in bytes (`jute.maxbuffer`).
     pub max_frame: usize,
     /// The budget for large requests (`largeRequestThreshold`, `largeRequestMaxBytes`), if one is configured.
@@ -86,7 +86,7 @@ pub struct ConnectionLimits {
 
 /// A future that serves one client connection and completes when the connection is closed. The module
 /// documentation describes how it works.
-pub struct Connection<S, V: Service> {
+pub(crate) struct Connection<S, V: Service> {
     stream: S,
     service: Arc<V>,
     /// This connection's entry in the registry. It also gives access to the service's per-client state and to
@@ -126,7 +126,7 @@ pub struct Connection<S, V: Service> {
 impl<V: Service> Connection<PlainStream, V> {
     /// Creates a plaintext connection. Other threads can write its replies directly to the socket with
     /// [`TaskWaker::send`](super::TaskWaker::send).
-    pub fn plain(
+    pub(crate) fn plain(
         stream: TcpStream,
         service: Arc<V>,
         place: Registration<V::Client>,
@@ -148,7 +148,7 @@ where
     V: Service,
 {
     /// Creates a connection for a client that the registry has admitted. Await it to serve the client.
-    pub fn new(
+    pub(crate) fn new(
         stream: S,
         service: Arc<V>,
         place: Registration<V::Client>,

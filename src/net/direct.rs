@@ -57,7 +57,7 @@ pub(super) struct DirectWriter<V: Service> {
 
 impl<V: Service> DirectWriter<V> {
     /// Creates a writer that shares the write half of `stream`.
-    pub fn new(stream: &PlainStream, service: &Arc<V>, client: &Arc<V::Client>) -> DirectWriter<V> {
+    pub(crate) fn new(stream: &PlainStream, service: &Arc<V>, client: &Arc<V::Client>) -> DirectWriter<V> {
         DirectWriter {
             socket: Arc::clone(&stream.write),
             service: Arc::clone(service),
@@ -68,13 +68,13 @@ impl<V: Service> DirectWriter<V> {
     }
 
     /// Locks the write state for the connection's task. No direct write happens until the guard is dropped.
-    pub fn lock_state(&self) -> MutexGuard<'_, WriteState> {
+    pub(crate) fn lock_state(&self) -> MutexGuard<'_, WriteState> {
         self.state.lock()
     }
 
     /// Sets whether the task is paused by backpressure or a pending close, in which case new input will not
     /// wake it.
-    pub fn set_waiting(&self, waiting: bool) {
+    pub(crate) fn set_waiting(&self, waiting: bool) {
         self.waiting.store(waiting, Ordering::SeqCst);
     }
 }

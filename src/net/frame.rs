@@ -51,7 +51,7 @@ impl Leftover {
     }
 
     /// Returns whether there are no unprocessed bytes.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.consumed == self.bytes.len()
     }
 

@@ -28,7 +28,7 @@ use crate::types::{Instant, IntervalLimiter};
 
 /// The address and socket options of a listening port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListenAddress {
+pub(crate) struct ListenAddress {
     /// Host name or IP address. `None` means all addresses of this machine.
     pub host: Option<String>,
     /// Port number. With 0, the kernel chooses a free port.
@@ -40,7 +40,7 @@ pub struct ListenAddress {
 }
 
 /// Binds every address of the host that belongs to this machine, and starts listening.
-pub fn bind(at: &ListenAddress) -> io::Result<Listening> {
+pub(crate) fn bind(at: &ListenAddress) -> io::Result<Listening> {
     let backlog = at.backlog.map_or(DEFAULT_LISTEN_BACKLOG, |n| i32::try_from(n).unwrap_or(i32::MAX));
     reserve(at)?.listen(backlog)
 }
@@ -51,7 +51,7 @@ pub fn bind(at: &ListenAddress) -> io::Result<Listening> {
 /// A permission error is ignored, because the server may have privileges that the calling process lacks. The
 /// check binds the address without listening, so it does not disturb a server that is starting at the same
 /// time.
-pub fn bind_error(at: &ListenAddress) -> Option<io::Error> {
+pub(crate) fn bind_error(at: &ListenAddress) -> Option<io::Error> {
     reserve(at).err().filter(|e| e.kind() != io::ErrorKind::PermissionDenied)
 }
 
@@ -60,7 +60,7 @@ fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
 }
 
 /// The state and settings shared by all connections of one listener.
-pub struct ListenerContext<V: Service> {
+pub(crate) struct ListenerContext<V: Service> {
     /// The server that handles the requests.
     pub service: Arc<V>,
     /// The open connections.
@@ -76,7 +76,7 @@ pub struct ListenerContext<V: Service> {
 }
 
 /// Accepts client connections until the task is aborted.
-pub async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<ListenerContext<V>>) {
+pub(crate) async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<ListenerContext<V>>) {
     let refusals = IntervalLimiter::default();
     loop {
         match listener.accept().await {
@@ -158,7 +158,7 @@ fn canonical(ip: IpAddr) -> IpAddr {
 
 /// Closes the idle connections of a listener until the task is aborted. A single timer serves all
 /// connections.
-pub async fn sweep_loop<V: Service>(front: Arc<ListenerContext<V>>) {
+pub(crate) async fn sweep_loop<V: Service>(front: Arc<ListenerContext<V>>) {
     let mut pardon = false;
     loop {
         let now = front.service.now().mono;

@@ -21,24 +21,24 @@
 //! | [`quorum`] | connections between a leader and its learners |
 //! | [`http`] | the HTTP server for the admin server and the metrics endpoint |
 
-pub mod budget;
-pub mod connection;
+pub(crate) mod budget;
+pub(crate) mod connection;
 mod direct;
 pub mod election;
 pub mod frame;
 pub mod http;
-pub mod listener;
+pub(crate) mod listener;
 pub mod peering;
 pub mod quorum;
-pub mod registry;
+pub(crate) mod registry;
 mod scratch;
-pub mod secure;
-pub mod service;
-pub mod sockets;
+pub(crate) mod secure;
+pub(crate) mod service;
+pub(crate) mod sockets;
 mod stage;
 mod task;
-pub mod throttle;
-pub mod waker;
+pub(crate) mod throttle;
+pub(crate) mod waker;
 
 #[cfg(test)]
 #[path = "../../tests/support/ports.rs"]
@@ -46,13 +46,17 @@ mod ports;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{LargeBudget, LargeGuard};
-pub use connection::{Connection, ConnectionLimits};
-pub use listener::{ListenAddress, ListenerContext, accept_loop, bind, bind_error, sweep_loop};
-pub use registry::{ConnectionEntry, ConnectionLimitReached, Registration, Registry};
-pub use secure::PortSecurity;
-pub use service::{
+pub(crate) use budget::{LargeBudget, LargeGuard};
+#[cfg(test)]
+pub(crate) use connection::Connection;
+pub(crate) use connection::ConnectionLimits;
+pub(crate) use listener::{ListenAddress, ListenerContext, accept_loop, bind, bind_error, sweep_loop};
+#[cfg(test)]
+pub(crate) use registry::ConnectionLimitReached;
+pub(crate) use registry::Registry;
+pub(crate) use secure::PortSecurity;
+pub(crate) use service::{
     ClientEndpoint, CloseReason, FirstBytes, Flow, FrameOutcome, NetEvent, OutputStatus, Service, WordAnswer,
 };
-pub use throttle::{BlueThrottle, ConnectKind};
-pub use waker::{KillReason, TaskWaker};
+pub(crate) use throttle::{BlueThrottle, ConnectKind};
+pub(crate) use waker::{KillReason, TaskWaker};

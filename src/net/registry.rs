@@ -30,7 +30,7 @@ use crate::types::{ConnId, Instant};
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// The registry's record of one connection, through which other tasks can inspect, wake or kill it.
-pub struct ConnectionEntry<C> {
+pub(crate) struct ConnectionEntry<C> {
     pub id: ConnId,
     /// The client's address.
     pub peer: ClientEndpoint,
@@ -43,19 +43,14 @@ pub struct ConnectionEntry<C> {
 
 impl<C> ConnectionEntry<C> {
     /// Returns the handle that wakes or kills the connection.
-    pub fn waker(&self) -> &Arc<TaskWaker> {
+    pub(crate) fn waker(&self) -> &Arc<TaskWaker> {
         &self.waker
-    }
-
-    /// Returns the time of the connection's last activity.
-    pub fn last_active(&self) -> Instant {
-        Instant::from_millis(self.last_active_ms.load(Ordering::Relaxed))
     }
 }
 
 /// The connection limit that caused a connection to be refused, with its configured value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectionLimitReached {
+pub(crate) enum ConnectionLimitReached {
     /// The client's IP address already has `maxClientCnxns` connections.
     PerAddress(u32),
     /// The listener already has `maxCnxns` connections.
@@ -86,7 +81,7 @@ struct RegistryState<C> {
 /// Returns how many timed-out connections to close in one batch, given that the oldest deadline passed
 /// `late_ms` ago. The batch grows by one for each second of delay, so that closing catches up if connections
 /// time out faster than they are closed.
-pub fn close_batch_size(late_ms: u64) -> usize {
+pub(crate) fn close_batch_size(late_ms: u64) -> usize {
     CLOSED_AT_ONCE + usize::try_from(late_ms / 1000).unwrap_or(usize::MAX - CLOSED_AT_ONCE)
 }
 
@@ -104,7 +99,7 @@ impl<C> RegistryState<C> {
 }
 
 /// The open connections of one listener. `C` is the service's per-connection state.
-pub struct Registry<C> {
+pub(crate) struct Registry<C> {
     inner: Mutex<RegistryState<C>>,
     /// Idle timeout for connections without a session, in milliseconds. All deadlines are rounded up to a
     /// multiple of it.
@@ -114,7 +109,7 @@ pub struct Registry<C> {
 impl<C: Send + Sync + 'static> Registry<C> {
     /// Creates an empty registry. The arguments are `maxClientCnxns`, `maxCnxns` and
     /// `nio.sessionlessCnxnTimeout` (in milliseconds).
-    pub fn new(
+    pub(crate) fn new(
         max_per_address: Option<u32>,
         max_total: Option<u32>,
         sessionless_ms: u32,
@@ -131,7 +126,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Changes the connection limits. Existing connections stay open even if they exceed the new limits.
-    pub fn set_limits(&self, max_per_address: Option<u32>, max_total: Option<u32>) {
+    pub(crate) fn set_limits(&self, max_per_address: Option<u32>, max_total: Option<u32>) {
         let mut inner = self.inner.lock();
         (inner.max_per_address, inner.max_total) = (max_per_address, max_total);
     }
@@ -140,7 +135,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     ///
     /// `open` creates the service's state for the connection. It runs with the registry locked, so it must
     /// not call back into the registry.
-    pub fn admit(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         peer: ClientEndpoint,
         now: Instant,
@@ -173,17 +168,18 @@ impl<C: Send + Sync + 'static> Registry<C> {
     }
 
     /// Returns the number of open connections.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.inner.lock().entries.len()
     }
 
     /// Returns whether there are no open connections.
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Returns all open connections, in arbitrary order.
-    pub fn all(&self) -> Vec<Arc<ConnectionEntry<C>>> {
+    pub(crate) fn all(&self) -> Vec<Arc<ConnectionEntry<C>>> {
         self.inner.lock().entries.values().cloned().collect()
     }
 
@@ -191,7 +187,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     ///
     /// If there are more than [`KILLED_BY_CALLER`], a separate thread does the work, because the caller may
     /// be the core loop and must not be delayed.
-    pub fn kill_all(&self, why: KillReason) {
+    pub(crate) fn kill_all(&self, why: KillReason) {
         let wakers: Arc<[_]> = self.inner.lock().entries.values().map(|entry| entry.waker.clone()).collect();
         let is_crowd = wakers.len() > KILLED_BY_CALLER;
         let kill = move || wakers.iter().for_each(|waker| waker.kill(why));
@@ -207,7 +203,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
 
     /// Returns the time at which a connection is closed unless it shows activity, in milliseconds on the
     /// monotonic clock. `session_timeout` is `None` for a connection without a session.
-    pub fn deadline_ms(&self, entry: &ConnectionEntry<C>, session_timeout: Option<Duration>) -> u64 {
+    pub(crate) fn deadline_ms(&self, entry: &ConnectionEntry<C>, session_timeout: Option<Duration>) -> u64 {
         let limit = session_timeout.map_or(self.sessionless_ms, millis);
         self.round_up_deadline(entry.last_active_ms.load(Ordering::Relaxed).saturating_add(limit))
     }
@@ -217,7 +213,7 @@ impl<C: Send + Sync + 'static> Registry<C> {
     ///
     /// If `pardon` is set, the connections that are due have their timeouts restarted instead. The caller
     /// sets it after the server process was paused.
-    pub fn sweep<V: Service<Client = C>>(&self, service: &V, now: Instant, pardon: bool) -> u64 {
+    pub(crate) fn sweep<V: Service<Client = C>>(&self, service: &V, now: Instant, pardon: bool) -> u64 {
         let now_ms = now.millis();
         let mut inner = self.inner.lock();
         let mut kill = Vec::new();
@@ -275,7 +271,7 @@ fn millis(d: Duration) -> u64 {
 }
 
 /// A connection's membership in its [`Registry`]. Dropping it removes the connection from the registry.
-pub struct Registration<C: Send + Sync + 'static> {
+pub(crate) struct Registration<C: Send + Sync + 'static> {
     entry: Arc<ConnectionEntry<C>>,
     registry: Arc<Registry<C>>,
     released: AtomicBool,
@@ -283,32 +279,32 @@ pub struct Registration<C: Send + Sync + 'static> {
 
 impl<C: Send + Sync + 'static> Registration<C> {
     /// Returns the service's state for this connection.
-    pub fn client(&self) -> &Arc<C> {
+    pub(crate) fn client(&self) -> &Arc<C> {
         &self.entry.client
     }
 
     /// Returns the client's address.
-    pub fn peer(&self) -> ClientEndpoint {
+    pub(crate) fn peer(&self) -> ClientEndpoint {
         self.entry.peer
     }
 
-    pub fn id(&self) -> ConnId {
+    pub(crate) fn id(&self) -> ConnId {
         self.entry.id
     }
 
     /// Returns the handle through which other threads wake or kill the connection's task.
-    pub fn waker(&self) -> &Arc<TaskWaker> {
+    pub(crate) fn waker(&self) -> &Arc<TaskWaker> {
         &self.entry.waker
     }
 
     /// Records activity at `now`, which restarts the idle timeout.
-    pub fn touch(&self, now: Instant) {
+    pub(crate) fn touch(&self, now: Instant) {
         self.entry.last_active_ms.store(now.millis(), Ordering::Relaxed);
     }
 
     /// Removes the connection from the registry, so that it no longer counts against the limits. Further
     /// calls do nothing.
-    pub fn release(&self) {
+    pub(crate) fn release(&self) {
         if !self.released.swap(true, Ordering::Relaxed) {
             self.registry.remove(&self.entry);
         }

@@ -27,7 +27,7 @@ thread_local! {
 impl Scratch {
     /// Recycles `buffer` as the output buffer if it is larger than the current one but no larger than
     /// `SCRATCH_OUT_KEPT`. Otherwise the buffer is freed.
-    pub fn recycle(&mut self, mut buffer: Vec<u8>) {
+    pub(crate) fn recycle(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() > self.output.capacity() && buffer.capacity() <= SCRATCH_OUT_KEPT {
             buffer.clear();
             self.output = buffer;

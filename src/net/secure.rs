@@ -31,7 +31,7 @@ use crate::tls::{ServerTls, X509Identity};
 
 /// Whether a client port accepts plaintext, TLS or both.
 #[derive(Clone, Debug)]
-pub enum PortSecurity {
+pub(crate) enum PortSecurity {
     /// Plaintext only, on a server that has no TLS port.
     Plain,
     /// Plaintext only, on a server that has TLS on another port. These connections are counted in the

@@ -26,7 +26,7 @@ use crate::types::{ConnId, Now};
 
 /// The remote end of a client connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ClientEndpoint {
+pub(crate) struct ClientEndpoint {
     /// The client's IP address. An IPv4-mapped IPv6 address is converted to IPv4.
     pub ip: IpAddr,
     pub port: u16,
@@ -45,7 +45,7 @@ impl fmt::Display for ClientEndpoint {
 
 /// Whether a connection may process its next frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Flow {
+pub(crate) enum Flow {
     /// The connection may process frames and read from its socket.
     Read,
     /// The connection must pause until it is woken, for example because its connect request or an
@@ -55,7 +55,7 @@ pub enum Flow {
 
 /// The result of passing a frame to the service.
 #[derive(Debug)]
-pub enum FrameOutcome {
+pub(crate) enum FrameOutcome {
     /// The service has answered the request or accepted it for processing.
     Accepted,
     /// The frame needs more work, or the connection has used up its turn. The connection must offer the same
@@ -67,7 +67,7 @@ pub enum FrameOutcome {
 
 /// The meaning of the first four bytes of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FirstBytes {
+pub(crate) enum FirstBytes {
     /// The length of a frame.
     Length,
     /// A four-letter word that is followed by this many bytes of argument.
@@ -76,7 +76,7 @@ pub enum FirstBytes {
 
 /// The answer to a four-letter word.
 #[derive(Default)]
-pub struct WordAnswer {
+pub(crate) struct WordAnswer {
     /// The bytes to send before the connection is closed.
     pub bytes: Vec<u8>,
     /// A guard, such as a concurrency permit, that is held until the bytes have been sent or the connection
@@ -86,7 +86,7 @@ pub struct WordAnswer {
 
 /// Describes the state of a connection's output queue after [`Service::take_outgoing`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OutputStatus {
+pub(crate) struct OutputStatus {
     /// The connection must close once the bytes just taken have been sent.
     pub close_after: bool,
     /// The service has output that it may not release yet, because it is waiting for a lease or for an audit
@@ -99,7 +99,7 @@ pub struct OutputStatus {
 
 /// The reason why a client connection was closed.
 #[derive(Debug)]
-pub enum CloseReason {
+pub(crate) enum CloseReason {
     /// The client closed the connection.
     PeerClosed,
     /// The server sent its final reply, such as the reply to `closeSession` or a refusal.
@@ -143,7 +143,7 @@ pub enum CloseReason {
 impl CloseReason {
     /// Returns whether the reason points to a misbehaving client or an exceeded limit. Such closes are logged
     /// as warnings.
-    pub fn is_suspicious(&self) -> bool {
+    pub(crate) fn is_suspicious(&self) -> bool {
         matches!(
             self,
             CloseReason::FrameLength { .. }
@@ -156,7 +156,7 @@ impl CloseReason {
 
     /// Returns whether a graceful shutdown of the socket is worth attempting. It is not if the socket has
     /// failed, the handshake was refused, or the client is unresponsive.
-    pub fn allows_graceful_shutdown(&self) -> bool {
+    pub(crate) fn allows_graceful_shutdown(&self) -> bool {
         !matches!(
             self,
             CloseReason::Io(_)
@@ -202,7 +202,7 @@ impl fmt::Display for CloseReason {
 }
 
 /// The server, as seen by its client connections.
-pub trait Service: Send + Sync + 'static {
+pub(crate) trait Service: Send + Sync + 'static {
     /// The state that the service keeps for each connection.
     type Client: Send + Sync + 'static;
     /// Collects the requests from one read that must go to the core loop, so that they can be submitted
@@ -307,7 +307,7 @@ pub trait Service: Send + Sync + 'static {
 
 /// A network event that is counted in the metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NetEvent {
+pub(crate) enum NetEvent {
     /// A connection was refused by `maxClientCnxns` or `maxCnxns`, or its connect request was throttled.
     Rejected,
     /// The client closed the connection, or the socket failed.

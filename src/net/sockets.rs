@@ -21,7 +21,7 @@ use crate::config::settings::IpStack;
 /// # Errors
 ///
 /// Fails if the name cannot be resolved.
-pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+pub(crate) fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let mut addresses = Vec::new();
     for address in (host, port).to_socket_addrs()? {
         if !addresses.contains(&address) {
@@ -34,7 +34,7 @@ pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 
 /// Sockets that are bound to one port. They refuse connections until [`Sockets::listen`].
 #[derive(Debug)]
-pub struct Sockets {
+pub(crate) struct Sockets {
     bound: Vec<(SocketAddr, OwnedFd)>,
 }
 
@@ -44,7 +44,7 @@ impl Sockets {
     /// # Errors
     ///
     /// Fails if the host has no local address, or if one of its local addresses cannot be bound.
-    pub fn bind(host: Option<&str>, port: u16, stack: IpStack) -> io::Result<Sockets> {
+    pub(crate) fn bind(host: Option<&str>, port: u16, stack: IpStack) -> io::Result<Sockets> {
         if let Some(host) = host {
             return Sockets::bind_local(&resolve(host, port)?, stack);
         }
@@ -95,12 +95,12 @@ impl Sockets {
     }
 
     /// Returns the bound addresses.
-    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.bound.iter().map(|(address, _)| *address)
     }
 
     /// Closes the sockets for addresses that `other` has bound too: only one socket can listen on an address.
-    pub fn release_shared_with(&mut self, other: &Sockets) {
+    pub(crate) fn release_shared_with(&mut self, other: &Sockets) {
         self.bound.retain(|(address, _)| other.addresses().all(|taken| taken != *address));
     }
 
@@ -109,7 +109,7 @@ impl Sockets {
     /// # Errors
     ///
     /// Fails if another process has started listening on one of the addresses since they were bound.
-    pub fn listen(self, backlog: i32) -> io::Result<Listening> {
+    pub(crate) fn listen(self, backlog: i32) -> io::Result<Listening> {
         let mut listeners = Vec::new();
         for (_, socket) in self.bound {
             rustix::net::listen(&socket, backlog)?;
@@ -137,7 +137,7 @@ fn bind_one(address: SocketAddr) -> Result<(SocketAddr, OwnedFd), Errno> {
 
 /// Listening sockets that are not yet registered with a tokio runtime.
 #[derive(Debug)]
-pub struct Listening {
+pub(crate) struct Listening {
     listeners: Vec<std::net::TcpListener>,
 }
 
@@ -147,7 +147,7 @@ impl Listening {
     /// # Errors
     ///
     /// Fails if there is no socket, or if the operating system cannot report its address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listeners.first().ok_or(io::ErrorKind::NotFound)?.local_addr()
     }
 
@@ -156,7 +156,7 @@ impl Listening {
     /// # Errors
     ///
     /// Fails if the runtime cannot register one of the sockets.
-    pub fn register(self) -> io::Result<Listener> {
+    pub(crate) fn register(self) -> io::Result<Listener> {
         let listeners = self.listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<_>>()?;
         Ok(Listener { listeners })
     }
@@ -164,7 +164,7 @@ impl Listening {
 
 /// Accepts connections on all addresses of one port.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     listeners: Vec<TcpListener>,
 }
 
@@ -174,7 +174,7 @@ impl Listener {
     /// # Errors
     ///
     /// As for [`TcpListener::accept`].
-    pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+    pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|context| {
             for (index, listener) in self.listeners.iter().enumerate() {
                 if let Poll::Ready(accepted) = listener.poll_accept(context) {

@@ -19,7 +19,7 @@ use super::service::Service;
 pub(super) struct ConnectionTask<S, V: Service>(Option<Connection<S, V>>);
 
 impl<S, V: Service> ConnectionTask<S, V> {
-    pub fn new(connection: Connection<S, V>) -> Self {
+    pub(crate) fn new(connection: Connection<S, V>) -> Self {
         ConnectionTask(Some(connection))
     }
 }

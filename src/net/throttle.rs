@@ -12,7 +12,7 @@ use crate::types::Instant;
 
 /// The kind of a connect request, which determines how many tokens it costs if weights are enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectKind {
+pub(crate) enum ConnectKind {
     /// A new global session, which is replicated to the whole ensemble.
     Global,
     /// A new local session, which exists only on this server.
@@ -23,7 +23,7 @@ pub enum ConnectKind {
 
 /// A token bucket with random early refusal, for connect requests.
 #[derive(Debug)]
-pub struct BlueThrottle {
+pub(crate) struct BlueThrottle {
     settings: ConnectionThrottle,
     capacity: u64,
     tokens: u64,
@@ -36,7 +36,7 @@ pub struct BlueThrottle {
 
 impl BlueThrottle {
     /// Creates a throttle with a full bucket. Returns `None` if throttling is disabled.
-    pub fn new(settings: &ConnectionThrottle, now: Instant) -> Option<BlueThrottle> {
+    pub(crate) fn new(settings: &ConnectionThrottle, now: Instant) -> Option<BlueThrottle> {
         let capacity = u64::from(settings.tokens?);
         Some(BlueThrottle {
             settings: settings.clone(),
@@ -50,7 +50,7 @@ impl BlueThrottle {
 
     /// Returns whether a connect request is admitted, and deducts its tokens if so. `random` must be
     /// uniformly distributed in `0..1`.
-    pub fn admit(&mut self, kind: ConnectKind, now: Instant, random: f64) -> bool {
+    pub(crate) fn admit(&mut self, kind: ConnectKind, now: Instant, random: f64) -> bool {
         let now_ms = now.millis();
         self.fill(now_ms);
         if self.settings.freeze_time.is_some_and(|freeze| !self.check_blue(u64::from(freeze), now_ms, random))
@@ -66,12 +66,12 @@ impl BlueThrottle {
     }
 
     /// Returns the number of tokens needed to refill the bucket.
-    pub fn deficit(&self) -> u64 {
+    pub(crate) fn deficit(&self) -> u64 {
         self.capacity - self.tokens
     }
 
     /// Returns the current probability of a random refusal, from 0 to 1.
-    pub fn drop_chance(&self) -> f64 {
+    pub(crate) fn drop_chance(&self) -> f64 {
         self.drop_chance
     }
 

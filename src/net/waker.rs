@@ -18,7 +18,7 @@ use super::direct::DirectSend;
 /// The reason why another task or thread kills a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum KillReason {
+pub(crate) enum KillReason {
     /// The connection was idle for too long.
     Idle = 1,
     /// The session has moved to a newer connection.
@@ -45,7 +45,7 @@ impl From<KillReason> for CloseReason {
 
 /// The handle through which other threads wake or kill a connection's task.
 #[derive(Default)]
-pub struct TaskWaker {
+pub(crate) struct TaskWaker {
     targets: Mutex<WakeTargets>,
     /// The discriminant of the [`KillReason`], or 0 if the connection has not been killed.
     kill: AtomicU8,
@@ -60,7 +60,7 @@ struct WakeTargets {
 
 impl TaskWaker {
     /// Stores the task's waker. The task calls this at the start of each poll.
-    pub fn register(&self, waker: &Waker) {
+    pub(crate) fn register(&self, waker: &Waker) {
         let mut slot = self.targets.lock();
         if !slot.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
             slot.waker = Some(waker.clone());
@@ -77,7 +77,7 @@ impl TaskWaker {
     ///
     /// The caller pays for the system call, so use [`TaskWaker::wake`] when many connections have output at
     /// once.
-    pub fn send(&self) {
+    pub(crate) fn send(&self) {
         let line = self.targets.lock().direct_writer.clone();
         if !line.is_some_and(|line| line.send()) {
             self.wake();
@@ -85,7 +85,7 @@ impl TaskWaker {
     }
 
     /// Wakes the task, which then checks again for queued output and backpressure.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         // Release the lock before waking. If this thread has a lower priority, the woken task may preempt it
         // immediately and would then block on the lock.
         let waker = self.targets.lock().waker.clone();
@@ -96,7 +96,7 @@ impl TaskWaker {
 
     /// Tells the task to close the connection. The task makes one last attempt to write its queued output,
     /// but does not wait for the client to read it.
-    pub fn kill(&self, why: KillReason) {
+    pub(crate) fn kill(&self, why: KillReason) {
         let first = self.kill.compare_exchange(0, why as u8, Ordering::AcqRel, Ordering::Relaxed);
         if first.is_ok() {
             self.wake();
@@ -104,7 +104,7 @@ impl TaskWaker {
     }
 
     /// Returns the reason if the connection has been killed.
-    pub fn killed(&self) -> Option<KillReason> {
+    pub(crate) fn killed(&self) -> Option<KillReason> {
         match self.kill.load(Ordering::Acquire) {
             0 => None,
             1 => Some(KillReason::Idle),
@@ -117,7 +117,7 @@ impl TaskWaker {
 
     /// Drops the task's waker and the direct writer after the connection has ended. This breaks the reference
     /// cycle through the direct writer, which would keep the socket open.
-    pub fn retire(&self) {
+    pub(crate) fn retire(&self) {
         *self.targets.lock() = WakeTargets::default();
     }
 }

@@ -28,7 +28,7 @@ use std::path::Path;
 const BLOCK: usize = 4096;
 
 /// Appends to one file with direct I/O.
-pub struct Appender {
+pub(crate) struct Appender {
     file: File,
     /// The length of the file, including preallocated space.
     len: u64,
@@ -50,7 +50,7 @@ pub struct Appender {
 impl Appender {
     /// Opens the file at `path`, which must be empty, for direct I/O. Returns `None` if that fails, for
     /// example because the file system does not support it.
-    pub fn open(path: &Path) -> Option<Appender> {
+    pub(crate) fn open(path: &Path) -> Option<Appender> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
         let memory = AlignedBuffer::new(BLOCK);
@@ -67,7 +67,7 @@ impl Appender {
     }
 
     /// Records that the file has been extended to `len` bytes. The new space must read as zeros.
-    pub fn set_file_len(&mut self, len: u64) {
+    pub(crate) fn set_file_len(&mut self, len: u64) {
         self.len = len;
     }
 
@@ -76,7 +76,7 @@ impl Appender {
     ///
     /// Returns false if direct I/O could not be used. The caller must then write all of `bytes` through
     /// `cached`.
-    pub fn append(&mut self, cached: &File, bytes: &[u8], at: u64) -> io::Result<bool> {
+    pub(crate) fn append(&mut self, cached: &File, bytes: &[u8], at: u64) -> io::Result<bool> {
         // `end` is restored only on success, so the buffered partial block is not reused after an error or a
         // fallback.
         let known = self.end.take() == Some(at);

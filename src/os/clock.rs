@@ -13,13 +13,13 @@ use crate::types::{Instant, Now};
 
 /// Returns the current monotonic and wall-clock time.
 #[inline]
-pub fn now() -> Now {
+pub(crate) fn now() -> Now {
     Now { mono: mono(), wall_ms: wall_ms() }
 }
 
 /// Returns the current time of the monotonic clock.
 #[inline]
-pub fn mono() -> Instant {
+pub(crate) fn mono() -> Instant {
     Instant(nanos(clock_gettime(ClockId::Monotonic)).max(1))
 }
 
@@ -32,7 +32,7 @@ pub fn wall_ms() -> i64 {
 
 /// Returns the CPU time that the current thread has used, which excludes time spent blocked or waiting for a
 /// CPU. Each call makes a system call.
-pub fn thread_cpu_time() -> Instant {
+pub(crate) fn thread_cpu_time() -> Instant {
     Instant(nanos(clock_gettime(ClockId::ThreadCPUTime)).max(1))
 }
 

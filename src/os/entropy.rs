@@ -9,12 +9,12 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 ///
 /// If the system's generator fails, which should not happen on a supported system, this falls back to the
 /// standard library's hash seed. The result must therefore not be used for secrets.
-pub fn seed() -> u64 {
+pub(crate) fn seed() -> u64 {
     getrandom::u64().unwrap_or_else(|_| RandomState::new().build_hasher().finish())
 }
 
 /// Returns a random number that is at least 0 and less than 1.
-pub fn fraction() -> f64 {
+pub(crate) fn fraction() -> f64 {
     // An `f64` has 53 bits of precision, so only that many random bits are used.
     (seed() >> 11) as f64 / (1u64 << 53) as f64
 }

@@ -8,7 +8,7 @@ use std::fs;
 
 /// Returns advice for the operator when `port` is already in use. `change` names the setting that specifies
 /// the port.
-pub fn port_in_use_remedy(port: u16, change: &str) -> String {
+pub(crate) fn port_in_use_remedy(port: u16, change: &str) -> String {
     // systemd's ProcSubset=pid hides /proc/net, but not the same files below /proc/self.
     let tables: Vec<String> = ["/proc/self/net/tcp", "/proc/self/net/tcp6"]
         .iter()

@@ -21,7 +21,7 @@ pub(super) fn wait<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Returns how long the current thread has waited for the storage device since the last call.
-pub fn take_waited() -> Duration {
+pub(crate) fn take_waited() -> Duration {
     WAITED.take()
 }
 

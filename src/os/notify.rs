@@ -20,7 +20,7 @@ use super::clock;
 
 /// A socket for sending notifications to the service manager.
 #[derive(Debug)]
-pub struct Notify {
+pub(crate) struct Notify {
     socket: UnixDatagram,
     manager: SocketAddr,
     watchdog: Option<Duration>,
@@ -29,7 +29,7 @@ pub struct Notify {
 impl Notify {
     /// Creates a notifier from the environment variables that systemd sets. Returns `None` if `NOTIFY_SOCKET`
     /// is unset or invalid, or if no socket can be created.
-    pub fn from_environment() -> Option<Notify> {
+    pub(crate) fn from_environment() -> Option<Notify> {
         let watchdog = watchdog(
             std::env::var("WATCHDOG_USEC").ok().as_deref(),
             std::env::var("WATCHDOG_PID").ok().as_deref(),
@@ -44,7 +44,7 @@ impl Notify {
     /// # Errors
     ///
     /// Returns an error if the name is invalid or no socket can be created.
-    pub fn to(name: &OsStr, watchdog: Option<Duration>) -> io::Result<Notify> {
+    pub(crate) fn to(name: &OsStr, watchdog: Option<Duration>) -> io::Result<Notify> {
         let manager = match name.as_bytes().split_first() {
             Some((b'@', rest)) => SocketAddr::from_abstract_name(rest)?,
             Some(_) => SocketAddr::from_pathname(name)?,
@@ -57,34 +57,34 @@ impl Notify {
 
     /// Returns the watchdog timeout, if there is one. The service manager kills the process if it receives no
     /// keep-alive for this long.
-    pub fn watchdog(&self) -> Option<Duration> {
+    pub(crate) fn watchdog(&self) -> Option<Duration> {
         self.watchdog
     }
 
     /// Reports that the service is ready, either after startup or after [`Notify::reloading`].
-    pub fn ready(&self, status: &str) {
+    pub(crate) fn ready(&self, status: &str) {
         self.send(&format!("READY=1\nSTATUS={}", single_line(status)));
     }
 
     /// Sets the human-readable status that `systemctl status` shows.
-    pub fn status(&self, status: &str) {
+    pub(crate) fn status(&self, status: &str) {
         self.send(&format!("STATUS={}", single_line(status)));
     }
 
     /// Reports that a reload has started. With `Type=notify-reload`, newer versions of systemd use the
     /// timestamp to distinguish this reload from an earlier one.
-    pub fn reloading(&self) {
+    pub(crate) fn reloading(&self) {
         let micros = clock::mono().0 / 1000;
         self.send(&format!("RELOADING=1\nMONOTONIC_USEC={micros}\nSTATUS=reloading"));
     }
 
     /// Sends a keep-alive to the watchdog.
-    pub fn alive(&self) {
+    pub(crate) fn alive(&self) {
         self.send("WATCHDOG=1");
     }
 
     /// Reports that the service is shutting down.
-    pub fn stopping(&self, status: &str) {
+    pub(crate) fn stopping(&self, status: &str) {
         self.send(&format!("STOPPING=1\nSTATUS={}", single_line(status)));
     }
 

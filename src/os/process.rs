@@ -13,7 +13,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::types::process::{EnvironmentFacts, ProcessStats};
 
 /// Returns the current resource usage of the process.
-pub fn figures() -> ProcessStats {
+pub(crate) fn figures() -> ProcessStats {
     let stat = read("/proc/self/stat").and_then(|text| ProcStat::parse(&text));
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
     let page = rustix::param::page_size() as u64;
@@ -30,7 +30,7 @@ pub fn figures() -> ProcessStats {
 
 /// Returns the number of open file descriptors, excluding the one that is used to count them. This lists
 /// `/proc/self/fd`, so the cost grows with that number.
-pub fn open_fds() -> Option<u64> {
+pub(crate) fn open_fds() -> Option<u64> {
     let entries = fs::read_dir("/proc/self/fd").ok()?.count();
     u64::try_from(entries).ok().map(|n| n.saturating_sub(1))
 }
@@ -71,7 +71,7 @@ fn boot_time() -> i64 {
 }
 
 /// Returns information about the host and the user account, for the `envi` command.
-pub fn environment() -> EnvironmentFacts {
+pub(crate) fn environment() -> EnvironmentFacts {
     let uname = rustix::system::uname();
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
     let (user_name, user_home) = account.unzip();

@@ -17,7 +17,7 @@ use super::log;
 /// # Errors
 ///
 /// Returns a message that names the operation that failed.
-pub fn forbid_core_dumps() -> Result<(), String> {
+pub(crate) fn forbid_core_dumps() -> Result<(), String> {
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })
         .map_err(|e| format!("RLIMIT_CORE: {e}"))?;
     set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(|e| format!("PR_SET_DUMPABLE: {e}"))
@@ -27,7 +27,7 @@ pub fn forbid_core_dumps() -> Result<(), String> {
 ///
 /// The panic message is included if it is a string literal. A message that was formatted at run time may
 /// contain user data, so it is included only if `tell` is true.
-pub fn install_redacting_panic_hook(tell: bool) {
+pub(crate) fn install_redacting_panic_hook(tell: bool) {
     std::panic::set_hook(Box::new(move |info| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("<unnamed>");
@@ -50,7 +50,7 @@ fn panic_text(payload: &(dyn Any + Send), tell: bool) -> &str {
 
 /// Describes a file that other users can read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExposedFile {
+pub(crate) struct ExposedFile {
     /// The file's permission bits.
     pub mode: u32,
     /// A `chmod` command that removes the other users' access.
@@ -63,7 +63,7 @@ pub struct ExposedFile {
 /// it, because group access is the usual way to let a service read a file that root owns.
 ///
 /// Returns `None` for a missing file, which is reported by the code that tries to open it.
-pub fn exposed(path: &Path) -> Option<ExposedFile> {
+pub(crate) fn exposed(path: &Path) -> Option<ExposedFile> {
     let meta = std::fs::metadata(path).ok()?;
     let mode = meta.mode() & 0o7777;
     let own = meta.uid() == getuid().as_raw();

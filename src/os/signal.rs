@@ -35,7 +35,7 @@ pub enum SignalRequest {
 
 /// Listens for signals.
 #[derive(Debug)]
-pub struct Signals {
+pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hang_up: Signal,
@@ -47,7 +47,7 @@ impl Signals {
     /// # Errors
     ///
     /// Returns an error if a handler cannot be installed.
-    pub fn new() -> io::Result<Signals> {
+    pub(crate) fn new() -> io::Result<Signals> {
         Ok(Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
@@ -57,7 +57,7 @@ impl Signals {
 
     /// Waits for the next signal. Signals of the same kind that arrived since the last call are merged into
     /// one.
-    pub async fn next(&mut self) -> SignalRequest {
+    pub(crate) async fn next(&mut self) -> SignalRequest {
         tokio::select! {
             _ = self.terminate.recv() => SignalRequest::Shutdown(ShutdownSignal::Terminate),
             _ = self.interrupt.recv() => SignalRequest::Shutdown(ShutdownSignal::Interrupt),
@@ -66,7 +66,7 @@ impl Signals {
     }
 
     /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending until [`Signals::next`] is called.
-    pub async fn next_shutdown(&mut self) -> ShutdownSignal {
+    pub(crate) async fn next_shutdown(&mut self) -> ShutdownSignal {
         tokio::select! {
             _ = self.terminate.recv() => ShutdownSignal::Terminate,
             _ = self.interrupt.recv() => ShutdownSignal::Interrupt,

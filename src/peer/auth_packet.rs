@@ -18,7 +18,7 @@ use crate::limits::QUORUM_AUTH_TOKEN;
 
 /// The first 8 bytes of the packet: the value of `-0xa0dbcafecafe1234L` in Java. No other first packet of a
 /// server starts with them.
-pub const MAGIC: i64 = 0x5f24_3501_3501_edcc;
+pub(crate) const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
 /// The size of the header before the token, in bytes.
 const HEAD: usize = 16;
@@ -36,7 +36,7 @@ pub enum AuthStatus {
 
 impl AuthStatus {
     /// The number that represents this status on the wire.
-    pub const fn number(self) -> i32 {
+    pub(crate) const fn number(self) -> i32 {
         match self {
             AuthStatus::InProgress => 0,
             AuthStatus::Success => 1,
@@ -45,7 +45,7 @@ impl AuthStatus {
     }
 
     /// Decodes a status. An unknown number is treated as `Error`, as in ZooKeeper.
-    pub const fn from_number(number: i32) -> AuthStatus {
+    pub(crate) const fn from_number(number: i32) -> AuthStatus {
         match number {
             0 => AuthStatus::InProgress,
             1 => AuthStatus::Success,
@@ -83,7 +83,7 @@ pub enum Decoded {
 
 /// Returns whether the first 8 bytes from a server start a SASL exchange, or `None` if there are fewer than
 /// 8.
-pub fn is_auth(bytes: &[u8]) -> Option<bool> {
+pub(crate) fn is_auth(bytes: &[u8]) -> Option<bool> {
     bytes.first_chunk::<8>().map(|first| i64::from_be_bytes(*first) == MAGIC)
 }
 

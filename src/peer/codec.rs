@@ -25,7 +25,7 @@ const HEAD: usize = 16;
 
 /// The encoded size of a packet with a payload of `data` bytes and no identities. Queues use it to account
 /// for their memory.
-pub const fn encoded_len(data: Option<usize>) -> usize {
+pub(crate) const fn encoded_len(data: Option<usize>) -> usize {
     match data {
         Some(n) => HEAD + n + 4,
         None => HEAD + 4,

@@ -19,8 +19,9 @@ pub mod payload;
 mod ping;
 
 pub use error::BadPacket;
-pub use heartbeat::{Heartbeat, HistoryPosition, ReplicationLag};
+pub use heartbeat::Heartbeat;
+pub(crate) use heartbeat::{HistoryPosition, ReplicationLag};
 pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};
 pub use packet::{Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
-pub use ping::{KEEP_ALIVE, Ping, PingRound, Pong};
+pub(crate) use ping::{KEEP_ALIVE, Ping, PingRound, Pong};

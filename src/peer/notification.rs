@@ -45,7 +45,7 @@ impl PeerState {
     }
 
     /// Decodes a state, or returns `None` if the number is unknown.
-    pub const fn from_number(number: i32) -> Option<PeerState> {
+    pub(crate) const fn from_number(number: i32) -> Option<PeerState> {
         Some(match number {
             0 => PeerState::Looking,
             1 => PeerState::Following,

@@ -79,7 +79,7 @@ impl PacketKind {
     ];
 
     /// The number that represents this type on the wire.
-    pub const fn number(self) -> i32 {
+    pub(crate) const fn number(self) -> i32 {
         self as i32
     }
 

@@ -26,14 +26,14 @@ const NATIVE: i64 = 1 << 62;
 
 /// The number of a round of pings. Each leader and each relay counts its own rounds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct PingRound(pub u64);
+pub(crate) struct PingRound(pub u64);
 
 impl PingRound {
     /// The round before the first ping. A learner's ACK of NEWLEADER counts as its answer to this round.
-    pub const NEWLEADER: PingRound = PingRound(0);
+    pub(crate) const NEWLEADER: PingRound = PingRound(0);
 
     #[must_use]
-    pub const fn next(self) -> PingRound {
+    pub(crate) const fn next(self) -> PingRound {
         PingRound(self.0 + 1)
     }
 
@@ -48,7 +48,7 @@ impl PingRound {
 
 /// A ping from an Oxkeeper leader, or from a relay that follows one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Ping {
+pub(crate) struct Ping {
     pub round: PingRound,
     /// The longest time between two pings of the sender.
     pub interval: Duration,
@@ -58,7 +58,7 @@ pub struct Ping {
 }
 
 impl Ping {
-    pub fn to_packet(self) -> Packet {
+    pub(crate) fn to_packet(self) -> Packet {
         let mut data = Vec::new();
         let mut writer = Writer::new(&mut data);
         writer.raw(MARKER);
@@ -69,7 +69,7 @@ impl Ping {
 
     /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper or from an earlier release of
     /// Oxkeeper.
-    pub fn from_packet(packet: &Packet) -> Option<Ping> {
+    pub(crate) fn from_packet(packet: &Packet) -> Option<Ping> {
         let mut reader = Reader::new(packet.data.as_deref()?.strip_prefix(MARKER)?);
         let interval = Duration::from_millis(u64::try_from(reader.i32().ok()?).ok()?);
         let vouched = u64::try_from(reader.i64().ok()?).ok().map(PingRound);
@@ -79,22 +79,22 @@ impl Ping {
 
 /// A sign of life that may be sent in either direction and is not answered. It is sent only to a peer that is
 /// known to be an Oxkeeper server.
-pub const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
+pub(crate) const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
 
 /// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Pong {
+pub(crate) struct Pong {
     pub round: PingRound,
     /// Whether the learner understood the data of the ping, which identifies it as an Oxkeeper server.
     pub is_native: bool,
 }
 
 impl Pong {
-    pub fn to_zxid(self) -> Zxid {
+    pub(crate) fn to_zxid(self) -> Zxid {
         Zxid(self.round.bits() | if self.is_native { NATIVE } else { 0 })
     }
 
-    pub fn from_zxid(zxid: Zxid) -> Pong {
+    pub(crate) fn from_zxid(zxid: Zxid) -> Pong {
         Pong { round: PingRound::of(zxid), is_native: zxid.0 & NATIVE != 0 }
     }
 }

@@ -18,7 +18,7 @@ pub enum ErrorCodes {
 
 impl ErrorCodes {
     /// Returns the code to send in place of `code`.
-    pub fn translate(self, code: Code) -> Code {
+    pub(crate) fn translate(self, code: Code) -> Code {
         if self == ErrorCodes::Current {
             return code;
         }
@@ -43,7 +43,7 @@ impl ErrorCodes {
     ///
     /// Unlike overload, this condition does not clear by itself, so the code must not be translated to one
     /// that clients retry.
-    pub fn too_many_watches(self) -> Code {
+    pub(crate) fn too_many_watches(self) -> Code {
         match self {
             ErrorCodes::Current => Code::ThrottledOp,
             ErrorCodes::Compatible => Code::QuotaExceeded,

@@ -12,14 +12,13 @@ mod reply;
 mod request;
 
 pub use connect::{ConnectRequest, ConnectResponse};
-pub use error_codes::ErrorCodes;
-pub use multi::{
-    MULTI_END, MultiCursor, MultiHeader, MultiOp, read_multi, write_multi, write_multi_end,
-    write_multi_header,
-};
+pub(crate) use error_codes::ErrorCodes;
+pub(crate) use multi::MultiCursor;
+pub use multi::{MULTI_END, MultiHeader, MultiOp, write_multi_end, write_multi_header};
 pub use op::OpCode;
 pub use reply::{EventKind, FrameBuilder, ReplyHeader, WatcherEvent, error_reply, event_frame};
-pub use request::{AddWatchMode, AuthSecret, CreateKind, Request, RequestHeader, SetWatches, WatcherType};
+pub(crate) use request::WatcherType;
+pub use request::{AddWatchMode, AuthSecret, CreateKind, Request, RequestHeader, SetWatches};
 
 /// Reserved xids (ZooKeeper's `ClientCnxn`).
 pub mod xid {
@@ -28,7 +27,7 @@ pub mod xid {
     /// A ping and its reply.
     pub const PING: i32 = -2;
     /// An auth packet and its reply.
-    pub const AUTH: i32 = -4;
+    pub(crate) const AUTH: i32 = -4;
     /// A `setWatches` request and its reply.
     pub const SET_WATCHES: i32 = -8;
 }

@@ -47,14 +47,14 @@ impl MultiHeader {
 
 /// A position in an encoded multi. It lets the caller decode the parts one at a time and pause in between.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct MultiCursor {
+pub(crate) struct MultiCursor {
     offset: usize,
     count: usize,
 }
 
 impl MultiCursor {
     /// Decodes the next part, or returns `None` at the end marker. An error invalidates the whole request.
-    pub fn next<'a>(&mut self, record: &'a [u8]) -> Result<Option<MultiOp<'a>>, JuteError> {
+    pub(crate) fn next<'a>(&mut self, record: &'a [u8]) -> Result<Option<MultiOp<'a>>, JuteError> {
         let mut r = Reader::new(&record[self.offset..]);
         let Some(part) = read_part(&mut r)? else { return Ok(None) };
         (self.offset, self.count) = (record.len() - r.remaining(), self.count + 1);
@@ -66,17 +66,17 @@ impl MultiCursor {
     }
 
     /// Returns whether the end marker comes next.
-    pub fn is_at_end(&self, record: &[u8]) -> bool {
+    pub(crate) fn is_at_end(&self, record: &[u8]) -> bool {
         MultiHeader::decode(&mut Reader::new(&record[self.offset..])).is_ok_and(|header| header.done)
     }
 
     /// Returns the number of parts read so far.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.count
     }
 
     /// Calls `visit` for each part of `record` without collecting the parts, and returns their number.
-    pub fn each<'a>(record: &'a [u8], mut visit: impl FnMut(MultiOp<'a>)) -> Result<usize, JuteError> {
+    pub(crate) fn each<'a>(record: &'a [u8], mut visit: impl FnMut(MultiOp<'a>)) -> Result<usize, JuteError> {
         let mut cursor = MultiCursor::default();
         while let Some(part) = cursor.next(record)? {
             visit(part);
@@ -89,7 +89,7 @@ impl MultiCursor {
 ///
 /// An op code that ZooKeeper's `MultiOperationRecord` does not support makes the whole request fail. A large
 /// multi is validated to its end before memory is allocated for its parts.
-pub fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError> {
+pub(crate) fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<MultiOp<'a>>, JuteError> {
     let count = if r.remaining() > MULTI_AT_ONCE { MultiCursor::each(r.rest(), drop)? } else { 0 };
     // For a small multi, estimate the number of parts instead of counting them. A low estimate only costs a
     // reallocation.
@@ -176,7 +176,7 @@ pub fn write_multi_end<S: Sink + ?Sized>(out: &mut S) {
 }
 
 /// Appends all parts of a multi request and the end marker. Used by clients.
-pub fn write_multi(out: &mut Vec<u8>, ops: &[MultiOp<'_>]) {
+pub(crate) fn write_multi(out: &mut Vec<u8>, ops: &[MultiOp<'_>]) {
     for part in ops {
         let kind = match &part.request {
             Request::Create { kind: CreateKind::Ttl(_), .. } => OpCode::CreateTtl.number(),

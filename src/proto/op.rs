@@ -122,7 +122,7 @@ impl OpCode {
 
     /// Returns whether the request has to be ordered by the leader, which is true for writes, session changes
     /// and `sync`. All other requests are answered by the server that the client is connected to.
-    pub fn is_ordered(self) -> bool {
+    pub(crate) fn is_ordered(self) -> bool {
         use OpCode::*;
         matches!(
             self,

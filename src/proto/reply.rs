@@ -40,7 +40,7 @@ impl FrameBuilder {
 
     /// Like [`FrameBuilder::finish`], for a frame whose last `rest` bytes are not in `out` and will be sent
     /// separately.
-    pub fn finish_before(self, out: &mut [u8], rest: usize) -> usize {
+    pub(crate) fn finish_before(self, out: &mut [u8], rest: usize) -> usize {
         let len = out.len() - self.start - 4 + rest;
         let n = u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes();
         out[self.start..self.start + 4].copy_from_slice(&n);
@@ -48,7 +48,7 @@ impl FrameBuilder {
     }
 
     /// Removes the unfinished frame from `out`.
-    pub fn abandon(self, out: &mut Vec<u8>) {
+    pub(crate) fn abandon(self, out: &mut Vec<u8>) {
         out.truncate(self.start);
     }
 }

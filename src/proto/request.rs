@@ -27,7 +27,7 @@ impl RequestHeader {
 
     /// Splits a frame's body into the header and the record after it. Returns `None` if the body is too
     /// short.
-    pub fn split(body: &[u8]) -> Option<(RequestHeader, &[u8])> {
+    pub(crate) fn split(body: &[u8]) -> Option<(RequestHeader, &[u8])> {
         let mut r = Reader::new(body);
         let header = RequestHeader::decode(&mut r).ok()?;
         Some((header, r.rest()))
@@ -87,7 +87,7 @@ pub enum WatcherType {
 impl WatcherType {
     /// Returns the watcher type with the given number, or `None` if it is unknown. Such a request fails with
     /// `MarshallingError`.
-    pub fn from_number(n: i32) -> Option<WatcherType> {
+    pub(crate) fn from_number(n: i32) -> Option<WatcherType> {
         Some(match n {
             1 => WatcherType::Children,
             2 => WatcherType::Data,
@@ -224,7 +224,7 @@ pub struct SetWatches<'a> {
 
 impl<'a> Request<'a> {
     /// Decodes a request from the bytes after its header. Returns `None` if it is malformed.
-    pub fn of_record(op: OpCode, record: &'a [u8]) -> Option<Request<'a>> {
+    pub(crate) fn of_record(op: OpCode, record: &'a [u8]) -> Option<Request<'a>> {
         Request::decode(op, &mut Reader::new(record)).ok()
     }
 
@@ -348,7 +348,7 @@ impl<'a> Request<'a> {
     }
 
     /// Returns the path of the znode that the request refers to, if it refers to exactly one.
-    pub fn path(&self) -> Option<&str> {
+    pub(crate) fn path(&self) -> Option<&str> {
         match self {
             Request::Create { path, .. }
             | Request::Delete { path, .. }

@@ -13,13 +13,13 @@ pub(super) struct Arena {
 }
 
 impl Arena {
-    pub fn new() -> Arena {
+    pub(crate) fn new() -> Arena {
         Arena { block: BytesMut::new() }
     }
 
     /// Calls `write` with an empty buffer and returns the bytes that it appended. `expected` is an estimate
     /// of their length and does not have to be exact.
-    pub fn alloc_with(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
+    pub(crate) fn alloc_with(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
         // A large string gets its own allocation, because it would use up most of a block.
         if expected > ARENA_BYTES / 4 {
             let mut own = BytesMut::with_capacity(expected);

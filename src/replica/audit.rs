@@ -198,7 +198,7 @@ fn report_failure(
 
 /// Calls `report` with the audit decisions that must be recorded before `request` is passed to the node. Does
 /// nothing if the request is neither a write nor a `closeSession`.
-pub fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
+pub(crate) fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
     let Some(op) = request.op.filter(|op| op.is_ordered() && *op != OpCode::Sync) else { return };
     let write = ClientWrite {
         conn: &request.conn,
@@ -263,7 +263,7 @@ pub(super) struct DeniedParts(usize);
 
 impl DeniedParts {
     /// Reports a part that failed with `code`, if that code means that access was denied.
-    pub fn refused(&mut self, shared: &Shared, part: &ReadRequest<'_>, path: &str, code: Code) {
+    pub(crate) fn refused(&mut self, shared: &Shared, part: &ReadRequest<'_>, path: &str, code: Code) {
         if Outcome::of(code) == Outcome::Denied {
             self.0 += 1;
             if self.0 <= AUDITED_PARTS_PER_RECORD {
@@ -274,7 +274,7 @@ impl DeniedParts {
 
     /// Reports how many denied parts got no record of their own. Call this after the last part of the
     /// request.
-    pub fn finish(&mut self, shared: &Shared, request: &ReadRequest<'_>) {
+    pub(crate) fn finish(&mut self, shared: &Shared, request: &ReadRequest<'_>) {
         let omitted = std::mem::take(&mut self.0).saturating_sub(AUDITED_PARTS_PER_RECORD);
         if omitted > 0 {
             denied_read(shared, request, "", Code::NoAuth, &[("omitted", &omitted.to_string())]);

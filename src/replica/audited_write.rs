@@ -26,7 +26,7 @@ use crate::types::CreateMode;
 use crate::types::decision::{AuditSubject, AuditedPart, Decision, Operation, Outcome};
 
 /// Returns the operation under which a request with this op code is audited.
-pub fn operation_of(op: OpCode) -> Operation {
+pub(crate) fn operation_of(op: OpCode) -> Operation {
     match op {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => Operation::Create,
         OpCode::Delete | OpCode::DeleteContainer => Operation::Delete,
@@ -106,7 +106,7 @@ pub(super) struct ClientWrite<'a> {
 impl ClientWrite<'_> {
     /// Reports the request as a decision with the operation `kind`. A multi is split into as many decisions
     /// as its parts need.
-    pub fn describe(&self, kind: Operation, mut report: impl FnMut(&Decision<'_>)) {
+    pub(crate) fn describe(&self, kind: Operation, mut report: impl FnMut(&Decision<'_>)) {
         let cxid = format!("{:#x}", self.xid);
         let extra = [("request", operation_of(self.op).record_name()), ("cxid", cxid.as_str())];
         let decision = Decision::new(who(self.conn, self.identities), kind, Code::Ok, 0);
@@ -157,7 +157,7 @@ pub(super) struct AuditedWrite {
 impl AuditedWrite {
     /// Returns `None` if auditing is disabled, or for a `closeSession`, which is audited separately.
     #[inline]
-    pub fn new(
+    pub(crate) fn new(
         shared: &Shared,
         conn: &Arc<Conn>,
         op: OpCode,
@@ -179,7 +179,7 @@ impl AuditedWrite {
     }
 
     /// Prevents the write from being reported as unconfirmed when this value is dropped.
-    pub fn set_result_recorded(&self) {
+    pub(crate) fn set_result_recorded(&self) {
         self.has_result.store(true, Ordering::Relaxed);
     }
 }

@@ -86,7 +86,7 @@ impl ReplicaConfig {
     }
 
     /// Resolves the settings of a member of an ensemble.
-    pub fn member(s: &Settings, id: ServerId, hash_seed: u64) -> ReplicaConfig {
+    pub(crate) fn member(s: &Settings, id: ServerId, hash_seed: u64) -> ReplicaConfig {
         let [.., low] = id.0.to_be_bytes();
         ReplicaConfig {
             server_id: low,

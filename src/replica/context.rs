@@ -30,18 +30,18 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     /// See [`Wakeups::finish_request`].
     #[inline]
-    pub fn finish_request(&mut self, conn: &Arc<Conn>) {
+    pub(crate) fn finish_request(&mut self, conn: &Arc<Conn>) {
         self.wakeups.finish_request(self.shared, conn);
     }
 
     /// See [`Wakeups::drop_conn`].
-    pub fn drop_conn(&mut self, conn: &Arc<Conn>, why: &'static str) {
+    pub(crate) fn drop_conn(&mut self, conn: &Arc<Conn>, why: &'static str) {
         self.wakeups.drop_conn(self.shared, conn, why);
     }
 
     /// Abandons the client request, if any, that is waiting for a transaction. The client's connection is
     /// closed, because it must not receive later replies when this one is missing.
-    pub fn abandon(&mut self, source: TxnSource) {
+    pub(crate) fn abandon(&mut self, source: TxnSource) {
         if let Some(conn) = source.into_conn() {
             conn.close_after_flush();
             self.finish_request(&conn);
@@ -61,7 +61,7 @@ pub(super) struct Wakeups {
 impl Wakeups {
     /// Schedules a wake-up for the connection, unless one is already scheduled.
     #[inline]
-    pub fn add(&mut self, conn: &Arc<Conn>) {
+    pub(crate) fn add(&mut self, conn: &Arc<Conn>) {
         if conn.mark_for_wakeup() {
             self.conns.push(conn.clone());
         }
@@ -69,25 +69,25 @@ impl Wakeups {
 
     /// Moves `conns` into the list. The caller must already have called [`Conn::mark_for_wakeup`] on each of
     /// them.
-    pub fn append_marked(&mut self, conns: &mut Vec<Arc<Conn>>) {
+    pub(crate) fn append_marked(&mut self, conns: &mut Vec<Arc<Conn>>) {
         self.conns.append(conns);
     }
 
-    pub fn take(&mut self, into: &mut Vec<Arc<Conn>>) {
+    pub(crate) fn take(&mut self, into: &mut Vec<Arc<Conn>>) {
         into.append(&mut self.conns);
     }
 
     /// Removes a request from the counts of requests in flight, whether or not it was answered. The
     /// connection is woken, because its task may have stopped reading while it waited for this request.
     #[inline]
-    pub fn finish_request(&mut self, shared: &Shared, conn: &Arc<Conn>) {
+    pub(crate) fn finish_request(&mut self, shared: &Shared, conn: &Arc<Conn>) {
         shared.end_request(conn);
         shared.subtract_outstanding(1);
         self.add(conn);
     }
 
     /// Closes a connection once its queued bytes have been sent, and reports the reason to the observer.
-    pub fn drop_conn(&mut self, shared: &Shared, conn: &Arc<Conn>, why: &'static str) {
+    pub(crate) fn drop_conn(&mut self, shared: &Shared, conn: &Arc<Conn>, why: &'static str) {
         shared.note(&Event::Dropped { conn, why });
         conn.close_after_flush();
         self.add(conn);

@@ -59,14 +59,14 @@ pub(super) struct DigestCheck {
 impl DigestCheck {
     /// Records an applied transaction. Call this for every transaction with a digest, even if that digest is
     /// not compared.
-    pub fn observe(&mut self, record: &Record) {
+    pub(crate) fn observe(&mut self, record: &Record) {
         if sets_root_acl(&record.txn) {
             self.root_acl_time = Some(record.header.time);
         }
     }
 
     /// Compares the digest `recorded` in a transaction with the tree after that transaction.
-    pub fn compare(&mut self, record: &Record, recorded: i64, tree: &Tree) -> DigestVerdict {
+    pub(crate) fn compare(&mut self, record: &Record, recorded: i64, tree: &Tree) -> DigestVerdict {
         let offset = recorded.wrapping_sub(tree.digest());
         if offset == 0 {
             self.previous = PreviousVerdict::Equal;

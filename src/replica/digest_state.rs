@@ -37,13 +37,13 @@ pub struct Divergence {
 
 impl Divergence {
     /// Returns the name of the report file, which is saved in `dataLogDir/oxkeeper`.
-    pub fn file_name(&self) -> String {
+    pub(crate) fn file_name(&self) -> String {
         format!("divergence.{:x}", self.zxid.0)
     }
 
     /// Returns the contents of the report file: a description, followed by the transaction's bytes in
     /// hexadecimal.
-    pub fn report(&self) -> String {
+    pub(crate) fn report(&self) -> String {
         let mut text = format!("{self}\ntransaction ");
         for byte in &self.transaction {
             let _ = write!(text, "{byte:02x}");
@@ -89,7 +89,13 @@ pub(super) struct DigestState {
 
 impl DigestState {
     /// Checks the tree after `record` was applied. Returns false if the node must stop applying and serving.
-    pub fn verify(&mut self, shared: &Shared, role: &RoleState, store: &Store, record: &Record) -> bool {
+    pub(crate) fn verify(
+        &mut self,
+        shared: &Shared,
+        role: &RoleState,
+        store: &Store,
+        record: &Record,
+    ) -> bool {
         // A digest of another version cannot be compared with the tree's.
         let Some(recorded) = record.digest.filter(|d| d.version == DIGEST_VERSION) else { return true };
         if !shared.config.tree.digest {
@@ -121,23 +127,23 @@ impl DigestState {
         true
     }
 
-    pub fn divergence(&self) -> Option<&Divergence> {
+    pub(crate) fn divergence(&self) -> Option<&Divergence> {
         self.evidence.as_deref()
     }
 
-    pub fn has_diverged(&self) -> bool {
+    pub(crate) fn has_diverged(&self) -> bool {
         self.evidence.is_some()
     }
 
     /// Resets the state after the tree was replaced by one that may be fuzzy.
-    pub fn mark_replaced(&mut self) {
+    pub(crate) fn mark_replaced(&mut self) {
         let relearned = self.resynced || self.evidence.is_some();
         *self = DigestState { fuzzy: true, resynced: relearned, ..DigestState::default() };
     }
 
     /// Records that the tree is no longer fuzzy once `committed` has been applied. That transaction may still
     /// be in the pipeline.
-    pub fn mark_exact(&mut self, committed: Zxid) {
+    pub(crate) fn mark_exact(&mut self, committed: Zxid) {
         if std::mem::take(&mut self.fuzzy) {
             self.fuzzy_upto = committed;
         }
@@ -145,7 +151,7 @@ impl DigestState {
 
     /// Records a mismatch after this transaction. Returns false if the member should keep serving in spite of
     /// it.
-    pub fn record_divergence(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
+    pub(crate) fn record_divergence(&mut self, record: &Record, recorded: i64, computed: i64) -> bool {
         // The last snapshot never matched a digest, so fetching another one would only repeat the cycle.
         if self.resynced && self.last_match.is_none() {
             return false;

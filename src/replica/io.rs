@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 /// Why a copy for the operator could not be saved. The error comes from the storage layer, which this module
 /// does not depend on.
-pub type SaveError = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type SaveError = Box<dyn std::error::Error + Send + Sync>;
 
 /// An operation for the disk thread.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 /// What a member knows about its contact with the ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Contact {
+pub(crate) struct Contact {
     /// The confirmed time: see the module documentation.
     confirmed: Instant,
     /// The age that `confirmed` can reach in a healthy ensemble. Output is always allowed for this long,
@@ -45,14 +45,14 @@ pub struct Contact {
 impl Contact {
     /// Returns the contact with a leader that is known to have had a quorum, and to have heard from this
     /// member, at `confirmed`.
-    pub fn confirmed_at(confirmed: Instant) -> Contact {
+    pub(crate) fn confirmed_at(confirmed: Instant) -> Contact {
         Contact { confirmed, usual_age: Duration::from_millis(SHORTEST_LEASE_MS) }
     }
 
     /// Returns the contact with a leader that does not send confirmations, such as a ZooKeeper leader. A
     /// packet from such a leader shows only that it is running. It pings twice per tick, so the last packet
     /// can be correspondingly old.
-    pub fn heard_at(heard: Instant, tick: Duration) -> Contact {
+    pub(crate) fn heard_at(heard: Instant, tick: Duration) -> Contact {
         Contact { confirmed: heard, usual_age: tick.max(Duration::from_millis(SHORTEST_LEASE_MS)) }
     }
 }
@@ -71,7 +71,7 @@ pub(super) struct Lease {
 
 impl Lease {
     /// Returns a lease that does not expire until it is renewed for the first time.
-    pub fn unlimited() -> Lease {
+    pub(crate) fn unlimited() -> Lease {
         Lease {
             confirmed: AtomicU64::new(0),
             open_until: AtomicU64::new(u64::MAX),
@@ -82,7 +82,7 @@ impl Lease {
     /// Renews the lease, and returns the waiting connections, which the caller must wake. Only the core calls
     /// this.
     #[inline]
-    pub fn renew(&self, contact: Contact) -> BTreeMap<ConnId, Arc<Conn>> {
+    pub(crate) fn renew(&self, contact: Contact) -> BTreeMap<ConnId, Arc<Conn>> {
         if self.contact() == contact {
             return BTreeMap::new();
         }
@@ -95,7 +95,7 @@ impl Lease {
         std::mem::take(&mut waiting)
     }
 
-    pub fn contact(&self) -> Contact {
+    pub(crate) fn contact(&self) -> Contact {
         let confirmed = self.confirmed();
         Contact { confirmed, usual_age: Instant(self.open_until.load(Ordering::Relaxed)).since(confirmed) }
     }
@@ -120,7 +120,7 @@ impl Lease {
     /// Returns whether bytes may be sent to this client now. If not, the connection is added to those that
     /// the next renewal returns.
     #[inline]
-    pub fn may_send(&self, conn: &Arc<Conn>, now: Instant, observer: &dyn Observe) -> bool {
+    pub(crate) fn may_send(&self, conn: &Arc<Conn>, now: Instant, observer: &dyn Observe) -> bool {
         self.covers(conn, now) || self.wait(conn, now, observer)
     }
 
@@ -143,7 +143,7 @@ impl Lease {
         false
     }
 
-    pub fn stop_waiting(&self, conn: ConnId) {
+    pub(crate) fn stop_waiting(&self, conn: ConnId) {
         self.waiting.lock().remove(&conn);
     }
 }

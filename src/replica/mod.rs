@@ -67,30 +67,30 @@ mod work;
 #[cfg(test)]
 mod tests;
 
-pub use admit::ReconfigState;
-pub use audit::describe_write;
-pub use audited_write::operation_of;
+pub(crate) use admit::ReconfigState;
+pub(crate) use audit::describe_write;
+pub(crate) use audited_write::operation_of;
 pub use config::ReplicaConfig;
-pub use conn::accept::{accept, accept_connect};
-pub use conn::login::{
+pub use conn::accept::accept;
+#[cfg(test)]
+pub(crate) use conn::accept::accept_connect;
+pub(crate) use conn::login::{
     SaslProgress, finish_sasl, mark_rejected, meets_auth_requirement, note_refusal, sasl_token_refusal,
     without_sasl,
 };
-pub use conn::{AfterSend, Conn, ConnPhase, ConnStats, Wake};
-pub use digest_state::Divergence;
+pub(crate) use conn::{AfterSend, ConnPhase};
+pub use conn::{Conn, Wake};
+pub(crate) use digest_state::Divergence;
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
-pub use io::{DiskDone, DiskOp, SaveError};
-pub use lease::Contact;
-pub use node::{BadProposal, CannotPropose, Node};
-pub use observe::{
-    AppliedStats, Event, HoldEvent, NoopObserver, Observe, RoundStats, SessionEnded, SessionEvent,
-    SessionQueueStats, TimedWork,
-};
+pub use io::{DiskDone, DiskOp};
+pub(crate) use lease::Contact;
+pub use node::Node;
+pub(crate) use node::{BadProposal, CannotPropose};
+pub(crate) use observe::{AppliedStats, HoldEvent, RoundStats, SessionEnded, TimedWork};
+pub use observe::{Event, NoopObserver, Observe, SessionEvent};
 pub use read::listing::prepare;
-pub use recovery::{DigestDifference, Rebuild, RebuildError};
-pub use request::Request;
-pub use role::{LearnerLink, ToLeader};
+pub(crate) use recovery::{DigestDifference, Rebuild, RebuildError};
+pub(crate) use request::Request;
+pub(crate) use role::{LearnerLink, ToLeader};
 pub use shared::Shared;
-pub use snapshot::SnapshotTask;
-pub use store::Store;
-pub use subtree_limits::SubtreeLimits;
+pub(crate) use snapshot::SnapshotTask;

@@ -43,7 +43,7 @@ pub enum RebuildError {
 
 /// The replicated state while it is being rebuilt.
 #[derive(Debug)]
-pub struct Rebuild {
+pub(crate) struct Rebuild {
     config: TreeConfig,
     builder: Option<TreeBuilder>,
     tree: Option<Tree>,
@@ -59,7 +59,7 @@ pub struct Rebuild {
 
 impl Rebuild {
     /// Creates an empty `Rebuild`.
-    pub fn new(config: TreeConfig) -> Rebuild {
+    pub(crate) fn new(config: TreeConfig) -> Rebuild {
         Rebuild {
             config,
             builder: None,
@@ -74,13 +74,13 @@ impl Rebuild {
     }
 
     /// Prepares to load a snapshot, discarding everything from any earlier attempt.
-    pub fn begin_snapshot(&mut self) {
+    pub(crate) fn begin_snapshot(&mut self) {
         let config = self.config;
         *self = Rebuild { builder: Some(TreeBuilder::new(config)), ..Rebuild::new(config) };
     }
 
     /// Loads the snapshot's sessions and ACL table.
-    pub fn head(&mut self, head: SnapshotHead) {
+    pub(crate) fn head(&mut self, head: SnapshotHead) {
         self.sessions = head.sessions.into_iter().collect();
         if let Some(builder) = &mut self.builder {
             for (id, list) in head.acls {
@@ -90,7 +90,7 @@ impl Rebuild {
     }
 
     /// Adds one znode of the snapshot. Its parent must have been added already.
-    pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), RebuildError> {
+    pub(crate) fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), RebuildError> {
         match &mut self.builder {
             Some(builder) => Ok(builder.node(node)?),
             None => Err(RebuildError::NotBegun),
@@ -101,7 +101,11 @@ impl Rebuild {
     ///
     /// `zxid` is the zxid in the snapshot's file name. `digest` is its trailer, which consists of a zxid, the
     /// digest version and the digest.
-    pub fn end_snapshot(&mut self, zxid: Zxid, digest: Option<(Zxid, i32, i64)>) -> Result<(), RebuildError> {
+    pub(crate) fn end_snapshot(
+        &mut self,
+        zxid: Zxid,
+        digest: Option<(Zxid, i32, i64)>,
+    ) -> Result<(), RebuildError> {
         let Some(builder) = self.builder.take() else { return Ok(()) };
         let mut tree = builder.finish(zxid)?;
         tree.ensure_config_node();
@@ -116,7 +120,7 @@ impl Rebuild {
 
     /// Starts from an empty state because there is no snapshot. Returns the encoded head, the encoded znodes
     /// and the digest, from which the caller writes the first snapshot file.
-    pub fn fresh(&mut self) -> (Vec<u8>, Vec<u8>, Option<i64>) {
+    pub(crate) fn fresh(&mut self) -> (Vec<u8>, Vec<u8>, Option<i64>) {
         let mut tree = Tree::new(self.config);
         let mut cursor = tree.begin_snapshot();
         let mut head = Vec::new();
@@ -130,7 +134,7 @@ impl Rebuild {
     }
 
     /// Applies the next transaction.
-    pub fn apply(&mut self, record: &Record) {
+    pub(crate) fn apply(&mut self, record: &Record) {
         let config = self.config;
         let tree = self.tree.get_or_insert_with(|| Tree::new(config));
         let zxid = record.header.zxid;
@@ -187,22 +191,18 @@ impl Rebuild {
     }
 
     /// Returns the digest of the tree that has been rebuilt so far.
-    pub fn digest(&self) -> Option<i64> {
+    #[cfg(test)]
+    pub(crate) fn digest(&self) -> Option<i64> {
         self.tree.as_ref().map(Tree::digest)
     }
 
     /// Returns the first few digest mismatches.
-    pub fn differences(&self) -> &[DigestDifference] {
+    pub(crate) fn differences(&self) -> &[DigestDifference] {
         &self.differences
     }
 
-    /// Returns the number of transactions applied so far.
-    pub fn transactions(&self) -> u64 {
-        self.transactions
-    }
-
     /// Returns the rebuilt state.
-    pub fn finish(self) -> RecoveredDatabase {
+    pub(crate) fn finish(self) -> RecoveredDatabase {
         let tree = self.tree.unwrap_or_else(|| Tree::new(self.config));
         RecoveredDatabase { tree, sessions: self.sessions }
     }

@@ -39,18 +39,18 @@ pub struct Request {
 
 impl Request {
     /// Returns the connection that sent the request.
-    pub fn conn(&self) -> &Arc<Conn> {
+    pub(crate) fn conn(&self) -> &Arc<Conn> {
         &self.conn
     }
 
     /// Returns the time at which the last byte of the request was read.
-    pub fn received(&self) -> Instant {
+    pub(crate) fn received(&self) -> Instant {
         self.received
     }
 
     /// Marks a request that has waited too long for the node as throttled, and returns true. Pings and
     /// `closeSession` are never throttled, so for them this returns false.
-    pub fn throttle(&mut self) -> bool {
+    pub(crate) fn throttle(&mut self) -> bool {
         let is_exempt = matches!(self.op, Some(OpCode::Ping | OpCode::CloseSession));
         if !is_exempt {
             self.refusal.get_or_insert(Code::ThrottledOp);
@@ -118,13 +118,13 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    pub fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
+    pub(crate) fn new(conn: Arc<Conn>, xid: i32, op: OpCode) -> Origin {
         Origin { conn, xid, op, audited: None, create2_parts: Box::default(), request: None }
     }
 
     /// Converts a write request into the origin of its transaction.
     #[inline]
-    pub fn of_write(shared: &Shared, op: OpCode, request: Request) -> Origin {
+    pub(crate) fn of_write(shared: &Shared, op: OpCode, request: Request) -> Origin {
         let Request { conn, xid, record, identities, .. } = request;
         let asked = AuditedWrite::new(shared, &conn, op, xid, &record, &identities);
         let request = shared.is_member().then_some((record, identities));
@@ -135,7 +135,7 @@ impl Origin {
     /// submission will not result in a transaction.
     ///
     /// If the request's body was not kept, the connection is returned as the error.
-    pub fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
+    pub(crate) fn into_request(self, received: Instant) -> Result<Request, Arc<Conn>> {
         let Origin { conn, xid, op, audited: asked, request, .. } = self;
         // The resubmitted request is audited instead of this one. A request on a closed connection is not
         // resubmitted, so it is still reported as unconfirmed.
@@ -167,7 +167,7 @@ pub(super) enum TxnSource {
 impl TxnSource {
     /// Returns the connection whose in-flight count includes this transaction's request, unless the request
     /// is still in a session's queue.
-    pub fn into_conn(self) -> Option<Arc<Conn>> {
+    pub(crate) fn into_conn(self) -> Option<Arc<Conn>> {
         match self {
             TxnSource::Client(origin) => Some(origin.conn),
             TxnSource::Own | TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) => None,
@@ -188,13 +188,13 @@ pub(super) struct PendingTxn {
 impl PendingTxn {
     /// Returns the number of parts of a multi, or 0 for any other transaction.
     #[inline]
-    pub fn parts(&self) -> usize {
+    pub(crate) fn parts(&self) -> usize {
         let Txn::Multi(parts) = &self.record.txn else { return 0 };
         parts.len() + self.unread.as_ref().map_or(0, |unread| unread.left())
     }
 
     /// Decodes up to `most` further parts of a multi. Returns false if all parts had already been decoded.
-    pub fn read_parts(&mut self, most: usize) -> bool {
+    pub(crate) fn read_parts(&mut self, most: usize) -> bool {
         let (Txn::Multi(parts), Some(unread)) = (&mut self.record.txn, &mut self.unread) else {
             return false;
         };
@@ -207,14 +207,14 @@ impl PendingTxn {
 
     /// Changes parts of a multi back to `create2` where the client sent that type: see
     /// [`Origin::create2_parts`].
-    pub fn restore_create2_parts(&mut self) {
+    pub(crate) fn restore_create2_parts(&mut self) {
         if let TxnSource::Client(origin) = &self.source {
             self.record.txn.retype_creates(&origin.create2_parts, kind::CREATE2);
         }
     }
 
     /// Returns the request that is waiting for this transaction, if it came from a client of this member.
-    pub fn origin(&self) -> Option<&Origin> {
+    pub(crate) fn origin(&self) -> Option<&Origin> {
         match &self.source {
             TxnSource::Client(origin) => Some(origin),
             _ => None,
@@ -223,7 +223,7 @@ impl PendingTxn {
 
     /// Detaches and returns the source. The transaction is then applied without a reply, as if another member
     /// had asked for it.
-    pub fn take_source(&mut self) -> TxnSource {
+    pub(crate) fn take_source(&mut self) -> TxnSource {
         std::mem::replace(&mut self.source, TxnSource::Remote)
     }
 }

@@ -100,7 +100,7 @@ impl Shared {
     }
 
     /// Returns the node's settings.
-    pub fn config(&self) -> &ReplicaConfig {
+    pub(crate) fn config(&self) -> &ReplicaConfig {
         &self.config
     }
 
@@ -158,7 +158,7 @@ impl Shared {
     }
 
     /// Calls `look` with the watch tables locked.
-    pub fn with_watches<R>(&self, look: impl FnOnce(&Watches) -> R) -> R {
+    pub(crate) fn with_watches<R>(&self, look: impl FnOnce(&Watches) -> R) -> R {
         look(&self.watches.lock())
     }
 
@@ -168,7 +168,7 @@ impl Shared {
     }
 
     /// Returns the connections that have sent a connect request.
-    pub fn connections(&self) -> Vec<Arc<Conn>> {
+    pub(crate) fn connections(&self) -> Vec<Arc<Conn>> {
         self.conns.lock().values().cloned().collect()
     }
 
@@ -181,7 +181,7 @@ impl Shared {
 
     /// Removes a closed connection from those that are waiting for the lease. Without a leader the lease is
     /// never renewed, so the member would otherwise keep the connection in memory indefinitely.
-    pub fn stop_waiting_for_lease(&self, conn: &Conn) {
+    pub(crate) fn stop_waiting_for_lease(&self, conn: &Conn) {
         self.lease.stop_waiting(conn.id);
     }
 
@@ -197,7 +197,7 @@ impl Shared {
 
     /// Returns whether more than `limit` requests, or too many bytes, are in flight. If so, the server stops
     /// reading from connections that already have a request in flight.
-    pub fn is_full(&self, limit: usize) -> bool {
+    pub(crate) fn is_full(&self, limit: usize) -> bool {
         self.outstanding() > limit || self.outstanding_bytes.load(Ordering::Relaxed) > OUTSTANDING_BYTES
     }
 
@@ -245,7 +245,7 @@ impl Shared {
 
 impl Shared {
     /// Returns the size of the table of data watches, after removing the watches of closed connections.
-    pub fn watch_summary(&self) -> WatchSummary {
+    pub(crate) fn watch_summary(&self) -> WatchSummary {
         // The lock is released after each batch, so that other threads are not blocked for long.
         loop {
             let mut watches = self.watches.lock();
@@ -257,12 +257,12 @@ impl Shared {
 
     /// Calls `visit` for each data watch, grouped by path, until it returns `Break`. The table is locked for
     /// one batch at a time, and never while `visit` runs.
-    pub fn watches_by_path(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
+    pub(crate) fn watches_by_path(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
         self.list_watches(Listing::by_path(), visit);
     }
 
     /// Like [`Shared::watches_by_path`], but grouped by connection.
-    pub fn watches_by_connection(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
+    pub(crate) fn watches_by_connection(&self, visit: &mut dyn FnMut(ListingEntry) -> ControlFlow<()>) {
         let _one_at_a_time = self.listing.lock();
         self.list_watches(Listing::by_connection(), visit);
     }

@@ -20,36 +20,31 @@ pub struct SnapshotTask {
 
 impl SnapshotTask {
     /// Returns the zxid of the last transaction in the snapshot.
-    pub fn zxid(&self) -> Zxid {
+    pub(crate) fn zxid(&self) -> Zxid {
         self.cursor.zxid()
     }
 
     /// Returns the tree's digest as of the snapshot, with its zxid, or `None` if digests are disabled.
-    pub fn digest(&self) -> Option<(Zxid, i64)> {
+    pub(crate) fn digest(&self) -> Option<(Zxid, i64)> {
         self.cursor.digest()
     }
 
     /// Appends the sessions and the ACLs, which precede the znodes in the file.
-    pub fn encode_head(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_head(&self, out: &mut Vec<u8>) {
         self.cursor.encode_head(&self.sessions, out);
     }
 
     /// Returns whether the last znode has been written. This stays false if the database was replaced during
     /// the snapshot.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.cursor.is_complete()
-    }
-
-    /// Returns the number of znodes written so far.
-    pub fn nodes(&self) -> u64 {
-        self.cursor.nodes()
     }
 }
 
 impl Shared {
     /// Begins a snapshot, which copies the session table but not the tree. Returns `None` while a long transaction is
     /// partly applied; the caller should try again.
-    pub fn begin_snapshot(&self) -> Option<SnapshotTask> {
+    pub(crate) fn begin_snapshot(&self) -> Option<SnapshotTask> {
         let mut store = self.store_mut();
         if !store.tree.is_at_txn_boundary() {
             return None;
@@ -71,12 +66,12 @@ impl Shared {
     ///
     /// The store is locked for reading during the call, so `budget` limits how long the core may have to
     /// wait.
-    pub fn snapshot_chunk(&self, task: &mut SnapshotTask, budget: usize, out: &mut Vec<u8>) -> bool {
+    pub(crate) fn snapshot_chunk(&self, task: &mut SnapshotTask, budget: usize, out: &mut Vec<u8>) -> bool {
         self.store().tree.snapshot_chunk(&mut task.cursor, budget, out)
     }
 
     /// Ends a snapshot and frees the old versions of znodes that it needed.
-    pub fn end_snapshot(&self, task: SnapshotTask) {
+    pub(crate) fn end_snapshot(&self, task: SnapshotTask) {
         // Binding the old versions to a variable delays freeing them until after the lock has been released.
         let _leftovers = self.store_mut().tree.end_snapshot(task.cursor);
     }

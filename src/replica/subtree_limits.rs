@@ -38,14 +38,14 @@ pub(super) struct Growth {
 
 impl SubtreeLimits {
     /// Creates the set from the configured limits.
-    pub fn new(limits: &[Limit]) -> SubtreeLimits {
+    pub(crate) fn new(limits: &[Limit]) -> SubtreeLimits {
         let all = SubtreeLimits::default();
         all.set(limits);
         all
     }
 
     /// Replaces the limits. Those that do not restrict the size of a subtree are ignored.
-    pub fn set(&self, limits: &[Limit]) {
+    pub(crate) fn set(&self, limits: &[Limit]) {
         let mut subtrees = BTreeMap::<Arc<str>, Capacity>::new();
         for Limit { subject, allowances: figures, .. } in limits {
             if let LimitSubject::Path(root) = subject
@@ -178,7 +178,7 @@ impl PendingGrowth {
     }
 
     /// Forgets the transactions up to `zxid`, because the tree's own counters now include them.
-    pub fn applied(&mut self, zxid: Zxid) {
+    pub(crate) fn applied(&mut self, zxid: Zxid) {
         while self.entries.front().is_some_and(|entry| entry.zxid <= zxid)
             && let Some(entry) = self.entries.pop_front()
         {
@@ -187,7 +187,7 @@ impl PendingGrowth {
     }
 
     /// Forgets the growth of the most recent transaction, `zxid`, because it has failed.
-    pub fn undo(&mut self, zxid: Zxid) {
+    pub(crate) fn undo(&mut self, zxid: Zxid) {
         while self.entries.back().is_some_and(|entry| entry.zxid == zxid)
             && let Some(entry) = self.entries.pop_back()
         {

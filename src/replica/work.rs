@@ -30,29 +30,29 @@ pub(super) struct Budget {
 
 impl Budget {
     /// A budget that is already spent, so that any remaining work waits for the next step.
-    pub const NONE: Budget = Budget { end: 0 };
+    pub(crate) const NONE: Budget = Budget { end: 0 };
     /// For work that is bounded in another way.
-    pub const UNLIMITED: Budget = Budget { end: u64::MAX };
+    pub(crate) const UNLIMITED: Budget = Budget { end: u64::MAX };
 }
 
 impl WorkMeter {
     #[inline]
-    pub fn charge(&mut self, units: u64) {
+    pub(crate) fn charge(&mut self, units: u64) {
         self.done += units;
     }
 
-    pub fn done(&self) -> u64 {
+    pub(crate) fn done(&self) -> u64 {
         self.done
     }
 
     /// Returns a budget that allows the task its share of work, starting now.
     #[inline]
-    pub fn budget(&self, task: Task) -> Budget {
+    pub(crate) fn budget(&self, task: Task) -> Budget {
         Budget { end: self.done + task.share() }
     }
 
     #[inline]
-    pub fn is_spent(&self, budget: Budget) -> bool {
+    pub(crate) fn is_spent(&self, budget: Budget) -> bool {
         self.done >= budget.end
     }
 }
@@ -77,7 +77,7 @@ pub(super) enum Task {
 }
 
 impl Task {
-    pub const ALL: [Task; 7] = [
+    pub(crate) const ALL: [Task; 7] = [
         Task::Commits,
         Task::HeldReads,
         Task::Cleanup,
@@ -113,7 +113,7 @@ pub(super) struct Rotation<const N: usize> {
 impl<const N: usize> Rotation<N> {
     /// Creates a rotation that runs `tasks` in the given order as long as none of them holds on to the
     /// resource.
-    pub const fn new(tasks: [Task; N]) -> Rotation<N> {
+    pub(crate) const fn new(tasks: [Task; N]) -> Rotation<N> {
         Rotation { tasks, first: 0 }
     }
 
@@ -123,7 +123,7 @@ impl<const N: usize> Rotation<N> {
     /// whether the resource is held afterwards.
     #[inline]
     #[must_use]
-    pub fn run(self, mut is_taken: bool, mut run: impl FnMut(Task) -> bool) -> Rotation<N> {
+    pub(crate) fn run(self, mut is_taken: bool, mut run: impl FnMut(Task) -> bool) -> Rotation<N> {
         for position in (self.first..N).chain(0..self.first) {
             if is_taken {
                 // This task did not get to run, so it goes first when the resource is free again.

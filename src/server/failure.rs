@@ -4,7 +4,7 @@ use crate::error::ExitCode;
 
 /// The reason why a server could not start or had to stop.
 #[derive(Debug, Clone)]
-pub struct ServerFailure {
+pub(crate) struct ServerFailure {
     /// The exit code of the process. The values are the same as ZooKeeper's.
     pub code: ExitCode,
     /// A one-sentence message that tells the operator what happened and what to do about it.

@@ -20,14 +20,14 @@
 //!   broken state.
 
 pub mod admin;
-pub mod auth;
-pub mod clients;
-pub mod ensemble;
+pub(crate) mod auth;
+pub(crate) mod clients;
+pub(crate) mod ensemble;
 mod failure;
-pub mod lifecycle;
-pub mod runtime;
-pub mod state;
-pub mod telemetry;
+pub(crate) mod lifecycle;
+pub(crate) mod runtime;
+pub(crate) mod state;
+pub(crate) mod telemetry;
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ use crate::os::notify::Notify;
 use crate::os::rlimit;
 use crate::os::signal::{ShutdownSignal, SignalRequest, Signals};
 use crate::tls::fips;
-pub use failure::ServerFailure;
+pub(crate) use failure::ServerFailure;
 use lifecycle::reload::ReloadedConfig;
 use lifecycle::{systemd, warnings};
 use runtime::{start, stop};
@@ -50,7 +50,10 @@ use runtime::{start, stop};
 /// # Errors
 ///
 /// Returns an error if the server cannot start, or if its storage fails while it is running.
-pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> ReloadedConfig) -> Result<(), ServerFailure> {
+pub(crate) fn run(
+    mut settings: Settings,
+    again: &mut dyn FnMut() -> ReloadedConfig,
+) -> Result<(), ServerFailure> {
     ensemble::setup::load_fallback_config(&mut settings)?;
     start::validate(&settings)?;
     let notify = Notify::from_environment().map(Arc::new);

@@ -20,7 +20,7 @@ use crate::server::runtime::snapshot_service::SnapshotService;
 use crate::server::runtime::{CoreMessage, Queue};
 
 /// The handles that become available once recovery is complete and the core is running.
-pub struct Serving {
+pub(crate) struct Serving {
     /// The state that connections read.
     pub shared: Arc<Shared>,
     /// The inbox of the core loop.
@@ -36,7 +36,7 @@ pub struct Serving {
 /// The serving state of the server, shared by all of its threads.
 ///
 /// The flags are independent of each other: a server can, for example, be draining and suspended at once.
-pub struct ServerState {
+pub(crate) struct ServerState {
     serving: OnceLock<Serving>,
     stopped: AtomicBool,
     /// Set when the server is about to stop. It then keeps serving existing connections, but refuses new
@@ -51,7 +51,7 @@ pub struct ServerState {
 
 impl ServerState {
     /// Creates the state of a server that rejects clients until [`ServerState::start_serving`] is called.
-    pub fn new(settings: &Settings) -> ServerState {
+    pub(crate) fn new(settings: &Settings) -> ServerState {
         ServerState {
             serving: OnceLock::new(),
             stopped: AtomicBool::new(false),
@@ -63,57 +63,57 @@ impl ServerState {
     }
 
     /// Returns the client listeners, through which the open connections are counted and closed.
-    pub fn listeners(&self) -> &ClientListeners {
+    pub(crate) fn listeners(&self) -> &ClientListeners {
         &self.listeners
     }
 
     /// Publishes the handles to the running core. A standalone server serves clients from now on, and an
     /// ensemble member does so whenever its role allows it.
-    pub fn start_serving(&self, serving: Serving) {
+    pub(crate) fn start_serving(&self, serving: Serving) {
         let first = self.serving.set(serving);
         debug_assert!(first.is_ok(), "a server starts serving only once");
     }
 
     /// Starts refusing connect requests and reporting that the server is not ready. Existing connections are
     /// still served.
-    pub fn begin_draining(&self) {
+    pub(crate) fn begin_draining(&self) {
         self.draining.store(true, Ordering::Release);
     }
 
-    pub fn is_draining(&self) -> bool {
+    pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Acquire)
     }
 
     /// Stops serving permanently.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
     }
 
     /// Returns whether the server has stopped serving permanently.
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.stopped.load(Ordering::Acquire)
     }
 
     /// Closes all connections and stops serving until [`ServerState::resume`] is called. This does not
     /// close the sessions.
-    pub fn suspend(&self) {
+    pub(crate) fn suspend(&self) {
         self.suspended.store(true, Ordering::Release);
         self.listeners.kill_all(KillReason::NotServing);
     }
 
     /// Resumes serving after [`ServerState::suspend`].
-    pub fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.suspended.store(false, Ordering::Release);
     }
 
     /// Returns whether serving is suspended.
-    pub fn is_suspended(&self) -> bool {
+    pub(crate) fn is_suspended(&self) -> bool {
         self.suspended.load(Ordering::Acquire)
     }
 
     /// Marks the start or the end of a database restore. At the start all connections are closed, and no
     /// client is served until the end.
-    pub fn set_restoring(&self, restores: bool) {
+    pub(crate) fn set_restoring(&self, restores: bool) {
         self.restoring.store(restores, Ordering::Release);
         if restores {
             self.listeners.kill_all(KillReason::NotServing);
@@ -121,7 +121,7 @@ impl ServerState {
     }
 
     /// Returns the handles to the core if the server is currently serving clients.
-    pub fn serving(&self) -> Option<&Serving> {
+    pub(crate) fn serving(&self) -> Option<&Serving> {
         let may = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
         self.running().filter(|_| may && self.has_role())
     }
@@ -131,7 +131,7 @@ impl ServerState {
     /// Unlike [`ServerState::serving`], this does not require a role if the connection has a session. During
     /// an election the node has either kept such a connection open on purpose or closed it already.
     #[inline]
-    pub fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
+    pub(crate) fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
         let is_available = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);
         self.running().filter(|_| is_available && (self.has_role() || conn.phase() == ConnPhase::Established))
     }
@@ -139,43 +139,43 @@ impl ServerState {
     /// Returns whether this server's role allows it to serve clients. This is always true for a standalone
     /// server.
     #[inline]
-    pub fn has_role(&self) -> bool {
+    pub(crate) fn has_role(&self) -> bool {
         self.ensemble_status().is_none_or(|ensemble_status| ensemble_status.serves())
     }
 
     /// Returns the handles to the core from its start until its stop, even while clients are temporarily not
     /// served. The core still has to receive requests that were already accepted, and to learn of closed
     /// connections.
-    pub fn running(&self) -> Option<&Serving> {
+    pub(crate) fn running(&self) -> Option<&Serving> {
         self.serving.get().filter(|_| !self.stopped.load(Ordering::Acquire))
     }
 
     /// Returns the shared state if this server is an ensemble member, which needs a lease to send to its
     /// clients. Returns `None` on a standalone server, which can therefore skip reading the clock.
     #[inline]
-    pub fn shared_if_leased(&self) -> Option<&Shared> {
+    pub(crate) fn shared_if_leased(&self) -> Option<&Shared> {
         self.serving.get().filter(|serving| serving.ensemble.is_some()).map(|serving| &*serving.shared)
     }
 
     /// Returns the state that connections read while the core is running, even if clients are not being
     /// served.
-    pub fn shared(&self) -> Option<&Arc<Shared>> {
+    pub(crate) fn shared(&self) -> Option<&Arc<Shared>> {
         self.running().map(|serving| &serving.shared)
     }
 
     /// Returns the inbox of the core loop while the core is running, even if clients are not being served.
-    pub fn core(&self) -> Option<&Queue<CoreMessage>> {
+    pub(crate) fn core(&self) -> Option<&Queue<CoreMessage>> {
         self.running().map(|serving| &*serving.core)
     }
 
     /// Returns the service that takes and restores snapshots, or `None` before the core has started.
-    pub fn snapshots(&self) -> Option<&Arc<dyn SnapshotService>> {
+    pub(crate) fn snapshots(&self) -> Option<&Arc<dyn SnapshotService>> {
         self.serving.get().map(|serving| &serving.snapshots)
     }
 
     /// Returns the status of this ensemble member, or `None` on a standalone server or before the core has
     /// started.
-    pub fn ensemble_status(&self) -> Option<&Arc<EnsembleStatus>> {
+    pub(crate) fn ensemble_status(&self) -> Option<&Arc<EnsembleStatus>> {
         self.serving.get()?.ensemble.as_ref()
     }
 }

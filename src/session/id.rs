@@ -10,21 +10,21 @@ use crate::types::SessionId;
 /// Generates session ids. The first id has the server id in the top byte and the server's start time below
 /// it. Later ids count up from there.
 #[derive(Clone, Debug)]
-pub struct SessionIdGenerator {
+pub(crate) struct SessionIdGenerator {
     next: i64,
 }
 
 impl SessionIdGenerator {
     /// `start_ms` is the wall-clock time at which the server started. It must differ from that of every
     /// earlier run, so that ids are not reused.
-    pub fn new(server: u8, start_ms: i64) -> SessionIdGenerator {
+    pub(crate) fn new(server: u8, start_ms: i64) -> SessionIdGenerator {
         // The low 40 bits of the time go into bits 16 to 55, which leaves the low 16 bits for counting.
         let time = ((start_ms as u64) << 24) >> 8;
         SessionIdGenerator { next: (u64::from(server) << 56 | time) as i64 }
     }
 
     /// Returns the next id. It is never 0, which means "no session".
-    pub fn next_id(&mut self) -> SessionId {
+    pub(crate) fn next_id(&mut self) -> SessionId {
         let id = self.next;
         self.next = self.next.wrapping_add(1);
         if id == 0 { self.next_id() } else { SessionId(id) }
@@ -32,7 +32,7 @@ impl SessionIdGenerator {
 }
 
 /// Returns the 16-byte password of a session, which is identical to the one that ZooKeeper generates.
-pub fn password(id: SessionId) -> [u8; PASSWORD_LENGTH] {
+pub(crate) fn password(id: SessionId) -> [u8; PASSWORD_LENGTH] {
     const SECRET: i64 = 0xB341_5C00;
     let mut random = JavaRandom::new(id.0 ^ SECRET);
     let mut out = [0u8; PASSWORD_LENGTH];

@@ -15,7 +15,8 @@ mod reports;
 mod silence;
 mod tracker;
 
-pub use id::{SessionIdGenerator, password};
-pub use reports::{LearnerReport, LearnerReports};
-pub use silence::SessionSilence;
-pub use tracker::{EXPIRED_TIMEOUT, ExpirySets, Session, SessionStatus, SessionTracker};
+pub(crate) use id::{SessionIdGenerator, password};
+pub(crate) use reports::{LearnerReport, LearnerReports};
+pub(crate) use silence::SessionSilence;
+pub use tracker::EXPIRED_TIMEOUT;
+pub(crate) use tracker::{Session, SessionTracker};

@@ -24,7 +24,7 @@ const INTERRUPTIONS_KEPT: usize = 16;
 
 /// What one reply from a learner shows about its sessions. Both times are on the leader's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LearnerReport {
+pub(crate) struct LearnerReport {
     /// The learner has reported every session that was active before this time. `None` if the learner has
     /// just joined.
     pub complete_until: Option<Instant>,
@@ -34,7 +34,7 @@ pub struct LearnerReport {
 
 /// The latest report of each learner, including the learners that are no longer connected.
 #[derive(Debug, Default)]
-pub struct LearnerReports {
+pub(crate) struct LearnerReports {
     learners: BTreeMap<ServerId, LearnerReport>,
     /// The last reports that learners made before they rejoined, oldest first. A learner that has restarted
     /// never reports the activity that it saw just before the restart, so its later reports do not fill that
@@ -43,7 +43,7 @@ pub struct LearnerReports {
 }
 
 impl LearnerReports {
-    pub fn record(&mut self, learner: ServerId, report: LearnerReport) {
+    pub(crate) fn record(&mut self, learner: ServerId, report: LearnerReport) {
         let known = self.learners.entry(learner).or_insert(report);
         // Keep the last report of a learner that is joining again, because it marks the start of a gap.
         let has_rejoined = report.complete_until.is_none() && known.complete_until.is_some();
@@ -67,7 +67,7 @@ impl LearnerReports {
 
     /// Returns the time at which the timeout of a global session starts, if its last known activity was at
     /// `heard`.
-    pub fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
+    pub(crate) fn timeout_start(&self, heard: Instant, timeout: Duration) -> Instant {
         // A learner whose reports are complete up to this time would have seen a live client. `None` is less
         // than any `Some`, so a learner that has just joined counts as missing.
         let proves_silence = Some(heard + timeout / 2);

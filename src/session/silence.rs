@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// The session state of a leader at the end of its term.
 #[derive(Debug)]
-pub struct SessionSilence {
+pub(crate) struct SessionSilence {
     epoch: u32,
     sessions: SessionTracker,
     /// Up to this time, the activity of every client would have reached the leader.
@@ -29,25 +29,29 @@ pub struct SessionSilence {
 impl SessionSilence {
     /// Captures the state at the end of `epoch`. `told` yields the time of each learner's last session
     /// report.
-    pub fn new(epoch: u32, sessions: SessionTracker, told: impl Iterator<Item = Instant>) -> SessionSilence {
+    pub(crate) fn new(
+        epoch: u32,
+        sessions: SessionTracker,
+        told: impl Iterator<Item = Instant>,
+    ) -> SessionSilence {
         let heard_until = told.fold(sessions.last_check(), Instant::min);
         SessionSilence { epoch, sessions, heard_until }
     }
 
     /// Returns whether `epoch` directly follows the epoch of this state. If there was another epoch in
     /// between, another leader may have seen activity, and this state must not be used.
-    pub fn directly_precedes(&self, epoch: u32) -> bool {
+    pub(crate) fn directly_precedes(&self, epoch: u32) -> bool {
         self.epoch.checked_add(1) == Some(epoch)
     }
 
     /// Returns the number of sessions.
-    pub fn session_count(&self) -> usize {
+    pub(crate) fn session_count(&self) -> usize {
         self.sessions.len()
     }
 
     /// Returns how much of the session's timeout has already elapsed, or zero if the session gets a full
     /// timeout.
-    pub fn silent_for(&self, id: SessionId) -> Duration {
+    pub(crate) fn silent_for(&self, id: SessionId) -> Duration {
         let Some(session) = self.sessions.get(id) else { return Duration::ZERO };
         let silent = self.heard_until.since(self.sessions.timeout_start(session));
         // A ZooKeeper client gives up on its server after two thirds of the session timeout. A client that

@@ -31,7 +31,7 @@ pub const EXPIRED_TIMEOUT: i32 = 0;
 
 /// A live session. It is shared between the tracker and the client's connection.
 #[derive(Debug)]
-pub struct Session {
+pub(crate) struct Session {
     pub id: SessionId,
     timeout_ms: AtomicU32,
     heard_ms: AtomicU64,
@@ -45,7 +45,7 @@ pub struct Session {
 impl Session {
     /// Creates a session that is not in any local tracker, because the leader tracks its timeout. The
     /// connection on a learner uses it to record when the client was last active.
-    pub fn untracked(id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
+    pub(crate) fn untracked(id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         Arc::new(Session::new(id, timeout_ms, false, now))
     }
 
@@ -61,45 +61,45 @@ impl Session {
     }
 
     /// Returns the negotiated timeout in milliseconds.
-    pub fn timeout_ms(&self) -> u32 {
+    pub(crate) fn timeout_ms(&self) -> u32 {
         self.timeout_ms.load(Ordering::Relaxed)
     }
 
     /// Records that the client was active at `now`.
-    pub fn touch(&self, now: Instant) {
+    pub(crate) fn touch(&self, now: Instant) {
         // Several threads may touch a session, and the time must never move backwards.
         self.heard_ms.fetch_max(now.millis(), Ordering::Relaxed);
     }
 
     /// Returns whether the session is being closed.
-    pub fn is_closing(&self) -> bool {
+    pub(crate) fn is_closing(&self) -> bool {
         self.closing.load(Ordering::Acquire)
     }
 
     /// Marks the session as closing. From now on, this server rejects its requests.
-    pub fn set_closing(&self) {
+    pub(crate) fn set_closing(&self) {
         self.closing.store(true, Ordering::Release);
     }
 
     /// Clears the closing mark. This is used when the close request was never proposed, and is about to be
     /// submitted again.
-    pub fn cancel_closing(&self) {
+    pub(crate) fn cancel_closing(&self) {
         self.closing.store(false, Ordering::Release);
     }
 
     /// Returns whether only this server knows the session. A local session has no transaction and owns no
     /// ephemeral znodes.
-    pub fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         self.local.load(Ordering::Acquire)
     }
 
     /// Marks the session as global, because the ensemble knows about it or is about to.
-    pub fn set_global(&self) {
+    pub(crate) fn set_global(&self) {
         self.local.store(false, Ordering::Release);
     }
 
     /// Returns when the client was last active, in milliseconds on the monotonic clock.
-    pub fn heard_ms(&self) -> u64 {
+    pub(crate) fn heard_ms(&self) -> u64 {
         self.heard_ms.load(Ordering::Relaxed)
     }
 }
@@ -132,7 +132,7 @@ struct InheritedSessions {
 }
 
 /// Session ids, grouped by the time at which their bucket is due, in milliseconds on the monotonic clock.
-pub type ExpirySets = Vec<(u64, Vec<SessionId>)>;
+pub(crate) type ExpirySets = Vec<(u64, Vec<SessionId>)>;
 
 /// The sessions whose timeouts this server tracks.
 #[derive(Debug)]
@@ -154,7 +154,7 @@ pub struct SessionTracker {
 
 impl SessionTracker {
     /// Creates an empty tracker. `tick` is `tickTime`, which is the width of a bucket.
-    pub fn new(tick: Duration, now: Instant) -> SessionTracker {
+    pub(crate) fn new(tick: Duration, now: Instant) -> SessionTracker {
         let tick_ms = u64::try_from(tick.as_millis()).unwrap_or(u64::MAX).max(1);
         SessionTracker {
             tick_ms,
@@ -170,7 +170,7 @@ impl SessionTracker {
 
     /// Takes over the committed sessions when this server becomes the leader. Each session gets a full
     /// timeout from `now`, minus the time for which `silence` shows that it has already been silent.
-    pub fn inherit(&mut self, timeouts: Timeouts, silence: Option<SessionSilence>, now: Instant) {
+    pub(crate) fn inherit(&mut self, timeouts: Timeouts, silence: Option<SessionSilence>, now: Instant) {
         assert!(self.is_empty(), "sessions are inherited at the start of a role");
         self.sessions.reserve(timeouts.len());
         // All sessions go into a bucket that is due immediately. `expire` then moves them to their real
@@ -183,7 +183,7 @@ impl SessionTracker {
 
     /// Returns the `silence` that was passed to [`SessionTracker::inherit`], once all inherited sessions have
     /// been inserted. It can be large, so the caller frees it outside the tracker.
-    pub fn take_unused_silence(&mut self) -> Option<SessionSilence> {
+    pub(crate) fn take_unused_silence(&mut self) -> Option<SessionSilence> {
         let inherited = self.inherited.timeouts.is_empty().then(|| std::mem::take(&mut self.inherited))?;
         inherited.silence.map(|silence| *silence)
     }
@@ -213,12 +213,12 @@ impl SessionTracker {
 
     /// Starts tracking a session, with a full timeout from `now`. If the session is already tracked, it is
     /// touched instead.
-    pub fn track(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
+    pub(crate) fn track(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         self.track_or_touch(id, timeout_ms, false, now)
     }
 
     /// Like [`SessionTracker::track`], for a local session.
-    pub fn track_local(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
+    pub(crate) fn track_local(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Arc<Session> {
         self.locals.insert(id);
         self.track_or_touch(id, timeout_ms, true, now)
     }
@@ -234,7 +234,7 @@ impl SessionTracker {
 
     /// Tracks the session of a connection that stayed open through an election. The connection records
     /// activity on this particular `Session` object, so the object replaces the inherited entry.
-    pub fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
+    pub(crate) fn adopt(&mut self, session: &Arc<Session>, now: Instant) {
         session.touch(self.inherited_status(session.id).map_or(now, |status| status.heard));
         self.inherited.timeouts.remove(&session.id.0);
         if session.is_local() {
@@ -249,7 +249,7 @@ impl SessionTracker {
 
     /// Touches a session and sets its timeout, which may differ from the previous one. Returns `None` if the
     /// session is unknown, closing or expired.
-    pub fn renew(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
+    pub(crate) fn renew(&mut self, id: SessionId, timeout_ms: u32, now: Instant) -> Option<Arc<Session>> {
         self.insert_if_inherited(id);
         let session = self
             .sessions
@@ -281,7 +281,7 @@ impl SessionTracker {
     }
 
     /// On a leader, records a reply from a learner.
-    pub fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
+    pub(crate) fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
         self.reports.record(learner, report);
     }
 
@@ -296,7 +296,7 @@ impl SessionTracker {
     }
 
     /// Marks a session as closing. From now on, every check of the session fails.
-    pub fn set_closing(&mut self, id: SessionId) {
+    pub(crate) fn set_closing(&mut self, id: SessionId) {
         self.insert_if_inherited(id);
         if let Some(s) = self.sessions.get(&id) {
             s.closing.store(true, Ordering::Release);
@@ -305,14 +305,14 @@ impl SessionTracker {
 
     /// Stops tracking a session, because its close was committed or because another server now tracks its
     /// timeout.
-    pub fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
+    pub(crate) fn remove(&mut self, id: SessionId) -> Option<Arc<Session>> {
         self.insert_if_inherited(id);
         self.locals.remove(&id);
         self.sessions.remove(&id)
     }
 
     /// Called when the transaction that makes a session global is applied.
-    pub fn set_global(&mut self, id: SessionId) {
+    pub(crate) fn set_global(&mut self, id: SessionId) {
         self.locals.remove(&id);
         if let Some(session) = self.sessions.get(&id) {
             session.set_global();
@@ -320,22 +320,22 @@ impl SessionTracker {
     }
 
     /// Returns the number of local sessions.
-    pub fn local_count(&self) -> usize {
+    pub(crate) fn local_count(&self) -> usize {
         self.locals.len()
     }
 
     /// Returns the number of sessions, including the inherited ones.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.sessions.len() + self.inherited.timeouts.len()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Returns when [`SessionTracker::expire`] must be called next. This is when the next bucket is due, but
     /// at most one tick after the last call, so that a pause of the server can be detected.
-    pub fn next_check(&self) -> Instant {
+    pub(crate) fn next_check(&self) -> Instant {
         let tick = self.last_check.millis().saturating_add(self.tick_ms);
         let bucket = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
         Instant::from_millis(tick.min(bucket.max(self.last_check.millis())))
@@ -343,13 +343,13 @@ impl SessionTracker {
 
     /// Returns when [`SessionTracker::expire`] was last called. The server is known to have been running at
     /// that time.
-    pub fn last_check(&self) -> Instant {
+    pub(crate) fn last_check(&self) -> Instant {
         self.last_check
     }
 
     /// Returns one tick after the last call of [`SessionTracker::expire`]. Even a caller that cannot close
     /// any sessions must call it again by then, or the delay may be mistaken for a pause.
-    pub fn next_tick(&self) -> Instant {
+    pub(crate) fn next_tick(&self) -> Instant {
         Instant::from_millis(self.last_check.millis().saturating_add(self.tick_ms))
     }
 
@@ -359,7 +359,7 @@ impl SessionTracker {
     ///
     /// If this call is more than a tick late, the server itself must have been paused, and could not receive
     /// anything from its clients. No session expires in that case, and every timeout starts again from `now`.
-    pub fn expire(&mut self, now: Instant, limit: usize) -> Vec<SessionId> {
+    pub(crate) fn expire(&mut self, now: Instant, limit: usize) -> Vec<SessionId> {
         // If the previous call left due entries behind because of `limit`, the next call was due immediately.
         // That must not make this call look late, so the delay is measured from the regular tick instead.
         let first = self.buckets.keys().next().copied().unwrap_or(u64::MAX);
@@ -431,7 +431,7 @@ impl SessionTracker {
 
     /// Returns the buckets as the `dump` command shows them. Each session is listed under its current
     /// deadline.
-    pub fn expiry_sets(&self) -> ExpirySets {
+    pub(crate) fn expiry_sets(&self) -> ExpirySets {
         let mut sets: BTreeMap<u64, Vec<SessionId>> = BTreeMap::new();
         let entered = self.sessions.values().map(|session| (session.id, self.status(session)));
         let inherited = self.inherited.timeouts.keys().copied().map(SessionId);

@@ -23,12 +23,12 @@ const REPLACED: &str = "log.";
 const DAMAGED: &str = "damaged.";
 
 /// Returns the directory that holds the copies.
-pub fn directory(dirs: &Dirs) -> PathBuf {
+pub(crate) fn directory(dirs: &Dirs) -> PathBuf {
     dirs.oxkeeper().join("cut")
 }
 
 /// Returns the number of `damaged.<zxid>` files, or 0 if the directory cannot be listed.
-pub fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
+pub(crate) fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
     list(disk, &directory(dirs), DAMAGED).map_or(0, |files| files.len())
 }
 

@@ -38,13 +38,13 @@ impl<D: Disk> Epochs<D> {
     ///
     /// The member's real epochs are unknown. This function does not access the disk, and the epochs must not
     /// be changed until [`Epochs::recreate`] has been called.
-    pub fn unknown(disk: &D, dirs: &Dirs, evidence: &Synced) -> Epochs<D> {
+    pub(crate) fn unknown(disk: &D, dirs: &Dirs, evidence: &Synced) -> Epochs<D> {
         let files = EpochFiles { disk: disk.clone(), dirs: dirs.clone() };
         Epochs { files, current: Durable::new(0, evidence), accepted: Durable::new(0, evidence) }
     }
 
     /// Creates new epoch files with epoch 0. Call this after the damaged files have been set aside.
-    pub fn recreate(&mut self) -> Result<()> {
+    pub(crate) fn recreate(&mut self) -> Result<()> {
         *self = Epochs::load(&self.files.disk, &self.files.dirs, Zxid::ZERO)?;
         Ok(())
     }
@@ -116,7 +116,7 @@ impl<D: Disk> Epochs<D> {
     }
 
     /// Returns the current and the accepted epoch, in that order, with proof that they are durable.
-    pub fn durable(&self) -> (Durable<u32>, Durable<u32>) {
+    pub(crate) fn durable(&self) -> (Durable<u32>, Durable<u32>) {
         (self.current, self.accepted)
     }
 

@@ -56,11 +56,11 @@ pub struct StorageError {
 }
 
 /// The result of a storage operation.
-pub type Result<T> = std::result::Result<T, StorageError>;
+pub(crate) type Result<T> = std::result::Result<T, StorageError>;
 
 impl StorageError {
     /// Wraps an I/O error. `doing` starts the message, for example "cannot read".
-    pub fn io(doing: &str, path: &Path, e: &io::Error) -> StorageError {
+    pub(crate) fn io(doing: &str, path: &Path, e: &io::Error) -> StorageError {
         let text = e.to_string();
         // Some I/O errors already contain the path. Do not print it twice.
         let named = text.contains(&*path.to_string_lossy());
@@ -87,7 +87,12 @@ impl StorageError {
     }
 
     /// Creates an error for corrupt or missing data at `offset` in `file`.
-    pub fn damage(file: &Path, offset: u64, zxid: Option<Zxid>, what: impl Into<String>) -> StorageError {
+    pub(crate) fn damage(
+        file: &Path,
+        offset: u64,
+        zxid: Option<Zxid>,
+        what: impl Into<String>,
+    ) -> StorageError {
         StorageError {
             kind: StorageErrorKind::Damage,
             message: what.into(),
@@ -97,7 +102,7 @@ impl StorageError {
     }
 
     /// Creates an error for a data directory that cannot be used.
-    pub fn directory(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
+    pub(crate) fn directory(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
         StorageError {
             kind: StorageErrorKind::Directory,
             message: what.into(),
@@ -107,12 +112,12 @@ impl StorageError {
     }
 
     /// Creates an error for epoch files that contradict the log or each other.
-    pub fn epochs(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
+    pub(crate) fn epochs(what: impl Into<String>, cure: impl Into<String>) -> StorageError {
         StorageError { kind: StorageErrorKind::Epochs, ..StorageError::directory(what, cure) }
     }
 
     /// Creates an error for a request that needs history that this server does not have.
-    pub fn unavailable(what: impl Into<String>) -> StorageError {
+    pub(crate) fn unavailable(what: impl Into<String>) -> StorageError {
         let cure = "synchronize from a snapshot of the leader".into();
         StorageError {
             kind: StorageErrorKind::Unavailable,
@@ -129,7 +134,7 @@ impl StorageError {
     }
 
     /// Appends a file offset to the message.
-    pub fn at_offset(mut self, offset: u64) -> StorageError {
+    pub(crate) fn at_offset(mut self, offset: u64) -> StorageError {
         use std::fmt::Write;
         let _ = write!(self.message, " (at offset {offset})");
         self
@@ -139,19 +144,19 @@ impl StorageError {
     ///
     /// This is needed after a failed sync: the kernel may have dropped the unwritten data, so a retry could
     /// succeed without making that data durable.
-    pub fn into_fatal(mut self) -> StorageError {
+    pub(crate) fn into_fatal(mut self) -> StorageError {
         self.kind = StorageErrorKind::Failed;
         self
     }
 
     /// Replaces the default remedy.
-    pub fn with_remedy(mut self, cure: impl Into<String>) -> StorageError {
+    pub(crate) fn with_remedy(mut self, cure: impl Into<String>) -> StorageError {
         self.remedy = cure.into();
         self
     }
 
     /// Returns where the fault lies, which determines the prefix of the message.
-    pub fn culprit(&self) -> Culprit {
+    pub(crate) fn culprit(&self) -> Culprit {
         match self.kind {
             StorageErrorKind::Full | StorageErrorKind::Failed | StorageErrorKind::Damage => Culprit::Disk,
             StorageErrorKind::Directory | StorageErrorKind::Epochs => Culprit::Config,
@@ -161,7 +166,7 @@ impl StorageError {
     }
 
     /// Returns the exit code for a server that fails to start with this error.
-    pub fn exit_code(&self) -> ExitCode {
+    pub(crate) fn exit_code(&self) -> ExitCode {
         match self.kind {
             StorageErrorKind::Directory | StorageErrorKind::Epochs => ExitCode::DataDir,
             _ => ExitCode::Unexpected,
@@ -169,7 +174,7 @@ impl StorageError {
     }
 
     /// Returns whether the files are damaged or inconsistent while the disk itself works.
-    pub fn is_damage(&self) -> bool {
+    pub(crate) fn is_damage(&self) -> bool {
         matches!(self.kind, StorageErrorKind::Damage | StorageErrorKind::Epochs)
     }
 

@@ -16,7 +16,7 @@ const TEXT: &str = "The transaction logs that follow these snapshots are in data
     takes an empty dataLogDir for a lost disk.\n";
 
 /// Returns the path of the witness file.
-pub fn path(dirs: &Dirs) -> PathBuf {
+pub(crate) fn path(dirs: &Dirs) -> PathBuf {
     dirs.snap().join("oxkeeper.has-log-dir")
 }
 

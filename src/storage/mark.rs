@@ -48,7 +48,7 @@ pub struct SegmentMark {
 
 /// The result of comparing a mark with its segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum MarkVerdict {
+pub(crate) enum MarkVerdict {
     /// The segment contains all the data that the mark covers.
     Intact,
     /// Another server has truncated the file at a record boundary or recreated it, so the mark no longer
@@ -60,7 +60,7 @@ pub enum MarkVerdict {
 
 /// The result of reading a segment to its end, for comparison with its mark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SegmentScan {
+pub(crate) struct SegmentScan {
     /// Length of the file, including preallocated space.
     pub len: u64,
     /// Offset of the end of the last valid record.
@@ -76,7 +76,7 @@ pub struct SegmentScan {
 
 impl SegmentMark {
     /// Compares this mark with the contents of its segment.
-    pub fn check(&self, r: &SegmentScan) -> MarkVerdict {
+    pub(crate) fn check(&self, r: &SegmentScan) -> MarkVerdict {
         // The segment was written without syncs, so the mark guarantees nothing.
         if self.size == 0 {
             return MarkVerdict::Intact;
@@ -121,13 +121,13 @@ pub struct MarkSet {
 
 impl MarkSet {
     /// Returns the mark of the segment whose file name contains the zxid `name`.
-    pub fn get(&self, name: Zxid) -> Option<&SegmentMark> {
+    pub(crate) fn get(&self, name: Zxid) -> Option<&SegmentMark> {
         self.segments.iter().find(|s| s.name == name)
     }
 
     /// Adds or replaces the mark of a segment. The oldest marks are dropped if there are more than
     /// `MARK_SEGMENTS`.
-    pub fn put(&mut self, mark: SegmentMark) {
+    pub(crate) fn put(&mut self, mark: SegmentMark) {
         match self.segments.iter_mut().find(|s| s.name == mark.name) {
             Some(s) => *s = mark,
             None => self.segments.push(mark),
@@ -233,18 +233,18 @@ impl<D: Disk> MarkFiles<D> {
     }
 
     /// Returns the in-memory marks, including changes that have not been written yet.
-    pub fn set(&self) -> &MarkSet {
+    pub(crate) fn set(&self) -> &MarkSet {
         &self.set
     }
 
     /// Changes the marks in memory. Call [`MarkFiles::write`] to store them.
-    pub fn change(&mut self, edit: impl FnOnce(&mut MarkSet)) {
+    pub(crate) fn change(&mut self, edit: impl FnOnce(&mut MarkSet)) {
         edit(&mut self.set);
         self.dirty = true;
     }
 
     /// Writes the marks over the older of the two copies. If `sync` is set, that copy is durable on return.
-    pub fn write(&mut self, sync: bool) -> Result<()> {
+    pub(crate) fn write(&mut self, sync: bool) -> Result<()> {
         self.set.number += 1;
         let turn = usize::from(self.set.number % 2 == 1);
         let path = self.path(turn);
@@ -263,7 +263,7 @@ impl<D: Disk> MarkFiles<D> {
     }
 
     /// Writes the marks if they have changed, without a sync.
-    pub fn refresh(&mut self) -> Result<()> {
+    pub(crate) fn refresh(&mut self) -> Result<()> {
         if self.dirty { self.write(false) } else { Ok(()) }
     }
 

@@ -20,34 +20,36 @@
 //!   writes. The exception is a write that failed because the disk was full, which may be retried.
 
 mod committed;
-pub mod cut;
-pub mod epoch;
-pub mod error;
-pub mod install;
+pub(crate) mod cut;
+pub(crate) mod epoch;
+pub(crate) mod error;
+pub(crate) mod install;
 pub mod log;
-pub mod log_witness;
+pub(crate) mod log_witness;
 pub mod mark;
 pub mod names;
 mod preserve;
-pub mod purge;
+pub(crate) mod purge;
 pub mod recover;
-pub mod set_aside;
+pub(crate) mod set_aside;
 pub mod snapshot;
 pub mod space;
 mod store;
 mod truncate;
-pub mod verify;
+pub(crate) mod verify;
 
 #[cfg(test)]
 mod tests;
 
 pub use epoch::Epochs;
-pub use error::{DamageLocation, Notice, Result, StorageError, StorageErrorKind};
+pub(crate) use error::{Notice, Result};
+pub use error::{StorageError, StorageErrorKind};
 pub use install::SnapshotTrailers;
-pub use log::iter::LogReader;
-pub use log::write::{Appended, LogEntry, LogRules};
+pub(crate) use log::iter::LogReader;
+pub use log::write::LogRules;
 pub use names::{Dirs, SnapshotFile};
 pub use recover::{DatabaseLoader, EmptySnapshot, RecoveredStorage, StorageRules, recover};
 pub use snapshot::{SnapshotInfo, SnapshotVisitor, SnapshotWriter, ZxidDigest};
-pub use space::{DiskHealth, SpaceThresholds};
+pub(crate) use space::DiskHealth;
+pub use space::SpaceThresholds;
 pub use store::{Database, Storage};

@@ -58,18 +58,18 @@ impl Dirs {
     }
 
     /// Returns whether `dataDir` and `dataLogDir` are different paths.
-    pub fn are_separate(&self) -> bool {
+    pub(crate) fn are_separate(&self) -> bool {
         self.data != self.data_log
     }
 }
 
 /// Returns the file name of a log segment: `log.<hex zxid>`.
-pub fn log_name(first: Zxid) -> String {
+pub(crate) fn log_name(first: Zxid) -> String {
     format!("log.{:x}", first.0)
 }
 
 /// Returns the file name of a snapshot: `snapshot.<hex zxid>[.gz|.snappy]`.
-pub fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
+pub(crate) fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
     let extension = match compression {
         Compression::None => "",
         Compression::Gzip => ".gz",
@@ -79,7 +79,7 @@ pub fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
 }
 
 /// File name prefix of a file that Oxkeeper is still writing. Recovery removes such files.
-pub const TEMP_PREFIX: &str = "tmp.oxkeeper.";
+pub(crate) const TEMP_PREFIX: &str = "tmp.oxkeeper.";
 
 /// Parses the zxid from the file name of a log segment. Returns `None` for any other name.
 pub fn log_zxid(name: &str) -> Option<Zxid> {
@@ -88,7 +88,7 @@ pub fn log_zxid(name: &str) -> Option<Zxid> {
 
 /// Parses the zxid and the compression method from the file name of a snapshot. Returns `None` for any other
 /// name, including those of ZooKeeper's unfinished snapshots (`.tmp`).
-pub fn snapshot_zxid(name: &str) -> Option<(Zxid, Compression)> {
+pub(crate) fn snapshot_zxid(name: &str) -> Option<(Zxid, Compression)> {
     let rest = name.strip_prefix("snapshot.")?;
     let (digits, compression) = match rest.split_once('.') {
         None => (rest, Compression::None),
@@ -152,13 +152,13 @@ pub fn logs<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<SegmentFile>> {
 /// Returns the segments that may contain transactions after `zxid` (`FileTxnLog.getLogFiles`).
 ///
 /// These are the newest segment that starts at or before `zxid`, and all later ones.
-pub fn logs_after(logs: &[SegmentFile], zxid: Zxid) -> &[SegmentFile] {
+pub(crate) fn logs_after(logs: &[SegmentFile], zxid: Zxid) -> &[SegmentFile] {
     let older = logs.iter().take_while(|l| l.first <= zxid).count();
     logs.get(older.saturating_sub(1)..).unwrap_or(&[])
 }
 
 /// Lists the names of the files in `dir`, without subdirectories.
-pub fn file_names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
+pub(crate) fn file_names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>> {
     let entries = disk.list(dir).map_err(|e| StorageError::io("cannot list", dir, &e))?;
     Ok(entries.into_iter().filter(|e| !e.is_dir).map(|e| e.name).collect())
 }

@@ -13,18 +13,18 @@ use crate::disk::Disk;
 use std::path::PathBuf;
 
 /// The minimum number of snapshots to keep, as in ZooKeeper.
-pub const MIN_KEPT: usize = 3;
+pub(crate) const MIN_KEPT: usize = 3;
 
 /// Files that are no longer needed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Outdated {
+pub(crate) struct Outdated {
     pub snapshots: Vec<PathBuf>,
     pub logs: Vec<PathBuf>,
 }
 
 /// Lists the files that can be removed if the newest `keep` valid snapshots are kept. Does not change
 /// anything.
-pub fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated> {
+pub(crate) fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated> {
     let kept = find_valid(disk, &dirs.snap(), keep.max(MIN_KEPT))?;
     let Some(oldest) = kept.last() else { return Ok(Outdated::default()) };
     let logs = names::logs(disk, &dirs.log())?;
@@ -41,12 +41,12 @@ pub fn outdated<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Outdated>
 }
 
 /// Removes all files that the newest `keep` valid snapshots make obsolete. Returns a notice for each file.
-pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Vec<Notice>> {
+pub(crate) fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Result<Vec<Notice>> {
     remove_all(disk, dirs, outdated(disk, dirs, keep)?)
 }
 
 /// Removes the files that [`outdated`] listed. Returns a notice for each file.
-pub fn remove_all<D: Disk>(disk: &D, dirs: &Dirs, old: Outdated) -> Result<Vec<Notice>> {
+pub(crate) fn remove_all<D: Disk>(disk: &D, dirs: &Dirs, old: Outdated) -> Result<Vec<Notice>> {
     // The snapshots are removed, and their directory synced, before any log is removed. Otherwise a crash
     // could leave an old snapshot that looks usable although the logs that follow it are gone.
     let mut removed = remove(disk, &dirs.snap(), old.snapshots)?;

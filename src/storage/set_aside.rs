@@ -21,7 +21,7 @@ use crate::limits::MARK_FILE_BYTES;
 use std::path::{Path, PathBuf};
 
 /// The maximum number of sets. A member that has been damaged this often needs a new disk.
-pub const KEPT: u32 = 3;
+pub(crate) const KEPT: u32 = 3;
 
 pub(super) const MARKER: &str = "relearn";
 const REASON: &str = "reason.txt";
@@ -124,7 +124,7 @@ fn move_files<D: Disk>(disk: &D, from: &Path, to: &Path, which: impl Fn(&str) ->
 }
 
 /// Returns the number of sets that exist.
-pub fn count<D: Disk>(disk: &D, dirs: &Dirs) -> u32 {
+pub(crate) fn count<D: Disk>(disk: &D, dirs: &Dirs) -> u32 {
     let there = |set: &u32| set_directories(dirs, *set).iter().any(|f| disk.exists(f).unwrap_or(true));
     (1..=KEPT).filter(there).count() as u32
 }

@@ -63,12 +63,12 @@ impl<D: Disk> SpaceMonitor<D> {
     }
 
     /// Returns whether writes that would grow the database should be refused.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.full
     }
 
     /// Returns whether the log itself has run out of space.
-    pub fn is_exhausted(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.exhausted
     }
 
@@ -76,7 +76,7 @@ impl<D: Disk> SpaceMonitor<D> {
     ///
     /// If either query fails, the state is left unchanged. A file system that does not report its size is
     /// assumed to have space until a write to it fails.
-    pub fn check(&mut self) {
+    pub(crate) fn check(&mut self) {
         let log = self.disk.space(&self.dirs.log());
         let snap = self.disk.space(&self.dirs.snap());
         let (Ok(log), Ok(snap)) = (log, snap) else { return };
@@ -105,14 +105,14 @@ impl<D: Disk> SpaceMonitor<D> {
 
     /// Returns whether the log's file system would still have `good_from` bytes free after `bytes` more were
     /// allocated. Returns `true` if its size is unknown.
-    pub fn has_room_for(&self, bytes: u64) -> bool {
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
         let free = self.disk.space(&self.dirs.log()).ok().flatten().map_or(u64::MAX, |s| s.free);
         free >= bytes.saturating_add(self.thresholds.good_from)
     }
 
     /// Records that the log has run out of space, and removes the reserve file. Returns whether a reserve
     /// file was removed.
-    pub fn release_reserve(&mut self) -> bool {
+    pub(crate) fn release_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
         let had = self.reserve && self.disk.remove(&self.path()).is_ok();
         self.reserve = false;

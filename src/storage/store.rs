@@ -97,7 +97,7 @@ impl<D: Disk> Storage<D> {
     ///
     /// Returns `reason` with a different remedy if the maximum number of sets of damaged files has been
     /// reached.
-    pub fn with_damaged_files(
+    pub(crate) fn with_damaged_files(
         disk: &D,
         dirs: &Dirs,
         rules: &StorageRules,
@@ -121,16 +121,11 @@ impl<D: Disk> Storage<D> {
         Ok((Storage { damaged: Some(DamagedFiles { set, moved: false, reason }), ..storage }, evidence))
     }
 
-    /// Returns the error that describes the damaged files, as long as they have not been set aside.
-    pub fn damage(&self) -> Option<&StorageError> {
-        self.damaged.as_ref().map(|damaged| &damaged.reason)
-    }
-
     /// Moves the damaged files aside, then calls `begin` to create the first new files. Does nothing if there
     /// is no damage.
     ///
     /// The call may be repeated if it fails because the disk is full.
-    pub fn set_aside(&mut self, begin: impl FnOnce() -> Result<()>) -> Result<()> {
+    pub(crate) fn set_aside(&mut self, begin: impl FnOnce() -> Result<()>) -> Result<()> {
         if let Some(damaged) = &mut self.damaged {
             // A retry must not move files again, because `begin` may already have created new ones.
             if !damaged.moved {
@@ -154,20 +149,13 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Returns the file size of the live segment including preallocated space, or 0 if no segment is open.
-    pub fn live_file_size(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn live_file_size(&self) -> u64 {
         self.log.live_file_size()
     }
 
-    pub fn dirs(&self) -> &Dirs {
-        &self.dirs
-    }
-
-    pub fn rules(&self) -> &StorageRules {
-        &self.rules
-    }
-
     /// Returns the state of the disk.
-    pub fn health(&self) -> DiskHealth {
+    pub(crate) fn health(&self) -> DiskHealth {
         match (&self.fatal_error, self.space.is_full()) {
             (Some(_), _) => DiskHealth::Failed,
             (None, true) => DiskHealth::Full,
@@ -177,32 +165,32 @@ impl<D: Disk> Storage<D> {
 
     /// Returns whether the log has space for more records. This can be true even while the disk counts as
     /// full and the database may not grow.
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         !self.space.is_exhausted()
     }
 
     /// Atomically writes `text` to the file `name` in the `oxkeeper` directory and returns its path.
     ///
     /// A failure is not fatal, because no acknowledgement depends on the file.
-    pub fn write_text_file(&self, name: &str, text: &str) -> Result<PathBuf> {
+    pub(crate) fn write_text_file(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.dirs.oxkeeper().join(name);
         let kept = self.disk.replace(&path, text.as_bytes());
         kept.map(|_| path.clone()).map_err(|e| StorageError::io("cannot write", &path, &e))
     }
 
     /// Copies the history to `before-promotion-<generation>`, unless that copy exists, and returns its path.
-    pub fn preserve_before_promotion(&self, generation: Generation) -> Result<PathBuf> {
+    pub(crate) fn preserve_before_promotion(&self, generation: Generation) -> Result<PathBuf> {
         preserve::before_promotion(&self.disk, &self.dirs, generation).map_err(StorageError::into_fatal)
     }
 
     /// Copies the history, which ends at `last`, to `before-resync-<last>`, unless that copy exists, and
     /// returns its path.
-    pub fn preserve_before_resync(&self, last: Zxid) -> Result<PathBuf> {
+    pub(crate) fn preserve_before_resync(&self, last: Zxid) -> Result<PathBuf> {
         preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::into_fatal)
     }
 
     /// Saves a copy of transactions that are about to be removed from the log. A failure is not fatal.
-    pub fn save_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
+    pub(crate) fn save_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
         cut::save_replaced(&self.disk, &self.dirs, entries)
     }
 
@@ -217,7 +205,7 @@ impl<D: Disk> Storage<D> {
     /// A steady trickle of small writes never leaves the log idle, yet takes long to reach the byte count
     /// that triggers an update of the marks. Without this call the marks would lag by many records, and
     /// damage to one of those would look like an interrupted write.
-    pub fn refresh(&mut self, committed: Option<Zxid>) -> Result<()> {
+    pub(crate) fn refresh(&mut self, committed: Option<Zxid>) -> Result<()> {
         if self.damaged.is_some() {
             return Ok(());
         }
@@ -234,7 +222,7 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Returns the fatal error, if one has occurred.
-    pub fn failure(&self) -> Option<&StorageError> {
+    pub(crate) fn failure(&self) -> Option<&StorageError> {
         self.fatal_error.as_ref()
     }
 
@@ -284,7 +272,7 @@ impl<D: Disk> Storage<D> {
     /// the file so that recovery cannot find them.
     ///
     /// The call may be repeated if it also fails for lack of space.
-    pub fn discard_partial_write(&mut self) -> Result<()> {
+    pub(crate) fn discard_partial_write(&mut self) -> Result<()> {
         self.guarded(|s| s.log.discard_partial_write())
     }
 
@@ -320,24 +308,25 @@ impl<D: Disk> Storage<D> {
 
     /// Returns a reader that can be used on any thread while this storage appends. It shares this storage's
     /// log index.
-    pub fn reader(&self) -> LogReader<D> {
+    pub(crate) fn reader(&self) -> LogReader<D> {
         LogReader { disk: self.disk.clone(), dirs: self.dirs.clone(), index: self.index.clone() }
     }
 
     /// Returns the durable marks of the log segments.
-    pub fn marks(&self) -> &[SegmentMark] {
+    pub(crate) fn marks(&self) -> &[SegmentMark] {
         &self.log.marks_set().segments
     }
 
     /// Locates `zxid` in the logs. The leader uses this to decide how to synchronize a learner whose history
     /// ends at `zxid`.
-    pub fn position(&self, zxid: Zxid) -> Result<LogPosition> {
+    #[cfg(test)]
+    pub(crate) fn position(&self, zxid: Zxid) -> Result<LogPosition> {
         self.reader().position(self.marks(), zxid, self.last())
     }
 
     /// Loads the database into `loader` again after a truncation. This reads the files as recovery does, but
     /// does not change them.
-    pub fn reload<L: DatabaseLoader>(&mut self, loader: &mut L) -> Result<Examined> {
+    pub(crate) fn reload<L: DatabaseLoader>(&mut self, loader: &mut L) -> Result<Examined> {
         self.guarded(|s| examine_and_index(&s.disk, &s.dirs, &s.rules, loader, &s.index))
     }
 
@@ -381,7 +370,7 @@ impl<D: Disk> Storage<D> {
     ///
     /// Call this after adopting a leader's epoch. The member then holds that leader's history, so it no
     /// longer matters whether recovery cut acknowledged transactions off the old log.
-    pub fn clear_doubtful(&mut self) -> Result<()> {
+    pub(crate) fn clear_doubtful(&mut self) -> Result<()> {
         if !self.log.marks_set().doubtful {
             return Ok(());
         }

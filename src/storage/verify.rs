@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// The result of verifying one file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum FileCondition {
+pub(crate) enum FileCondition {
     /// The file is intact.
     Intact,
     /// A write to the file was interrupted, which recovery tolerates. The string describes what was found.
@@ -28,7 +28,7 @@ pub enum FileCondition {
 
 /// The result of verifying a log segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LogReport {
+pub(crate) struct LogReport {
     /// Number of valid transactions before the first problem.
     pub transactions: u64,
     /// Zxid of the first valid transaction.
@@ -48,7 +48,7 @@ pub struct LogReport {
 
 /// The result of verifying a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SnapshotReport {
+pub(crate) struct SnapshotReport {
     /// A summary of the snapshot, if it is intact.
     pub info: Option<SnapshotInfo>,
     pub finding: FileCondition,
@@ -59,7 +59,7 @@ pub struct SnapshotReport {
 /// `snapshots` holds the zxids of the intact snapshots. A gap in the log is not damage if one of them covers
 /// it: a ZooKeeper learner that receives a snapshot from its leader keeps appending to the segment that it
 /// already had open.
-pub fn verify_log<D: Disk>(
+pub(crate) fn verify_log<D: Disk>(
     disk: &D,
     path: &Path,
     snapshots: &[Zxid],
@@ -139,7 +139,7 @@ fn classify_end<F: crate::disk::DiskFile>(
 }
 
 /// Verifies a snapshot. `visitor` may build a tree from the nodes to check that they are consistent.
-pub fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
+pub(crate) fn verify_snapshot<D: Disk, V: SnapshotVisitor>(
     disk: &D,
     snapshot: &SnapshotFile,
     visitor: &mut V,

@@ -37,7 +37,7 @@ const STRING_TAGS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 
 /// An X.509 extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Extension<'a> {
+pub(crate) struct Extension<'a> {
     /// The extension's OID, without tag and length.
     pub id: &'a [u8],
     /// The value of the `critical` flag, if the flag is present. It is a slice of the certificate so that its
@@ -123,7 +123,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Iterates over the extensions, stopping at the first malformed one.
-    pub fn extensions(&self) -> impl Iterator<Item = Extension<'a>> + use<'a> {
+    pub(crate) fn extensions(&self) -> impl Iterator<Item = Extension<'a>> + use<'a> {
         let mut list = self.extensions;
         std::iter::from_fn(move || {
             let mut extension = list.expect(SEQUENCE).ok()?.children();
@@ -134,7 +134,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns whether the `basicConstraints` extension marks this as a CA certificate.
-    pub fn is_ca(&self) -> bool {
+    pub(crate) fn is_ca(&self) -> bool {
         let constraints = self.extensions().find(|extension| extension.id == BASIC_CONSTRAINTS);
         let read = |constraints: Extension<'_>| {
             Der(constraints.value)
@@ -148,7 +148,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns whether the certificate restricts the names for which its subject may issue certificates.
-    pub fn has_name_constraints(&self) -> bool {
+    pub(crate) fn has_name_constraints(&self) -> bool {
         self.extensions().any(|extension| extension.id == NAME_CONSTRAINTS)
     }
 
@@ -159,7 +159,7 @@ impl<'a> Certificate<'a> {
     ///
     /// Returns [`Malformed`] if the alternative names cannot be parsed. The common name is not used in that
     /// case.
-    pub fn hosts(&self) -> Result<Vec<String>, Malformed> {
+    pub(crate) fn hosts(&self) -> Result<Vec<String>, Malformed> {
         let mut hosts = Vec::new();
         if let Some(names) = self.extensions().find(|extension| extension.id == ALTERNATIVE_NAMES) {
             let mut names = Der(names.value).expect(SEQUENCE)?.children();
@@ -181,7 +181,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns the last, and therefore most specific, common name in the subject, if it is a valid string.
-    pub fn common_name(&self) -> Option<&'a str> {
+    pub(crate) fn common_name(&self) -> Option<&'a str> {
         let mut names = Der(self.subject);
         let mut found = None;
         while let Ok(relative) = names.expect(SET) {
@@ -200,7 +200,7 @@ impl<'a> Certificate<'a> {
 
     /// Returns a name for the certificate in messages: its subject, or its serial number if the subject
     /// cannot be formatted.
-    pub fn display_name(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         self.name().unwrap_or_else(|_| format!("serial number {}", self.serial_text()))
     }
 
@@ -214,7 +214,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns whether the subject and the issuer are the same name. The signature is not checked.
-    pub fn is_self_issued(&self) -> bool {
+    pub(crate) fn is_self_issued(&self) -> bool {
         self.subject == self.issuer
     }
 

@@ -32,7 +32,7 @@ use crate::config::settings::TlsSide;
 use crate::limits::TLS_HANDSHAKE_MS;
 
 /// A TLS connector whose key and trust stores can be reloaded.
-pub struct ClientTls {
+pub(crate) struct ClientTls {
     side: TlsSide,
     role: TlsRole,
     current: ArcSwap<ClientConfig>,
@@ -52,7 +52,7 @@ impl ClientTls {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub fn new(side: &TlsSide, role: &TlsRole) -> Result<(ClientTls, Vec<String>), TlsError> {
+    pub(crate) fn new(side: &TlsSide, role: &TlsRole) -> Result<(ClientTls, Vec<String>), TlsError> {
         // Record the state of the files before reading them, so that the next poll notices a change made
         // while they are being read.
         let looked = FileStamps::read(&files(side));
@@ -64,7 +64,7 @@ impl ClientTls {
     }
 
     /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub fn poll(&self) -> ReloadOutcome {
+    pub(crate) fn poll(&self) -> ReloadOutcome {
         let look = FileStamps::read(&files(&self.side));
         // The new state is stored even if the reload fails, so that a broken file is reported only once.
         if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
@@ -87,7 +87,7 @@ impl ClientTls {
     /// # Errors
     ///
     /// Returns an error if the handshake fails or times out, including when either end rejects the other.
-    pub async fn connect<S>(&self, stream: S, host: &str) -> Result<TlsStream<S>, AuthRefusal>
+    pub(crate) async fn connect<S>(&self, stream: S, host: &str) -> Result<TlsStream<S>, AuthRefusal>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {

@@ -18,7 +18,7 @@ use crate::limits::{TLS_CRL_BYTES, TLS_CRLS};
 ///
 /// Returns an error if a file cannot be read, is too large or contains no list, or if there are too many
 /// lists.
-pub fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
+pub(crate) fn load(files: &[PathBuf]) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
     let mut lists = Vec::new();
     for file in files {
         let bytes = read_bounded(file, TLS_CRL_BYTES)?;

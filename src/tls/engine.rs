@@ -20,7 +20,7 @@ use crate::config::tls_names;
 
 /// The crypto provider and protocol versions for one group of TLS settings.
 #[derive(Debug, Clone)]
-pub struct Engine {
+pub(crate) struct Engine {
     /// The provider, restricted to the configured cipher suites.
     pub provider: Arc<CryptoProvider>,
     /// The enabled protocol versions.
@@ -35,7 +35,7 @@ impl Engine {
     ///
     /// Returns an error if no supported combination of version and suite remains, or if the FIPS build would
     /// use an uncertified algorithm.
-    pub fn of(side: &TlsSide, prefix: &str) -> Result<Engine, TlsError> {
+    pub(crate) fn of(side: &TlsSide, prefix: &str) -> Result<Engine, TlsError> {
         let mut provider = aws_lc_rs::default_provider();
         let asked: Vec<&str> = side.ciphersuites.iter().map(|s| s.trim()).filter(|s| !s.is_empty()).collect();
         if !asked.is_empty() {
@@ -69,11 +69,6 @@ impl Engine {
             return Err(TlsError::config(what, "list only AES-GCM suites, or remove the setting"));
         }
         Ok(Engine { provider: Arc::new(provider), versions })
-    }
-
-    /// Returns whether all algorithms in this engine are certified under FIPS 140-3.
-    pub fn is_fips(&self) -> bool {
-        self.provider.fips()
     }
 }
 

@@ -20,12 +20,12 @@ pub struct TlsError {
 
 impl TlsError {
     /// Creates an error caused by a setting.
-    pub fn config(what: impl Into<String>, cure: impl Into<String>) -> TlsError {
+    pub(crate) fn config(what: impl Into<String>, cure: impl Into<String>) -> TlsError {
         TlsError { file: None, problem: what.into(), remedy: cure.into() }
     }
 
     /// Creates an error caused by a file.
-    pub fn file(file: &Path, what: impl Into<String>, cure: impl Into<String>) -> TlsError {
+    pub(crate) fn file(file: &Path, what: impl Into<String>, cure: impl Into<String>) -> TlsError {
         TlsError { file: Some(file.to_owned()), problem: what.into(), remedy: cure.into() }
     }
 }

@@ -23,7 +23,7 @@ use crate::auth::sasl::AuthRefusal;
 
 /// The hosts for which the certificate of a connecting peer must be valid.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum AllowedHosts {
+pub(crate) enum AllowedHosts {
     /// The host is not checked.
     #[default]
     Any,
@@ -43,7 +43,7 @@ impl AllowedHosts {
     /// # Errors
     ///
     /// Returns a refusal with [`Reason::TlsHost`] if no allowed host matches.
-    pub fn check(
+    pub(crate) fn check(
         &self,
         chain: &[CertificateDer<'_>],
         from: IpAddr,
@@ -74,7 +74,7 @@ impl AllowedHosts {
 }
 
 /// Formats the hosts of a certificate as a comma-separated list, for use in messages.
-pub fn describe_hosts(certificate: &CertificateDer<'_>) -> String {
+pub(crate) fn describe_hosts(certificate: &CertificateDer<'_>) -> String {
     let hosts = Certificate::read(certificate).and_then(|certificate| certificate.hosts());
     match hosts {
         Ok(hosts) if !hosts.is_empty() => hosts.join(", "),
@@ -87,7 +87,7 @@ pub fn describe_hosts(certificate: &CertificateDer<'_>) -> String {
 /// # Errors
 ///
 /// Returns an error for the first entry that is neither a DNS name nor an IP address.
-pub fn parse_server_names(names: &[String], key: &str) -> Result<Vec<ServerName<'static>>, TlsError> {
+pub(crate) fn parse_server_names(names: &[String], key: &str) -> Result<Vec<ServerName<'static>>, TlsError> {
     let name = |text: &String| {
         server_name(text).ok_or_else(|| {
             let what = format!("{key}: {} is neither a DNS name nor an IP address", text.escape_debug());
@@ -98,7 +98,7 @@ pub fn parse_server_names(names: &[String], key: &str) -> Result<Vec<ServerName<
 }
 
 /// Parses a DNS name or an IP address. An IPv6 address may be enclosed in brackets.
-pub fn server_name(host: &str) -> Option<ServerName<'static>> {
+pub(crate) fn server_name(host: &str) -> Option<ServerName<'static>> {
     let host = host.trim();
     let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     ServerName::try_from(bare.to_owned()).ok()
@@ -106,7 +106,11 @@ pub fn server_name(host: &str) -> Option<ServerName<'static>> {
 
 /// Returns whether the certificate is valid for `host`. The fallback to the common name is used only if
 /// `common_name` is true.
-pub fn is_valid_for_host(certificate: &CertificateDer<'_>, host: &ServerName<'_>, common_name: bool) -> bool {
+pub(crate) fn is_valid_for_host(
+    certificate: &CertificateDer<'_>,
+    host: &ServerName<'_>,
+    common_name: bool,
+) -> bool {
     let read = readable(certificate);
     let Ok(parsed) = webpki::EndEntityCert::try_from(&read) else { return false };
     if parsed.verify_is_valid_for_subject_name(host).is_ok() {

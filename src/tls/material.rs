@@ -21,7 +21,7 @@ use super::weak;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 
 /// The key, trusted certificates and revocation lists for one group of TLS settings.
-pub struct Material {
+pub(crate) struct Material {
     /// The enabled cipher suites and protocol versions.
     pub engine: Engine,
     /// The local private key and its certificate chain, if a key store is configured.
@@ -45,7 +45,7 @@ impl Material {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub fn load(side: &TlsSide, prefix: &str) -> Result<Material, TlsError> {
+    pub(crate) fn load(side: &TlsSide, prefix: &str) -> Result<Material, TlsError> {
         check_revocation_settings(side, prefix)?;
         let mut notices = Vec::new();
         let engine = Engine::of(side, prefix)?;
@@ -88,11 +88,6 @@ impl Material {
             own_not_after,
             notices,
         })
-    }
-
-    /// Returns whether certificates are checked against revocation lists.
-    pub fn checks_revocation(&self) -> bool {
-        !self.crls.is_empty()
     }
 }
 
@@ -191,7 +186,7 @@ fn load_trust_store(
 }
 
 /// Returns the paths of all files that `side` refers to: stores, password files and revocation lists.
-pub fn files(side: &TlsSide) -> Vec<PathBuf> {
+pub(crate) fn files(side: &TlsSide) -> Vec<PathBuf> {
     let of_store = |s: &TlsStoreSettings| [s.location.clone(), s.password_path.clone()];
     let stores = of_store(&side.key_store).into_iter().chain(of_store(&side.trust_store)).flatten();
     stores.chain(side.crl_path.iter().cloned()).collect()

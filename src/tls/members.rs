@@ -25,7 +25,7 @@ use crate::os::clock;
 /// # Errors
 ///
 /// Returns an error if a setting is invalid or a file cannot be used.
-pub fn certificate_warnings(
+pub(crate) fn certificate_warnings(
     ensemble: &Ensemble,
     me: Option<u64>,
     side: &TlsSide,

@@ -33,28 +33,28 @@
 //! * No decision depends on a DNS lookup.
 
 pub mod certificate;
-pub mod client;
+pub(crate) mod client;
 pub mod crl;
-pub mod engine;
-pub mod error;
-pub mod fips;
-pub mod hosts;
-pub mod material;
-pub mod members;
+pub(crate) mod engine;
+pub(crate) mod error;
+pub(crate) mod fips;
+pub(crate) mod hosts;
+pub(crate) mod material;
+pub(crate) mod members;
 pub mod name;
-pub mod peers;
-pub mod policies;
+pub(crate) mod peers;
+pub(crate) mod policies;
 pub mod quorum;
-pub mod refusal;
+pub(crate) mod refusal;
 pub mod server;
 pub mod store;
 #[cfg(test)]
 mod tests;
-pub mod trust;
-pub mod unify;
-pub mod watch;
-pub mod weak;
+pub(crate) mod trust;
+pub(crate) mod unify;
+pub(crate) mod watch;
+pub(crate) mod weak;
 
-pub use client::ClientTls;
-pub use error::TlsError;
-pub use server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};
+pub(crate) use client::ClientTls;
+pub(crate) use error::TlsError;
+pub(crate) use server::{ReloadOutcome, ServerTls, TlsRole, X509Identity};

@@ -51,7 +51,7 @@ macro_rules! signatures {
 /// Verifies the certificates of connecting peers.
 ///
 /// Host names are checked after the handshake, because rustls does not pass the peer's address to a verifier.
-pub struct ClientVerifier {
+pub(crate) struct ClientVerifier {
     trust: Arc<Trust>,
     mandatory: bool,
     /// The CA names that are sent to help the client choose a certificate. Empty if there are too many to
@@ -61,7 +61,7 @@ pub struct ClientVerifier {
 
 impl ClientVerifier {
     /// Creates a verifier. If `optional` is true, a client may connect without a certificate.
-    pub fn new(trust: Arc<Trust>, optional: bool) -> Arc<ClientVerifier> {
+    pub(crate) fn new(trust: Arc<Trust>, optional: bool) -> Arc<ClientVerifier> {
         let hints = Some(trust.roots().subjects()).filter(|subjects| subjects.len() <= TLS_ISSUER_HINTS);
         Arc::new(ClientVerifier { trust, mandatory: !optional, hints: hints.unwrap_or_default() })
     }
@@ -97,7 +97,7 @@ impl ClientCertVerifier for ClientVerifier {
 
 /// Identifies the certificates that are accepted from an ensemble member even if they do not match its host.
 #[derive(Debug, Clone, Default)]
-pub struct MemberIdentities {
+pub(crate) struct MemberIdentities {
     /// This server's own `SubjectPublicKeyInfo`. It is accepted because all members may share one key.
     pub own_key: Option<Vec<u8>>,
     /// The names in `ssl.quorum.allowedNames`.
@@ -106,14 +106,14 @@ pub struct MemberIdentities {
 
 impl MemberIdentities {
     /// Returns whether the certificate contains this server's own public key.
-    pub fn has_own_key(&self, shown: &CertificateDer<'_>) -> bool {
+    pub(crate) fn has_own_key(&self, shown: &CertificateDer<'_>) -> bool {
         let own = self.own_key.as_deref();
         own.is_some_and(|own| Certificate::read(shown).is_ok_and(|certificate| certificate.public_key == own))
     }
 }
 
 /// Verifies the certificate of the server on an outgoing connection.
-pub struct ServerVerifier {
+pub(crate) struct ServerVerifier {
     trust: Arc<Trust>,
     verify_hostname: bool,
     members: MemberIdentities,
@@ -122,7 +122,7 @@ pub struct ServerVerifier {
 impl ServerVerifier {
     /// Creates a verifier. If `names` is true, the certificate must be valid for the requested host or match
     /// `members`.
-    pub fn new(trust: Arc<Trust>, names: bool, members: MemberIdentities) -> Arc<ServerVerifier> {
+    pub(crate) fn new(trust: Arc<Trust>, names: bool, members: MemberIdentities) -> Arc<ServerVerifier> {
         Arc::new(ServerVerifier { trust, verify_hostname: names, members })
     }
 }

@@ -47,7 +47,7 @@ fn is_ignorable_policy(extension: &Extension<'_>) -> bool {
 }
 
 /// Returns whether the certificate requires an explicit policy for its chain.
-pub fn requires_explicit_policy(shown: &CertificateDer<'_>) -> bool {
+pub(crate) fn requires_explicit_policy(shown: &CertificateDer<'_>) -> bool {
     Certificate::read(shown)
         .is_ok_and(|certificate| certificate.extensions().any(|e| extension_requires_explicit_policy(&e)))
 }
@@ -56,7 +56,7 @@ pub fn requires_explicit_policy(shown: &CertificateDer<'_>) -> bool {
 ///
 /// If the certificate has critical policy extensions that can be ignored, the result is a copy with their
 /// `critical` flags cleared. Otherwise it is the certificate itself.
-pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
+pub(crate) fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
     let as_shown = CertificateDer::from(shown.as_ref());
     let Ok(certificate) = Certificate::read(shown) else { return as_shown };
     let flags =
@@ -81,7 +81,7 @@ pub fn readable<'a>(shown: &'a CertificateDer<'_>) -> CertificateDer<'a> {
 /// Wraps a signature algorithm so that it verifies the original bytes of a certificate that [`readable`] has
 /// modified.
 #[derive(Debug)]
-pub struct AsSigned<'a> {
+pub(crate) struct AsSigned<'a> {
     pub algorithm: &'static dyn SignatureVerificationAlgorithm,
     /// For each certificate in the chain, the modified `TBSCertificate` and the original one.
     pub signed: &'a [(&'a [u8], &'a [u8])],

@@ -126,18 +126,18 @@ impl QuorumTls {
     /// # Errors
     ///
     /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
-    pub fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
+    pub(crate) fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         self.acceptor.set_hosts(hosts)
     }
 
     /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
-    pub fn own_not_after(&self) -> Option<i64> {
+    pub(crate) fn own_not_after(&self) -> Option<i64> {
         self.acceptor.own_not_after()
     }
 
     /// Reloads the files if they have changed, and returns the outcomes for the acceptor and the connector,
     /// in that order. Performs blocking I/O.
-    pub fn poll(&self) -> [ReloadOutcome; 2] {
+    pub(crate) fn poll(&self) -> [ReloadOutcome; 2] {
         let connector = self.connector.as_ref().map_or(ReloadOutcome::Unchanged, ClientTls::poll);
         [self.acceptor.poll(), connector]
     }
@@ -158,7 +158,7 @@ impl PeerStream {
     }
 
     /// Returns whether the peer presented a certificate. If it did, the handshake has verified it.
-    pub fn has_peer_certificate(&self) -> bool {
+    pub(crate) fn has_peer_certificate(&self) -> bool {
         matches!(self, PeerStream::Tls(stream) if stream.get_ref().1.peer_certificates().is_some())
     }
 }

@@ -12,7 +12,7 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 
 /// Converts the I/O error from a failed handshake into a refusal.
-pub fn from_io_error(error: &io::Error) -> AuthRefusal {
+pub(crate) fn from_io_error(error: &io::Error) -> AuthRefusal {
     // tokio-rustls wraps TLS errors in an `io::Error`.
     if let Some(tls) = error.get_ref().and_then(|e| e.downcast_ref::<Error>()) {
         return from_tls_error(tls);
@@ -27,7 +27,7 @@ pub fn from_io_error(error: &io::Error) -> AuthRefusal {
 }
 
 /// Converts a rustls error into a refusal.
-pub fn from_tls_error(error: &Error) -> AuthRefusal {
+pub(crate) fn from_tls_error(error: &Error) -> AuthRefusal {
     if let Error::InvalidCertificate(CertificateError::Other(other)) = error
         && let Some(weak) = other.0.downcast_ref::<WeakCertificate>()
     {

@@ -43,7 +43,7 @@ use crate::os::clock;
 /// The kind of traffic on a TLS connection. It determines which settings apply and how host names are
 /// checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TlsRole {
+pub(crate) enum TlsRole {
     /// Connections from ZooKeeper clients, configured by `ssl.*`.
     Client,
     /// Connections between servers, configured by `ssl.quorum.*`. A peer's certificate must be valid for one
@@ -120,7 +120,7 @@ pub struct X509Identity {
 
 /// The outcome of checking the TLS files for changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReloadOutcome {
+pub(crate) enum ReloadOutcome {
     /// No file has changed.
     Unchanged,
     /// The changed files were loaded and are now in use. Contains warnings for the operator.
@@ -138,7 +138,7 @@ struct LoadedTlsConfig {
 }
 
 /// A TLS acceptor that is shared by all connections on a port. Its key and trust stores can be reloaded.
-pub struct ServerTls {
+pub(crate) struct ServerTls {
     side: TlsSide,
     role: TlsRole,
     hosts: ArcSwap<AllowedHosts>,
@@ -163,7 +163,7 @@ impl ServerTls {
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or a file cannot be used.
-    pub fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<String>), TlsError> {
+    pub(crate) fn new(side: &TlsSide, role: TlsRole) -> Result<(ServerTls, Vec<String>), TlsError> {
         // Record the state of the files before reading them, so that the next poll notices a change made
         // while they are being read.
         let looked = FileStamps::read(&files(side));
@@ -184,7 +184,7 @@ impl ServerTls {
     }
 
     /// Sets the maximum number of concurrent handshakes (`netty.server.outstandingHandshake.limit`).
-    pub fn with_handshake_limit(self, limit: usize) -> ServerTls {
+    pub(crate) fn with_handshake_limit(self, limit: usize) -> ServerTls {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
         ServerTls { permits: Semaphore::new(limit), limit, ..self }
     }
@@ -195,19 +195,19 @@ impl ServerTls {
     /// # Errors
     ///
     /// Returns an error, and keeps the previous hosts, if a host is neither a DNS name nor an IP address.
-    pub fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
+    pub(crate) fn set_hosts(&self, hosts: Vec<String>) -> Result<(), TlsError> {
         let hosts = TlsRole::Quorum { hosts }.hosts(&self.side)?;
         self.hosts.store(Arc::new(hosts));
         Ok(())
     }
 
     /// Returns the number of handshakes in progress.
-    pub fn handshakes(&self) -> usize {
+    pub(crate) fn handshakes(&self) -> usize {
         self.limit.saturating_sub(self.permits.available_permits())
     }
 
     /// Returns the expiry time of this server's certificate, in seconds since the Unix epoch.
-    pub fn own_not_after(&self) -> Option<i64> {
+    pub(crate) fn own_not_after(&self) -> Option<i64> {
         *self.own_not_after.lock()
     }
 
@@ -217,7 +217,7 @@ impl ServerTls {
     /// # Errors
     ///
     /// Returns an error if a file cannot be used. The previous keys and certificates then remain in use.
-    pub fn reload(&self) -> Result<Vec<String>, TlsError> {
+    pub(crate) fn reload(&self) -> Result<Vec<String>, TlsError> {
         let material = Material::load(&self.side, self.role.prefix())?;
         let config = configure(&self.side, &self.role, &material)?;
         self.current.store(Arc::new(config));
@@ -226,7 +226,7 @@ impl ServerTls {
     }
 
     /// Reloads the files if any of them has changed since the last call. Performs blocking I/O.
-    pub fn poll(&self) -> ReloadOutcome {
+    pub(crate) fn poll(&self) -> ReloadOutcome {
         let look = FileStamps::read(&files(&self.side));
         // The new state is stored even if the reload fails, so that a broken file is reported only once.
         if std::mem::replace(&mut *self.file_stamps.lock(), look.clone()) == look {
@@ -245,7 +245,7 @@ impl ServerTls {
     ///
     /// Returns the reason why the peer was rejected, and closes the stream. If rustls rejected the handshake,
     /// the peer has been sent a TLS alert.
-    pub async fn accept<S>(
+    pub(crate) async fn accept<S>(
         &self,
         stream: S,
         from: IpAddr,

@@ -32,13 +32,13 @@ use super::{hosts, weak};
 
 /// An extended key usage, represented by its OID without tag and length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Purpose(&'static [u8]);
+pub(crate) struct Purpose(&'static [u8]);
 
 impl Purpose {
     /// `serverAuth`: the certificate may be used to accept connections.
-    pub const SERVER: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 1]);
+    pub(crate) const SERVER: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 1]);
     /// `clientAuth`: the certificate may be used to open connections.
-    pub const CLIENT: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
+    pub(crate) const CLIENT: Purpose = Purpose(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
     /// `anyExtendedKeyUsage`: the certificate may be used for any purpose.
     const ANY: Purpose = Purpose(&[0x55, 0x1d, 0x25, 0]);
 }
@@ -62,7 +62,7 @@ impl ExtendedKeyUsageValidator for Purpose {
 }
 
 /// The trusted certificates and revocation lists for one group of TLS settings.
-pub struct Trust {
+pub(crate) struct Trust {
     roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
     trusted: Arc<Vec<Vec<u8>>>,
@@ -84,7 +84,7 @@ impl Trust {
     /// # Errors
     ///
     /// Returns an error if there is no trusted certificate or a revocation list is malformed.
-    pub fn new(material: &Material) -> Result<Arc<Trust>, TlsError> {
+    pub(crate) fn new(material: &Material) -> Result<Arc<Trust>, TlsError> {
         let cannot = |why: &dyn std::fmt::Display| {
             TlsError::config(
                 format!("cannot set up certificate verification: {why}"),
@@ -106,12 +106,12 @@ impl Trust {
     }
 
     /// Returns the trust anchors.
-    pub fn roots(&self) -> &RootCertStore {
+    pub(crate) fn roots(&self) -> &RootCertStore {
         &self.roots
     }
 
     /// Returns the supported signature algorithms.
-    pub fn algorithms(&self) -> &WebPkiSupportedAlgorithms {
+    pub(crate) fn algorithms(&self) -> &WebPkiSupportedAlgorithms {
         &self.algorithms
     }
 
@@ -121,7 +121,7 @@ impl Trust {
     /// # Errors
     ///
     /// Returns the reason why the certificate is not trusted.
-    pub fn verify(
+    pub(crate) fn verify(
         &self,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],
@@ -157,12 +157,17 @@ impl Trust {
     }
 
     /// If a weak signature or key caused `error`, replaces it with an error that names the weak certificate.
-    pub fn explain(&self, error: Error, shown: &CertificateDer<'_>, issuers: &[CertificateDer<'_>]) -> Error {
+    pub(crate) fn explain(
+        &self,
+        error: Error,
+        shown: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+    ) -> Error {
         weak::explain(error, once(shown).chain(issuers).map(|der| der.as_ref()), &self.trusted)
     }
 
     /// Returns whether the certificate `shown`, which must already have been verified, is valid for `host`.
-    pub fn is_valid_for_host(
+    pub(crate) fn is_valid_for_host(
         &self,
         shown: &CertificateDer<'_>,
         issuers: &[CertificateDer<'_>],

@@ -12,11 +12,11 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// The first byte of a TLS connection: the content type of a handshake record.
-pub const HANDSHAKE: u8 = 22;
+pub(crate) const HANDSHAKE: u8 = 22;
 
 /// The protocol that an incoming connection uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DetectedProtocol {
+pub(crate) enum DetectedProtocol {
     Tls,
     /// Anything other than TLS.
     Plain,
@@ -27,7 +27,7 @@ pub enum DetectedProtocol {
 /// # Errors
 ///
 /// Returns an error if the socket fails or is closed before a byte arrives.
-pub async fn detect(stream: &TcpStream) -> io::Result<DetectedProtocol> {
+pub(crate) async fn detect(stream: &TcpStream) -> io::Result<DetectedProtocol> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -44,6 +44,6 @@ pub async fn detect(stream: &TcpStream) -> io::Result<DetectedProtocol> {
 /// # Errors
 ///
 /// The same as for [`detect`].
-pub async fn detect_within(stream: &TcpStream, limit: Duration) -> io::Result<DetectedProtocol> {
+pub(crate) async fn detect_within(stream: &TcpStream, limit: Duration) -> io::Result<DetectedProtocol> {
     tokio::time::timeout(limit, detect(stream)).await.unwrap_or(Ok(DetectedProtocol::Plain))
 }

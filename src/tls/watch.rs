@@ -10,11 +10,11 @@ use std::path::PathBuf;
 /// The device, inode, size and timestamps of a set of files at one moment. Two values differ if a file
 /// changed between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct FileStamps(Vec<Option<[i64; 7]>>);
+pub(crate) struct FileStamps(Vec<Option<[i64; 7]>>);
 
 impl FileStamps {
     /// Reads the metadata of `files`. A file whose metadata cannot be read is recorded as missing.
-    pub fn read(files: &[PathBuf]) -> FileStamps {
+    pub(crate) fn read(files: &[PathBuf]) -> FileStamps {
         let one = |file: &PathBuf| {
             let meta = std::fs::metadata(file).ok()?;
             let device = meta.dev().cast_signed();

@@ -35,7 +35,7 @@ const WEAK_SIGNATURES: [(&[u8], &str); 6] = [
 
 /// A message that names a weak certificate and its weakness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WeakCertificate(pub String);
+pub(crate) struct WeakCertificate(pub String);
 
 impl fmt::Display for WeakCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -47,7 +47,7 @@ impl std::error::Error for WeakCertificate {}
 
 /// Returns a description if the certificate is signed with a broken hash function. Returns `None` for a
 /// self-issued certificate, whose signature is irrelevant to trust.
-pub fn check_signature(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
+pub(crate) fn check_signature(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
     let (_, hash) = WEAK_SIGNATURES.iter().find(|(id, _)| *id == certificate.signature_algorithm)?;
     let title = certificate.display_name();
     (!certificate.is_self_issued())
@@ -55,7 +55,7 @@ pub fn check_signature(certificate: &Certificate<'_>) -> Option<WeakCertificate>
 }
 
 /// Returns a description if the certificate has an RSA key that is too short.
-pub fn check_key(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
+pub(crate) fn check_key(certificate: &Certificate<'_>) -> Option<WeakCertificate> {
     let bits = rsa_bits(certificate.public_key).filter(|bits| *bits < MIN_RSA_BITS)?;
     Some(WeakCertificate(format!(
         "the certificate {} has an RSA key of {bits} bits",
@@ -78,7 +78,7 @@ fn rsa_bits(public_key: &[u8]) -> Option<usize> {
 
 /// If `error` is a signature error and a weak certificate is involved, returns an error that names that
 /// certificate. Otherwise returns `error` unchanged. `shown` are the certificates that the peer sent.
-pub fn explain<'a>(
+pub(crate) fn explain<'a>(
     error: Error,
     shown: impl Iterator<Item = &'a [u8]> + Clone,
     trusted: &'a [Vec<u8>],

@@ -22,11 +22,11 @@ use crate::types::{Acl, perms};
 use std::sync::Arc;
 
 /// A shared, immutable ACL.
-pub type AclList = Arc<[Acl]>;
+pub(crate) type AclList = Arc<[Acl]>;
 
 /// ID of the built-in open ACL (`world:anyone` with all permissions). A snapshot's ACL table has no entry for
 /// it.
-pub const OPEN_ACL_ID: i64 = -1;
+pub(crate) const OPEN_ACL_ID: i64 = -1;
 /// Slot of the built-in open ACL.
 pub(super) const OPEN_SLOT: u32 = 0;
 

@@ -71,7 +71,7 @@ pub(super) struct CloseProgress {
 
 /// The result of one call to [`Tree::apply_close_batch`].
 #[derive(Debug)]
-pub struct CloseBatch<'t> {
+pub(crate) struct CloseBatch<'t> {
     /// The paths from the transaction's list that this batch processed.
     pub listed: &'t [String],
     /// The sum of [`delete_cost`] over all paths that this batch processed, including those that the
@@ -83,7 +83,7 @@ pub struct CloseBatch<'t> {
 
 /// Returns the cost, in work units, of deleting one ephemeral node when its session closes. Long paths cost
 /// more, because no request size limits the total length of a session's ephemeral paths.
-pub fn delete_cost(path: &str) -> usize {
+pub(crate) fn delete_cost(path: &str) -> usize {
     1 + path.len() / BYTES_PER_UNIT
 }
 
@@ -102,7 +102,7 @@ pub struct NodeChange<'t> {
 
 impl NodeChange<'_> {
     /// Returns a copy that does not borrow from the transaction.
-    pub fn to_static(&self) -> NodeChange<'static> {
+    pub(crate) fn to_static(&self) -> NodeChange<'static> {
         let path = Cow::Owned(self.path.to_string());
         NodeChange { kind: self.kind, path, acl: self.acl.clone(), zxid: self.zxid }
     }
@@ -118,7 +118,7 @@ pub struct Changes<'t> {
 
 impl<'t> Changes<'t> {
     /// Creates a collector that discards all changes, for callers that have no watches to trigger.
-    pub fn discarding() -> Changes<'t> {
+    pub(crate) fn discarding() -> Changes<'t> {
         Changes { all: Vec::new(), discard: true }
     }
 
@@ -162,7 +162,7 @@ impl Tree {
 
     /// Applies the next batch of at most `most` operations of a multi, and returns their index range and
     /// their results. After the last batch, the caller must complete the transaction with [`Tree::apply`].
-    pub fn apply_multi_batch<'t>(
+    pub(crate) fn apply_multi_batch<'t>(
         &mut self,
         h: &TxnHeader,
         parts: &'t [SubTxn],
@@ -178,7 +178,7 @@ impl Tree {
     /// Deletes ephemeral nodes of a closing session until their total cost reaches `most`. The paths listed
     /// in the transaction are deleted first, followed by any other ephemerals of the session. After the last
     /// batch, the caller must complete the transaction with [`Tree::apply`].
-    pub fn apply_close_batch<'t>(
+    pub(crate) fn apply_close_batch<'t>(
         &mut self,
         h: &TxnHeader,
         listed: &'t [String],
@@ -221,7 +221,7 @@ impl Tree {
 
     /// Takes a result that the caller no longer needs, so that its allocation can be reused for the next
     /// multi.
-    pub fn recycle_result(&mut self, applied: TxnResult) {
+    pub(crate) fn recycle_result(&mut self, applied: TxnResult) {
         let mut parts = applied.parts;
         if parts.capacity() <= PARTS_KEPT && parts.capacity() > self.spare_parts.capacity() {
             parts.clear();

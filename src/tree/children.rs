@@ -22,7 +22,7 @@ use std::sync::{Arc, Weak};
 /// The encoded child names of one parent, possibly still incomplete. Each reader that is listing the parent
 /// keeps this alive.
 #[derive(Debug, Default)]
-pub struct ChildNames(Mutex<EncodedPieces>);
+pub(crate) struct ChildNames(Mutex<EncodedPieces>);
 
 #[derive(Debug, Default)]
 struct EncodedPieces {

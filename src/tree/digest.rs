@@ -27,7 +27,7 @@ const SIMD_BLOCK_BYTES: usize = 16;
 const ZERO_REGISTER: u32 = u32::MAX;
 
 /// Returns the digest of a node. The path `/` is hashed as the empty path.
-pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
+pub(crate) fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     let path = if path == "/" { "" } else { path };
     let path = path.as_bytes();
     let data = data.unwrap_or_default();
@@ -59,7 +59,7 @@ pub fn of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
 ///
 /// CRC-32 is linear, so the new digest follows from the old one and the XOR of the two stats. The path and
 /// data do not have to be read again.
-pub fn with_changed_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
+pub(crate) fn with_changed_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
     let mut difference = [0u8; STAT_BYTES.next_multiple_of(SIMD_BLOCK_BYTES)];
     let (_, bytes) = difference.split_at_mut(STAT_BYTES.next_multiple_of(SIMD_BLOCK_BYTES) - STAT_BYTES);
     for ((byte, a), b) in bytes.iter_mut().zip(encode_stat(before)).zip(encode_stat(after)) {
@@ -92,7 +92,7 @@ fn encode_stat(s: &StatPersisted) -> [u8; STAT_BYTES] {
 }
 
 /// Returns whether the node at `path` is excluded from the tree digest.
-pub fn excluded(path: &str) -> bool {
+pub(crate) fn excluded(path: &str) -> bool {
     path.starts_with("/zookeeper/")
 }
 

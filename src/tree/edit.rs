@@ -347,7 +347,7 @@ impl Tree {
 
     /// Deletes a session's ephemeral nodes without a transaction, using the last zxid. This is done at
     /// startup for sessions that own ephemerals but are not in the session table.
-    pub fn kill_session_directly(&mut self, session: i64) {
+    pub(crate) fn kill_session_directly(&mut self, session: i64) {
         let mut nobody = Changes::default();
         self.kill_session(session, &[], self.last_zxid, &mut nobody);
     }

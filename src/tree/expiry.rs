@@ -9,7 +9,7 @@ use crate::types::Owner;
 
 /// The position of an incremental scan, which covers all containers first and then all TTL nodes.
 #[derive(Clone, Debug, Default)]
-pub struct ExpiryScan {
+pub(crate) struct ExpiryScan {
     containers_done: bool,
     /// The node ID at which the next step resumes.
     next: u32,
@@ -24,7 +24,8 @@ impl Tree {
     /// * a TTL node that has not been modified for longer than its TTL.
     ///
     /// `wall_ms` is the current wall-clock time.
-    pub fn expiry_candidates(&self, wall_ms: i64, never_used_ms: i64, limit: usize) -> Vec<String> {
+    #[cfg(test)]
+    pub(crate) fn expiry_candidates(&self, wall_ms: i64, never_used_ms: i64, limit: usize) -> Vec<String> {
         let mut scan = ExpiryScan::default();
         let mut found = Vec::new();
         while self.expiry_step(&mut scan, usize::MAX, wall_ms, never_used_ms, &mut found) {}
@@ -34,7 +35,7 @@ impl Tree {
 
     /// Examines at most `nodes` further nodes and appends the candidates to `found`, using the rules of
     /// [`Tree::expiry_candidates`]. Returns `false` when the scan is complete.
-    pub fn expiry_step(
+    pub(crate) fn expiry_step(
         &self,
         scan: &mut ExpiryScan,
         nodes: usize,

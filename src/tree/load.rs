@@ -28,7 +28,7 @@ pub enum LoadError {
 
 impl LoadError {
     /// Returns [`Culprit::Disk`], because every load error means that the snapshot is damaged.
-    pub fn culprit(&self) -> Culprit {
+    pub(crate) fn culprit(&self) -> Culprit {
         Culprit::Disk
     }
 }
@@ -59,7 +59,7 @@ impl std::error::Error for LoadError {}
 /// [`INDEXED_AT_ONCE`]. Indexing is not deferred until the end, so that the tree is ready soon after the last
 /// record arrives.
 #[derive(Debug)]
-pub struct TreeBuilder {
+pub(crate) struct TreeBuilder {
     tree: Tree,
     has_root: bool,
     /// The path of the most recently added node.
@@ -74,7 +74,7 @@ pub struct TreeBuilder {
 
 impl TreeBuilder {
     /// Creates a builder with an empty tree.
-    pub fn new(cfg: TreeConfig) -> TreeBuilder {
+    pub(crate) fn new(cfg: TreeConfig) -> TreeBuilder {
         TreeBuilder {
             tree: Tree::bare(cfg),
             has_root: false,
@@ -87,12 +87,12 @@ impl TreeBuilder {
     }
 
     /// Adds one entry of the snapshot's ACL table.
-    pub fn acl(&mut self, id: i64, list: Vec<Acl>) {
+    pub(crate) fn acl(&mut self, id: i64, list: Vec<Acl>) {
         self.tree.acls.load(id, list);
     }
 
     /// Adds one node. Its parent must have been added before.
-    pub fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), LoadError> {
+    pub(crate) fn node(&mut self, node: &SnapshotNode<'_>) -> Result<(), LoadError> {
         if node.path.is_empty() {
             return self.root(node);
         }
@@ -177,12 +177,13 @@ impl TreeBuilder {
 
     /// Returns the number of ACL IDs that nodes referred to but the snapshot's ACL table did not contain.
     /// This is normal for a fuzzy snapshot, as long as replaying the log replaces those ACLs.
-    pub fn unknown_acls(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn unknown_acls(&self) -> u64 {
         self.unknown_acls
     }
 
     /// Returns the finished tree, after recomputing the quota usage and dropping unused ACLs.
-    pub fn finish(mut self, last_zxid: Zxid) -> Result<Tree, LoadError> {
+    pub(crate) fn finish(mut self, last_zxid: Zxid) -> Result<Tree, LoadError> {
         self.index()?;
         self.tree.data_size = self.size;
         self.tree.setup_quotas();

@@ -23,7 +23,7 @@ mod acl;
 mod apply;
 mod children;
 mod chunked;
-pub mod digest;
+pub(crate) mod digest;
 mod edit;
 mod expiry;
 mod images;
@@ -38,7 +38,7 @@ mod model_tests;
 mod node;
 mod owners;
 mod payload;
-pub mod quota;
+pub(crate) mod quota;
 mod size_index;
 mod snapshot;
 mod store;
@@ -47,16 +47,17 @@ mod tests;
 mod usage;
 mod view;
 
-pub use acl::{AclList, OPEN_ACL_ID};
-pub use apply::{Changes, CloseBatch, NodeChange, TxnResult, delete_cost};
-pub use children::ChildNames;
-pub use expiry::ExpiryScan;
-pub use load::{LoadError, TreeBuilder};
-pub use node::NodeId;
-pub use quota::{QuotaExceeded, QuotaKind, QuotaSums};
-pub use snapshot::{SnapshotCursor, SnapshotGarbage};
-pub use usage::{SessionScan, UsageScan};
-pub use view::NodeView;
+pub(crate) use acl::{AclList, OPEN_ACL_ID};
+pub use apply::Changes;
+pub(crate) use apply::{NodeChange, TxnResult, delete_cost};
+pub(crate) use children::ChildNames;
+pub(crate) use expiry::ExpiryScan;
+pub(crate) use load::{LoadError, TreeBuilder};
+pub(crate) use node::NodeId;
+pub(crate) use quota::{QuotaExceeded, QuotaKind};
+pub(crate) use snapshot::SnapshotCursor;
+pub(crate) use usage::{SessionScan, UsageScan};
+pub(crate) use view::NodeView;
 
 use crate::limits::DIGEST_LOG;
 use crate::types::{Owner, Zxid, mutant};
@@ -94,7 +95,7 @@ impl Default for TreeConfig {
 
 impl TreeConfig {
     /// Decodes a znode's raw `ephemeralOwner` field according to these settings.
-    pub fn owner(&self, field: i64) -> Owner {
+    pub(crate) fn owner(&self, field: i64) -> Owner {
         Owner::decode(field, self.extended_types, self.emulate_353_ttl)
     }
 }
@@ -165,7 +166,7 @@ impl Tree {
     /// ZooKeeper 3.4.
     ///
     /// The ACL version of the new node is -1, because that is the version with which ZooKeeper sets this ACL.
-    pub fn ensure_config_node(&mut self) {
+    pub(crate) fn ensure_config_node(&mut self) {
         let Some(zookeeper) = self.find_raw("/zookeeper") else { return };
         if self.find_raw(CONFIG_PATH).is_none() {
             let id = self.add_builtin(zookeeper, "config", CONFIG_PATH);
@@ -183,7 +184,7 @@ impl Tree {
     /// Servers do this at startup, and learners do it when they join a leader. The node's data version
     /// becomes -1 and its mzxid becomes `version`. This cannot cause a digest mismatch, because the node is
     /// excluded from the digest.
-    pub fn install_config(&mut self, text: &[u8], version: Zxid, time: i64) {
+    pub(crate) fn install_config(&mut self, text: &[u8], version: Zxid, time: i64) {
         self.ensure_config_node();
         // This fails only if `/zookeeper` is missing, which is never the case after startup.
         let _ = self.set_data(CONFIG_PATH, Some(text), -1, version, time, None);
@@ -217,7 +218,7 @@ impl Tree {
     /// Returns the node with the given ID. The ID must have been obtained under the same read lock, for
     /// example from [`Tree::find`].
     #[inline]
-    pub fn view(&self, id: NodeId) -> NodeView<'_> {
+    pub(crate) fn view(&self, id: NodeId) -> NodeView<'_> {
         NodeView::new(self, id.0)
     }
 
@@ -232,7 +233,7 @@ impl Tree {
 
     /// Sets the last zxid without applying a transaction. A new leader does this when it starts its epoch,
     /// and a learner when it receives NEWLEADER.
-    pub fn set_last_zxid(&mut self, zxid: Zxid) {
+    pub(crate) fn set_last_zxid(&mut self, zxid: Zxid) {
         self.last_zxid = zxid;
     }
 
@@ -243,7 +244,7 @@ impl Tree {
 
     /// Returns recent tree digests, oldest first. A digest is recorded after each transaction whose zxid is a
     /// multiple of 128.
-    pub fn digest_log(&self) -> impl ExactSizeIterator<Item = (Zxid, i64)> + '_ {
+    pub(crate) fn digest_log(&self) -> impl ExactSizeIterator<Item = (Zxid, i64)> + '_ {
         self.digest_log.iter().copied()
     }
 
@@ -276,24 +277,25 @@ impl Tree {
     ///
     /// Writes have to wait while a reader holds the tree, so the simulator uses this number to measure how
     /// long they were blocked.
-    pub fn take_visited(&self) -> u64 {
+    pub(crate) fn take_visited(&self) -> u64 {
         self.visited.swap(0, Relaxed)
     }
 
     /// Records that a reader has traversed `entries` entries. See [`Tree::take_visited`].
-    pub fn note_visited(&self, entries: usize) {
+    pub(crate) fn note_visited(&self, entries: usize) {
         self.visited.fetch_add(entries as u64, Relaxed);
     }
 
     /// Returns the total length of all paths (in UTF-16 code units) and all data (in bytes), for the
     /// `approximate_data_size` metric. As in ZooKeeper, automatic updates of the quota usage nodes are not
     /// accounted for.
-    pub fn approximate_data_size(&self) -> u64 {
+    pub(crate) fn approximate_data_size(&self) -> u64 {
         u64::try_from(self.data_size).unwrap_or(0)
     }
 
     /// Returns the number of ACLs in the ACL table.
-    pub fn acl_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn acl_count(&self) -> usize {
         self.acls.len()
     }
 
@@ -303,18 +305,22 @@ impl Tree {
     }
 
     /// Returns a session's ephemeral nodes in order of node ID.
-    pub fn ephemeral_nodes(&self, session: i64) -> impl Iterator<Item = NodeView<'_>> {
+    pub(crate) fn ephemeral_nodes(&self, session: i64) -> impl Iterator<Item = NodeView<'_>> {
         self.owners.of_session(session).map(|id| NodeView::new(self, id))
     }
 
     /// Like [`Tree::ephemeral_nodes`], but skips the nodes whose ID is lower than `first`.
-    pub fn ephemeral_nodes_from(&self, session: i64, first: NodeId) -> impl Iterator<Item = NodeView<'_>> {
+    pub(crate) fn ephemeral_nodes_from(
+        &self,
+        session: i64,
+        first: NodeId,
+    ) -> impl Iterator<Item = NodeView<'_>> {
         let own = self.owners.ephemerals_from((session, first.0)).take_while(move |(of, _)| *of == session);
         own.map(|(_, id)| NodeView::new(self, id))
     }
 
     /// Returns the number of ephemeral nodes that a session owns.
-    pub fn ephemerals_of(&self, session: i64) -> usize {
+    pub(crate) fn ephemerals_of(&self, session: i64) -> usize {
         self.owners.count_of(session)
     }
 
@@ -324,7 +330,7 @@ impl Tree {
     }
 
     /// Returns the total number of ephemeral nodes.
-    pub fn ephemerals_count(&self) -> usize {
+    pub(crate) fn ephemerals_count(&self) -> usize {
         self.owners.ephemeral_count()
     }
 
@@ -333,7 +339,7 @@ impl Tree {
     ///
     /// The empty path also refers to the root, but gives a count that is higher by one: it includes `/`
     /// itself.
-    pub fn descendants(&self, path: &str) -> Option<usize> {
+    pub(crate) fn descendants(&self, path: &str) -> Option<usize> {
         let top = self.find_raw(path)?;
         if top == ROOT {
             return Some(self.store.live() - usize::from(!path.is_empty()));

@@ -16,11 +16,11 @@ use crate::types::path;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Root of the subtree that stores quota limits and usage.
-pub const QUOTA_PATH: &str = "/zookeeper/quota";
+pub(crate) const QUOTA_PATH: &str = "/zookeeper/quota";
 /// Name of the node that holds the limits of a quota.
-pub const LIMITS_NAME: &str = "zookeeper_limits";
+pub(crate) const LIMITS_NAME: &str = "zookeeper_limits";
 /// Name of the node that holds the usage of a quota.
-pub const STATS_NAME: &str = "zookeeper_stats";
+pub(crate) const STATS_NAME: &str = "zookeeper_stats";
 
 /// The parsed contents of a limits or usage node. A value that is -1 or missing means "not set".
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -158,7 +158,7 @@ pub struct QuotaExceeded {
 /// The quota totals of one namespace, for the `quota_*_per_namespace` gauges. A field is `None` if the
 /// namespace has no quota node of that type.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct QuotaSums {
+pub(crate) struct QuotaSums {
     /// The summed limits as (nodes, bytes). Each quota contributes its hard limit if it has one, or else its
     /// soft limit, or else -1.
     pub limits: Option<(i64, i64)>,
@@ -179,7 +179,7 @@ impl Tree {
     ///
     /// `bytes_diff` is the change in data length. `count_diff` is 1 for a create and 0 for a `setData`. As in
     /// ZooKeeper, the check considers only applied transactions, not writes that are still in flight.
-    pub fn quota_excess(&self, path: &str, bytes_diff: i64, count_diff: i64) -> Vec<QuotaExceeded> {
+    pub(crate) fn quota_excess(&self, path: &str, bytes_diff: i64, count_diff: i64) -> Vec<QuotaExceeded> {
         let mut found = Vec::new();
         let Some(quota_path) = self.quotas.nearest(path) else { return found };
         let track = |name| {
@@ -207,7 +207,7 @@ impl Tree {
     }
 
     /// Returns the limits and usage summed per namespace (the first component of a path).
-    pub fn quota_sums(&self) -> BTreeMap<String, QuotaSums> {
+    pub(crate) fn quota_sums(&self) -> BTreeMap<String, QuotaSums> {
         let mut sums: BTreeMap<String, QuotaSums> = BTreeMap::new();
         for (id, quota_path) in self.quota_leaves() {
             let Some(namespace) = path::top(&quota_path) else { continue };

@@ -13,7 +13,7 @@ impl SizeIndex {
     /// Records that the size of node `id` has changed. Pass 0 as `from` for a new node, and 0 as `to` for a
     /// deleted one.
     #[inline]
-    pub fn resize(&mut self, id: u32, from: u64, to: u64) {
+    pub(crate) fn resize(&mut self, id: u32, from: u64, to: u64) {
         let from = from / SIZE_STEP;
         let to = to / SIZE_STEP;
         if from != to {
@@ -23,7 +23,7 @@ impl SizeIndex {
     }
 
     /// Returns the node IDs, largest node first. Nodes within the same size step are in no particular order.
-    pub fn largest(&self) -> impl Iterator<Item = u32> + '_ {
+    pub(crate) fn largest(&self) -> impl Iterator<Item = u32> + '_ {
         self.0.iter().rev().map(|(_, id)| *id)
     }
 }

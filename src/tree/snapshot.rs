@@ -165,13 +165,13 @@ impl TraversalFrame {
 impl SnapshotCursor {
     /// Returns the zxid of the last transaction that the snapshot includes. The snapshot file is named after
     /// it.
-    pub fn zxid(&self) -> Zxid {
+    pub(crate) fn zxid(&self) -> Zxid {
         self.zxid
     }
 
     /// Returns the zxid and digest for the snapshot's trailer. Returns `None` if digests are disabled or no
     /// transaction has been applied.
-    pub fn digest(&self) -> Option<(Zxid, i64)> {
+    pub(crate) fn digest(&self) -> Option<(Zxid, i64)> {
         self.digest
     }
 
@@ -191,7 +191,8 @@ impl SnapshotCursor {
     }
 
     /// Returns the number of nodes written so far.
-    pub fn nodes(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn nodes(&self) -> u64 {
         self.nodes
     }
 
@@ -199,7 +200,7 @@ impl SnapshotCursor {
     ///
     /// If the tree is replaced while the snapshot is in progress, [`Tree::snapshot_chunk`] stops early and
     /// this stays `false`. The caller must then discard the file.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.complete
     }
 }

@@ -17,7 +17,7 @@ use crate::types::{Subtree, Usage};
 
 /// An incremental search for the subtrees that hold the most data.
 #[derive(Debug)]
-pub struct UsageScan {
+pub(crate) struct UsageScan {
     /// How many levels below the starting znode are reported.
     depth: usize,
     /// Maximum number of rows to report.
@@ -34,7 +34,7 @@ pub struct UsageScan {
 
 impl UsageScan {
     /// Starts a search that descends `depth` levels below `path` and reports at most `most` subtrees.
-    pub fn new(path: &str, depth: usize, most: usize) -> UsageScan {
+    pub(crate) fn new(path: &str, depth: usize, most: usize) -> UsageScan {
         UsageScan {
             depth,
             max_rows: most,
@@ -47,7 +47,7 @@ impl UsageScan {
 
     /// Examines the next batch of znodes. Returns `false` when the search has finished or has reached its
     /// limit.
-    pub fn step(&mut self, tree: &Tree) -> bool {
+    pub(crate) fn step(&mut self, tree: &Tree) -> bool {
         let until = self.seen + USAGE_STEP;
         while self.seen < until.min(USAGE_ZNODES) {
             let level = self.stack.len();
@@ -97,12 +97,12 @@ impl UsageScan {
     }
 
     /// Returns whether the result is incomplete, because the search stopped early or rows were dropped.
-    pub fn is_truncated(&self) -> bool {
+    pub(crate) fn is_truncated(&self) -> bool {
         self.is_shortened || !self.stack.is_empty()
     }
 
     /// Returns the largest subtrees, in descending order of size.
-    pub fn largest(self) -> Vec<Subtree> {
+    pub(crate) fn largest(self) -> Vec<Subtree> {
         self.largest
     }
 }
@@ -128,7 +128,7 @@ fn rank(part: &Subtree) -> (Reverse<Usage>, &str) {
 
 /// An incremental scan that counts, for each of the given subtrees, the sessions that own ephemerals in it.
 #[derive(Debug)]
-pub struct SessionScan<'a> {
+pub(crate) struct SessionScan<'a> {
     parts: &'a mut [Subtree],
     /// For each subtree, the session that was counted last. Ephemerals are visited grouped by session, so
     /// this is enough to count each session only once.
@@ -139,12 +139,12 @@ pub struct SessionScan<'a> {
 
 impl<'a> SessionScan<'a> {
     /// Starts a scan that fills in [`Subtree::sessions`] for each of `parts`.
-    pub fn new(parts: &'a mut [Subtree]) -> SessionScan<'a> {
+    pub(crate) fn new(parts: &'a mut [Subtree]) -> SessionScan<'a> {
         SessionScan { counted: vec![None; parts.len()], parts, next: (i64::MIN, 0) }
     }
 
     /// Examines the next batch of ephemerals. Returns `false` when the scan is complete.
-    pub fn step(&mut self, tree: &Tree) -> bool {
+    pub(crate) fn step(&mut self, tree: &Tree) -> bool {
         let found =
             self.parts.iter().enumerate().filter_map(|(row, part)| Some((tree.find_raw(&part.path)?, row)));
         let rows: BTreeMap<u32, usize> = found.collect();
@@ -170,7 +170,7 @@ impl<'a> SessionScan<'a> {
 impl Tree {
     /// Returns the znodes with the most data and the znodes with the largest child lists, at most `most` of
     /// each.
-    pub fn large_znodes(&self, most: usize) -> LargeZnodes {
+    pub(crate) fn large_znodes(&self, most: usize) -> LargeZnodes {
         let store = &self.store;
         let rows = |index: &SizeIndex, bytes: &dyn Fn(u32) -> u64| {
             let row = |id| LargeZnode {
@@ -191,7 +191,7 @@ impl Tree {
 
     /// Returns the usage of the subtree at `path`, including that znode itself, or `None` if it does not
     /// exist.
-    pub fn usage(&self, path: &str) -> Option<Usage> {
+    pub(crate) fn usage(&self, path: &str) -> Option<Usage> {
         let id = self.find_raw(path)?;
         let below = self.store.descendant_usage(id);
         let own = self.store.data(id).map_or(0, <[u8]>::len) as u64;

@@ -22,17 +22,17 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the node's ID.
-    pub fn id(&self) -> NodeId {
+    pub(crate) fn id(&self) -> NodeId {
         NodeId(self.id)
     }
 
     /// Returns the ID of the node's parent. The root is its own parent.
-    pub fn parent(&self) -> NodeId {
+    pub(crate) fn parent(&self) -> NodeId {
         NodeId(self.node.parent)
     }
 
     /// Builds the node's full path.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         self.tree.store.path(self.id)
     }
 
@@ -53,7 +53,7 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the length of the data in bytes, or 0 if the data is null.
-    pub fn data_len(&self) -> usize {
+    pub(crate) fn data_len(&self) -> usize {
         self.node.data_len().unwrap_or(0)
     }
 
@@ -62,7 +62,8 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the ID that identifies the node's ACL in snapshots.
-    pub fn acl_id(&self) -> i64 {
+    #[cfg(test)]
+    pub(crate) fn acl_id(&self) -> i64 {
         self.tree.acls.id(self.node.acl)
     }
 
@@ -73,13 +74,13 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the last component of the node's path.
-    pub fn name(&self) -> &'a str {
+    pub(crate) fn name(&self) -> &'a str {
         std::str::from_utf8(self.tree.store.name(self.id)).unwrap_or_default()
     }
 
     /// Returns the node's children, starting at index `at`. Skipping takes constant time, so a caller can go
     /// through a long list in several steps.
-    pub fn children_from(&self, at: usize) -> impl Iterator<Item = NodeView<'a>> + use<'a> {
+    pub(crate) fn children_from(&self, at: usize) -> impl Iterator<Item = NodeView<'a>> + use<'a> {
         let tree = self.tree;
         let children = tree.store.children(self.id).get(at..).unwrap_or_default();
         children.iter().map(move |&child| NodeView::new(tree, child))
@@ -87,7 +88,7 @@ impl<'a> NodeView<'a> {
 
     /// Returns the names of the node's children as UTF-8 bytes. This avoids validating them again when they
     /// are only copied into a reply.
-    pub fn child_names(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + use<'a> {
+    pub(crate) fn child_names(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + use<'a> {
         let store = &self.tree.store;
         store.children(self.id).iter().map(|&child| store.name(child))
     }
@@ -97,7 +98,11 @@ impl<'a> NodeView<'a> {
     ///
     /// One call encodes about `limit` missing pieces, and returns `None` if the listing is still incomplete.
     /// The caller must then keep `names`, which keeps the finished pieces alive, and call again.
-    pub fn shared_names(&self, names: &mut Option<Arc<ChildNames>>, limit: usize) -> Option<Vec<Bytes>> {
+    pub(crate) fn shared_names(
+        &self,
+        names: &mut Option<Arc<ChildNames>>,
+        limit: usize,
+    ) -> Option<Vec<Bytes>> {
         let store = &self.tree.store;
         let names = names.insert(store.name_cache.get_or_create(self.id));
         names.encode_missing(store.children(self.id), limit, |children| {
@@ -107,7 +112,7 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the size in bytes of a `getChildren2` reply for this node.
-    pub fn list_bytes(&self) -> usize {
+    pub(crate) fn list_bytes(&self) -> usize {
         self.tree.store.list_bytes(self.id) as usize
     }
 
@@ -118,13 +123,13 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the node's owner field, decoded according to the tree's settings.
-    pub fn owner(&self) -> Owner {
+    pub(crate) fn owner(&self) -> Owner {
         self.tree.cfg.owner(self.node.owner)
     }
 
     /// Returns the node's digest ([`super::digest::get_or_create`]), or 0 if it is not part of the tree digest. The
     /// leader uses it to predict the tree digest after a change that has not been applied yet.
-    pub fn digest(&self) -> u32 {
+    pub(crate) fn digest(&self) -> u32 {
         self.node.digest
     }
 }

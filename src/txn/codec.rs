@@ -51,7 +51,7 @@ impl fmt::Display for TxnError {
 impl std::error::Error for TxnError {}
 
 /// Appends the encoded header, body and digest of `record` to `out`.
-pub fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {
+pub(crate) fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {
     let h = &record.header;
     let mut b = [0u8; 32];
     b[0..8].copy_from_slice(&h.client_id.to_be_bytes());
@@ -69,7 +69,7 @@ pub fn encode<S: Buffer + ?Sized>(record: &Record, out: &mut S) {
 }
 
 /// Appends only the body of a transaction to `out`. The parts of a multi are encoded this way.
-pub fn encode_body<S: Buffer + ?Sized>(txn: &Txn, out: &mut S) {
+pub(crate) fn encode_body<S: Buffer + ?Sized>(txn: &Txn, out: &mut S) {
     let mut w = Writer::new(out);
     match txn {
         Txn::CreateSession { timeout } => w.i32(*timeout),
@@ -133,7 +133,10 @@ pub fn decode(bytes: &[u8]) -> Result<Record, TxnError> {
 /// Those parts are validated without being kept. The returned record then holds an empty multi, and the
 /// caller decodes the parts in batches from the returned [`UnreadParts`].
 #[inline]
-pub fn decode_lazily(bytes: &Bytes, most: usize) -> Result<(Record, Option<Box<UnreadParts>>), TxnError> {
+pub(crate) fn decode_lazily(
+    bytes: &Bytes,
+    most: usize,
+) -> Result<(Record, Option<Box<UnreadParts>>), TxnError> {
     let mut r = Reader::new(bytes);
     let header = header(&mut r)?;
     let count = if header.kind == kind::MULTI { usize::try_from(r.clone().i32()?).unwrap_or(0) } else { 0 };
@@ -152,19 +155,19 @@ pub fn decode_lazily(bytes: &Bytes, most: usize) -> Result<(Record, Option<Box<U
 
 /// The parts of a multi that have been validated but not yet decoded.
 #[derive(Debug)]
-pub struct UnreadParts {
+pub(crate) struct UnreadParts {
     bytes: Bytes,
     left: usize,
 }
 
 impl UnreadParts {
     /// Returns the number of parts that remain.
-    pub fn left(&self) -> usize {
+    pub(crate) fn left(&self) -> usize {
         self.left
     }
 
     /// Decodes up to `most` parts and appends them to `into`.
-    pub fn read(&mut self, most: usize, into: &mut Vec<SubTxn>) {
+    pub(crate) fn read(&mut self, most: usize, into: &mut Vec<SubTxn>) {
         let mut r = Reader::new(&self.bytes);
         let count = most.min(self.left);
         into.extend((0..count).map(|_| part(&mut r).expect("decode_lazily has validated every part")));
@@ -186,11 +189,6 @@ fn header(r: &mut Reader<'_>) -> Result<TxnHeader, JuteError> {
 #[inline]
 fn digest(r: &mut Reader<'_>) -> Result<Option<TxnDigest>, JuteError> {
     Ok(if r.remaining() >= 12 { Some(TxnDigest { version: r.i32()?, digest: r.i64()? }) } else { None })
-}
-
-/// Decodes a transaction body of the given type, without a header or digest.
-pub fn decode_body(kind: i32, bytes: &[u8]) -> Result<Txn, TxnError> {
-    body(kind, &mut Reader::new(bytes), false)
 }
 
 /// Decodes a body of type `k`. `part` is true inside a multi, where another multi is not allowed.

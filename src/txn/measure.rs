@@ -13,7 +13,7 @@ use super::snapshot::{END_MARK, encode_signature};
 
 /// The length of the record at the start of a buffer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Measure {
+pub(crate) enum Measure {
     /// The record is complete and has this many bytes.
     Complete(usize),
     /// The record is incomplete and has at least this many bytes in total.
@@ -79,27 +79,27 @@ fn measure(bytes: &[u8], from: usize, walk: impl FnOnce(&mut Cursor<'_>) -> Resu
 }
 
 /// Measures the count that precedes the sessions and the ACL table.
-pub fn count(bytes: &[u8]) -> Measure {
+pub(crate) fn count(bytes: &[u8]) -> Measure {
     measure(bytes, 0, |cursor| cursor.length().map(drop))
 }
 
 /// Measures a session, which consists of its id and its timeout.
-pub fn session(bytes: &[u8]) -> Measure {
+pub(crate) fn session(bytes: &[u8]) -> Measure {
     measure(bytes, 12, |_| Ok(()))
 }
 
 /// Measures an entry of the ACL table.
-pub fn acl(bytes: &[u8]) -> Measure {
+pub(crate) fn acl(bytes: &[u8]) -> Measure {
     measure(bytes, 8, |cursor| cursor.access_list())
 }
 
 /// Measures a node or the end marker.
-pub fn node(bytes: &[u8]) -> Measure {
+pub(crate) fn node(bytes: &[u8]) -> Measure {
     measure(bytes, 0, |cursor| cursor.node())
 }
 
 /// Measures the signature that follows the end marker, and checks that it has the expected value.
-pub fn signature(bytes: &[u8]) -> Measure {
+pub(crate) fn signature(bytes: &[u8]) -> Measure {
     let mut expected = Vec::new();
     encode_signature(&mut expected);
     if bytes.starts_with(&expected) {

@@ -8,10 +8,11 @@
 //! * A transaction is self-contained: applying it needs nothing but the tree.
 
 mod codec;
-pub mod measure;
+pub(crate) mod measure;
 pub mod snapshot;
 
-pub use codec::{TxnError, UnreadParts, decode, decode_body, decode_lazily, encode, encode_body};
+pub use codec::decode;
+pub(crate) use codec::{TxnError, UnreadParts, decode_lazily, encode, encode_body};
 
 use crate::limits::CLOSE_PATHS_BYTES;
 use crate::types::{Acl, Zxid};
@@ -40,12 +41,12 @@ pub mod kind {
     pub const DELETE: i32 = 2;
     pub const SET_DATA: i32 = 5;
     pub const SET_ACL: i32 = 7;
-    pub const CHECK: i32 = 13;
+    pub(crate) const CHECK: i32 = 13;
     pub const MULTI: i32 = 14;
     pub const CREATE2: i32 = 15;
     pub const RECONFIG: i32 = 16;
     pub const CREATE_CONTAINER: i32 = 19;
-    pub const DELETE_CONTAINER: i32 = 20;
+    pub(crate) const DELETE_CONTAINER: i32 = 20;
     pub const CREATE_TTL: i32 = 21;
     pub const CREATE_SESSION: i32 = -10;
     pub const CLOSE_SESSION: i32 = -11;
@@ -72,7 +73,7 @@ pub struct CreateTxn {
 /// The list ends once its total length reaches [`CLOSE_PATHS_BYTES`], which bounds the size of the
 /// transaction. Applying the transaction deletes all of the session's ephemerals, whether they are listed or
 /// not.
-pub fn limit_close_paths(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
+pub(crate) fn limit_close_paths(ephemerals: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut bytes = 0;
     let fits = |path: &String| {
         let fits = bytes < CLOSE_PATHS_BYTES;
@@ -84,7 +85,7 @@ pub fn limit_close_paths(ephemerals: impl IntoIterator<Item = String>) -> Vec<St
 
 /// Returns whether a list from [`limit_close_paths`] is below the size limit, and therefore known to contain
 /// all of the session's ephemerals.
-pub fn close_paths_are_complete(listed: &[String]) -> bool {
+pub(crate) fn close_paths_are_complete(listed: &[String]) -> bool {
     listed.iter().map(String::len).sum::<usize>() < CLOSE_PATHS_BYTES
 }
 
@@ -163,7 +164,7 @@ impl Txn {
     /// Both types have the same body and the same effect, and differ only in the reply. The parts of a failed
     /// multi are errors and are left unchanged.
     #[inline]
-    pub fn retype_creates(&mut self, positions: &[usize], to: i32) {
+    pub(crate) fn retype_creates(&mut self, positions: &[usize], to: i32) {
         let Txn::Multi(parts) = self else { return };
         for at in positions {
             if let Some(SubTxn { kind, txn: Txn::Create(_) }) = parts.get_mut(*at) {
@@ -218,7 +219,7 @@ impl Record {
 
     /// Estimates the size of the output of [`encode`], for preallocating a buffer. Unusually long paths, ACLs
     /// or multi parts can exceed the estimate.
-    pub fn expected_len(&self) -> usize {
+    pub(crate) fn expected_len(&self) -> usize {
         match &self.txn {
             Txn::SetData { data: Some(data), .. } | Txn::Create(CreateTxn { data: Some(data), .. }) => {
                 TYPICAL_ENTRY_BYTES + data.len()

@@ -12,7 +12,7 @@ use std::ops::Deref;
 
 /// The path that marks the end of the node list. It is unambiguous, because the root is stored with an empty
 /// path.
-pub const END_MARK: &str = "/";
+pub(crate) const END_MARK: &str = "/";
 
 /// One znode of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,7 +56,8 @@ where
 }
 
 /// Reads the sessions and the ACL table.
-pub fn decode_head(r: &mut Reader<'_>) -> Result<SnapshotHead, JuteError> {
+#[cfg(test)]
+pub(crate) fn decode_head(r: &mut Reader<'_>) -> Result<SnapshotHead, JuteError> {
     let sessions = r.vector(decode_session)?.unwrap_or_default();
     let acls = r.vector(decode_acl)?.unwrap_or_default();
     Ok(SnapshotHead { sessions, acls })
@@ -66,12 +67,12 @@ pub fn decode_head(r: &mut Reader<'_>) -> Result<SnapshotHead, JuteError> {
 ///
 /// This and [`decode_acl`] are for readers that do not have the whole head in memory. Each of the two lists
 /// is preceded by its count as a 32-bit integer, which the caller has to read.
-pub fn decode_session(r: &mut Reader<'_>) -> Result<(i64, i32), JuteError> {
+pub(crate) fn decode_session(r: &mut Reader<'_>) -> Result<(i64, i32), JuteError> {
     Ok((r.i64()?, r.i32()?))
 }
 
 /// Reads one entry of the ACL table.
-pub fn decode_acl(r: &mut Reader<'_>) -> Result<(i64, Vec<Acl>), JuteError> {
+pub(crate) fn decode_acl(r: &mut Reader<'_>) -> Result<(i64, Vec<Acl>), JuteError> {
     Ok((r.i64()?, read_acls(r)?))
 }
 
@@ -105,10 +106,10 @@ pub fn decode_node<'a>(r: &mut Reader<'a>) -> Result<Option<SnapshotNode<'a>>, J
 }
 
 /// The string that follows a snapshot when a leader sends it to a learner.
-pub const SIGNATURE: &str = "BenWasHere";
+pub(crate) const SIGNATURE: &str = "BenWasHere";
 
 /// Appends [`SIGNATURE`].
-pub fn encode_signature<S: Sink + ?Sized>(out: &mut S) {
+pub(crate) fn encode_signature<S: Sink + ?Sized>(out: &mut S) {
     Writer::new(out).string(Some(SIGNATURE));
 }
 

@@ -40,7 +40,7 @@ impl Id {
 
     /// Returns the part of the ID that is safe to display: the user name for `digest`, and the whole ID for
     /// other schemes.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match self.id.split_once(':') {
             Some((user, _hash)) if self.scheme == "digest" => user,
             _ => &self.id,

@@ -17,7 +17,7 @@ const CYCLE_SECONDS: i64 = 146_097 * SECONDS_PER_DAY;
 
 /// A date and time in UTC, in any year.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UtcTime {
+pub(crate) struct UtcTime {
     pub year: i64,
     /// 1 for January.
     pub month: i8,
@@ -31,7 +31,7 @@ pub struct UtcTime {
 
 impl UtcTime {
     /// Converts seconds since the Unix epoch.
-    pub fn from_unix_seconds(seconds: i64) -> UtcTime {
+    pub(crate) fn from_unix_seconds(seconds: i64) -> UtcTime {
         // Convert the same time in the cycle that starts in 1970, and then correct the year.
         let in_cycle = Timestamp::from_second(seconds.rem_euclid(CYCLE_SECONDS));
         let time: DateTime = Offset::UTC.to_datetime(in_cycle.expect("the years 1970 to 2369 are in range"));
@@ -48,7 +48,7 @@ impl UtcTime {
 }
 
 /// Returns whether the date exists and is in the years -9999 to 9999.
-pub fn is_valid_date(year: i64, month: i64, day: i64) -> bool {
+pub(crate) fn is_valid_date(year: i64, month: i64, day: i64) -> bool {
     date(year, month, day).is_some()
 }
 
@@ -57,7 +57,14 @@ pub fn is_valid_date(year: i64, month: i64, day: i64) -> bool {
 ///
 /// The other fields carry over, so a leap second is the first second of the next minute, and 31 April is
 /// 1 May. Callers check the ranges that their format requires.
-pub fn unix_seconds(year: i64, month: i64, day: i64, hour: i64, minute: i64, second: i64) -> Option<i64> {
+pub(crate) fn unix_seconds(
+    year: i64,
+    month: i64,
+    day: i64,
+    hour: i64,
+    minute: i64,
+    second: i64,
+) -> Option<i64> {
     let month_start = date(year, month, 1)?.duration_since(EPOCH).as_secs();
     [(day.checked_sub(1)?, SECONDS_PER_DAY), (hour, 3600), (minute, 60), (second, 1)]
         .into_iter()

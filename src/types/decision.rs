@@ -98,7 +98,7 @@ operations! {
 impl Operation {
     /// Returns the name of the operation in ZooKeeper's audit log (`AuditConstants`), or `None` if ZooKeeper
     /// does not audit it.
-    pub const fn audit_name(self) -> Option<&'static str> {
+    pub(crate) const fn audit_name(self) -> Option<&'static str> {
         match self.audit() {
             Java(name) => Some(name),
             Ours(_) | Refused(_) => None,
@@ -106,7 +106,7 @@ impl Operation {
     }
 
     /// Returns the name of the operation in Oxkeeper's audit log.
-    pub const fn record_name(self) -> &'static str {
+    pub(crate) const fn record_name(self) -> &'static str {
         match self.audit() {
             Java(name) | Ours(name) | Refused(name) => name,
         }
@@ -129,10 +129,10 @@ pub enum Outcome {
 
 impl Outcome {
     /// All outcomes.
-    pub const ALL: &[Outcome] = &[Outcome::Ok, Outcome::Denied, Outcome::Failed, Outcome::Invoked];
+    pub(crate) const ALL: &[Outcome] = &[Outcome::Ok, Outcome::Denied, Outcome::Failed, Outcome::Invoked];
 
     /// Returns the name of the outcome in metrics.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Denied => "denied",
@@ -142,7 +142,7 @@ impl Outcome {
     }
 
     /// Returns the outcome of a request that is answered with `code`.
-    pub fn of(code: Code) -> Self {
+    pub(crate) fn of(code: Code) -> Self {
         match code {
             Code::Ok => Self::Ok,
             Code::NoAuth
@@ -224,7 +224,7 @@ pub struct Decision<'a> {
 
 impl<'a> Decision<'a> {
     /// Creates a decision about `operation`, with the outcome that corresponds to `code`.
-    pub fn new(who: AuditSubject<'a>, operation: Operation, code: Code, wall_ms: i64) -> Self {
+    pub(crate) fn new(who: AuditSubject<'a>, operation: Operation, code: Code, wall_ms: i64) -> Self {
         Self {
             wall_ms,
             stages: StageTimes::default(),
@@ -245,20 +245,20 @@ impl<'a> Decision<'a> {
     }
 
     /// Sets the path of the znode that the decision is about.
-    pub fn at(self, path: &'a str) -> Self {
+    pub(crate) fn at(self, path: &'a str) -> Self {
         Self { path: Some(path), ..self }
     }
 
     /// Returns whether the decision belongs in the audit log. Writes, authentications, session events and the
     /// server's own actions are always audited. Other operations are audited only when they are denied.
-    pub fn is_audited(&self) -> bool {
+    pub(crate) fn is_audited(&self) -> bool {
         !matches!(self.operation.audit(), Refused(_)) || self.outcome == Outcome::Denied
     }
 }
 
 /// A record read back from the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ParsedAuditRecord {
+pub(crate) struct ParsedAuditRecord {
     /// The time of the record, in RFC 3339 format and UTC.
     pub time: String,
     /// The principal if the log's layout records it, and otherwise the user.
@@ -275,7 +275,7 @@ pub struct ParsedAuditRecord {
 
 /// The audit records found for one znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ZnodeAuditRecords {
+pub(crate) struct ZnodeAuditRecords {
     /// The records, newest first.
     pub newest: Vec<ParsedAuditRecord>,
     /// Whether the search stopped early, so that older records may exist.

@@ -10,21 +10,21 @@
 use std::fmt;
 
 /// `BOOLEAN`.
-pub const BOOLEAN: u8 = 0x01;
+pub(crate) const BOOLEAN: u8 = 0x01;
 /// `INTEGER`.
-pub const INTEGER: u8 = 0x02;
+pub(crate) const INTEGER: u8 = 0x02;
 /// `OCTET STRING`.
-pub const OCTET_STRING: u8 = 0x04;
+pub(crate) const OCTET_STRING: u8 = 0x04;
 /// `OBJECT IDENTIFIER`.
-pub const OID: u8 = 0x06;
+pub(crate) const OID: u8 = 0x06;
 /// `SEQUENCE`.
-pub const SEQUENCE: u8 = 0x30;
+pub(crate) const SEQUENCE: u8 = 0x30;
 /// `SET`.
-pub const SET: u8 = 0x31;
+pub(crate) const SET: u8 = 0x31;
 /// `UTCTime`.
-pub const UTC_TIME: u8 = 0x17;
+pub(crate) const UTC_TIME: u8 = 0x17;
 /// `GeneralizedTime`.
-pub const GENERALIZED_TIME: u8 = 0x18;
+pub(crate) const GENERALIZED_TIME: u8 = 0x18;
 
 /// The input is not valid DER, or does not have the expected structure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl fmt::Display for Malformed {
 
 /// One DER element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Element<'a> {
+pub(crate) struct Element<'a> {
     /// The tag byte, including the class and the constructed bit.
     pub tag: u8,
     /// The contents, without the tag and length.
@@ -49,23 +49,23 @@ pub struct Element<'a> {
 
 impl<'a> Element<'a> {
     /// Returns a reader over the nested elements.
-    pub fn children(&self) -> Der<'a> {
+    pub(crate) fn children(&self) -> Der<'a> {
         Der(self.value)
     }
 
     /// Returns whether the element is constructed, that is, whether it contains other elements.
-    pub fn is_constructed(&self) -> bool {
+    pub(crate) fn is_constructed(&self) -> bool {
         self.tag & 0x20 != 0
     }
 }
 
 /// A reader over a sequence of DER elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Der<'a>(pub &'a [u8]);
+pub(crate) struct Der<'a>(pub &'a [u8]);
 
 impl<'a> Der<'a> {
     /// Returns whether all input has been read.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -74,7 +74,7 @@ impl<'a> Der<'a> {
     /// # Errors
     ///
     /// Returns [`Malformed`] at the end of the input, or if the tag or length is not valid DER.
-    pub fn element(&mut self) -> Result<Element<'a>, Malformed> {
+    pub(crate) fn element(&mut self) -> Result<Element<'a>, Malformed> {
         let mut ahead = *self;
         let element = ahead.loose_element()?;
         let header = element.whole.len() - element.value.len();
@@ -95,7 +95,7 @@ impl<'a> Der<'a> {
     /// # Errors
     ///
     /// Otherwise the same as for [`Der::element`].
-    pub fn loose_element(&mut self) -> Result<Element<'a>, Malformed> {
+    pub(crate) fn loose_element(&mut self) -> Result<Element<'a>, Malformed> {
         let input = self.0;
         let [tag, first, rest @ ..] = input else { return Err(Malformed) };
         // These bits announce a multi-byte tag, which is not supported.
@@ -124,7 +124,7 @@ impl<'a> Der<'a> {
     ///
     /// Returns [`Malformed`] if the element is invalid or has a different tag. No input is consumed in that
     /// case.
-    pub fn expect(&mut self, tag: u8) -> Result<Element<'a>, Malformed> {
+    pub(crate) fn expect(&mut self, tag: u8) -> Result<Element<'a>, Malformed> {
         let mut ahead = *self;
         let element = ahead.element()?;
         if element.tag != tag {
@@ -135,7 +135,7 @@ impl<'a> Der<'a> {
     }
 
     /// Reads the next element if it has the given tag.
-    pub fn optional(&mut self, tag: u8) -> Option<Element<'a>> {
+    pub(crate) fn optional(&mut self, tag: u8) -> Option<Element<'a>> {
         self.expect(tag).ok()
     }
 }

@@ -25,7 +25,7 @@ impl Generation {
     const LAST: Generation = Generation::of(i32::MAX as u32);
 
     /// Returns the generation with this number, or `None` if the number is out of range.
-    pub fn new(number: u32) -> Option<Generation> {
+    pub(crate) fn new(number: u32) -> Option<Generation> {
         Some(Generation(number)).filter(|generation| *generation <= Generation::LAST)
     }
 
@@ -35,7 +35,7 @@ impl Generation {
     }
 
     /// Returns the number of promotions so far.
-    pub const fn number(self) -> u32 {
+    pub(crate) const fn number(self) -> u32 {
         self.0
     }
 
@@ -50,7 +50,7 @@ impl Generation {
     }
 
     /// Returns the highest epoch that a leader of this generation may start.
-    pub const fn last_epoch(self) -> u32 {
+    pub(crate) const fn last_epoch(self) -> u32 {
         self.first_epoch() | ((1 << ELECTION_BITS) - 1)
     }
 

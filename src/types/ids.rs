@@ -13,7 +13,7 @@ pub struct SessionId(pub i64);
 impl SessionId {
     /// The ID that means "no session". It appears in transactions that the server creates on its own
     /// (container and TTL expiry), and in the reply to a refused connect request.
-    pub const NONE: SessionId = SessionId(0);
+    pub(crate) const NONE: SessionId = SessionId(0);
 }
 
 impl fmt::Display for SessionId {

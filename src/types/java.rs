@@ -13,7 +13,7 @@ use super::calendar::UtcTime;
 /// The result has the fewest digits that parse back to the same number, and at least one digit after the
 /// decimal point. Magnitudes from 1.0E-3 up to, but not including, 1.0E7 use plain notation. All others use
 /// scientific notation.
-pub fn java_double(value: f64) -> String {
+pub(crate) fn java_double(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
     }
@@ -36,7 +36,7 @@ pub fn java_double(value: f64) -> String {
 
 /// Computes an average like ZooKeeper's `AvgMinMaxCounter.getAvg`: `sum / count`, rounded half up to four
 /// decimal places. Returns 0 if `count` is 0.
-pub fn java_average(sum: i64, count: u64) -> f64 {
+pub(crate) fn java_average(sum: i64, count: u64) -> f64 {
     if count == 0 {
         return 0.0;
     }
@@ -64,7 +64,7 @@ fn round_half_up_4(value: f64) -> f64 {
 /// Formats an address like `InetSocketAddress.toString` in Java 14 and later does when there is no host name:
 /// `/127.0.0.1:2181` or `/[0:0:0:0:0:0:0:1]:2181`. As in Java, an IPv4-mapped IPv6 address is printed as
 /// IPv4.
-pub fn java_socket_address(address: SocketAddr) -> String {
+pub(crate) fn java_socket_address(address: SocketAddr) -> String {
     match address.ip().to_canonical() {
         IpAddr::V4(ip) => format!("/{ip}:{}", address.port()),
         ip => format!("/[{}]:{}", java_ip(ip), address.port()),
@@ -73,7 +73,7 @@ pub fn java_socket_address(address: SocketAddr) -> String {
 
 /// Formats an address like Java's `InetAddress.getHostAddress`, which prints all eight groups of an IPv6
 /// address.
-pub fn java_ip(ip: IpAddr) -> String {
+pub(crate) fn java_ip(ip: IpAddr) -> String {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_string(),
         IpAddr::V6(ip) => {
@@ -93,7 +93,7 @@ const MONTHS: [&str; 12] =
 
 /// Formats a time like Java's `Date.toString` in UTC: `Fri Nov 20 08:14:32 UTC 2026`. `millis` is in
 /// milliseconds since the Unix epoch.
-pub fn java_date(millis: i64) -> String {
+pub(crate) fn java_date(millis: i64) -> String {
     let UtcTime { year, month, day, weekday, hour, minute, second } =
         UtcTime::from_unix_seconds(millis.div_euclid(1000));
     let weekday = DAYS[weekday as usize];
@@ -116,7 +116,7 @@ pub fn rfc3339(millis: i64) -> String {
 }
 
 /// Converts a time from the notation of [`java_iso8601`] to that of [`rfc3339`].
-pub fn iso8601_to_rfc3339(time: &str) -> String {
+pub(crate) fn iso8601_to_rfc3339(time: &str) -> String {
     format!("{}Z", time.replace(' ', "T").replace(',', "."))
 }
 

@@ -27,7 +27,7 @@ pub enum CreateMode {
 impl CreateMode {
     /// Decodes the `flags` field. Returns `None` for an unknown value, which the server answers with
     /// BADARGUMENTS.
-    pub fn from_flags(flags: i32) -> Option<CreateMode> {
+    pub(crate) fn from_flags(flags: i32) -> Option<CreateMode> {
         Some(match flags {
             0 => CreateMode::Persistent,
             1 => CreateMode::Ephemeral,
@@ -41,25 +41,25 @@ impl CreateMode {
     }
 
     /// Returns whether a sequence number is appended to the node's name.
-    pub fn is_sequential(self) -> bool {
+    pub(crate) fn is_sequential(self) -> bool {
         use CreateMode::*;
         matches!(self, PersistentSequential | EphemeralSequential | PersistentSequentialTtl)
     }
 
     /// Returns whether the node is deleted when its session ends.
-    pub fn is_ephemeral(self) -> bool {
+    pub(crate) fn is_ephemeral(self) -> bool {
         matches!(self, CreateMode::Ephemeral | CreateMode::EphemeralSequential)
     }
 
     /// Returns whether the node has a time to live.
-    pub fn is_ttl(self) -> bool {
+    pub(crate) fn is_ttl(self) -> bool {
         matches!(self, CreateMode::PersistentTtl | CreateMode::PersistentSequentialTtl)
     }
 }
 
 /// The decoded `ephemeralOwner` field of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Owner {
+pub(crate) enum Owner {
     /// A persistent node. The field is 0.
     Persistent,
     /// An ephemeral node, with the ID of the session that owns it.
@@ -71,9 +71,9 @@ pub enum Owner {
 }
 
 /// The value of the `ephemeralOwner` field that marks a container node.
-pub const CONTAINER_OWNER: i64 = i64::MIN;
+pub(crate) const CONTAINER_OWNER: i64 = i64::MIN;
 /// The longest time to live, in milliseconds. The encoding has 40 bits for it.
-pub const MAX_TTL: i64 = 0x00ff_ffff_ffff;
+pub(crate) const MAX_TTL: i64 = 0x00ff_ffff_ffff;
 const EXTENDED_MASK: i64 = 0xff00_0000_0000_0000_u64 as i64;
 const EXTENDED_BIT_TTL: i64 = 0;
 const EXTENDED_FEATURE_SHIFT: u32 = 40;
@@ -85,7 +85,7 @@ impl Owner {
     /// `extended` is the `extendedTypesEnabled` setting. `emulate353` is `emulate353TTLNodes`, which has an
     /// effect only together with `extended`. A value that names an extended feature other than TTL is decoded
     /// as a session ID, not as an error.
-    pub fn decode(field: i64, extended: bool, emulate353: bool) -> Owner {
+    pub(crate) fn decode(field: i64, extended: bool, emulate353: bool) -> Owner {
         if field == CONTAINER_OWNER {
             return Owner::Container;
         }
@@ -104,7 +104,7 @@ impl Owner {
 
     /// Returns the `ephemeralOwner` value for a TTL of `ttl` milliseconds, which must be between 1 and
     /// [`MAX_TTL`].
-    pub fn encode_ttl(ttl: i64) -> i64 {
+    pub(crate) fn encode_ttl(ttl: i64) -> i64 {
         EXTENDED_MASK | (ttl & MAX_TTL)
     }
 }

@@ -195,12 +195,12 @@ mod switch {
     }
 
     /// Returns whether the named mutant is enabled, for this thread or for the whole process.
-    pub fn on(name: &str) -> bool {
+    pub(crate) fn on(name: &str) -> bool {
         HERE.get() == Some(name) || EVERYWHERE.get().is_some_and(|n| n == name)
     }
 
     /// Returns whether any mutant is enabled.
-    pub fn is_any_on() -> bool {
+    pub(crate) fn is_any_on() -> bool {
         HERE.get().is_some() || EVERYWHERE.get().is_some()
     }
 
@@ -216,7 +216,9 @@ mod switch {
 }
 
 #[cfg(feature = "mutants")]
-pub use switch::{everywhere, here, is_any_on, on};
+pub use switch::{everywhere, here};
+#[cfg(feature = "mutants")]
+pub(crate) use switch::{is_any_on, on};
 
 /// Returns whether the named mutant is enabled, which it never is without the `mutants` feature.
 #[cfg(not(feature = "mutants"))]

@@ -27,7 +27,7 @@ pub enum PathError {
 }
 
 /// Returns whether `path` is `top` itself or one of its descendants.
-pub fn is_at_or_below(path: &str, top: &str) -> bool {
+pub(crate) fn is_at_or_below(path: &str, top: &str) -> bool {
     top == "/" || path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

@@ -3,7 +3,7 @@
 
 /// The resource usage of the process at one point in time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct ProcessStats {
+pub(crate) struct ProcessStats {
     /// Total user and system CPU time, in seconds.
     pub cpu_seconds: Option<f64>,
     /// The start time of the process, in seconds since the Unix epoch.
@@ -21,7 +21,7 @@ pub struct ProcessStats {
 
 /// Information about the host and the user account, for the `envi` command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct EnvironmentFacts {
+pub(crate) struct EnvironmentFacts {
     /// The host name.
     pub host_name: Option<String>,
     /// The kernel release.

@@ -15,7 +15,7 @@ use super::Instant;
 
 /// How often an [`IntervalLimiter`] allows an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Frequency {
+pub(crate) enum Frequency {
     /// One event, and then none until this much time has passed.
     OnceEvery(Duration),
     /// This many events in each second of the monotonic clock.
@@ -24,7 +24,7 @@ pub enum Frequency {
 
 impl Frequency {
     /// Returns [`Frequency::OnceEvery`] for an interval in milliseconds.
-    pub const fn once_every_ms(ms: u64) -> Frequency {
+    pub(crate) const fn once_every_ms(ms: u64) -> Frequency {
         Frequency::OnceEvery(Duration::from_millis(ms))
     }
 }
@@ -34,7 +34,7 @@ impl Frequency {
 ///
 /// Unused allowance does not carry over to the next interval. The limiter can be shared between threads.
 #[derive(Debug, Default)]
-pub struct IntervalLimiter(Mutex<Interval>);
+pub(crate) struct IntervalLimiter(Mutex<Interval>);
 
 #[derive(Debug, Default)]
 struct Interval {
@@ -47,13 +47,13 @@ struct Interval {
 
 impl IntervalLimiter {
     /// Records an event and returns whether it is allowed.
-    pub fn allow(&self, frequency: Frequency, now: Instant) -> bool {
+    pub(crate) fn allow(&self, frequency: Frequency, now: Instant) -> bool {
         self.0.lock().allow(frequency, now)
     }
 
     /// Records an event. If it is allowed, returns the number of suppressed events that no earlier call has
     /// returned, for the caller to report.
-    pub fn allow_and_count(&self, frequency: Frequency, now: Instant) -> Option<u64> {
+    pub(crate) fn allow_and_count(&self, frequency: Frequency, now: Instant) -> Option<u64> {
         let mut interval = self.0.lock();
         interval.allow(frequency, now).then(|| std::mem::take(&mut interval.suppressed))
     }
@@ -80,7 +80,7 @@ impl Interval {
 
 /// The refill rate and the capacity of a [`TokenBucket`]. The rate must not be zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rate {
+pub(crate) struct Rate {
     per_second: u64,
     /// The capacity, as the time that an empty bucket takes to fill.
     burst: Duration,
@@ -88,17 +88,17 @@ pub struct Rate {
 
 impl Rate {
     /// Creates the rate of a bucket that holds `burst` tokens.
-    pub const fn new(per_second: u64, burst: u64) -> Rate {
+    pub(crate) const fn new(per_second: u64, burst: u64) -> Rate {
         Rate { per_second, burst: refill_time(burst, per_second) }
     }
 
     /// Creates the rate of a bucket that holds as many tokens as are refilled in `burst`.
-    pub const fn with_burst_time(per_second: u64, burst: Duration) -> Rate {
+    pub(crate) const fn with_burst_time(per_second: u64, burst: Duration) -> Rate {
         Rate { per_second, burst }
     }
 
     /// Returns the time that it takes to refill `tokens`, rounded down to nanoseconds.
-    pub const fn time_for(self, tokens: u64) -> Duration {
+    pub(crate) const fn time_for(self, tokens: u64) -> Duration {
         refill_time(tokens, self.per_second)
     }
 }
@@ -117,13 +117,13 @@ const fn refill_time(tokens: u64, per_second: u64) -> Duration {
 /// The only state is the time at which the bucket will be full again, so it needs no periodic refill. Taking
 /// tokens moves that time forward. This is known as the generic cell rate algorithm.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct TokenBucket {
+pub(crate) struct TokenBucket {
     full_at: Instant,
 }
 
 impl TokenBucket {
     /// Takes `tokens` if the bucket holds that many, and returns whether it did.
-    pub fn try_take(&mut self, tokens: u64, rate: Rate, now: Instant) -> bool {
+    pub(crate) fn try_take(&mut self, tokens: u64, rate: Rate, now: Instant) -> bool {
         let mut after = *self;
         after.take(tokens, rate, now);
         let has_enough = after.wait(rate, now).is_zero();
@@ -134,23 +134,23 @@ impl TokenBucket {
     }
 
     /// Takes `tokens`, going into debt if the bucket holds fewer.
-    pub fn take(&mut self, tokens: u64, rate: Rate, now: Instant) {
+    pub(crate) fn take(&mut self, tokens: u64, rate: Rate, now: Instant) {
         // A full bucket gains no tokens, so the time since `full_at` is forfeited.
         self.full_at = self.full_at.max(now) + rate.time_for(tokens);
     }
 
     /// Returns the time until the bucket is out of debt, or zero if it has none.
-    pub fn wait(&self, rate: Rate, now: Instant) -> Duration {
+    pub(crate) fn wait(&self, rate: Rate, now: Instant) -> Duration {
         self.time_until_full(now).saturating_sub(rate.burst)
     }
 
     /// Returns the time until the bucket is full, or zero if it is full.
-    pub fn time_until_full(&self, now: Instant) -> Duration {
+    pub(crate) fn time_until_full(&self, now: Instant) -> Duration {
         self.full_at.since(now)
     }
 
     /// Forgives any debt that would take longer than `max_wait` to repay.
-    pub fn cap_debt(&mut self, max_wait: Duration, rate: Rate, now: Instant) {
+    pub(crate) fn cap_debt(&mut self, max_wait: Duration, rate: Rate, now: Instant) {
         self.full_at = self.full_at.min(now + rate.burst + max_wait);
     }
 }

@@ -21,7 +21,7 @@ pub enum ServerRole {
 
 impl ServerRole {
     /// Returns the text that `srvr` prints after `Mode:` (ZooKeeper's `ServerStats.getServerState`).
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Standalone => "standalone",
             Self::Looking => "looking",

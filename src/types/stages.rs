@@ -24,32 +24,33 @@ pub struct StageTimes {
 
 impl StageTimes {
     /// Returns the timestamps of a request that was received at `now`.
-    pub fn received_at(now: Instant) -> Self {
+    #[cfg(test)]
+    pub(crate) fn received_at(now: Instant) -> Self {
         Self { received: now, ..Self::default() }
     }
 
     /// Returns the nanoseconds from `from` to `to`, or `None` if either stage was not reached.
-    pub fn between(from: Instant, to: Instant) -> Option<u64> {
+    pub(crate) fn between(from: Instant, to: Instant) -> Option<u64> {
         (from.0 != 0 && to.0 != 0).then(|| to.0.saturating_sub(from.0))
     }
 
     /// Returns the nanoseconds from receipt to reply, which is what ZooKeeper reports as request latency.
-    pub fn latency(&self) -> Option<u64> {
+    pub(crate) fn latency(&self) -> Option<u64> {
         Self::between(self.received, self.replied)
     }
 
     /// Returns the nanoseconds from receipt to admission.
-    pub fn queued(&self) -> Option<u64> {
+    pub(crate) fn queued(&self) -> Option<u64> {
         Self::between(self.received, self.admitted)
     }
 
     /// Returns the nanoseconds from admission until the transaction was durable.
-    pub fn syncing(&self) -> Option<u64> {
+    pub(crate) fn syncing(&self) -> Option<u64> {
         Self::between(self.admitted, self.logged)
     }
 
     /// Returns the nanoseconds from the commit until the transaction was applied.
-    pub fn applying(&self) -> Option<u64> {
+    pub(crate) fn applying(&self) -> Option<u64> {
         Self::between(self.committed, self.applied)
     }
 }

@@ -13,18 +13,18 @@ use std::fmt::Write as _;
 
 /// Returns whether a character can affect the display. This covers the C0 and C1 controls, DEL, the Unicode
 /// line and paragraph separators, and the bidirectional overrides and isolates.
-pub fn is_control(c: char) -> bool {
+pub(crate) fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Escapes one value, so that it stays within its line and its tab-separated column.
-pub fn escape(value: &str) -> Cow<'_, str> {
+pub(crate) fn escape(value: &str) -> Cow<'_, str> {
     escape_where(value, is_control)
 }
 
 /// Escapes complete output but keeps its line feeds and tabs, which form its layout. Values that may contain
 /// those two characters must go through [`escape`] first.
-pub fn escape_lines(output: &str) -> Cow<'_, str> {
+pub(crate) fn escape_lines(output: &str) -> Cow<'_, str> {
     escape_where(output, |c| is_control(c) && !matches!(c, '\n' | '\t'))
 }
 
@@ -33,7 +33,7 @@ pub fn escape_lines(output: &str) -> Cow<'_, str> {
 ///
 /// Every control character becomes `\uXXXX`. So does a backslash that could be mistaken for the start of such
 /// an escape.
-pub fn escape_key(key: &str) -> Cow<'_, str> {
+pub(crate) fn escape_key(key: &str) -> Cow<'_, str> {
     if !key.contains(is_control) && !key.contains("\\u") {
         return Cow::Borrowed(key);
     }

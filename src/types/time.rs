@@ -27,12 +27,12 @@ impl Instant {
     }
 
     /// Returns the instant that is `duration` earlier, or `None` if that would be before the origin.
-    pub fn checked_sub(self, duration: Duration) -> Option<Instant> {
+    pub(crate) fn checked_sub(self, duration: Duration) -> Option<Instant> {
         self.0.checked_sub(u64::try_from(duration.as_nanos()).ok()?).map(Instant)
     }
 
     /// Returns the time elapsed since `earlier`, or zero if `earlier` is later than `self`.
-    pub const fn since(self, earlier: Instant) -> Duration {
+    pub(crate) const fn since(self, earlier: Instant) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 }

@@ -5,7 +5,8 @@
 //! `packaging/build.rs` supplies the commit and the date.
 
 /// The release of Apache ZooKeeper that this server is compatible with.
-pub const COMPATIBLE_VERSION: &str = "3.9.5";
+#[cfg(test)]
+pub(crate) const COMPATIBLE_VERSION: &str = "3.9.5";
 
 macro_rules! release_and_revision {
     () => {
@@ -14,10 +15,11 @@ macro_rules! release_and_revision {
 }
 
 /// The version that `srvr`, `stat`, `envi`, `mntr` and the admin server print.
-pub const FULL_VERSION: &str = concat!(release_and_revision!(), ", built on ", env!("OXKEEPER_BUILD_DATE"));
+pub(crate) const FULL_VERSION: &str =
+    concat!(release_and_revision!(), ", built on ", env!("OXKEEPER_BUILD_DATE"));
 
 /// What `oxkeeper --version` prints after the program's name. `zkServer.sh version` prints the last line.
-pub const LONG_VERSION: &str = concat!(
+pub(crate) const LONG_VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     "\nApache ZooKeeper, version ",
     release_and_revision!(),

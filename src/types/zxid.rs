@@ -35,7 +35,7 @@ impl Zxid {
 
     /// Returns the next zxid in the same epoch, or `None` if the counter is exhausted. The leader must then
     /// step down, so that a new epoch begins.
-    pub const fn next(self) -> Option<Zxid> {
+    pub(crate) const fn next(self) -> Option<Zxid> {
         if self.counter() == u32::MAX { None } else { Some(Zxid(self.0 + 1)) }
     }
 }

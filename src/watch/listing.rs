@@ -13,7 +13,7 @@ use crate::types::ConnId;
 /// One entry of a listing. In a listing by path, each path is followed by the connections that watch it. In a
 /// listing by connection, each connection is followed by the paths that it watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ListingEntry {
+pub(crate) enum ListingEntry {
     /// A watched path.
     Path(Box<str>),
     /// A watching connection.
@@ -22,7 +22,7 @@ pub enum ListingEntry {
 
 /// The position of a listing in progress.
 #[derive(Debug)]
-pub struct Listing {
+pub(crate) struct Listing {
     by_path: bool,
     /// The record number of the next path or connection to list.
     next: u32,
@@ -32,20 +32,20 @@ pub struct Listing {
 
 impl Listing {
     /// Starts a listing of paths, each followed by the connections that watch it.
-    pub fn by_path() -> Listing {
+    pub(crate) fn by_path() -> Listing {
         Listing { by_path: true, next: 0, current_conn: None }
     }
 
     /// Starts a listing of connections, each followed by the paths that it watches. Only one such listing may
     /// be in progress at a time, because the table has a single cursor.
-    pub fn by_connection() -> Listing {
+    pub(crate) fn by_connection() -> Listing {
         Listing { by_path: false, next: 0, current_conn: None }
     }
 }
 
 impl Watches {
     /// Appends the next batch of about `limit` entries to `out`. Returns whether there are more.
-    pub fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<ListingEntry>) -> bool {
+    pub(crate) fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<ListingEntry>) -> bool {
         let enough = out.len() + limit;
         let end = if listing.by_path { self.data.paths_end() } else { self.conns.end() };
         // Bound the iterations as well as the output, because skipping unused record numbers also takes time.

@@ -20,7 +20,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use listing::{Listing, ListingEntry};
+pub(crate) use listing::{Listing, ListingEntry};
 
 use crate::limits::{WATCHES_SWEPT_PER_ADD, WATCHES_SWEPT_PER_REMOVAL};
 use crate::proto::{EventKind, WatcherType};
@@ -57,7 +57,7 @@ mod mode {
 
 /// Statistics of the data table, as the `wchs` command prints them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct WatchSummary {
+pub(crate) struct WatchSummary {
     /// Number of connections listed in the table. As in ZooKeeper, a connection whose last one-shot watch has
     /// fired is still counted, until it explicitly removes its last watch or closes.
     pub connections: usize,
@@ -106,7 +106,7 @@ impl Watches {
 
     /// Creates an empty registry. `seed` should be random, so that clients cannot predict which paths collide
     /// in the hash tables.
-    pub fn with_seed(seed: u64) -> Watches {
+    pub(crate) fn with_seed(seed: u64) -> Watches {
         Watches {
             data: WatchTable::new(DATA, seed),
             child: WatchTable::new(CHILD, seed),
@@ -139,7 +139,7 @@ impl Watches {
     }
 
     /// Returns whether the connection has a watch of this type on `path` (`checkWatches`).
-    pub fn check(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+    pub(crate) fn check(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         let Some(watcher) = self.find(conn) else { return false };
         let (data, child) = modes(kind);
         self.child.has(watcher, path, child) || self.data.has(watcher, path, data)
@@ -147,7 +147,7 @@ impl Watches {
 
     /// Removes the connection's watches of this type on `path` (`removeWatches`). Returns whether there were
     /// any.
-    pub fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+    pub(crate) fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         self.sweep(self.sweep_per_removal);
         let Some(watcher) = self.find(conn) else { return false };
         let (data, child) = modes(kind);
@@ -162,7 +162,7 @@ impl Watches {
 
     /// Deactivates all watches of a connection in constant time. Their memory is freed later by
     /// [`Watches::sweep`].
-    pub fn remove_connection(&mut self, conn: ConnId) {
+    pub(crate) fn remove_connection(&mut self, conn: ConnId) {
         if let Some(watcher) = self.find(conn) {
             self.unlink(conn);
             let record = &mut self.conns[watcher];
@@ -175,13 +175,13 @@ impl Watches {
     }
 
     /// Returns whether dead connections remain for [`Watches::sweep`] to clean up.
-    pub fn needs_sweep(&self) -> bool {
+    pub(crate) fn needs_sweep(&self) -> bool {
         !self.dead.is_empty()
     }
 
     /// Frees up to `limit` watches of dead connections, and returns whether more remain. The owner should
     /// call this periodically until it returns `false`.
-    pub fn sweep(&mut self, limit: usize) -> bool {
+    pub(crate) fn sweep(&mut self, limit: usize) -> bool {
         for _ in 0..limit {
             let Some(&watcher) = self.dead.last() else { return false };
             self.swept += 1;
@@ -196,7 +196,7 @@ impl Watches {
     }
 
     /// Returns the number of sweep steps performed since the last call, and resets the counter.
-    pub fn take_swept(&mut self) -> u64 {
+    pub(crate) fn take_swept(&mut self) -> u64 {
         std::mem::take(&mut self.swept)
     }
 
@@ -230,17 +230,17 @@ impl Watches {
     }
 
     /// Returns whether there are no active watches.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.data.len() == 0 && self.child.len() == 0
     }
 
     /// Returns the number of active watches in both tables (the `watch_count` metric).
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.data.len() + self.child.len()
     }
 
     /// Returns the number of watches that a connection has in both tables.
-    pub fn count_of(&self, conn: ConnId) -> usize {
+    pub(crate) fn count_of(&self, conn: ConnId) -> usize {
         self.find(conn).map_or(0, |watcher| self.conns[watcher].held.iter().map(ConnWatches::count).sum())
     }
 
@@ -248,7 +248,7 @@ impl Watches {
     ///
     /// The number of paths is exact only when no dead connection has watches left, so this finishes the sweep
     /// first. To keep the call short, run [`Watches::sweep`] beforehand until it returns `false`.
-    pub fn summary(&mut self) -> WatchSummary {
+    pub(crate) fn summary(&mut self) -> WatchSummary {
         self.sweep(usize::MAX);
         WatchSummary { connections: self.data.listed(), paths: self.data.paths(), total: self.data.len() }
     }

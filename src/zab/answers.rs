@@ -33,7 +33,7 @@ struct PendingAnswer {
 
 impl PingAnswers {
     /// Records an answer, which can be vouched for once the round `needs` is confirmed.
-    pub fn record(&mut self, pong: Pong, needs: PingRound) {
+    pub(crate) fn record(&mut self, pong: Pong, needs: PingRound) {
         if self.last.is_some_and(|last| pong.round < last.round) {
             return;
         }
@@ -47,13 +47,13 @@ impl PingAnswers {
     }
 
     /// Records the learner's ACK of NEWLEADER, which counts as its first answer.
-    pub fn record_newleader(&mut self, needs: PingRound) {
+    pub(crate) fn record_newleader(&mut self, needs: PingRound) {
         self.record(Pong { round: PingRound::NEWLEADER, is_native: false }, needs);
     }
 
     /// Vouches for the answers that were waiting for round `confirmed` or an earlier one. Returns `true` if
     /// this is the first time that an answer of this learner is vouched for.
-    pub fn confirm(&mut self, confirmed: PingRound) -> bool {
+    pub(crate) fn confirm(&mut self, confirmed: PingRound) -> bool {
         let had_none = self.vouched.is_none();
         while let Some(oldest) = self.pending.front().filter(|p| p.needs <= confirmed) {
             self.vouched = Some(oldest.answered);
@@ -63,16 +63,16 @@ impl PingAnswers {
     }
 
     /// The last round that the learner has answered.
-    pub fn round(&self) -> PingRound {
+    pub(crate) fn round(&self) -> PingRound {
         self.last.map_or(PingRound::NEWLEADER, |pong| pong.round)
     }
 
     /// Whether the learner's last answer identified it as an Oxkeeper server.
-    pub fn is_native(&self) -> bool {
+    pub(crate) fn is_native(&self) -> bool {
         self.last.is_some_and(|pong| pong.is_native)
     }
 
-    pub fn vouched(&self) -> Option<PingRound> {
+    pub(crate) fn vouched(&self) -> Option<PingRound> {
         self.vouched
     }
 }

@@ -35,7 +35,7 @@ pub struct Membership {
 
 /// What a member has to do after a configuration was activated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct ActivationEffect {
+pub(crate) struct ActivationEffect {
     /// The active configuration has changed, so the member has to write it to disk and update its
     /// connections.
     pub changed: bool,
@@ -49,7 +49,7 @@ impl Membership {
     /// Creates the membership of `me` from its configuration files. `last_seen` is a configuration that had
     /// been proposed, but not activated, when the member stopped. `observer` is whether `peerType` is
     /// `observer`.
-    pub fn new(
+    pub(crate) fn new(
         me: ServerId,
         active: &Ensemble,
         last_seen: Option<&Ensemble>,
@@ -64,7 +64,7 @@ impl Membership {
     }
 
     /// The configurations in each of which a decision currently needs a quorum.
-    pub fn quorums(&self) -> Quorums {
+    pub(crate) fn quorums(&self) -> Quorums {
         Quorums::new(self.active.clone(), Some(self.last_seen.clone()))
     }
 
@@ -74,17 +74,18 @@ impl Membership {
     }
 
     /// The last proposed configuration, which may be the active one.
-    pub fn last_seen(&self) -> &Arc<Quorum> {
+    pub(crate) fn last_seen(&self) -> &Arc<Quorum> {
         &self.last_seen
     }
 
     /// Whether this member is an observer.
-    pub fn is_observer(&self) -> bool {
+    pub(crate) fn is_observer(&self) -> bool {
         self.observer
     }
 
     /// Whether a reconfiguration has been proposed but not yet activated.
-    pub fn is_pending(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_pending(&self) -> bool {
         self.last_seen.version() != self.active.version()
     }
 
@@ -94,7 +95,7 @@ impl Membership {
     ///
     /// An older version replaces a newer one too, because it means that the current leader does not know the
     /// newer one.
-    pub fn record_proposed(&mut self, ensemble: &Ensemble) -> bool {
+    pub(crate) fn record_proposed(&mut self, ensemble: &Ensemble) -> bool {
         let quorum = Quorum::new(ensemble);
         if !self.reconfig || quorum.version() == self.last_seen.version() {
             return false;
@@ -110,7 +111,7 @@ impl Membership {
     ///   `None` if the configuration arrived without such a choice: in NEWLEADER (activated by UPTODATE) or
     ///   in an election notification.
     /// * `zxid` is the zxid of the reconfiguration.
-    pub fn activate(
+    pub(crate) fn activate(
         &mut self,
         ensemble: &Ensemble,
         led_by: Option<ServerId>,
@@ -187,7 +188,7 @@ fn addresses(quorum: &Quorum, id: ServerId) -> Vec<(&str, u16)> {
 ///
 /// `acked` are the members that have acknowledged the reconfiguration. `later` yields the same set for each
 /// later proposal, in zxid order.
-pub fn designated_leader<'a>(
+pub(crate) fn designated_leader<'a>(
     me: ServerId,
     quorums: &Quorums,
     acked: &BTreeSet<ServerId>,

@@ -92,7 +92,7 @@ pub(super) struct LearnerPeer {
 }
 
 impl LearnerPeer {
-    pub fn new(now: Instant) -> LearnerPeer {
+    pub(crate) fn new(now: Instant) -> LearnerPeer {
         LearnerPeer {
             server: ServerId::NOBODY,
             observer: false,
@@ -116,13 +116,13 @@ impl LearnerPeer {
     }
 
     /// Whether new transactions are sent to the learner immediately.
-    pub fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         matches!(self.feed, Feed::Live { .. })
     }
 
     /// Whether the learner is sent the commit of `zxid`. A lagging learner gets only the commits of the
     /// proposals that it has been sent.
-    pub fn gets_commit(&self, zxid: Zxid) -> bool {
+    pub(crate) fn gets_commit(&self, zxid: Zxid) -> bool {
         match self.feed {
             Feed::Live { .. } => true,
             Feed::FromLog { upto, .. } => zxid <= upto,
@@ -133,7 +133,7 @@ impl LearnerPeer {
     ///
     /// Once more than `most` bytes have been queued, the learner gets later transactions from the log
     /// instead. `mark` is the total number of bytes that the leader has proposed.
-    pub fn record_queued(&mut self, zxid: Zxid, more: usize, most: usize, mark: u64) {
+    pub(crate) fn record_queued(&mut self, zxid: Zxid, more: usize, most: usize, mark: u64) {
         if let Feed::Live { bytes } = &mut self.feed
             && self.stage == PeerStage::Syncing
         {
@@ -145,13 +145,13 @@ impl LearnerPeer {
     }
 
     /// Records that a proposal was sent, and starts waiting for its ACK unless an older one is still awaited.
-    pub fn record_proposal(&mut self, zxid: Zxid, now: Instant) {
+    pub(crate) fn record_proposal(&mut self, zxid: Zxid, now: Instant) {
         self.sent = zxid;
         self.unacked = self.unacked.or(Some((zxid, now)));
     }
 
     /// Records that the learner has every transaction up to `zxid` on disk.
-    pub fn record_ack(&mut self, zxid: Zxid, now: Instant) {
+    pub(crate) fn record_ack(&mut self, zxid: Zxid, now: Instant) {
         self.acked = self.acked.max(zxid);
         // The learner is making progress, so the wait for the next unacknowledged proposal starts now.
         if self.unacked.is_some_and(|(first, _)| first <= zxid) {
@@ -171,15 +171,15 @@ pub(super) struct LearnerPeers {
 }
 
 impl LearnerPeers {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.links.len()
     }
 
-    pub fn insert(&mut self, link: LinkId, peer: LearnerPeer) {
+    pub(crate) fn insert(&mut self, link: LinkId, peer: LearnerPeer) {
         self.links.insert(link, peer);
     }
 
-    pub fn remove(&mut self, link: LinkId) -> Option<LearnerPeer> {
+    pub(crate) fn remove(&mut self, link: LinkId) -> Option<LearnerPeer> {
         let peer = self.links.remove(&link)?;
         let lost = peer.from_log && peer.stage == PeerStage::Syncing && peer.server.0 >= 0;
         if lost && self.failed_log_syncs.len() < LEADER_LINKS {
@@ -191,65 +191,65 @@ impl LearnerPeers {
     /// Returns whether this learner may be synchronized from the log on disk.
     ///
     /// After such an attempt has failed, this returns `false` once and forgets the failure.
-    pub fn try_use_log(&mut self, link: LinkId) -> bool {
+    pub(crate) fn try_use_log(&mut self, link: LinkId) -> bool {
         let server = self.links.get(&link).map(|peer| peer.server);
         !server.is_some_and(|server| self.failed_log_syncs.remove(&server))
     }
 
-    pub fn get(&self, link: LinkId) -> Option<&LearnerPeer> {
+    pub(crate) fn get(&self, link: LinkId) -> Option<&LearnerPeer> {
         self.links.get(&link)
     }
 
-    pub fn get_mut(&mut self, link: LinkId) -> Option<&mut LearnerPeer> {
+    pub(crate) fn get_mut(&mut self, link: LinkId) -> Option<&mut LearnerPeer> {
         self.links.get_mut(&link)
     }
 
-    pub fn stage(&self, link: LinkId) -> Option<PeerStage> {
+    pub(crate) fn stage(&self, link: LinkId) -> Option<PeerStage> {
         self.links.get(&link).map(|p| p.stage)
     }
 
-    pub fn record_activity(&mut self, link: LinkId, now: Instant) {
+    pub(crate) fn record_activity(&mut self, link: LinkId, now: Instant) {
         if let Some(peer) = self.links.get_mut(&link) {
             peer.last_heard = now;
         }
     }
 
     /// Returns a new, negative id for a learner that did not send one.
-    pub fn assign_id(&mut self) -> ServerId {
+    pub(crate) fn assign_id(&mut self) -> ServerId {
         self.last_assigned_id -= 1;
         ServerId(self.last_assigned_id)
     }
 
     /// The connections of `server` other than `link`.
-    pub fn other_links_of(&self, server: ServerId, link: LinkId) -> Vec<LinkId> {
+    pub(crate) fn other_links_of(&self, server: ServerId, link: LinkId) -> Vec<LinkId> {
         self.iter().filter(|(l, p)| *l != link && p.server == server).map(|(l, _)| l).collect()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
         self.links.iter().map(|(link, peer)| (*link, peer))
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (LinkId, &mut LearnerPeer)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (LinkId, &mut LearnerPeer)> {
         self.links.iter_mut().map(|(link, peer)| (*link, peer))
     }
 
     /// The links of the learners that are in `stage`.
-    pub fn links_in_stage(&self, stage: PeerStage) -> Vec<LinkId> {
+    pub(crate) fn links_in_stage(&self, stage: PeerStage) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| p.stage == stage).map(|(l, _)| l).collect()
     }
 
     /// The learners that have been sent UPTODATE.
-    pub fn active(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (LinkId, &LearnerPeer)> {
         self.iter().filter(|(_, p)| p.stage == PeerStage::Active)
     }
 
     /// The links of the learners that are catching up from the log on disk.
-    pub fn lagging(&self) -> Vec<LinkId> {
+    pub(crate) fn lagging(&self) -> Vec<LinkId> {
         self.iter().filter(|(_, p)| !p.is_live()).map(|(l, _)| l).collect()
     }
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
-    pub fn syncing(&self, snapshot: bool) -> usize {
+    pub(crate) fn syncing(&self, snapshot: bool) -> usize {
         self.iter().filter(|(_, p)| p.stage == PeerStage::Syncing && p.snapshot == snapshot).count()
     }
 }

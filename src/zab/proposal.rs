@@ -23,7 +23,7 @@ impl Proposal {
     }
 
     /// Returns the proposed configuration if this transaction is a reconfiguration.
-    pub fn configuration(&self) -> Option<Ensemble> {
+    pub(crate) fn configuration(&self) -> Option<Ensemble> {
         // Check the type first, so that ordinary transactions do not have to be decoded.
         let number = self.bytes.get(KIND_AT..KIND_AT + 4)?.try_into().ok().map(i32::from_be_bytes)?;
         if number != kind::RECONFIG {

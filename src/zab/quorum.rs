@@ -36,7 +36,7 @@ enum QuorumRule {
 }
 
 /// Converts a server number from the configuration into the id that is used on the wire.
-pub fn server_id(number: u64) -> ServerId {
+pub(crate) fn server_id(number: u64) -> ServerId {
     // Larger numbers are rejected when the configuration is parsed.
     ServerId(i64::try_from(number).unwrap_or(i64::MAX))
 }
@@ -53,7 +53,7 @@ impl Quorum {
     }
 
     /// Whether `acks` contains a quorum. This is never true for an empty configuration.
-    pub fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
+    pub(crate) fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
         let mine = acks.iter().filter(|id| self.voters.contains(id));
         match &self.rule {
             QuorumRule::Majority => mine.count() > self.voters.len() / 2,
@@ -77,14 +77,14 @@ impl Quorum {
     }
 
     /// Whether `id` is listed as an observer in this configuration.
-    pub fn is_observer(&self, id: ServerId) -> bool {
+    pub(crate) fn is_observer(&self, id: ServerId) -> bool {
         let number = u64::try_from(id.0).ok();
         number.and_then(|n| self.ensemble.members.get(&n)).is_some_and(|m| m.role == MemberKind::Observer)
     }
 
     /// The weight of a member. A member with weight 0 is not eligible as leader. Without groups, every weight
     /// is 1.
-    pub fn weight(&self, id: ServerId) -> u64 {
+    pub(crate) fn weight(&self, id: ServerId) -> u64 {
         match &self.rule {
             QuorumRule::Majority => 1,
             QuorumRule::Groups { members, .. } => members.get(&id).map_or(0, |&(_, weight)| weight),
@@ -93,17 +93,17 @@ impl Quorum {
 
     /// The version of the configuration: the zxid of the transaction that created it, or 0 for a static
     /// configuration.
-    pub fn version(&self) -> i64 {
+    pub(crate) fn version(&self) -> i64 {
         i64::try_from(self.ensemble.version).unwrap_or(i64::MAX)
     }
 
     /// The ids of all voters.
-    pub fn voters(&self) -> &BTreeSet<ServerId> {
+    pub(crate) fn voters(&self) -> &BTreeSet<ServerId> {
         &self.voters
     }
 
     /// The configuration from which this rule was derived.
-    pub fn ensemble(&self) -> &Ensemble {
+    pub(crate) fn ensemble(&self) -> &Ensemble {
         &self.ensemble
     }
 
@@ -163,13 +163,13 @@ impl Quorums {
 
     /// Whether `acks` contains a quorum of the active configuration and, if there is one, of the proposed
     /// configuration.
-    pub fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
+    pub(crate) fn contains_quorum(&self, acks: &BTreeSet<ServerId>) -> bool {
         self.all().all(|q| q.contains_quorum(acks))
     }
 
     /// Given one value per member, returns the highest value that all members of some quorum have reached.
     /// Returns `None` if the members in `marks` do not form a quorum.
-    pub fn highest_reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
+    pub(crate) fn highest_reached<T: Ord>(&self, mut marks: Vec<(T, ServerId)>) -> Option<T> {
         // Add members from the highest value downwards. The member that completes a quorum has the lowest
         // value in it.
         marks.sort_unstable_by(|a, b| b.cmp(a));
@@ -181,27 +181,27 @@ impl Quorums {
     }
 
     /// Whether `id` is a voter in the active or the proposed configuration.
-    pub fn is_voter(&self, id: ServerId) -> bool {
+    pub(crate) fn is_voter(&self, id: ServerId) -> bool {
         self.all().any(|q| q.is_voter(id))
     }
 
     /// The voters of the active and the proposed configuration.
-    pub fn voters(&self) -> BTreeSet<ServerId> {
+    pub(crate) fn voters(&self) -> BTreeSet<ServerId> {
         self.all().flat_map(|q| q.voters().iter().copied()).collect()
     }
 
     /// The committed configuration.
-    pub fn active(&self) -> &Arc<Quorum> {
+    pub(crate) fn active(&self) -> &Arc<Quorum> {
         &self.active
     }
 
     /// The proposed configuration, if a reconfiguration is pending.
-    pub fn next(&self) -> Option<&Arc<Quorum>> {
+    pub(crate) fn next(&self) -> Option<&Arc<Quorum>> {
         self.next.as_ref()
     }
 
     /// The configuration with the highest version.
-    pub fn newest(&self) -> &Arc<Quorum> {
+    pub(crate) fn newest(&self) -> &Arc<Quorum> {
         self.next.as_ref().unwrap_or(&self.active)
     }
 

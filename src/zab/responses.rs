@@ -23,13 +23,13 @@ pub(super) struct PingTimer {
 }
 
 impl PingTimer {
-    pub fn sent(&mut self, round: PingRound, now: Instant) {
+    pub(crate) fn sent(&mut self, round: PingRound, now: Instant) {
         self.in_flight.get_or_insert((round, now));
     }
 
     /// Records an answer to `round`. Returns a lower bound for the time at which the latest answered ping was
     /// sent.
-    pub fn answered(&mut self, round: PingRound) -> Option<Instant> {
+    pub(crate) fn answered(&mut self, round: PingRound) -> Option<Instant> {
         if let Some((_, sent)) = self.in_flight.take_if(|(timed, _)| *timed <= round) {
             self.answered_ping_sent = Some(sent);
         }
@@ -43,12 +43,12 @@ pub(super) struct Responses(BTreeMap<ServerId, Option<Instant>>);
 
 impl Responses {
     /// Records a learner's ACK of NEWLEADER, which carries no report of sessions.
-    pub fn record_join(&mut self, learner: ServerId) {
+    pub(crate) fn record_join(&mut self, learner: ServerId) {
         self.0.insert(learner, None);
     }
 
     /// Records a learner's answer, and moves the entries for its observers out of `touches`.
-    pub fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
+    pub(crate) fn record(&mut self, learner: ServerId, asked: Option<Instant>, touches: &mut Vec<Touch>) {
         // A pending join (`None`) must not be overwritten by an answer, because it informs the leader that
         // the learner's earlier reports were interrupted.
         let entry = self.0.entry(learner).or_insert(asked);
@@ -59,12 +59,12 @@ impl Responses {
         }
     }
 
-    pub fn pop(&mut self) -> Option<(ServerId, Option<Instant>)> {
+    pub(crate) fn pop(&mut self) -> Option<(ServerId, Option<Instant>)> {
         self.0.pop_first()
     }
 
     /// Removes all answers and encodes them as entries for a relay's own answer, which is sent at `now`.
-    pub fn take_entries(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
+    pub(crate) fn take_entries(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
         std::mem::take(&mut self.0).into_iter().map(move |(observer, asked)| {
             // Rounding up keeps the age conservative and makes the timeout strictly negative.
             let age = asked.and_then(|asked| i32::try_from(now.since(asked).as_millis() + 1).ok());

@@ -23,7 +23,7 @@ pub(super) fn peer_limit(configured: Duration, ping_interval: Duration) -> Durat
 
 /// Measures the time since the last sign of life, in quarters of a limit.
 #[derive(Clone, Copy, Debug)]
-pub struct SilenceTimer {
+pub(crate) struct SilenceTimer {
     heard: Instant,
     /// When the current interval began.
     checked: Instant,
@@ -32,24 +32,24 @@ pub struct SilenceTimer {
 }
 
 impl SilenceTimer {
-    pub fn new(now: Instant) -> SilenceTimer {
+    pub(crate) fn new(now: Instant) -> SilenceTimer {
         SilenceTimer { heard: now, checked: now, strikes: 0 }
     }
 
     /// Records a sign of life, unless a later one is known.
-    pub fn heard(&mut self, at: Instant) {
+    pub(crate) fn heard(&mut self, at: Instant) {
         if at > self.heard {
             *self = SilenceTimer::new(at);
         }
     }
 
     /// When [`SilenceTimer::check`] has to be called next.
-    pub fn due(&self, limit: Duration) -> Instant {
+    pub(crate) fn due(&self, limit: Duration) -> Instant {
         self.checked + limit / STRIKES
     }
 
     /// Counts the current interval as silent if it has ended.
-    pub fn check(&mut self, limit: Duration, now: Instant) {
+    pub(crate) fn check(&mut self, limit: Duration, now: Instant) {
         if now < self.due(limit) {
             return;
         }
@@ -59,7 +59,7 @@ impl SilenceTimer {
     }
 
     /// Whether the silence has lasted `times` times as long as the limit.
-    pub fn has_lasted(&self, times: u32) -> bool {
+    pub(crate) fn has_lasted(&self, times: u32) -> bool {
         self.strikes >= STRIKES * times
     }
 }

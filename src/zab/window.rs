@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 ///
 /// It must have the next counter in the same epoch, or counter 1 in a later epoch. Counter 0 is reserved for
 /// NEWLEADER and never appears in a log.
-pub fn follows(last: Zxid, next: Zxid) -> bool {
+pub(crate) fn follows(last: Zxid, next: Zxid) -> bool {
     last.next() == Some(next) || (next.epoch() > last.epoch() && next.counter() == 1)
 }
 
@@ -51,7 +51,7 @@ impl CommitWindow {
 
     /// Appends the next committed transaction. If there is a gap before it, the older transactions are
     /// dropped, so that a learner is never sent a history with a gap.
-    pub fn push(&mut self, entry: Proposal) {
+    pub(crate) fn push(&mut self, entry: Proposal) {
         if !self.entries.is_empty() && !follows(self.end, entry.zxid) && !mutant::on("window-hole") {
             self.clear();
         }
@@ -70,27 +70,27 @@ impl CommitWindow {
     }
 
     /// The last committed transaction.
-    pub fn end(&self) -> Zxid {
+    pub(crate) fn end(&self) -> Zxid {
         self.end
     }
 
     /// The first transaction in the window, or the last committed transaction if the window is empty.
-    pub fn start(&self) -> Zxid {
+    pub(crate) fn start(&self) -> Zxid {
         self.entries.front().map_or(self.end, |p| p.zxid)
     }
 
     /// The maximum number of transactions in the window.
-    pub fn limit(&self) -> usize {
+    pub(crate) fn limit(&self) -> usize {
         self.limit
     }
 
     /// The transactions after `zxid`, oldest first.
-    pub fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Proposal> {
+    pub(crate) fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Proposal> {
         self.entries.range(self.entries.partition_point(|p| p.zxid <= zxid)..)
     }
 
     /// Returns the last transaction before `zxid`, and the first one at or after it.
-    pub fn around(&self, zxid: Zxid) -> (Option<Zxid>, Option<Zxid>) {
+    pub(crate) fn around(&self, zxid: Zxid) -> (Option<Zxid>, Option<Zxid>) {
         let at = self.entries.partition_point(|p| p.zxid < zxid);
         let before = at.checked_sub(1).and_then(|i| self.entries.get(i));
         (before.map(|p| p.zxid), self.entries.get(at).map(|p| p.zxid))

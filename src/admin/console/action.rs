@@ -25,7 +25,7 @@ pub enum Action {
 impl Action {
     /// Returns the text for the title and the button of the confirmation page. The same text is written to
     /// the audit log.
-    pub fn title(self) -> String {
+    pub(crate) fn title(self) -> String {
         match self {
             Action::EndSession(id) => format!("End session {id}"),
             Action::Transfer(to) => format!("Hand the leadership over to {to}"),
@@ -33,7 +33,7 @@ impl Action {
     }
 
     /// Returns the URL path of the page that links to this action.
-    pub fn origin(self) -> &'static str {
+    pub(crate) fn origin(self) -> &'static str {
         match self {
             Action::EndSession(_) => "/console/sessions",
             Action::Transfer(_) => "/",
@@ -49,7 +49,7 @@ impl Action {
     }
 
     /// Returns a link to the confirmation page.
-    pub fn link(self) -> Cell {
+    pub(crate) fn link(self) -> Cell {
         let text = match self {
             Action::EndSession(_) => "end…",
             Action::Transfer(_) => "make leader…",
@@ -59,7 +59,7 @@ impl Action {
 
     /// Renders the confirmation page: a description of the consequences and a button that performs the
     /// action.
-    pub fn confirmation(self) -> Markup {
+    pub(crate) fn confirmation(self) -> Markup {
         let effect = note(match self {
             Action::EndSession(_) => {
                 "The session's ephemeral znodes will be deleted, so its client will lose its locks. \
@@ -80,7 +80,7 @@ impl Action {
     }
 
     /// Renders the result of the action, with a link back to the page that offered it.
-    pub fn outcome(self, outcome: &Result<(), String>) -> Markup {
+    pub(crate) fn outcome(self, outcome: &Result<(), String>) -> Markup {
         let text = outcome.as_ref().map_or_else(|why| format!("Not done: {why}."), |()| "Done.".to_owned());
         html! { p { (Cell::state(outcome.is_ok(), text)) " " a href=(self.origin()) { "Back" } } }
     }

@@ -15,7 +15,7 @@ const TIME_BASELINE: f64 = 124.0;
 
 /// One data point of a chart.
 #[derive(Debug, Clone, Copy)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// The time of the measurement, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
     pub value: f64,
@@ -23,7 +23,7 @@ pub struct Sample {
 
 /// Renders a chart of `samples`, which must be sorted by time. The time axis runs from the first sample to
 /// the last.
-pub fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
+pub(crate) fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
     let [first, .., last] = samples else {
         return html! { figure { figcaption { strong { (title) } } p.note { "Not enough measurements yet." } } };
     };

@@ -8,7 +8,7 @@ use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
 
 /// The URL path for logging out. A request to it makes the browser discard its cached password.
-pub const LOGOUT: &str = "/console/logout";
+pub(crate) const LOGOUT: &str = "/console/logout";
 
 /// On a narrow screen, a table with more columns than this is displayed as a list of cards.
 const NARROW_COLUMNS: usize = 3;
@@ -23,7 +23,7 @@ const NAVIGATION: [(&str, &str); 5] = [
 ];
 
 /// Percent-encodes the value of a URL query parameter.
-pub fn encode(text: &str) -> String {
+pub(crate) fn encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 8);
     for byte in text.bytes() {
         match byte {
@@ -36,7 +36,7 @@ pub fn encode(text: &str) -> String {
 
 /// A value to display in a table cell or in a list of facts.
 #[derive(Debug, Clone)]
-pub enum Cell {
+pub(crate) enum Cell {
     Empty,
     Text(String),
     /// A formatted number. A column that contains numbers is right-aligned.
@@ -64,27 +64,27 @@ pub enum Cell {
 }
 
 impl Cell {
-    pub fn text(text: impl Into<String>) -> Cell {
+    pub(crate) fn text(text: impl Into<String>) -> Cell {
         Cell::Text(text.into())
     }
 
-    pub fn optional(text: Option<impl Into<String>>) -> Cell {
+    pub(crate) fn optional(text: Option<impl Into<String>>) -> Cell {
         text.map_or(Cell::Empty, Cell::text)
     }
 
-    pub fn count(n: u64) -> Cell {
+    pub(crate) fn count(n: u64) -> Cell {
         Cell::Number(units::count(n))
     }
 
-    pub fn bytes(n: u64) -> Cell {
+    pub(crate) fn bytes(n: u64) -> Cell {
         Cell::Number(units::bytes(n))
     }
 
-    pub fn znode(path: &str) -> Cell {
+    pub(crate) fn znode(path: &str) -> Cell {
         Cell::Znode { path: path.to_owned(), text: path.to_owned() }
     }
 
-    pub fn state(is_good: bool, text: impl Into<String>) -> Cell {
+    pub(crate) fn state(is_good: bool, text: impl Into<String>) -> Cell {
         if is_good { Cell::Good(text.into()) } else { Cell::Bad(text.into()) }
     }
 }
@@ -126,7 +126,7 @@ fn znode_link(path: &str, text: &str) -> Markup {
 }
 
 /// Renders a table. Columns that are empty in every row are omitted.
-pub fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Markup {
+pub(crate) fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Markup {
     let rows: Vec<[Cell; N]> = rows.into_iter().collect();
     if rows.is_empty() {
         return note("none");
@@ -155,17 +155,17 @@ pub fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [C
 }
 
 /// Renders a list of labeled values.
-pub fn facts(rows: &[(&str, Cell)]) -> Markup {
+pub(crate) fn facts(rows: &[(&str, Cell)]) -> Markup {
     html! { dl { @for (name, value) in rows { div { dt { (name) } dd { (value) } } } } }
 }
 
 /// Renders a paragraph of explanatory text.
-pub fn note(text: &str) -> Markup {
+pub(crate) fn note(text: &str) -> Markup {
     html! { p.note { (text) } }
 }
 
 /// Renders the links to the first and the next page of a list. A link is omitted if its URL is `None`.
-pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
+pub(crate) fn pager(first: Option<String>, next: Option<String>) -> Markup {
     html! {
         @if first.is_some() || next.is_some() {
             p.pager {
@@ -178,7 +178,7 @@ pub fn pager(first: Option<String>, next: Option<String>) -> Markup {
 
 /// The layout around the content of every page: the header with the navigation bar, and the footer.
 #[derive(Debug, Default)]
-pub struct Frame<'a> {
+pub(crate) struct Frame<'a> {
     pub title: &'a str,
     /// The URL path of the navigation entry to highlight.
     pub current_path: &'a str,
@@ -198,7 +198,7 @@ pub struct Frame<'a> {
 
 impl Frame<'_> {
     /// Renders a complete HTML document around `content`.
-    pub fn page(&self, content: &Markup) -> String {
+    pub(crate) fn page(&self, content: &Markup) -> String {
         let page = html! {
             (DOCTYPE)
             html lang="en" {

@@ -22,24 +22,24 @@
 //! * Stylesheets and scripts are loaded only from this server. The content security policy enforces this.
 
 pub mod action;
-pub mod chart;
-pub mod html;
-pub mod overview;
-pub mod report;
-pub mod sessions;
-pub mod tree;
-pub mod units;
-pub mod usage;
+pub(crate) mod chart;
+pub(crate) mod html;
+pub(crate) mod overview;
+pub(crate) mod report;
+pub(crate) mod sessions;
+pub(crate) mod tree;
+pub(crate) mod units;
+pub(crate) mod usage;
 
-pub use html::{Cell, Frame};
+pub(crate) use html::{Cell, Frame};
 
 /// The content security policy of every page. It forbids resources from other origins, inline scripts and
 /// styles, and embedding the page in a frame.
-pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; \
+pub(crate) const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; \
      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// The console's stylesheet.
-pub const STYLE: &str = include_str!("style.css");
+pub(crate) const STYLE: &str = include_str!("style.css");
 
 /// The console's script. It updates countdowns, refreshes pages and implements logging out.
-pub const SCRIPT: &str = include_str!("script.js");
+pub(crate) const SCRIPT: &str = include_str!("script.js");

@@ -18,7 +18,7 @@ use crate::types::{Now, ServerId, Zxid};
 
 /// The site to which a member belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberSite {
+pub(crate) enum MemberSite {
     /// The ensemble has a single site, because `secondSite.servers` is not set.
     Only,
     First,
@@ -29,7 +29,7 @@ pub enum MemberSite {
 
 /// The state of a member, as far as the console can determine it from all members' reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberHealth {
+pub(crate) enum MemberHealth {
     /// The member reports that it is serving requests.
     Serving,
     /// The member sent no report, but the leader lists it as in sync.
@@ -45,7 +45,7 @@ pub enum MemberHealth {
 
 /// How far a member lags behind the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberLag {
+pub(crate) enum MemberLag {
     /// The number of transactions that the member is missing.
     Transactions(u64),
     /// The member's last zxid. It belongs to an earlier epoch than the leader's, so the number of missing
@@ -55,7 +55,7 @@ pub enum MemberLag {
 
 /// The data for one member's card on the page.
 #[derive(Debug, Clone)]
-pub struct MemberLine {
+pub(crate) struct MemberLine {
     pub id: u64,
     pub address: String,
     pub site: MemberSite,
@@ -69,7 +69,7 @@ pub struct MemberLine {
 
 /// The data for the page's section about the ensemble.
 #[derive(Debug, Clone)]
-pub struct EnsembleView {
+pub(crate) struct EnsembleView {
     /// The ID of the member that renders the page.
     pub me: u64,
     pub config_version: u64,
@@ -80,7 +80,7 @@ pub struct EnsembleView {
 
 /// An upcoming expiry, such as that of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UpcomingExpiry {
+pub(crate) struct UpcomingExpiry {
     /// A description of the item that expires.
     pub description: String,
     /// The time until the expiry, in milliseconds.
@@ -89,7 +89,7 @@ pub struct UpcomingExpiry {
 
 /// All data that the home page displays.
 #[derive(Debug)]
-pub struct Overview {
+pub(crate) struct Overview {
     pub now: Now,
     pub problems: Vec<ReportedProblem>,
     /// The state of the ensemble, or `None` on a standalone server.
@@ -101,7 +101,7 @@ pub struct Overview {
 }
 
 impl Overview {
-    pub fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Markup {
         let expiries = self
             .expiries
             .iter()
@@ -174,7 +174,7 @@ impl Overview {
 }
 
 /// Strips the build date from a version string.
-pub fn without_date(version: &str) -> &str {
+pub(crate) fn without_date(version: &str) -> &str {
     version.split([',', ' ']).next().unwrap_or_default()
 }
 

@@ -11,14 +11,14 @@ use crate::types::{SessionEnd, SessionId};
 
 /// A request from the member that renders a console page to another member.
 #[derive(Serialize, Deserialize)]
-pub enum ReportRequest {
+pub(crate) enum ReportRequest {
     Status,
     Sessions { viewer: Viewer, query: SessionQuery },
 }
 
 /// The response to a [`ReportRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-pub enum ConsoleResponse {
+pub(crate) enum ConsoleResponse {
     Status(MemberReport),
     Sessions(SessionReport),
     Withheld(WithheldReason),
@@ -27,7 +27,7 @@ pub enum ConsoleResponse {
 /// The console user on whose behalf a request is made. The type does not implement `Debug`, because an ID may
 /// contain a password hash.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Viewer {
+pub(crate) struct Viewer {
     /// The user's authenticated identities, as pairs of scheme and ID.
     pub ids: Vec<(String, String)>,
     pub uses_https: bool,
@@ -36,7 +36,7 @@ pub struct Viewer {
 
 /// The reason why a member refuses to list its clients for another member's console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum WithheldReason {
+pub(crate) enum WithheldReason {
     #[error("the link between the members is not authenticated; set sslQuorum or quorum.auth.enableSasl")]
     Unauthenticated,
     #[error(
@@ -54,7 +54,7 @@ pub enum WithheldReason {
 /// The status that a member reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct MemberReport {
+pub(crate) struct MemberReport {
     /// The member's mode as `srvr` prints it, or `looking` during an election.
     pub role: String,
     /// Whether the member is serving requests and is not in read-only mode.
@@ -71,20 +71,20 @@ pub struct MemberReport {
 
 /// A problem to show on the home page, with the action that the operator should take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportedProblem {
+pub(crate) struct ReportedProblem {
     pub what: String,
     pub remedy: String,
 }
 
 impl ReportedProblem {
-    pub fn new(what: impl Into<String>, remedy: &str) -> ReportedProblem {
+    pub(crate) fn new(what: impl Into<String>, remedy: &str) -> ReportedProblem {
         ReportedProblem { what: what.into(), remedy: remedy.to_owned() }
     }
 }
 
 /// Selects one of the console's session lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SessionList {
+pub(crate) enum SessionList {
     #[default]
     Live,
     /// Sessions that expired or were ended by a server or an operator.
@@ -96,7 +96,7 @@ pub enum SessionList {
 /// A request for one page of a session list.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct SessionQuery {
+pub(crate) struct SessionQuery {
     pub list: SessionList,
     /// Text to search for in the session ID, the client address, the identity or the path of an ephemeral
     /// znode.
@@ -113,38 +113,38 @@ pub struct SessionQuery {
 /// Sessions are ordered by end time, newest first, and then by ID. Live sessions use an end time of 0, so
 /// they are ordered by ID alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PageCursor {
+pub(crate) struct PageCursor {
     /// The end time, negated so that the derived ordering puts the newest session first.
     negated_ms: i64,
     id: u64,
 }
 
 impl PageCursor {
-    pub fn new(ended_ms: i64, id: i64) -> PageCursor {
+    pub(crate) fn new(ended_ms: i64, id: i64) -> PageCursor {
         PageCursor { negated_ms: ended_ms.saturating_neg(), id: id.cast_unsigned() }
     }
 
     /// Parses the format that [`PageCursor::parameter`] produces.
-    pub fn parse(text: &str) -> Option<PageCursor> {
+    pub(crate) fn parse(text: &str) -> Option<PageCursor> {
         let (ms, id) = text.split_once('.')?;
         Some(PageCursor::new(ms.parse().ok()?, u64::from_str_radix(id, 16).ok()?.cast_signed()))
     }
 
     /// Formats the cursor as the value of a URL parameter.
-    pub fn parameter(self) -> String {
+    pub(crate) fn parameter(self) -> String {
         format!("{}.{:x}", self.negated_ms.saturating_neg(), self.id)
     }
 }
 
 impl SessionQuery {
     /// Returns whether a row belongs on the requested page or a later one.
-    pub fn is_on_or_after_page(&self, position: PageCursor) -> bool {
+    pub(crate) fn is_on_or_after_page(&self, position: PageCursor) -> bool {
         self.after.is_none_or(|after| position > after)
     }
 
     /// Returns whether the search text occurs in the session ID or in one of `texts`. An empty search matches
     /// every session.
-    pub fn matches(&self, id: i64, texts: &[Option<&str>]) -> bool {
+    pub(crate) fn matches(&self, id: i64, texts: &[Option<&str>]) -> bool {
         self.find.is_empty()
             || texts.iter().flatten().any(|text| text.contains(&self.find))
             || SessionId(id).to_string().contains(&self.find)
@@ -154,14 +154,14 @@ impl SessionQuery {
 /// One member's contribution to a page of sessions.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct SessionReport {
+pub(crate) struct SessionReport {
     pub connected: Vec<ConnectedSession>,
     pub ended: Vec<EndedSession>,
 }
 
 /// A live session whose client is connected to the reporting member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConnectedSession {
+pub(crate) struct ConnectedSession {
     pub id: i64,
     pub client: String,
     pub identity: Option<String>,
@@ -173,7 +173,7 @@ pub struct ConnectedSession {
 
 /// What one member knows about a session that has ended. Timestamps are in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EndedSession {
+pub(crate) struct EndedSession {
     pub id: i64,
     /// The time of the closing transaction, which is the same on every member.
     pub ended_ms: i64,
@@ -192,7 +192,7 @@ pub struct EndedSession {
 
 /// When a server last heard from a client, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LastHeard {
+pub(crate) enum LastHeard {
     /// The time that the client's own member recorded.
     Exactly(i64),
     /// The time that the leader recorded. Members report activity to the leader with their ping responses, so
@@ -201,19 +201,19 @@ pub enum LastHeard {
 }
 
 impl LastHeard {
-    pub fn wall_ms(self) -> i64 {
+    pub(crate) fn wall_ms(self) -> i64 {
         let (LastHeard::Exactly(ms) | LastHeard::AtTheLatest(ms)) = self;
         ms
     }
 }
 
 impl EndedSession {
-    pub fn position(&self) -> PageCursor {
+    pub(crate) fn position(&self) -> PageCursor {
         PageCursor::new(self.ended_ms, self.id)
     }
 
     /// Returns the best available estimate of when the client was last active.
-    pub fn last_heard(&self) -> Option<LastHeard> {
+    pub(crate) fn last_heard(&self) -> Option<LastHeard> {
         // If the leader saw activity more than a session timeout after `heard_ms`, the client must have moved
         // to another member, and `heard_ms` describes an earlier connection. Use the leader's time in that
         // case.
@@ -226,7 +226,7 @@ impl EndedSession {
 
     /// Merges another member's record of the same session into this one. Returns whether the other member
     /// heard from the client more recently.
-    pub fn merge(&mut self, other: EndedSession) -> bool {
+    pub(crate) fn merge(&mut self, other: EndedSession) -> bool {
         let is_later = other.heard_ms > self.heard_ms;
         // Prefer the details from the client's most recent connection, but use older ones to fill gaps.
         let join = |own: &mut Option<String>, other: Option<String>| {
@@ -248,7 +248,7 @@ impl EndedSession {
 
 /// Truncates a name that a client chose to [`CONSOLE_NAME_CHARS`] characters, and marks the truncation with
 /// an ellipsis.
-pub fn truncate_name(text: &str) -> String {
+pub(crate) fn truncate_name(text: &str) -> String {
     match text.char_indices().nth(CONSOLE_NAME_CHARS) {
         Some((end, _)) => text.split_at(end).0.to_owned() + "…",
         None => text.to_owned(),

@@ -16,13 +16,13 @@ const LISTS: [(SessionList, &str, &str); 3] = [
 ];
 
 /// Returns the list that a value of the `show` URL parameter selects.
-pub fn list_named(name: &str) -> Option<SessionList> {
+pub(crate) fn list_named(name: &str) -> Option<SessionList> {
     LISTS.iter().find(|(_, parameter, _)| *parameter == name).map(|(list, _, _)| *list)
 }
 
 /// One row in the list of live sessions.
 #[derive(Debug, Clone, Default)]
-pub struct LiveLine {
+pub(crate) struct LiveLine {
     pub id: SessionId,
     /// The member to which the client is connected. It is `None` on a standalone server, and if no member
     /// reported a connection.
@@ -36,7 +36,7 @@ pub struct LiveLine {
 
 /// One row in the list of ended sessions.
 #[derive(Debug, Clone)]
-pub struct EndedLine {
+pub(crate) struct EndedLine {
     /// The member that last heard from the client.
     pub member: Option<u64>,
     pub session: EndedSession,
@@ -44,7 +44,7 @@ pub struct EndedLine {
 
 /// All data that one page of a session list displays.
 #[derive(Debug, Default)]
-pub struct SessionsPage {
+pub(crate) struct SessionsPage {
     pub query: SessionQuery,
     /// The number of sessions in the replicated table.
     pub total: u64,
@@ -59,7 +59,7 @@ pub struct SessionsPage {
 }
 
 impl SessionsPage {
-    pub fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Markup {
         let query = &self.query;
         let url = |list: &str| format!("/console/sessions?show={list}&find={}", encode(&query.find));
         let current = LISTS.iter().find(|(list, _, _)| *list == query.list).map_or("", |(_, name, _)| name);

@@ -13,7 +13,7 @@ use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
 /// The parts of a znode that the user is allowed to see.
 #[derive(Debug, Clone)]
-pub enum ZnodeView {
+pub(crate) enum ZnodeView {
     Missing,
     /// The znode exists, but its ACL does not allow the user to read it.
     Forbidden {
@@ -32,7 +32,7 @@ pub enum ZnodeView {
 
 /// One page of a znode's children, sorted by name.
 #[derive(Debug, Clone, Default)]
-pub struct ChildPage {
+pub(crate) struct ChildPage {
     /// The number of children on earlier pages.
     pub skipped: u64,
     pub children: Vec<Child>,
@@ -40,14 +40,14 @@ pub struct ChildPage {
 }
 
 #[derive(Debug, Clone)]
-pub struct Child {
+pub(crate) struct Child {
     pub name: String,
     /// The child's details, or `None` if the user is not allowed to read the child.
     pub summary: Option<ChildSummary>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct ChildSummary {
+pub(crate) struct ChildSummary {
     pub bytes: u64,
     pub children: u64,
     pub owner: Owner,
@@ -55,7 +55,7 @@ pub struct ChildSummary {
 
 /// The result of a search by name among the descendants of a znode.
 #[derive(Debug)]
-pub struct SearchResults<'a> {
+pub(crate) struct SearchResults<'a> {
     /// The text that a znode's name must contain.
     pub substring: &'a str,
     pub paths: Vec<String>,
@@ -64,7 +64,7 @@ pub struct SearchResults<'a> {
 }
 
 /// Renders the most recent audit records of a znode.
-pub fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
+pub(crate) fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
     let rows = records.newest.iter().map(|record| {
         [&record.time, &record.who, &record.address, &record.operation, &record.result]
             .map(|text| Cell::text(&**text))
@@ -80,7 +80,7 @@ pub fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
 ///
 /// With `as_hex` the data is shown as a hex dump. Otherwise it is shown in the most readable form that fits
 /// it: indented JSON, text, or a hex dump.
-pub fn tree(path: &str, znode: &ZnodeView, as_hex: bool, found: Option<&SearchResults<'_>>) -> Markup {
+pub(crate) fn tree(path: &str, znode: &ZnodeView, as_hex: bool, found: Option<&SearchResults<'_>>) -> Markup {
     html! {
         p { (breadcrumbs(path)) }
         (forms(path, found.map_or("", |found| found.substring)))

@@ -3,7 +3,7 @@
 use crate::types::java::java_iso8601;
 
 /// Formats a count with thousands separators, such as `1,500`.
-pub fn count(n: u64) -> String {
+pub(crate) fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::new();
     for (at, digit) in digits.char_indices() {
@@ -16,7 +16,7 @@ pub fn count(n: u64) -> String {
 }
 
 /// Formats a size in decimal units, such as `1.1 MB`.
-pub fn bytes(n: u64) -> String {
+pub(crate) fn bytes(n: u64) -> String {
     if n < 1000 {
         return format!("{n} B");
     }
@@ -32,7 +32,7 @@ pub fn bytes(n: u64) -> String {
 }
 
 /// Formats a number with about three significant digits and without trailing zeros.
-pub fn decimal(value: f64) -> String {
+pub(crate) fn decimal(value: f64) -> String {
     let text = match value {
         100.0.. => return count(value.round() as u64),
         10.0.. => format!("{value:.1}"),
@@ -42,7 +42,7 @@ pub fn decimal(value: f64) -> String {
 }
 
 /// Formats a duration with its two largest units, such as `2 h 1 min`. Fractions of a second are dropped.
-pub fn span(ms: i64) -> String {
+pub(crate) fn span(ms: i64) -> String {
     let seconds = ms / 1000;
     match (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60) {
         (0, 0, 0) => format!("{seconds} s"),
@@ -54,7 +54,7 @@ pub fn span(ms: i64) -> String {
 
 /// Formats a duration that is usually short, such as `250 ms` or `10.4 s`. A negative duration is shown as
 /// zero.
-pub fn short_span(ms: i64) -> String {
+pub(crate) fn short_span(ms: i64) -> String {
     match ms.max(0) {
         ms @ ..1000 => format!("{ms} ms"),
         ms @ ..60_000 => format!("{} s", decimal((ms / 100) as f64 / 10.0)),
@@ -63,12 +63,12 @@ pub fn short_span(ms: i64) -> String {
 }
 
 /// Formats a timestamp in UTC, such as `2026-11-20 08:14:32`.
-pub fn date_time(wall_ms: i64) -> String {
+pub(crate) fn date_time(wall_ms: i64) -> String {
     java_iso8601(wall_ms).split(',').next().unwrap_or_default().to_owned()
 }
 
 /// Formats the time of day of a timestamp in UTC, such as `08:14:32`.
-pub fn time_of_day(wall_ms: i64) -> String {
+pub(crate) fn time_of_day(wall_ms: i64) -> String {
     date_time(wall_ms).rsplit(' ').next().unwrap_or_default().to_owned()
 }
 

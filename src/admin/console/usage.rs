@@ -12,7 +12,7 @@ use crate::types::usage::LargeZnode;
 
 /// The load that clients put on this server.
 #[derive(Debug, Default)]
-pub struct ClientLoad {
+pub(crate) struct ClientLoad {
     /// The clients that send the most requests.
     pub clients: Vec<KeyCount>,
     /// The path prefixes that are requested most often.
@@ -22,7 +22,7 @@ pub struct ClientLoad {
 
 /// The current use of one configured limit, that is, of all `limit.<name>.*` keys with the same name.
 #[derive(Debug)]
-pub struct LimitLine {
+pub(crate) struct LimitLine {
     pub name: String,
     /// The identity or path to which the limit applies.
     pub subject: String,
@@ -35,7 +35,7 @@ pub struct LimitLine {
 
 /// The configured value and the current use of one `limit.<name>.*` key.
 #[derive(Debug)]
-pub struct LimitFigure {
+pub(crate) struct LimitFigure {
     /// The last component of the configuration key, such as `reads`.
     pub key: &'static str,
     pub unit: Unit,
@@ -44,7 +44,7 @@ pub struct LimitFigure {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub enum Unit {
+pub(crate) enum Unit {
     Count,
     PerSecond,
     Bytes,
@@ -63,7 +63,7 @@ impl Unit {
 }
 
 /// Renders the Usage page.
-pub fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
+pub(crate) fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
     let counts = |head: &str, seen: &[KeyCount]| {
         table(
             [head, "Requests (estimated)"],
@@ -147,14 +147,14 @@ fn stored(facts: &UsageFacts) -> Markup {
 
 /// One row on the Watches page.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WatchLine {
+pub(crate) struct WatchLine {
     pub path: String,
     /// Number of sessions that have a data watch on the path.
     pub sessions: u64,
 }
 
 /// Renders the Watches page.
-pub fn watches(summary: DataWatchCounts, lines: &[WatchLine]) -> Markup {
+pub(crate) fn watches(summary: DataWatchCounts, lines: &[WatchLine]) -> Markup {
     let count = |n: usize| units::count(n as u64);
     let rows = lines.iter().map(|line| [Cell::znode(&line.path), Cell::count(line.sessions)]);
     html! {

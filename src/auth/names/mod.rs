@@ -24,9 +24,9 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use principal::{InvalidPrincipal, Principal};
+pub use principal::Principal;
 pub(super) use principal::{short_and_realm, valid_acl_id};
-pub use rules::{BadRules, RuleOutcome};
+pub(crate) use rules::{BadRules, RuleOutcome};
 
 use super::reason::Reason;
 use super::sasl::{AuthRefusal, Mechanism};
@@ -139,17 +139,17 @@ impl NamePolicy {
     }
 
     /// Returns the default realm, if there is one.
-    pub fn default_realm(&self) -> Option<&str> {
+    pub(crate) fn default_realm(&self) -> Option<&str> {
         self.default_realm.as_deref()
     }
 
     /// Returns the realms to which the rules apply.
-    pub fn mapped_realms(&self) -> &[String] {
+    pub(crate) fn mapped_realms(&self) -> &[String] {
         &self.realms
     }
 
     /// Returns whether users of other realms may authenticate. Their ID is then their full principal.
-    pub fn allows_other_realms(&self) -> bool {
+    pub(crate) fn allows_other_realms(&self) -> bool {
         !self.has_realm_allowlist
     }
 

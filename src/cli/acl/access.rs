@@ -17,7 +17,7 @@ use crate::replica::ReplicaConfig;
 use crate::types::{Acl, Id, perms};
 
 /// An identity given on the command line.
-pub struct AclSubject {
+pub(crate) struct AclSubject {
     pub id: Id,
     /// The principal that the name rules mapped to `id`, if a principal was given.
     pub principal: Option<String>,
@@ -25,7 +25,7 @@ pub struct AclSubject {
 
 /// The reason why a command-line argument could not be turned into an identity.
 #[derive(Debug, thiserror::Error)]
-pub enum SubjectError {
+pub(crate) enum SubjectError {
     /// The rules that map principals to ids are invalid.
     #[error("{0}")]
     Rules(String),
@@ -37,7 +37,7 @@ pub enum SubjectError {
 impl AclSubject {
     /// Parses `anyone`, `scheme:id`, or a Kerberos principal. A principal is mapped to an id by the name
     /// rules of `context`.
-    pub fn parse(text: &str, context: &DoctorContext) -> Result<AclSubject, SubjectError> {
+    pub(crate) fn parse(text: &str, context: &DoctorContext) -> Result<AclSubject, SubjectError> {
         const SCHEMES: [&str; 5] = ["sasl", "digest", "ip", "x509", "world"];
         let text = if text == "anyone" { "world:anyone" } else { text };
         if let Some((scheme, id)) = text.split_once(':').filter(|(scheme, _)| SCHEMES.contains(scheme)) {
@@ -55,7 +55,7 @@ impl AclSubject {
 
 /// The reason why a permission is granted or denied.
 #[derive(Debug, PartialEq, Eq)]
-pub enum AccessDecision<'a> {
+pub(crate) enum AccessDecision<'a> {
     /// `skipACL` is set, so everything is allowed.
     Unchecked,
     /// The ACL is empty, which allows everything.
@@ -71,12 +71,12 @@ pub enum AccessDecision<'a> {
 }
 
 impl AccessDecision<'_> {
-    pub fn is_granted(&self) -> bool {
+    pub(crate) fn is_granted(&self) -> bool {
         matches!(self, AccessDecision::Unchecked | AccessDecision::EmptyList | AccessDecision::GrantedBy(_))
     }
 
     /// Returns `yes` or `no`.
-    pub fn answer(&self) -> &'static str {
+    pub(crate) fn answer(&self) -> &'static str {
         if self.is_granted() { "yes" } else { "no" }
     }
 }
@@ -109,7 +109,7 @@ impl fmt::Display for AccessDecision<'_> {
 }
 
 /// Checks ACLs on behalf of one identity.
-pub struct Access {
+pub(crate) struct Access {
     id: Id,
     providers: Providers,
 }
@@ -118,7 +118,7 @@ impl Access {
     /// Creates a checker that decides as the server described by `context` would.
     ///
     /// The server's configuration may be unknown, so every authentication scheme is treated as enabled.
-    pub fn new(id: Id, context: &DoctorContext) -> Access {
+    pub(crate) fn new(id: Id, context: &DoctorContext) -> Access {
         let providers = Providers {
             sasl: true,
             x509: true,
@@ -129,28 +129,28 @@ impl Access {
     }
 
     /// Makes the checker ignore `skipACL`, so that it decides as the server would without that setting.
-    pub fn enforced(mut self) -> Access {
+    pub(crate) fn enforced(mut self) -> Access {
         self.providers.skip_acl = false;
         self
     }
 
-    pub fn id(&self) -> &Id {
+    pub(crate) fn id(&self) -> &Id {
         &self.id
     }
 
     /// Returns whether an ACL entry for `id` applies to this identity.
-    pub fn matches(&self, id: &Id) -> bool {
+    pub(crate) fn matches(&self, id: &Id) -> bool {
         self.grants(&Acl { perms: perms::ALL, id: id.clone() }, perms::READ)
     }
 
     /// Returns whether `id` has the same scheme and user name as this identity, but still does not match it.
-    pub fn is_other_form(&self, id: &Id) -> bool {
+    pub(crate) fn is_other_form(&self, id: &Id) -> bool {
         let user = |id: &Id| id.id.split(['/', '@', ':']).next().unwrap_or_default().to_owned();
         id.scheme == self.id.scheme && user(id) == user(&self.id) && !self.matches(id)
     }
 
     /// Decides whether `acl` grants the single permission `bit`, and explains why.
-    pub fn explain<'a>(&self, acl: &'a [Acl], bit: i32) -> AccessDecision<'a> {
+    pub(crate) fn explain<'a>(&self, acl: &'a [Acl], bit: i32) -> AccessDecision<'a> {
         let having_it = || acl.iter().filter(|entry| entry.perms & bit != 0);
         if self.providers.skip_acl {
             AccessDecision::Unchecked

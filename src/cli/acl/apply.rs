@@ -31,7 +31,7 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "Examples:
   oxkeeper acl apply close.jsonl --dry-run --config /etc/oxkeeper/zoo.cfg
   oxkeeper acl apply close.jsonl --undo undo.jsonl --config /etc/oxkeeper/zoo.cfg")]
-pub struct ApplyArgs {
+pub(crate) struct ApplyArgs {
     /// The file that contains the plan
     pub plan: PathBuf,
     /// Print the changes without making them
@@ -51,7 +51,7 @@ pub struct ApplyArgs {
 }
 
 /// Applies the plan. Returns `true` if no znode had to be skipped.
-pub fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, CommandError> {
+pub(crate) fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, CommandError> {
     let changes = plan::read(&args.plan)?;
     if let Some(change) = changes.iter().find(|w| !grants_admin(&w.acl)).filter(|_| !args.no_admin) {
         return Err(CommandError::Refused(format!(

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "Examples:
   oxkeeper acl audit --live --config /etc/oxkeeper/zoo.cfg
   oxkeeper acl audit /app --server zk1:2181 --plan close.jsonl --owner sasl:app")]
-pub struct AuditAclsArgs {
+pub(crate) struct AuditAclsArgs {
     /// The root of the subtree to audit
     #[arg(default_value = "/")]
     pub path: String,
@@ -54,7 +54,7 @@ pub struct AuditAclsArgs {
 
 /// Audits the tree and prints the result. Returns `true` if every znode could be read and no problem was
 /// found.
-pub fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandError> {
+pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, CommandError> {
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
     let mut survey = AclSurvey::new(args.principals.as_deref().map(read_principals).transpose()?);

@@ -20,7 +20,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper acl can hbase/h1@EXAMPLE.COM write /hbase --live --config /etc/oxkeeper/zoo.cfg")]
-pub struct CanArgs {
+pub(crate) struct CanArgs {
     /// A Kerberos principal, an identity in the form scheme:id, or "anyone"
     #[arg(value_name = "PRINCIPAL")]
     who: String,
@@ -38,7 +38,7 @@ pub struct CanArgs {
 }
 
 /// Prints the decision on each requested permission. Returns `true` if all of them are granted.
-pub fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandError> {
+pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandError> {
     let wanted = parse_permission(&args.permission)?;
     let rules = args.rules.clone().or_else(|| args.tree.data.config.clone());
     let here = DoctorContext::new(rules, property, None);

@@ -21,7 +21,7 @@ const FAILED: i32 = 2;
 
 /// Audit, explain or change the ACLs of a tree
 #[derive(Debug, Clone, Args)]
-pub struct AclArgs {
+pub(crate) struct AclArgs {
     #[command(subcommand)]
     what: AclCommand,
     /// Set a system property of ZooKeeper's Java client
@@ -37,7 +37,7 @@ enum AclCommand {
 }
 
 /// Runs `oxkeeper acl` and returns the exit status.
-pub fn run(args: &AclArgs) -> i32 {
+pub(crate) fn run(args: &AclArgs) -> i32 {
     let done = match &args.what {
         AclCommand::Audit(audit) => audit::run(audit, &args.property),
         AclCommand::Can(can) => can::run(can, &args.property),

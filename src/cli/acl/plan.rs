@@ -19,7 +19,7 @@ use std::path::Path;
 /// The JSON form of an ACL entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct EntryText {
+pub(crate) struct EntryText {
     scheme: String,
     id: String,
     perms: String,
@@ -28,7 +28,7 @@ pub struct EntryText {
 /// The JSON form of one line of a plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Line {
+pub(crate) struct Line {
     /// The path of the znode.
     pub path: String,
     /// The new ACL.
@@ -40,7 +40,7 @@ pub struct Line {
 
 /// A validated change to the ACL of one znode.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct AclChange {
+pub(crate) struct AclChange {
     /// The path of the znode.
     pub path: String,
     /// The new ACL.
@@ -51,7 +51,7 @@ pub struct AclChange {
 
 impl AclChange {
     /// Formats the change as a line of a plan, without the line feed.
-    pub fn to_line(&self) -> String {
+    pub(crate) fn to_line(&self) -> String {
         let line = Line {
             path: self.path.clone(),
             acl: format_entries(&self.acl),
@@ -111,12 +111,12 @@ fn parse_entries(list: &[EntryText]) -> Result<Vec<Acl>, String> {
 
 /// Returns whether the id is a masked digest (`user:x`), which the server shows to clients without ADMIN
 /// permission.
-pub fn is_masked(scheme: &str, id: &str) -> bool {
+pub(crate) fn is_masked(scheme: &str, id: &str) -> bool {
     scheme == "digest" && id.ends_with(":x")
 }
 
 /// Converts a combination of the letters `cdrwa` to permission bits.
-pub fn parse_permissions(text: &str) -> Result<i32, String> {
+pub(crate) fn parse_permissions(text: &str) -> Result<i32, String> {
     let bit = |c: char| PERMISSIONS.iter().find(|p| p.letter == c).map(|p| p.bit);
     let all = text.chars().map(|c| {
         bit(c).ok_or_else(|| format!("invalid permissions {}: use only the letters cdrwa", sanitize(text)))
@@ -125,7 +125,7 @@ pub fn parse_permissions(text: &str) -> Result<i32, String> {
 }
 
 /// Returns whether any entry grants the ADMIN permission.
-pub fn grants_admin(list: &[Acl]) -> bool {
+pub(crate) fn grants_admin(list: &[Acl]) -> bool {
     list.iter().any(|a| a.perms & perms::ADMIN != 0)
 }
 
@@ -152,7 +152,7 @@ fn open(file: &Path) -> Result<impl BufRead, CommandError> {
 }
 
 /// Reads and validates a whole plan. Empty lines and lines that start with `#` are skipped.
-pub fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
+pub(crate) fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
     let mut changes = Vec::new();
     let mut seen = HashSet::new();
     for (i, text) in open(file)?.lines().enumerate() {

@@ -19,7 +19,7 @@ const MODIFY_PERMS: i32 = perms::WRITE | perms::CREATE | perms::DELETE | perms::
 
 /// A kind of problem that an ACL can have.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum AclProblem {
+pub(crate) enum AclProblem {
     Empty,
     WorldWritable,
     NoAdmin,
@@ -33,7 +33,7 @@ pub enum AclProblem {
 
 impl AclProblem {
     /// Returns the problem's name, description and remedy.
-    pub fn text(self) -> (&'static str, &'static str, &'static str) {
+    pub(crate) fn text(self) -> (&'static str, &'static str, &'static str) {
         match self {
             AclProblem::Empty => {
                 ("empty", "the ACL is empty, so every client has all permissions", "set an ACL")
@@ -81,7 +81,7 @@ impl AclProblem {
 
 /// The znodes that have one kind of [`AclProblem`].
 #[derive(Default)]
-pub struct Occurrences {
+pub(crate) struct Occurrences {
     pub count: u64,
     /// The first few paths, each followed by its ACL.
     pub examples: Vec<String>,
@@ -89,7 +89,7 @@ pub struct Occurrences {
 
 /// The results of a survey.
 #[derive(Default)]
-pub struct SurveyTotals {
+pub(crate) struct SurveyTotals {
     pub znodes: u64,
     pub problems: BTreeMap<AclProblem, Occurrences>,
     /// The number of ACL entries for each identity.
@@ -100,7 +100,7 @@ pub struct SurveyTotals {
 }
 
 /// Collects the problems and identities in the ACLs that are added to it.
-pub struct AclSurvey {
+pub(crate) struct AclSurvey {
     known: Option<BTreeSet<String>>,
     totals: SurveyTotals,
 }
@@ -108,11 +108,11 @@ pub struct AclSurvey {
 impl AclSurvey {
     /// Creates an empty survey. If `known` principals are given, entries for any other principal are reported
     /// as orphans.
-    pub fn new(known: Option<BTreeSet<String>>) -> AclSurvey {
+    pub(crate) fn new(known: Option<BTreeSet<String>>) -> AclSurvey {
         AclSurvey { known, totals: SurveyTotals::default() }
     }
 
-    pub fn add(&mut self, path: &str, acl: &[Acl]) {
+    pub(crate) fn add(&mut self, path: &str, acl: &[Acl]) {
         self.totals.znodes += 1;
         let mut problems = self.find_problems(acl);
         if path == CONFIG_PATH {
@@ -132,7 +132,7 @@ impl AclSurvey {
         }
     }
 
-    pub fn finish(self) -> SurveyTotals {
+    pub(crate) fn finish(self) -> SurveyTotals {
         self.totals
     }
 
@@ -210,7 +210,7 @@ fn lets_anyone_modify(entry: &Acl) -> bool {
 }
 
 /// Returns whether this ACL lets any client change the znode.
-pub fn is_open(acl: &[Acl]) -> bool {
+pub(crate) fn is_open(acl: &[Acl]) -> bool {
     acl.is_empty() || acl.iter().any(lets_anyone_modify)
 }
 
@@ -218,7 +218,7 @@ pub fn is_open(acl: &[Acl]) -> bool {
 ///
 /// `owner` gets all permissions. Entries that apply to every client keep only their read permission, and all
 /// other entries are unchanged.
-pub fn restricted_acl(acl: &[Acl], owner: &Id) -> Vec<Acl> {
+pub(crate) fn restricted_acl(acl: &[Acl], owner: &Id) -> Vec<Acl> {
     let mut list = vec![Acl { perms: perms::ALL, id: owner.clone() }];
     for entry in acl.iter().filter(|entry| entry.id.scheme != "world" && entry.id != *owner) {
         if !lets_anyone_modify(entry) {
@@ -237,10 +237,10 @@ pub fn restricted_acl(acl: &[Acl], owner: &Id) -> Vec<Acl> {
 /// The argument of `--owner` is not a specific identity in the form `scheme:id`.
 #[derive(Debug, thiserror::Error)]
 #[error("--owner {0}: expected a specific identity in the form scheme:id, such as sasl:hbase")]
-pub struct BadOwner(String);
+pub(crate) struct BadOwner(String);
 
 /// Parses the argument of `--owner`.
-pub fn parse_owner(text: &str) -> Result<Id, BadOwner> {
+pub(crate) fn parse_owner(text: &str) -> Result<Id, BadOwner> {
     match text.split_once(':') {
         Some((scheme, id)) if !id.is_empty() && scheme != "world" => Ok(Id::new(scheme, id)),
         _ => Err(BadOwner(sanitize(text))),

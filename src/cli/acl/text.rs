@@ -5,7 +5,7 @@ use crate::cli::shell;
 use crate::types::{Acl, perms};
 
 /// A permission bit, with its letter, its name and a description of what it allows.
-pub struct Permission {
+pub(crate) struct Permission {
     pub bit: i32,
     pub letter: char,
     pub name: &'static str,
@@ -13,7 +13,7 @@ pub struct Permission {
 }
 
 /// All permissions, in the order `cdrwa`.
-pub const PERMISSIONS: [Permission; 5] = [
+pub(crate) const PERMISSIONS: [Permission; 5] = [
     Permission { bit: perms::CREATE, letter: 'c', name: "create", allows: "create children" },
     Permission { bit: perms::DELETE, letter: 'd', name: "delete", allows: "delete children" },
     Permission { bit: perms::READ, letter: 'r', name: "read", allows: "read and list" },
@@ -22,7 +22,7 @@ pub const PERMISSIONS: [Permission; 5] = [
 ];
 
 /// Formats permission bits as a combination of the letters `cdrwa`.
-pub fn letters(bits: i32) -> String {
+pub(crate) fn letters(bits: i32) -> String {
     PERMISSIONS
         .iter()
         .filter(|permission| bits & permission.bit != 0)
@@ -31,7 +31,7 @@ pub fn letters(bits: i32) -> String {
 }
 
 /// Formats an ACL for display, with ids escaped and password hashes omitted.
-pub fn display_acl(list: &[Acl]) -> String {
+pub(crate) fn display_acl(list: &[Acl]) -> String {
     let one = |a: &Acl| format!("{}:{}:{}", sanitize(&a.id.scheme), sanitize(a.id.name()), letters(a.perms));
     if list.is_empty() { "(empty)".to_owned() } else { list.iter().map(one).collect::<Vec<_>>().join(",") }
 }
@@ -42,7 +42,7 @@ pub fn display_acl(list: &[Acl]) -> String {
 /// The `setAcl` syntax cannot escape the comma that separates entries, so an id that contains a comma would
 /// be split into different entries. ACLs with a digest are never formatted, because a digest is either a
 /// secret or, if it was read without the ADMIN permission, only a mask.
-pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
+pub(crate) fn set_acl_argument(list: &[Acl]) -> Option<String> {
     let entry = |a: &Acl| format!("{}:{}:{}", a.id.scheme, a.id.id, letters(a.perms));
     let text = list.iter().map(entry).collect::<Vec<_>>().join(",");
     let is_printable =
@@ -52,7 +52,7 @@ pub fn set_acl_argument(list: &[Acl]) -> Option<String> {
 }
 
 /// Quotes text as a single word for a POSIX shell, if it needs quoting.
-pub fn shell_quote(text: &str) -> String {
+pub(crate) fn shell_quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:,@=%+".contains(c);
     if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }

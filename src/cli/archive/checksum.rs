@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Incrementally computes the checksums of a member: a SHA-256 of the whole file, and a CRC-32 of each block.
-pub struct MemberHasher {
+pub(crate) struct MemberHasher {
     sha: Sha256,
     block: crc32fast::Hasher,
     in_block: usize,
@@ -40,7 +40,7 @@ impl Default for MemberHasher {
 
 impl MemberHasher {
     /// Adds the next bytes of the member.
-    pub fn update(&mut self, mut bytes: &[u8]) {
+    pub(crate) fn update(&mut self, mut bytes: &[u8]) {
         self.sha.update(bytes);
         self.size += bytes.len() as u64;
         while !bytes.is_empty() {
@@ -60,13 +60,8 @@ impl MemberHasher {
         self.in_block = 0;
     }
 
-    /// Returns the number of bytes added so far.
-    pub fn size(&self) -> u64 {
-        self.size
-    }
-
     /// Returns the member's size and checksums for the manifest.
-    pub fn finish(mut self, name: String) -> FileSums {
+    pub(crate) fn finish(mut self, name: String) -> FileSums {
         if self.in_block > 0 {
             self.close_block();
         }
@@ -89,7 +84,7 @@ impl CopyThrottle {
     }
 
     /// Records that `bytes` were transferred, and sleeps if the transfer is ahead of the allowed rate.
-    pub fn consume(&mut self, bytes: usize) {
+    pub(crate) fn consume(&mut self, bytes: usize) {
         let Some(rate) = self.rate else { return };
         // The limit applies to the average over the whole transfer. Charging every block at the start time
         // lets the transfer catch up after a slow phase.
@@ -104,7 +99,7 @@ impl CopyThrottle {
 
 /// Reads `len` bytes of a file, starting at offset `at`, and passes them to `to` one block at a time. `path`
 /// is only used in error messages.
-pub fn copy<F: DiskFile>(
+pub(crate) fn copy<F: DiskFile>(
     from: &F,
     path: &Path,
     at: u64,
@@ -134,7 +129,7 @@ pub fn copy<F: DiskFile>(
 
 /// A file that is being written. It has a temporary name until it is complete and durable, and is removed if
 /// it is dropped before then.
-pub struct NewFile<D: Disk> {
+pub(crate) struct NewFile<D: Disk> {
     disk: D,
     path: PathBuf,
     tmp: PathBuf,
@@ -146,7 +141,7 @@ pub struct NewFile<D: Disk> {
 
 impl<D: Disk> NewFile<D> {
     /// Starts writing the file `path`, which must not exist yet.
-    pub fn begin(disk: &D, path: &Path) -> Result<NewFile<D>, CommandError> {
+    pub(crate) fn begin(disk: &D, path: &Path) -> Result<NewFile<D>, CommandError> {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
         let tmp = path.with_file_name(format!("{}{name}", crate::storage::names::TEMP_PREFIX));
         let io = |e: io::Error| CommandError::io("cannot create", &tmp, &e);
@@ -172,7 +167,7 @@ impl<D: Disk> NewFile<D> {
         })
     }
 
-    pub fn append(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
         self.file
             .write_all_at(bytes, self.at)
             .map_err(|e| CommandError::io("cannot write", &self.tmp, &e))?;
@@ -194,7 +189,7 @@ impl<D: Disk> NewFile<D> {
 
     /// Syncs the file and renames it to its final name. The caller must sync the directory, which it can do
     /// once for all of its files.
-    pub fn finish(mut self) -> Result<(), CommandError> {
+    pub(crate) fn finish(mut self) -> Result<(), CommandError> {
         self.sync()?;
         self.disk
             .rename(&self.tmp, &self.path)
@@ -214,7 +209,7 @@ impl<D: Disk> Drop for NewFile<D> {
 }
 
 /// Writes to an output stream, and reports a failure, such as a closed pipe, as an output error.
-pub fn write_all(to: &mut dyn Write, bytes: &[u8]) -> Result<(), CommandError> {
+pub(crate) fn write_all(to: &mut dyn Write, bytes: &[u8]) -> Result<(), CommandError> {
     to.write_all(bytes).map_err(CommandError::Output)
 }
 

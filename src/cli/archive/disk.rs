@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// The location of a member's bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MemberLocation {
+pub(crate) struct MemberLocation {
     /// The file that contains the member.
     pub file: PathBuf,
     /// The offset of the member in that file.
@@ -32,7 +32,7 @@ pub struct ArchiveDisk<D: Disk> {
 
 impl<D: Disk> ArchiveDisk<D> {
     /// Creates a disk with the given members, whose bytes are stored on `under`.
-    pub fn new(under: D, members: BTreeMap<PathBuf, MemberLocation>) -> ArchiveDisk<D> {
+    pub(crate) fn new(under: D, members: BTreeMap<PathBuf, MemberLocation>) -> ArchiveDisk<D> {
         ArchiveDisk { inner: under, members: Arc::new(members) }
     }
 }

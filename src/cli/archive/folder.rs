@@ -16,7 +16,7 @@ use crate::limits::ARCHIVE_MANIFEST_BYTES;
 use std::path::Path;
 
 /// Reads the manifest of a backup directory. Returns `None` if the directory has none yet.
-pub fn read_manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, CommandError> {
+pub(crate) fn read_manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>, CommandError> {
     let path = root.join(MANIFEST);
     if !disk.exists(&path).map_err(|e| CommandError::io("cannot access", &path, &e))? {
         return Ok(None);
@@ -29,7 +29,7 @@ pub fn read_manifest<D: Disk>(disk: &D, root: &Path) -> Result<Option<Manifest>,
 
 /// Copies the members in `plan` into the directory `root`, adds them to `manifest`, and writes the updated
 /// manifest.
-pub fn add<D: Disk>(
+pub(crate) fn add<D: Disk>(
     disk: &D,
     root: &Path,
     manifest: &mut Manifest,

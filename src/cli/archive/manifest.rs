@@ -17,9 +17,9 @@ use sha2::{Digest as _, Sha256};
 use std::fmt::Write;
 
 /// The file name of the manifest in an archive.
-pub const MANIFEST: &str = "manifest.json";
+pub(crate) const MANIFEST: &str = "manifest.json";
 /// The directory in an archive that contains the members.
-pub const FOLDER: &str = "version-2/";
+pub(crate) const FOLDER: &str = "version-2/";
 /// The value of the `format` field, which identifies the file as a backup manifest.
 const FORMAT: &str = "oxkeeper-backup";
 /// The format version that this build writes, and the newest one that it can read.
@@ -46,7 +46,7 @@ impl<'de> Deserialize<'de> for HexZxid {
 
 /// Parses a zxid in the form `0x…`. Returns `None` for any other form, and for a value that would be
 /// negative.
-pub fn parse_zxid(text: &str) -> Option<Zxid> {
+pub(crate) fn parse_zxid(text: &str) -> Option<Zxid> {
     let digits = text.strip_prefix("0x")?;
     // `from_str_radix` alone would also accept a sign.
     let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_hexdigit());
@@ -111,7 +111,7 @@ pub struct LogMember {
 
 impl LogMember {
     /// Returns whether this member's first transaction is known to follow directly after the zxid `last`.
-    pub fn continues(&self, last: Zxid) -> bool {
+    pub(crate) fn continues(&self, last: Zxid) -> bool {
         follows(last, self.first.0) && self.gap_after.is_none_or(|gap| last > gap.0)
     }
 }
@@ -171,7 +171,7 @@ struct Envelope {
 
 impl Manifest {
     /// Creates the manifest of an archive that has no members yet.
-    pub fn new(made: String, source: Source) -> Manifest {
+    pub(crate) fn new(made: String, source: Source) -> Manifest {
         Manifest {
             format: FORMAT.to_owned(),
             version: VERSION,
@@ -185,12 +185,12 @@ impl Manifest {
     }
 
     /// Returns the name, length and checksums of each member, snapshots first.
-    pub fn files(&self) -> impl Iterator<Item = &FileSums> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &FileSums> {
         self.snapshots.iter().map(|s| &s.file).chain(self.logs.iter().map(|l| &l.file))
     }
 
     /// Returns the zxid of the last transaction or of the newest snapshot, whichever is higher.
-    pub fn last(&self) -> Zxid {
+    pub(crate) fn last(&self) -> Zxid {
         let logged = self.logs.last().map(|l| l.last.0);
         logged.max(self.snapshots.last().map(|s| s.zxid.0)).unwrap_or(Zxid::ZERO)
     }
@@ -305,7 +305,7 @@ fn error_offset(bytes: &[u8], e: &serde_json::Error) -> u64 {
 }
 
 /// Formats bytes as lower-case hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, b| {
         let _ = write!(text, "{b:02x}");
         text

@@ -15,16 +15,17 @@
 //! * Memory use does not grow with the archive: members are streamed, and the size of the manifest is
 //!   limited.
 
-pub mod checksum;
-pub mod disk;
-pub mod folder;
-pub mod manifest;
+pub(crate) mod checksum;
+pub(crate) mod disk;
+pub(crate) mod folder;
+pub(crate) mod manifest;
 pub mod open;
-pub mod plan;
-pub mod tar;
+pub(crate) mod plan;
+pub(crate) mod tar;
 pub mod verify;
-pub mod walk;
+pub(crate) mod walk;
 
 pub use checksum::CopyThrottle;
 pub use manifest::Manifest;
-pub use open::{Archive, open};
+pub(crate) use open::Archive;
+pub use open::open;

@@ -27,7 +27,7 @@ pub struct Archive<D: Disk> {
 }
 
 /// Returns whether `path` is a backup directory, that is, whether it contains a manifest.
-pub fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, CommandError> {
+pub(crate) fn is_folder<D: Disk>(disk: &D, path: &Path) -> Result<bool, CommandError> {
     let manifest = path.join(super::manifest::MANIFEST);
     disk.exists(&manifest).map_err(|e| CommandError::io("cannot access", &manifest, &e))
 }

@@ -30,7 +30,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 /// The source of one archive member: an open file, and the byte ranges to copy from it.
-pub struct PlannedMember<D: Disk> {
+pub(crate) struct PlannedMember<D: Disk> {
     file: D::File,
     path: PathBuf,
     /// Bytes to write before those from the file. This is the file header for a log, and empty for a
@@ -47,12 +47,12 @@ pub struct PlannedMember<D: Disk> {
 
 impl<D: Disk> PlannedMember<D> {
     /// Returns the length that the member will have in the archive.
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.head.len() as u64 + self.extents.iter().map(|(_, len)| len).sum::<u64>()
     }
 
     /// Passes the member's bytes to `to`, and returns its checksums.
-    pub fn copy(
+    pub(crate) fn copy(
         &self,
         pace: &mut CopyThrottle,
         to: &mut dyn FnMut(&[u8]) -> Result<(), CommandError>,
@@ -81,7 +81,7 @@ impl<D: Disk> PlannedMember<D> {
 }
 
 /// Everything that one backup will copy.
-pub struct BackupPlan<D: Disk> {
+pub(crate) struct BackupPlan<D: Disk> {
     /// The snapshots, oldest first. Their checksums are filled in when they are copied.
     pub snapshots: Vec<(SnapshotMember, PlannedMember<D>)>,
     /// The parts of the log, oldest first.
@@ -96,7 +96,7 @@ pub struct BackupPlan<D: Disk> {
 
 /// The point at which the previous backup ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PreviousBackup {
+pub(crate) struct PreviousBackup {
     /// The last zxid in the archive.
     pub last: Zxid,
     /// The checksum of that transaction, or `None` if the archive ends with a snapshot and does not contain
@@ -106,7 +106,7 @@ pub struct PreviousBackup {
 
 /// Plans a full backup: the newest snapshot and the log after it or, with `all`, every snapshot and the log
 /// after the oldest one.
-pub fn full<D: Disk>(
+pub(crate) fn full<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     all: bool,
@@ -137,7 +137,7 @@ pub fn full<D: Disk>(
 /// The plan contains the log after `known` and, if `anew` is set, the server's newest snapshot. If the
 /// server's log no longer goes back to `known`, the newest snapshot is always included, so that a restore can
 /// start after the gap.
-pub fn incremental<D: Disk>(
+pub(crate) fn incremental<D: Disk>(
     disk: &D,
     dirs: &Dirs,
     known: PreviousBackup,
@@ -261,7 +261,7 @@ fn snapshot_member<D: Disk>(
 }
 
 /// A snapshot visitor that finds the highest zxid in the stat of any znode, and throttles the reading.
-pub struct MaxZxidVisitor<'p> {
+pub(crate) struct MaxZxidVisitor<'p> {
     pace: &'p mut CopyThrottle,
     zxid: Zxid,
 }

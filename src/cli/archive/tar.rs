@@ -27,7 +27,7 @@ const END: u64 = 2 * RECORD;
 
 /// Writes a full backup as a tar stream, and returns its manifest. `seconds` is the modification time of the
 /// members, as a Unix timestamp.
-pub fn write<D: Disk>(
+pub(crate) fn write<D: Disk>(
     mut manifest: Manifest,
     plan: BackupPlan<D>,
     seconds: u64,
@@ -89,7 +89,7 @@ fn write_padding(size: u64, out: &mut dyn Write) -> Result<(), CommandError> {
 }
 
 /// The contents of a tar file.
-pub struct TarIndex {
+pub(crate) struct TarIndex {
     /// The location of each member, by path. This does not include the manifest.
     pub members: BTreeMap<PathBuf, MemberLocation>,
     /// The contents of the manifest.
@@ -97,7 +97,7 @@ pub struct TarIndex {
 }
 
 /// Reads the headers and the manifest of the tar file `path`, and checks the file's structure.
-pub fn index<D: Disk>(disk: &D, path: &Path) -> Result<TarIndex, CommandError> {
+pub(crate) fn index<D: Disk>(disk: &D, path: &Path) -> Result<TarIndex, CommandError> {
     let open = |e: io::Error| CommandError::io("cannot read", path, &e);
     let file = disk.open_read(path).map_err(open)?;
     let len = file.len().map_err(open)?;

@@ -108,7 +108,7 @@ impl SnapshotVisitor for NoopVisitor {
 }
 
 /// Returns the snapshot file on the archive's disk that corresponds to a manifest entry.
-pub fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
+pub(crate) fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
     let path = PathBuf::from(&s.file.name);
     let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let compression = snapshot_zxid(&name).map(|(_, c)| c).unwrap_or_default();
@@ -116,7 +116,7 @@ pub fn snapshot_file(s: &SnapshotMember) -> SnapshotFile {
 }
 
 /// Returns the log file on the archive's disk that corresponds to a manifest entry.
-pub fn log_file(l: &LogMember) -> SegmentFile {
+pub(crate) fn log_file(l: &LogMember) -> SegmentFile {
     SegmentFile { first: l.first.0, path: PathBuf::from(&l.file.name) }
 }
 

@@ -29,7 +29,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 /// A transaction record and its position in the log.
-pub struct WalkedRecord<'a> {
+pub(crate) struct WalkedRecord<'a> {
     /// The index of the segment that contains the record.
     pub segment: usize,
     /// The record itself.
@@ -39,7 +39,7 @@ pub struct WalkedRecord<'a> {
 }
 
 /// A callback that is called for each transaction, and can stop the walk.
-pub type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<()>> + 'v;
+pub(crate) type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<()>> + 'v;
 
 /// Visits the transactions in `logs`, oldest first.
 ///
@@ -48,7 +48,7 @@ pub type RecordVisitor<'v> = dyn FnMut(&WalkedRecord<'_>) -> Result<ControlFlow<
 ///
 /// If the log ends with a torn write, which does not count as damage, returns a notice about it for the
 /// operator.
-pub fn walk<D: Disk>(
+pub(crate) fn walk<D: Disk>(
     disk: &D,
     logs: &[SegmentFile],
     base: Zxid,

@@ -15,7 +15,7 @@ use crate::types::{SessionId, Zxid};
 
 /// Returns up to `most` of the newest changes to `znode` in the logs of `dirs`, newest first. The server may
 /// be running.
-pub fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRecords, CommandError> {
+pub(crate) fn of_znode(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRecords, CommandError> {
     let disk = RealDisk::new();
     let logs = names::logs(&disk, &dirs.log())?;
     // A member that received a snapshot from the leader has a gap in its logs before that snapshot. Using the

@@ -32,7 +32,7 @@ const ADD_THE_LOG: &str = "add --config ZOO_CFG to also read the transaction log
 /// Arguments of `oxkeeper audit znode`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct ZnodeArgs {
+pub(crate) struct ZnodeArgs {
     /// The path of the znode
     #[arg(value_name = "ZNODE")]
     pub path: String,
@@ -48,7 +48,7 @@ pub struct ZnodeArgs {
 }
 
 /// Runs `oxkeeper audit znode` and returns the exit status.
-pub fn run(args: &ZnodeArgs) -> i32 {
+pub(crate) fn run(args: &ZnodeArgs) -> i32 {
     let mut found = match audit_records(args) {
         Ok(found) => found,
         Err(e) => return report_read_error(&e),

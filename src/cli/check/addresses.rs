@@ -55,7 +55,7 @@ impl HostNameProblem {
 }
 
 /// Adds a warning for each host name of this member at which other members may be unable to reach it.
-pub fn check(loaded: &mut LoadedConfig) {
+pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let quorum = &settings.quorum;
     let members = &quorum.ensemble.members;

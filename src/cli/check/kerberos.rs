@@ -14,7 +14,7 @@ const MAX_REALMS: usize = 32;
 
 /// Adds a note for each realm that appears in `krb5.conf`, in the name mapping rules or in
 /// `kerberos.allowedRealms`.
-pub fn report_realms(loaded: &mut LoadedConfig) {
+pub(crate) fn report_realms(loaded: &mut LoadedConfig) {
     let Some(settings) = loaded.settings.as_ref().filter(|settings| accepts_kerberos(settings)) else {
         return;
     };
@@ -39,7 +39,7 @@ pub fn report_realms(loaded: &mut LoadedConfig) {
 }
 
 /// Warns if members with the same configuration would reject this server's quorum authentication.
-pub fn check_quorum_auth(loaded: &mut LoadedConfig) {
+pub(crate) fn check_quorum_auth(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     // An unusable JAAS section, principal or keytab has already been reported as an error.
     let Ok(Some(doubt)) = quorum::config_warning(settings) else { return };
@@ -56,7 +56,7 @@ fn describe_realm(names: &NamePolicy, realm: &str) -> String {
 }
 
 /// Returns whether clients can authenticate with Kerberos.
-pub fn accepts_kerberos(settings: &Settings) -> bool {
+pub(crate) fn accepts_kerberos(settings: &Settings) -> bool {
     let section = settings.jaas.as_ref().and_then(|jaas| jaas.section(&settings.auth.sasl_serverconfig));
     settings.auth.kerberos_keytab.is_some() || section.is_some_and(|section| section.kerberos().is_some())
 }

@@ -25,7 +25,7 @@ impl Mismatch {
 }
 
 /// Adds a warning for each rule that can never apply to a client.
-pub fn check(loaded: &mut LoadedConfig) {
+pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let conf = Krb5Conf::of_process();
     // Invalid mapping rules have already been reported as an error.

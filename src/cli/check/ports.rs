@@ -15,7 +15,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reports an error for each port that another program is using, or whose address does not belong to this
 /// machine.
-pub fn check(loaded: &mut LoadedConfig) {
+pub(crate) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings else { return };
     let failures = unavailable(settings);
     if failures.is_empty() || is_running(settings) || zookeeper_answers(settings) {

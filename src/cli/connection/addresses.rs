@@ -13,7 +13,7 @@ use crate::config::quorum::{ConfiguredMember, Ensemble};
 
 /// Whether a connection to a client port uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transport {
+pub(crate) enum Transport {
     Plain,
     Tls,
 }
@@ -70,7 +70,7 @@ fn local_address(settings: &Settings, transport: Transport) -> Option<HostPort> 
 ///
 /// `usual_port` is the port to assume for members whose server line does not give one. It defaults to the
 /// local member's port.
-pub fn member_addresses(
+pub(crate) fn member_addresses(
     ensemble: &Ensemble,
     settings: Option<&Settings>,
     transport: Transport,
@@ -110,7 +110,7 @@ pub(super) fn all_addresses(settings: &Settings, transport: Transport) -> Vec<Ho
 }
 
 /// Returns the id of the member that accepts clients at `address`, if the server lines identify one.
-pub fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
+pub(crate) fn identify(ensemble: &Ensemble, address: &HostPort) -> Option<u64> {
     let is_host = |host: &str| host.eq_ignore_ascii_case(&address.host);
     let on_host: Vec<(&u64, &ConfiguredMember)> = ensemble
         .members

@@ -14,7 +14,7 @@
 
 mod addresses;
 mod credentials;
-pub mod probe;
+pub(crate) mod probe;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -33,11 +33,11 @@ use crate::client::{
 use crate::config::client_properties;
 use crate::config::{Secret, Settings, load};
 use crate::kerberos::use_krb5_conf;
-pub use addresses::{Transport, identify, member_addresses};
-pub use tls::TlsArgs;
+pub(crate) use addresses::{Transport, identify, member_addresses};
+pub(crate) use tls::TlsArgs;
 
 /// The heading of these options in `--help`.
-pub const HEADING: &str = "Connection options";
+pub(crate) const HEADING: &str = "Connection options";
 
 /// How long to wait for a session to be established.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,7 +45,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options that select the servers and how to connect to them.
 #[derive(Debug, Clone, Default, Args)]
-pub struct ConnectionArgs {
+pub(crate) struct ConnectionArgs {
     /// Comma-separated server addresses [default: the members in --config, or localhost:2181]
     #[arg(long, value_name = "HOST:PORT", help_heading = HEADING)]
     pub server: Option<String>,
@@ -85,7 +85,7 @@ impl ConnectionArgs {
     /// # Errors
     ///
     /// Fails in the same cases as [`ConnectionConfig::load`].
-    pub fn resolve(
+    pub(crate) fn resolve(
         &self,
         config: Option<&Path>,
         properties: &[String],
@@ -94,13 +94,17 @@ impl ConnectionArgs {
     }
 
     /// Returns whether the options explicitly request TLS.
-    pub fn requests_tls(&self) -> bool {
+    pub(crate) fn requests_tls(&self) -> bool {
         self.tls.requested() == Some(true)
     }
 
     /// Like [`ConnectionArgs::resolve`], but for a command that has already loaded the configuration and
     /// selected `krb5.conf`.
-    pub fn with_settings(&self, settings: Option<Settings>, properties: &[String]) -> ConnectionConfig {
+    pub(crate) fn with_settings(
+        &self,
+        settings: Option<Settings>,
+        properties: &[String],
+    ) -> ConnectionConfig {
         let login = LoginOptions {
             kerberos: self.kerberos,
             keytab: self.keytab.clone(),
@@ -123,7 +127,7 @@ impl ConnectionArgs {
 
 /// The addresses, TLS settings and credentials needed to connect to the servers.
 #[derive(Debug, Clone)]
-pub struct ConnectionConfig {
+pub(crate) struct ConnectionConfig {
     server: Option<String>,
     tls: TlsArgs,
     login: LoginOptions,
@@ -133,7 +137,7 @@ pub struct ConnectionConfig {
 
 impl ConnectionConfig {
     /// Creates a configuration without a `zoo.cfg`, for a command that parses its own arguments.
-    pub fn new(
+    pub(crate) fn new(
         server: Option<String>,
         tls: TlsArgs,
         login: LoginOptions,
@@ -151,7 +155,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if the configuration is invalid or `krb5.conf` cannot be selected.
-    pub fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
+    pub(crate) fn load(mut self, config: Option<&Path>) -> Result<ConnectionConfig, ClientError> {
         self.settings = config.map(read_settings).transpose()?;
         let configured = self.settings.as_ref().and_then(|settings| settings.auth.krb5_conf.as_deref());
         if let Some(path) = self.login.property(client_properties::KRB5_CONF).map(Path::new).or(configured) {
@@ -161,7 +165,7 @@ impl ConnectionConfig {
     }
 
     /// Returns the settings from the member's `zoo.cfg`, if one was given.
-    pub fn settings(&self) -> Option<&Settings> {
+    pub(crate) fn settings(&self) -> Option<&Settings> {
         self.settings.as_ref()
     }
 
@@ -170,13 +174,13 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if the value is not a valid connect string.
-    pub fn named_servers(&self) -> Result<Vec<HostPort>, ClientError> {
+    pub(crate) fn named_servers(&self) -> Result<Vec<HostPort>, ClientError> {
         self.server.as_deref().map_or(Ok(Vec::new()), |text| Ok(ConnectString::parse(text)?.servers))
     }
 
     /// Returns the connect string. This is the value of `--server` if given, otherwise the configured members
     /// with the local one first, otherwise `localhost` on the default port.
-    pub fn connect_string(&self) -> String {
+    pub(crate) fn connect_string(&self) -> String {
         if let Some(server) = &self.server {
             return server.clone();
         }
@@ -189,7 +193,7 @@ impl ConnectionConfig {
     }
 
     /// Returns the transport to use for `servers`, or for the configured members if `servers` is empty.
-    pub fn transport(&self, servers: &[HostPort]) -> Transport {
+    pub(crate) fn transport(&self, servers: &[HostPort]) -> Transport {
         let property = self.login.property(SECURE).map(|value| value.trim().eq_ignore_ascii_case("true"));
         match (self.tls.requested().or(property), &self.settings) {
             (Some(true), _) => Transport::Tls,
@@ -203,7 +207,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if a key store or trust store cannot be used.
-    pub fn connector(&self, transport: Transport) -> Result<Arc<dyn Connector>, ClientError> {
+    pub(crate) fn connector(&self, transport: Transport) -> Result<Arc<dyn Connector>, ClientError> {
         match transport {
             Transport::Plain => Ok(Arc::new(Tcp)),
             Transport::Tls => {
@@ -218,7 +222,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if the connect string, the TLS files or the credentials cannot be used.
-    pub fn client_config(&self, servers: &str) -> Result<ClientConfig, ClientError> {
+    pub(crate) fn client_config(&self, servers: &str) -> Result<ClientConfig, ClientError> {
         let mut config = ClientConfig::new(servers)?.timeout(SESSION_TIMEOUT);
         config.connector = self.connector(self.transport(&config.servers.servers))?;
         // Do not shuffle a list that comes from `zoo.cfg`: it starts with the local member, which is the most
@@ -234,7 +238,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if the file cannot be read or is not of the form `scheme:secret`.
-    pub fn identity(&self) -> Result<Option<(String, Secret)>, ClientError> {
+    pub(crate) fn identity(&self) -> Result<Option<(String, Secret)>, ClientError> {
         let Some(file) = &self.auth_file else { return Ok(None) };
         let wrong = |what: &dyn std::fmt::Display| ClientError::Config(format!("{}: {what}", file.display()));
         let text = Secret::new(std::fs::read_to_string(file).map_err(|error| wrong(&error))?);
@@ -250,7 +254,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails if no server accepts the session in time, or if authentication fails.
-    pub fn open(&self, servers: &str) -> Result<Blocking, ClientError> {
+    pub(crate) fn open(&self, servers: &str) -> Result<Blocking, ClientError> {
         self.open_within(servers, CONNECT_TIMEOUT)
     }
 
@@ -259,7 +263,7 @@ impl ConnectionConfig {
     /// # Errors
     ///
     /// Fails in the same cases as [`ConnectionConfig::open`].
-    pub fn open_within(&self, servers: &str, timeout: Duration) -> Result<Blocking, ClientError> {
+    pub(crate) fn open_within(&self, servers: &str, timeout: Duration) -> Result<Blocking, ClientError> {
         let identity = self.identity()?;
         let (session, _events) = Blocking::start(self.client_config(servers)?)?;
         session.wait_connected(timeout)?;
@@ -271,7 +275,7 @@ impl ConnectionConfig {
 }
 
 /// Formats `servers` as a connect string.
-pub fn join(servers: &[HostPort]) -> String {
+pub(crate) fn join(servers: &[HostPort]) -> String {
     servers.iter().map(HostPort::to_string).collect::<Vec<_>>().join(",")
 }
 
@@ -280,7 +284,7 @@ pub fn join(servers: &[HostPort]) -> String {
 /// # Errors
 ///
 /// Returns the first error in the configuration.
-pub fn read_settings(path: &Path) -> Result<Settings, ClientError> {
+pub(crate) fn read_settings(path: &Path) -> Result<Settings, ClientError> {
     let mut request = ConfigArgs { config: vec![path.into()], property: Vec::new() }.request();
     // In a client's environment, `JVMFLAGS` points to the client's JAAS file, which would override the
     // server's.

@@ -26,7 +26,7 @@ use crate::types::Zxid;
 
 /// The reason why a server did not report its role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ProbeFailure {
+pub(crate) enum ProbeFailure {
     #[error("does not answer: {0}")]
     Unreachable(String),
     #[error("is running but not serving requests")]
@@ -41,7 +41,7 @@ impl Serialize for ProbeFailure {
 
 /// One server's replies to the four-letter words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct ProbeResult {
+pub(crate) struct ProbeResult {
     /// The address that was queried.
     pub server: String,
     /// The fields of the `srvr` reply by name. Empty if the server is not serving requests.
@@ -57,29 +57,29 @@ pub struct ProbeResult {
 
 impl ProbeResult {
     /// Returns the `Mode` field of `srvr`, or an empty string if the server is not serving requests.
-    pub fn mode(&self) -> &str {
+    pub(crate) fn mode(&self) -> &str {
         self.srvr.get("Mode").map_or("", String::as_str)
     }
 
     /// Returns the zxid of the last transaction that the server has applied.
-    pub fn zxid(&self) -> Option<Zxid> {
+    pub(crate) fn zxid(&self) -> Option<Zxid> {
         let digits = self.srvr.get("Zxid")?.strip_prefix("0x")?;
         i64::from_str_radix(digits, 16).ok().map(Zxid)
     }
 
     /// Returns the server id reported by `conf`.
-    pub fn server_id(&self) -> Option<u64> {
+    pub(crate) fn server_id(&self) -> Option<u64> {
         self.conf.get("serverId")?.parse().ok()
     }
 
     /// Returns a `mntr` metric, given its name without the `zk_` prefix. Any fractional part is dropped,
     /// because with the Prometheus provider even integer values are printed with one.
-    pub fn metric(&self, name: &str) -> Option<u64> {
+    pub(crate) fn metric(&self, name: &str) -> Option<u64> {
         self.mntr.get(&format!("zk_{name}"))?.split('.').next()?.parse().ok()
     }
 
     /// Returns the member list reported by `conf`.
-    pub fn membership(&self) -> Option<Ensemble> {
+    pub(crate) fn membership(&self) -> Option<Ensemble> {
         let entries = self.conf.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         read_ensemble(entries).ok().filter(|ensemble| !ensemble.members.is_empty())
     }
@@ -87,25 +87,25 @@ impl ProbeResult {
 
 /// Sends four-letter words to several servers in parallel.
 #[derive(Clone)]
-pub struct Prober {
+pub(crate) struct Prober {
     connector: Arc<dyn Connector>,
     timeout: Duration,
 }
 
 impl Prober {
     /// Creates a prober that gives each server `timeout` to answer one four-letter word.
-    pub fn new(connector: Arc<dyn Connector>, timeout: Duration) -> Prober {
+    pub(crate) fn new(connector: Arc<dyn Connector>, timeout: Duration) -> Prober {
         Prober { connector, timeout }
     }
 
     /// Sends `srvr` to each server. The results are in the same order as `servers`.
-    pub fn roles(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
+    pub(crate) fn roles(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
         let answers = self.ask_all(servers, "srvr");
         servers.iter().zip(answers).map(|(server, answer)| parse_srvr_reply(server, answer)).collect()
     }
 
     /// Like [`Prober::roles`], but also sends `conf` and `mntr` to the servers that are reachable.
-    pub fn details(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
+    pub(crate) fn details(&self, servers: &[HostPort]) -> Vec<ProbeResult> {
         let mut probes = self.roles(servers);
         let (running, addresses): (Vec<&mut ProbeResult>, Vec<HostPort>) = probes
             .iter_mut()
@@ -174,7 +174,7 @@ fn parse_srvr_reply(server: &HostPort, answer: io::Result<String>) -> ProbeResul
 /// # Errors
 ///
 /// Returns a message that says why the znode could not be read or parsed.
-pub fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
+pub(crate) fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Option<Ensemble>, String> {
     let read = || -> Result<Vec<u8>, ClientError> {
         let session = connection.open(servers)?;
         let answer = session.wait(session.client().config(false));
@@ -193,7 +193,7 @@ pub fn read_members(connection: &ConnectionConfig, servers: &str) -> Result<Opti
 /// # Errors
 ///
 /// Returns a message about the first invalid line.
-pub fn parse_members(text: &str) -> Result<Ensemble, String> {
+pub(crate) fn parse_members(text: &str) -> Result<Ensemble, String> {
     read_ensemble(text.lines().filter_map(|line| line.split_once('=')))
 }
 

@@ -11,7 +11,7 @@ use crate::config::settings::{ClientAuth, TlsSide, TlsStoreSettings};
 
 /// Options that enable TLS and select its files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
-pub struct TlsArgs {
+pub(crate) struct TlsArgs {
     /// Use TLS [default: on if --config has no clientPort, or if connecting to its secureClientPort]
     #[arg(long, help_heading = HEADING)]
     tls: bool,
@@ -31,12 +31,12 @@ pub struct TlsArgs {
 
 impl TlsArgs {
     /// The options that take no value, for commands that parse their own arguments.
-    pub const SWITCHES: [&str; 2] = ["--tls", "--no-tls"];
+    pub(crate) const SWITCHES: [&str; 2] = ["--tls", "--no-tls"];
     /// The options that take a file name.
-    pub const FILES: [&str; 3] = ["--tls-ca", "--tls-cert", "--tls-password-file"];
+    pub(crate) const FILES: [&str; 3] = ["--tls-ca", "--tls-cert", "--tls-password-file"];
 
     /// Applies an option from [`TlsArgs::SWITCHES`] or [`TlsArgs::FILES`]. `value` is ignored for a switch.
-    pub fn set(&mut self, option: &str, value: &str) {
+    pub(crate) fn set(&mut self, option: &str, value: &str) {
         match option {
             "--tls" => self.tls = true,
             "--no-tls" => self.no_tls = true,

@@ -165,7 +165,7 @@ const FEATURES: &[(&str, &[KeyMapping])] = &[
 ];
 
 /// Returns the contents of `zoo.cfg`, without the keys for the data directories and the JAAS file.
-pub fn zoo_cfg(variables: &ContainerEnv, image: ImageFlavor) -> Result<String, ContainerError> {
+pub(crate) fn zoo_cfg(variables: &ContainerEnv, image: ImageFlavor) -> Result<String, ContainerError> {
     let mut keys: Vec<&KeyMapping> = KEYS.iter().collect();
     for (switch, of_feature) in FEATURES {
         if variables.is_enabled(switch)? {
@@ -277,7 +277,7 @@ fn split(list: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the contents of the JAAS file for Bitnami's user and password variables, or `None` if they define
 /// no users.
-pub fn jaas(variables: &ContainerEnv) -> Result<Option<String>, ContainerError> {
+pub(crate) fn jaas(variables: &ContainerEnv) -> Result<Option<String>, ContainerError> {
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let mut text = String::new();
     for section in &SECTIONS {
@@ -301,7 +301,7 @@ pub fn jaas(variables: &ContainerEnv) -> Result<Option<String>, ContainerError> 
 }
 
 /// Returns whether a variable enables password authentication, either for clients or between members.
-pub fn enables_passwords(variables: &ContainerEnv) -> bool {
+pub(crate) fn enables_passwords(variables: &ContainerEnv) -> bool {
     SECTIONS.iter().any(|section| variables.is_enabled(section.switch).unwrap_or(false))
 }
 

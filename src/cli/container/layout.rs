@@ -14,7 +14,7 @@ use super::variables::ContainerEnv;
 
 /// The image whose defaults apply. The variables of both images are accepted either way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ImageFlavor {
+pub(crate) enum ImageFlavor {
     /// The official ZooKeeper image, which uses `/data`, `/datalog` and `/conf`.
     Official,
     /// The Bitnami image, which uses `/bitnami/zookeeper`.
@@ -23,32 +23,32 @@ pub enum ImageFlavor {
 
 /// The data directories to write into a generated `zoo.cfg`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct ContainerLayout {
+pub(crate) struct ContainerLayout {
     pub image: ImageFlavor,
     pub data: PathBuf,
     pub data_log: Option<PathBuf>,
 }
 
 /// A container's file system and its mount points.
-pub struct Volumes {
+pub(crate) struct Volumes {
     root: PathBuf,
     /// The contents of `/proc/self/mountinfo`. Empty if `/proc` is not mounted.
     mount_table: String,
 }
 
 impl Volumes {
-    pub fn of_process() -> Self {
+    pub(crate) fn of_process() -> Self {
         let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
         Volumes::new(Path::new("/"), &String::from_utf8_lossy(&table))
     }
 
-    pub fn new(root: &Path, mount_table: &str) -> Self {
+    pub(crate) fn new(root: &Path, mount_table: &str) -> Self {
         Volumes { root: root.to_owned(), mount_table: mount_table.to_owned() }
     }
 
     /// Chooses the data directories. Variables take precedence, then the location of existing data, then the
     /// mounted volumes.
-    pub fn layout(&self, variables: &ContainerEnv) -> Result<ContainerLayout, ContainerError> {
+    pub(crate) fn layout(&self, variables: &ContainerEnv) -> Result<ContainerLayout, ContainerError> {
         let official_data = self.root.join("data");
         let official_log = self.root.join("datalog");
         let bitnami_data = self.root.join("bitnami/zookeeper/data");
@@ -71,7 +71,7 @@ impl Volumes {
     }
 
     /// Returns whether the Bitnami volume is mounted but `data` is outside it.
-    pub fn is_outside_bitnami_volume(&self, data: &Path) -> bool {
+    pub(crate) fn is_outside_bitnami_volume(&self, data: &Path) -> bool {
         self.has_bitnami_volume() && !data.starts_with(self.root.join("bitnami"))
     }
 

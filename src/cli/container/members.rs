@@ -13,7 +13,10 @@ use crate::config::finding::clip;
 /// `ZOO_SERVERS` has two formats. The official image copies each word into `zoo.cfg` as a line, whatever its
 /// key. The Bitnami image expects a list of `host:port:port[:role][::id]`, and runs a standalone server if
 /// the list has only one entry.
-pub fn server_lines(variables: &ContainerEnv, image: ImageFlavor) -> Result<Vec<String>, ContainerError> {
+pub(crate) fn server_lines(
+    variables: &ContainerEnv,
+    image: ImageFlavor,
+) -> Result<Vec<String>, ContainerError> {
     let list = variables.list("ZOO_SERVERS")?;
     if list.contains('=') || list.starts_with("server.") {
         return Ok(list.split_whitespace().map(str::to_owned).collect());
@@ -43,10 +46,10 @@ pub fn server_lines(variables: &ContainerEnv, image: ImageFlavor) -> Result<Vec<
 }
 
 /// The id and host of each `server.N` line in a configuration.
-pub struct MemberHosts(Vec<(u64, String)>);
+pub(crate) struct MemberHosts(Vec<(u64, String)>);
 
 impl MemberHosts {
-    pub fn from_config(config: &BTreeMap<String, String>) -> Self {
+    pub(crate) fn from_config(config: &BTreeMap<String, String>) -> Self {
         let member = |(key, address): (&String, &String)| {
             let id = key.strip_prefix("server.")?.parse().ok()?;
             let host = match address.strip_prefix('[') {
@@ -60,7 +63,7 @@ impl MemberHosts {
 
     /// Returns this container's server id, from `ZOO_MY_ID` or `ZOO_SERVER_ID`, or else by matching
     /// `HOSTNAME` against the server lines.
-    pub fn own_id(&self, variables: &ContainerEnv) -> Result<Option<u64>, ContainerError> {
+    pub(crate) fn own_id(&self, variables: &ContainerEnv) -> Result<Option<u64>, ContainerError> {
         for variable in ["ZOO_MY_ID", "ZOO_SERVER_ID"] {
             let Some(value) = variables.text(variable)? else { continue };
             match value.parse() {
@@ -77,7 +80,7 @@ impl MemberHosts {
 
     /// Returns the id to write to a new `myid` file. Both images default to 1, and the first member of an
     /// existing deployment may rely on that.
-    pub fn own_id_or_default(&self, variables: &ContainerEnv) -> Result<u64, ContainerError> {
+    pub(crate) fn own_id_or_default(&self, variables: &ContainerEnv) -> Result<u64, ContainerError> {
         let id = self.own_id(variables)?;
         if id.is_none() && self.is_ensemble() {
             variables.warn(ContainerWarning::DefaultServerId);

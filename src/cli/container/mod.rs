@@ -25,12 +25,12 @@ use crate::config::jaas::parse_jaas;
 use crate::config::sources::FLAG_VARIABLES;
 
 /// ZooKeeper scripts that the image provides as links to this program.
-pub const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];
+pub(crate) const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];
 const COMMANDS: &str = "the available commands are zkServer.sh start-foreground [FILE], zkServer.sh status [FILE] and \
      zkCli.sh, and any oxkeeper command can be run with --entrypoint oxkeeper";
 
 /// Runs the command that the container was started with, and returns the exit status.
-pub fn run(words: &[String]) -> i32 {
+pub(crate) fn run(words: &[String]) -> i32 {
     dispatch(words, ContainerEnv::of_process()).unwrap_or_else(|error| {
         eprintln!("oxkeeper container: {error}");
         EXIT_BAD_CONFIG

@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 /// The reason why the container cannot start.
 #[derive(Debug)]
-pub enum ContainerError {
+pub(crate) enum ContainerError {
     /// A value contains a line break, which would add an extra line to a generated file.
     LineBreak {
         variable: String,
@@ -103,7 +103,7 @@ impl std::error::Error for ContainerError {}
 
 /// A setup that is probably not what the operator intended. The server starts anyway.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ContainerWarning {
+pub(crate) enum ContainerWarning {
     /// The file given in a `_FILE` variable cannot be read, so the plain variable is used instead.
     UnreadableVariable { variable: String },
     /// The Bitnami volume is mounted, but the data directory is outside it.

@@ -21,18 +21,22 @@ use crate::config::properties::parse_properties;
 use crate::config::sources::FLAG_VARIABLES;
 
 /// The name of the generated JAAS file, which is the same as in the Bitnami image.
-pub const JAAS_FILE: &str = "zoo_jaas.conf";
-pub const JAAS_PROPERTY: &str = "java.security.auth.login.config";
+pub(crate) const JAAS_FILE: &str = "zoo_jaas.conf";
+pub(crate) const JAAS_PROPERTY: &str = "java.security.auth.login.config";
 const BITNAMI_CONFIG: &str = "/opt/bitnami/zookeeper/conf/zoo.cfg";
 
 /// Returns the directory for the generated configuration files.
-pub fn config_directory(variables: &ContainerEnv) -> Result<PathBuf, ContainerError> {
+pub(crate) fn config_directory(variables: &ContainerEnv) -> Result<PathBuf, ContainerError> {
     Ok(variables.text("ZOO_CONF_DIR")?.unwrap_or_else(|| "/conf".to_owned()).into())
 }
 
 /// Creates the files and directories needed to start a server from `config`. A missing `config` is generated
 /// only if it is the default `zoo.cfg`.
-pub fn prepare(config: &Path, variables: &ContainerEnv, volumes: &Volumes) -> Result<(), ContainerError> {
+pub(crate) fn prepare(
+    config: &Path,
+    variables: &ContainerEnv,
+    volumes: &Volumes,
+) -> Result<(), ContainerError> {
     let directory = config_directory(variables)?;
     let layout = volumes.layout(variables)?;
     let is_default = config == directory.join("zoo.cfg");
@@ -70,7 +74,7 @@ pub fn prepare(config: &Path, variables: &ContainerEnv, volumes: &Volumes) -> Re
 /// `config` nor the JVM flags select a JAAS file. The file is generated if it is missing.
 ///
 /// This handles containers that mount only one of `zoo.cfg` and the JAAS file.
-pub fn implicit_jaas_file(
+pub(crate) fn implicit_jaas_file(
     config: &Path,
     variables: &ContainerEnv,
 ) -> Result<Option<PathBuf>, ContainerError> {
@@ -186,7 +190,7 @@ fn prepare_id(path: &Path, members: &MemberHosts, variables: &ContainerEnv) -> R
 }
 
 /// Reads a properties file. A file that is missing or invalid yields an empty map.
-pub fn read_keys(path: &Path) -> BTreeMap<String, String> {
+pub(crate) fn read_keys(path: &Path) -> BTreeMap<String, String> {
     parse_keys(&fs::read(path).unwrap_or_default())
 }
 

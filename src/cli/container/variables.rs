@@ -12,7 +12,7 @@ use crate::config::finding::clip;
 use crate::config::shell::unquote;
 
 /// A container's environment variables, and the warnings collected while processing them.
-pub struct ContainerEnv {
+pub(crate) struct ContainerEnv {
     values: BTreeMap<String, String>,
     read_file: fn(&str) -> io::Result<String>,
     warnings: RefCell<Vec<ContainerWarning>>,
@@ -21,30 +21,30 @@ pub struct ContainerEnv {
 impl ContainerEnv {
     /// Creates an environment from `values`. `read_file` is used to read the file given in a variable with
     /// the suffix `_FILE`.
-    pub fn new(values: BTreeMap<String, String>, read_file: fn(&str) -> io::Result<String>) -> Self {
+    pub(crate) fn new(values: BTreeMap<String, String>, read_file: fn(&str) -> io::Result<String>) -> Self {
         ContainerEnv { values, read_file, warnings: RefCell::default() }
     }
 
-    pub fn of_process() -> Self {
+    pub(crate) fn of_process() -> Self {
         let values = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         ContainerEnv::new(values.collect(), |path| std::fs::read_to_string(path))
     }
 
     /// Returns an empty environment that reads files in the same way.
-    pub fn cleared(&self) -> Self {
+    pub(crate) fn cleared(&self) -> Self {
         ContainerEnv::new(BTreeMap::new(), self.read_file)
     }
 
     /// Returns the variables whose names start with `prefix`. The prefix is removed from each name, and the
     /// values are unchanged.
-    pub fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
+    pub(crate) fn with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.values.iter().filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
     }
 
     /// Returns a variable's value without removing quotes. As in the Bitnami image, `<name>_FILE` takes
     /// precedence and an empty value counts as unset.
-    pub fn raw(&self, name: &str) -> Result<Option<String>, ContainerError> {
+    pub(crate) fn raw(&self, name: &str) -> Result<Option<String>, ContainerError> {
         let set = |name: &str| self.values.get(name).filter(|value| !value.is_empty());
         let direct = set(name).cloned();
         let Some(path) = set(&format!("{name}_FILE")).map(|path| unquote(path)) else { return Ok(direct) };
@@ -65,25 +65,25 @@ impl ContainerEnv {
     }
 
     /// Returns a password. Quotes and spaces are kept, because they may be part of it.
-    pub fn secret(&self, name: &str) -> Result<Option<String>, ContainerError> {
+    pub(crate) fn secret(&self, name: &str) -> Result<Option<String>, ContainerError> {
         self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()
     }
 
     /// Returns a value that may span several lines, without surrounding quotes. The result is empty if the
     /// variable is unset.
-    pub fn list(&self, name: &str) -> Result<String, ContainerError> {
+    pub(crate) fn list(&self, name: &str) -> Result<String, ContainerError> {
         Ok(self.raw(name)?.map(|value| unquote(&value).to_owned()).unwrap_or_default())
     }
 
     /// Returns a single-line value without surrounding quotes.
-    pub fn text(&self, name: &str) -> Result<Option<String>, ContainerError> {
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, ContainerError> {
         let value = self.list(name)?;
         Ok(Some(one_line(name, &value)?).filter(|value| !value.is_empty()))
     }
 
     /// Parses a boolean. An unrecognized word is an error, because treating it as "no" could silently disable
     /// authentication or TLS.
-    pub fn boolean(&self, name: &'static str) -> Result<Option<bool>, ContainerError> {
+    pub(crate) fn boolean(&self, name: &'static str) -> Result<Option<bool>, ContainerError> {
         let Some(value) = self.text(name)? else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
             "yes" | "y" | "true" | "on" | "1" => Ok(Some(true)),
@@ -92,13 +92,13 @@ impl ContainerEnv {
         }
     }
 
-    pub fn is_enabled(&self, name: &'static str) -> Result<bool, ContainerError> {
+    pub(crate) fn is_enabled(&self, name: &'static str) -> Result<bool, ContainerError> {
         Ok(self.boolean(name)? == Some(true))
     }
 
     /// Returns JVM flags. Quotes that enclose several flags are removed, because they would turn them into a
     /// single flag.
-    pub fn flags(&self, name: &str) -> Result<Option<String>, ContainerError> {
+    pub(crate) fn flags(&self, name: &str) -> Result<Option<String>, ContainerError> {
         Ok(self.raw(name)?.map(|value| {
             let inner = unquote(&value);
             if inner.split_whitespace().skip(1).any(|word| word.starts_with('-')) {
@@ -110,21 +110,21 @@ impl ContainerEnv {
     }
 
     /// Records a warning, unless the same warning has already been recorded.
-    pub fn warn(&self, warning: ContainerWarning) {
+    pub(crate) fn warn(&self, warning: ContainerWarning) {
         let mut warnings = self.warnings.borrow_mut();
         if !warnings.contains(&warning) {
             warnings.push(warning);
         }
     }
 
-    pub fn into_warnings(self) -> Vec<ContainerWarning> {
+    pub(crate) fn into_warnings(self) -> Vec<ContainerWarning> {
         self.warnings.into_inner()
     }
 }
 
 /// Returns `value`, or an error if it contains a line break, which would add an extra line to a generated
 /// file.
-pub fn one_line(name: &str, value: &str) -> Result<String, ContainerError> {
+pub(crate) fn one_line(name: &str, value: &str) -> Result<String, ContainerError> {
     if value.contains(['\n', '\r']) {
         return Err(ContainerError::LineBreak { variable: name.to_owned() });
     }

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 /// Returns the sorted znodes of the data directory or backup at `path`. `log` is the `dataLogDir`, if it is
 /// separate.
-pub fn znodes(
+pub(crate) fn znodes(
     path: &Path,
     log: Option<&Path>,
     tmp: PathBuf,

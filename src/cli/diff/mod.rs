@@ -38,7 +38,7 @@ const FAILED: i32 = 2;
 #[command(after_help = "Examples:
   oxkeeper diff /backup/zk /var/lib/oxkeeper
   oxkeeper diff zk1:2281 zk2:2281 --numbers --config /etc/oxkeeper/zoo.cfg")]
-pub struct DiffArgs {
+pub(crate) struct DiffArgs {
     /// A dataDir, a backup (directory or tar file), or an ensemble as host:port[,host:port...][/chroot]
     pub a: String,
     /// The tree to compare with A, in any of the same forms
@@ -72,7 +72,7 @@ pub struct DiffArgs {
 }
 
 /// Runs `oxkeeper diff` and returns the exit status.
-pub fn run(args: &DiffArgs) -> i32 {
+pub(crate) fn run(args: &DiffArgs) -> i32 {
     match diff(args, &mut BufWriter::new(output::stdout())) {
         Ok(same) => i32::from(!same),
         Err(fault) => fault.report("diff", FAILED),

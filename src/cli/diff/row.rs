@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 
 /// The type of a znode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ZnodeKind {
+pub(crate) enum ZnodeKind {
     Persistent,
     /// An ephemeral znode, with the id of the session that owns it.
     Ephemeral(i64),
@@ -31,7 +31,7 @@ impl From<Owner> for ZnodeKind {
 
 /// The `Stat` fields that are available both from data files and through the client protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct StatFields {
+pub(crate) struct StatFields {
     /// The zxid of the transaction that created the znode.
     pub czxid: i64,
     /// The zxid of the last change to its data.
@@ -50,7 +50,7 @@ pub struct StatFields {
 
 /// A znode with its data and ACL replaced by hashes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ZnodeSummary {
+pub(crate) struct ZnodeSummary {
     pub path: String,
     pub kind: ZnodeKind,
     /// Length of the data in bytes, or -1 if the data is null.
@@ -64,7 +64,7 @@ pub struct ZnodeSummary {
 
 impl ZnodeSummary {
     /// Summarizes a znode by hashing its data and ACL.
-    pub fn new(
+    pub(crate) fn new(
         path: String,
         kind: ZnodeKind,
         data: Option<&[u8]>,
@@ -83,13 +83,13 @@ impl ZnodeSummary {
     }
 
     /// Returns the approximate memory use in bytes.
-    pub fn memory_size(&self) -> usize {
+    pub(crate) fn memory_size(&self) -> usize {
         self.path.len() + size_of::<ZnodeSummary>() + 16
     }
 
     /// Returns the names of the fields in which two znodes with the same path differ. The `Stat` fields and
     /// the owning session are compared only if `numbers` is set.
-    pub fn differences(&self, other: &ZnodeSummary, numbers: bool) -> Vec<&'static str> {
+    pub(crate) fn differences(&self, other: &ZnodeSummary, numbers: bool) -> Vec<&'static str> {
         let n = |differs: bool| differs && numbers;
         let a = &self.numbers;
         let b = &other.numbers;
@@ -132,7 +132,7 @@ fn hash_acl(acl: &[Acl]) -> [u8; 16] {
 }
 
 /// Compares two paths in depth-first order.
-pub fn compare_paths(a: &str, b: &str) -> Ordering {
+pub(crate) fn compare_paths(a: &str, b: &str) -> Ordering {
     // Treat the root as the empty path, which is a prefix of every other path.
     let of = |path: &'_ str| if path == "/" { 0 } else { path.len() };
     let key = |c: u8| if c == b'/' { 0 } else { c };
@@ -141,7 +141,7 @@ pub fn compare_paths(a: &str, b: &str) -> Ordering {
 
 /// Returns whether the znode is maintained by the server itself, and is therefore never compared. This
 /// applies to the member list and the quota usage counters.
-pub fn is_server_managed(path: &str) -> bool {
+pub(crate) fn is_server_managed(path: &str) -> bool {
     path == "/zookeeper/config"
         || (path.starts_with("/zookeeper/quota/") && path.ends_with("/zookeeper_stats"))
 }

@@ -19,7 +19,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// Collects znodes in any order and sorts them.
-pub struct Sorter {
+pub(crate) struct Sorter {
     folder: PathBuf,
     rows: Vec<ZnodeSummary>,
     bytes: usize,
@@ -29,12 +29,12 @@ pub struct Sorter {
 
 impl Sorter {
     /// Creates a sorter that puts its temporary files in `folder`.
-    pub fn new(folder: PathBuf) -> Sorter {
+    pub(crate) fn new(folder: PathBuf) -> Sorter {
         Sorter { folder, rows: Vec::new(), bytes: 0, limit: DIFF_RUN_BYTES, runs: Vec::new() }
     }
 
     /// Adds a znode. Writes a run to disk if the memory limit is reached.
-    pub fn push(&mut self, row: ZnodeSummary) -> Result<(), CommandError> {
+    pub(crate) fn push(&mut self, row: ZnodeSummary) -> Result<(), CommandError> {
         self.bytes += row.memory_size();
         self.rows.push(row);
         if self.bytes >= self.limit { self.spill() } else { Ok(()) }
@@ -61,7 +61,7 @@ impl Sorter {
     }
 
     /// Returns a reader that yields all znodes in sorted order.
-    pub fn finish(mut self) -> Result<SortedZnodes, CommandError> {
+    pub(crate) fn finish(mut self) -> Result<SortedZnodes, CommandError> {
         let mut sorted =
             SortedZnodes { folder: self.folder.clone(), runs: Vec::new(), heap: BinaryHeap::new() };
         if self.runs.is_empty() {
@@ -132,7 +132,7 @@ impl Ord for RunHead {
 }
 
 /// Yields znodes in sorted order by merging the runs.
-pub struct SortedZnodes {
+pub(crate) struct SortedZnodes {
     folder: PathBuf,
     runs: Vec<SortedRun>,
     heap: BinaryHeap<RunHead>,
@@ -156,7 +156,7 @@ impl SortedZnodes {
     }
 
     /// Returns the next znode, or `None` at the end.
-    pub fn next(&mut self) -> Result<Option<ZnodeSummary>, CommandError> {
+    pub(crate) fn next(&mut self) -> Result<Option<ZnodeSummary>, CommandError> {
         let Some(RunHead(row, at)) = self.heap.pop() else { return Ok(None) };
         self.pull(at)?;
         Ok(Some(row))

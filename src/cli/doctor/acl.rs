@@ -27,7 +27,7 @@ const MAX_LISTED_IDS: usize = 40;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor acl /hbase --as sasl:hbase --config /etc/oxkeeper/zoo.cfg")]
-pub struct AclArgs {
+pub(crate) struct AclArgs {
     /// Path of the znode
     pub path: String,
     /// Identity to check: a Kerberos principal, which is mapped by the name rules, or scheme:id
@@ -46,7 +46,7 @@ pub struct AclArgs {
 /// # Errors
 ///
 /// Fails if the name mapping rules are invalid.
-pub fn run(
+pub(crate) fn run(
     args: &AclArgs,
     properties: &[String],
     here: &DoctorContext,

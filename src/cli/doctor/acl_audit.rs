@@ -30,7 +30,7 @@ const MAX_LISTED_PREFIXES: usize = 10;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor acl-audit --config /etc/oxkeeper/zoo.cfg")]
-pub struct AclAuditArgs {
+pub(crate) struct AclAuditArgs {
     /// Root of the subtree to audit
     #[arg(default_value = "/")]
     pub prefix: String,
@@ -47,7 +47,7 @@ pub struct AclAuditArgs {
 /// # Errors
 ///
 /// Fails if `--owner` is not a valid identity.
-pub fn run(
+pub(crate) fn run(
     args: &AclAuditArgs,
     properties: &[String],
     here: &DoctorContext,

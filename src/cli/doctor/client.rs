@@ -30,7 +30,7 @@ const MAX_SERVERS: usize = 9;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor client zk1:2181,zk2:2181")]
-pub struct ClientArgs {
+pub(crate) struct ClientArgs {
     /// Connect string: host:port,host:port/chroot
     pub servers: String,
     /// Server keytab to compare the principals with [default: the keytab in the server's configuration]
@@ -43,7 +43,7 @@ pub struct ClientArgs {
 /// # Errors
 ///
 /// Fails if the connect string is invalid.
-pub fn run(
+pub(crate) fn run(
     args: &ClientArgs,
     properties: &[String],
     here: &DoctorContext,

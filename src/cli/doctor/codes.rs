@@ -187,7 +187,7 @@ codes! {
 
 /// The code of a finding, from either of the two tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FindingCode {
+pub(crate) enum FindingCode {
     /// A reason for which the server would refuse a client.
     Refusal(Reason),
     /// Any other problem.
@@ -196,7 +196,7 @@ pub enum FindingCode {
 
 impl FindingCode {
     /// Returns the stable name of the code, such as `DOC_NO_KDC`.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             FindingCode::Refusal(reason) => reason.code(),
             FindingCode::Doc(doc) => doc.text().0,
@@ -204,7 +204,7 @@ impl FindingCode {
     }
 
     /// Returns a one-sentence description of the problem.
-    pub const fn cause(self) -> &'static str {
+    pub(crate) const fn cause(self) -> &'static str {
         match self {
             FindingCode::Refusal(reason) => reason.cause(),
             FindingCode::Doc(doc) => doc.text().1,
@@ -212,7 +212,7 @@ impl FindingCode {
     }
 
     /// Returns the default remedy, which is used if the finding has no more specific one.
-    pub const fn remedy(self) -> &'static str {
+    pub(crate) const fn remedy(self) -> &'static str {
         match self {
             FindingCode::Refusal(reason) => reason.remedy(),
             FindingCode::Doc(doc) => doc.text().2,

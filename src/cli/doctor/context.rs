@@ -22,7 +22,7 @@ use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
 const JAVA_KRB5_CONF: &str = "java.security.krb5.conf";
 
 /// The server configuration and the Kerberos configuration that the checks use.
-pub struct DoctorContext {
+pub(crate) struct DoctorContext {
     /// The path of `zoo.cfg`, if one was given.
     pub config: Option<PathBuf>,
     /// The settings from `zoo.cfg`. Without that file, the defaults combined with the `-D` properties.
@@ -42,7 +42,11 @@ pub struct DoctorContext {
 
 impl DoctorContext {
     /// Loads the configuration and `krb5.conf`. Errors are kept, to be reported later as findings.
-    pub fn new(config: Option<PathBuf>, property: &[String], krb5_conf: Option<PathBuf>) -> DoctorContext {
+    pub(crate) fn new(
+        config: Option<PathBuf>,
+        property: &[String],
+        krb5_conf: Option<PathBuf>,
+    ) -> DoctorContext {
         // Without a `zoo.cfg`, only the properties matter. A dummy port and data directory are enough to form
         // a valid configuration.
         let words = match &config {
@@ -68,7 +72,7 @@ impl DoctorContext {
     }
 
     /// Makes libkrb5 read the same `krb5.conf`. This must be called before the process starts any thread.
-    pub fn adopt_krb5_conf(&self) {
+    pub(crate) fn adopt_krb5_conf(&self) {
         if let [path] = self.krb5_paths.as_slice()
             && std::env::var_os("KRB5_CONFIG").is_none_or(|v| v != path.as_os_str())
         {
@@ -79,14 +83,14 @@ impl DoctorContext {
     }
 
     /// Adds a finding if the server's configuration is invalid.
-    pub fn check_config(&self, report: &mut DoctorReport) {
+    pub(crate) fn check_config(&self, report: &mut DoctorReport) {
         if let Some(why) = &self.config_error {
             report.add_finding(Finding::error(Doc::Config, why));
         }
     }
 
     /// Reports which `krb5.conf` is used, and adds a finding for each problem in it.
-    pub fn check_krb5_conf(&self, report: &mut DoctorReport) {
+    pub(crate) fn check_krb5_conf(&self, report: &mut DoctorReport) {
         let paths: Vec<String> = self.krb5_paths.iter().map(|p| p.display().to_string()).collect();
         report.add_fact("krb5.conf", format!("{} ({})", paths.join(":"), self.krb5_source));
         for complaint in &self.krb5.problems {
@@ -115,7 +119,7 @@ impl DoctorContext {
     }
 
     /// Returns the server's keytab, from its JAAS section or else from `kerberos.keytab`.
-    pub fn keytab(&self) -> Option<PathBuf> {
+    pub(crate) fn keytab(&self) -> Option<PathBuf> {
         let auth = &self.settings.auth;
         let section = self.settings.jaas.as_ref().and_then(|j| j.section(&auth.sasl_serverconfig));
         let of_jaas = section.and_then(jaas::JaasSection::kerberos);

@@ -9,13 +9,13 @@ use crate::kerberos::krb5_conf::Krb5Conf;
 /// permitted only if `krb5.conf` lists them.
 const DEFAULT: [i32; 6] = [18, 17, 20, 19, 25, 26];
 /// The types that are offered to a KDC one at a time, to find out which keys a principal has.
-pub const ALL: [i32; 8] = [18, 17, 20, 19, 26, 25, 23, 16];
+pub(crate) const ALL: [i32; 8] = [18, 17, 20, 19, 26, 25, 23, 16];
 /// The types that current Java and Kerberos releases reject: DES, triple DES and RC4.
-pub const WEAK: [i32; 5] = [1, 3, 16, 23, 24];
+pub(crate) const WEAK: [i32; 5] = [1, 3, 16, 23, 24];
 
 /// Returns the types that clients on this machine accept, and whether they come from `permitted_enctypes` and
 /// not from the default list.
-pub fn permitted(conf: &Krb5Conf) -> (Vec<i32>, bool) {
+pub(crate) fn permitted(conf: &Krb5Conf) -> (Vec<i32>, bool) {
     match conf.first(&["libdefaults", "permitted_enctypes"]) {
         Some(list) => (parse(list), true),
         None => (DEFAULT.to_vec(), false),
@@ -60,7 +60,7 @@ fn types_for_name(name: &str) -> Vec<i32> {
 }
 
 /// Formats the names of `types` as a comma-separated list, or as `none` if there are none.
-pub fn format_types(types: &[i32]) -> String {
+pub(crate) fn format_types(types: &[i32]) -> String {
     match types {
         [] => "none".to_owned(),
         types => types.iter().map(|&e| enctype_name(e)).collect::<Vec<_>>().join(", "),

@@ -23,7 +23,7 @@ use crate::kerberos::keytab_of;
 
 /// The vendor of the Java runtime that reads the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Vendor {
+pub(crate) enum Vendor {
     /// Oracle Java, OpenJDK and their derivatives
     Sun,
     /// IBM Java
@@ -34,7 +34,7 @@ pub enum Vendor {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor jaas jaas.conf --section Client")]
-pub struct JaasArgs {
+pub(crate) struct JaasArgs {
     /// The JAAS file to check [default: the file in the server's configuration]
     pub file: Option<PathBuf>,
     /// Section that must exist [default: Client, or the server's section with --config]
@@ -50,7 +50,11 @@ pub struct JaasArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a JAAS file.
-pub fn run(args: &JaasArgs, here: &DoctorContext, report: &mut DoctorReport) -> Result<(), DoctorUsageError> {
+pub(crate) fn run(
+    args: &JaasArgs,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
     let auth = &here.settings.auth;
     let file = args.file.clone().or_else(|| auth.login_config.clone());
     let file = file.ok_or_else(|| {

@@ -11,7 +11,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A KDC that has answered a probe, and the transport over which it did.
 #[derive(Clone, Copy, Debug)]
-pub struct Kdc {
+pub(crate) struct Kdc {
     pub(super) address: SocketAddr,
     pub(super) transport: KdcTransport,
     /// The KDC's clock minus the local clock, in seconds.
@@ -25,14 +25,14 @@ impl Kdc {
     /// # Errors
     ///
     /// Returns a message that says why no reply was received.
-    pub fn ask(&self, question: &AsRequest<'_>) -> Result<KdcResponse, String> {
+    pub(crate) fn ask(&self, question: &AsRequest<'_>) -> Result<KdcResponse, String> {
         let message = question.encode(now() + self.offset);
         ask(self.address, self.transport, &message, TIMEOUT).answer
     }
 
     /// Returns whether the realm's database contains the principal `name`, or `None` if the KDC gives no
     /// conclusive answer.
-    pub fn knows(&self, name: &str, realm: &str) -> Option<bool> {
+    pub(crate) fn knows(&self, name: &str, realm: &str) -> Option<bool> {
         let krbtgt = format!("krbtgt/{realm}");
         let enctypes = &super::enctypes::ALL;
         let question =
@@ -49,6 +49,6 @@ impl Kdc {
 }
 
 /// Returns the current Unix time in seconds.
-pub fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     clock::wall_ms().div_euclid(1000)
 }

@@ -46,7 +46,7 @@ struct KdcProbe {
 }
 
 /// Probes all KDCs of `realm` and reports the results. Returns the first KDC that answered.
-pub fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorReport) -> Option<Kdc> {
+pub(crate) fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorReport) -> Option<Kdc> {
     let named = configured_kdcs(here, realm);
     if named.is_empty() && located_by_dns(here, realm) {
         let record =
@@ -75,12 +75,12 @@ pub fn examine(here: &DoctorContext, realm: &str, report: &mut DoctorReport) -> 
 
 /// Returns whether the realm's KDCs are located through DNS. This is usual for Active Directory domains,
 /// which have no `kdc` lines.
-pub fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
+pub(crate) fn located_by_dns(here: &DoctorContext, realm: &str) -> bool {
     configured_kdcs(here, realm).is_empty() && here.krb5.bool_setting("dns_lookup_kdc", true)
 }
 
 /// Returns a KDC of `realm` that answers, without reporting on any of them. The result is cached.
-pub fn find(here: &DoctorContext, realm: &str) -> Option<Kdc> {
+pub(crate) fn find(here: &DoctorContext, realm: &str) -> Option<Kdc> {
     if let Some(found) = here.kdc_cache.borrow().get(realm) {
         return *found;
     }

@@ -15,7 +15,7 @@ use crate::kerberos::krb5_ffi;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor kerberos --realm EXAMPLE.COM")]
-pub struct KerberosArgs {
+pub(crate) struct KerberosArgs {
     /// Realm to check [default: default_realm in krb5.conf]
     #[arg(long)]
     pub realm: Option<String>,
@@ -25,7 +25,7 @@ pub struct KerberosArgs {
 }
 
 /// Runs the checks and adds the results to `report`.
-pub fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut DoctorReport) {
+pub(crate) fn run(args: &KerberosArgs, here: &DoctorContext, report: &mut DoctorReport) {
     here.check_krb5_conf(report);
     check_replay_cache(report);
     let (permitted, set) = super::enctypes::permitted(&here.krb5);

@@ -38,7 +38,7 @@ const DAY_S: i64 = 86_400;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor keytab --config /etc/oxkeeper/zoo.cfg")]
-pub struct KeytabArgs {
+pub(crate) struct KeytabArgs {
     /// The keytab to check [default: the keytab in the server's configuration]
     pub file: Option<PathBuf>,
     /// Check only this principal
@@ -51,7 +51,7 @@ pub struct KeytabArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a keytab.
-pub fn run(
+pub(crate) fn run(
     args: &KeytabArgs,
     here: &DoctorContext,
     report: &mut DoctorReport,
@@ -99,7 +99,7 @@ pub fn run(
 /// In Active Directory, a service principal name cannot authenticate as a client. It shares the keys of its
 /// account, which appears in the same keytab. Returns `None` if there is no such account, or if the KDC knows
 /// `name` itself.
-pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<String> {
+pub(crate) fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<String> {
     let (local, realm) = name.rsplit_once('@')?;
     let mut accounts =
         keytab.principals_sharing_key(name).into_iter().filter(|other| !other.contains('/')).peekable();
@@ -110,7 +110,7 @@ pub fn account_of(name: &str, keytab: &Keytab, here: &DoctorContext) -> Option<S
 }
 
 /// Reads a keytab. Adds a finding if it is unreadable, empty or accessible to other users.
-pub fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
+pub(crate) fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
     report.add_fact("keytab", file.display().to_string());
     match keytab::read(file) {
         Ok(keytab) => {
@@ -152,7 +152,7 @@ pub fn open(file: &Path, report: &mut DoctorReport) -> Option<Keytab> {
 
 /// Reports a principal whose host part no client would request: a literal `_HOST`, or a name with upper-case
 /// letters.
-pub fn check_host_part(name: &str, report: &mut DoctorReport) {
+pub(crate) fn check_host_part(name: &str, report: &mut DoctorReport) {
     let (local, _) = name.rsplit_once('@').unwrap_or((name, ""));
     let Some((service, host)) = local.split_once('/') else { return };
     if host == "_HOST" {
@@ -173,7 +173,7 @@ pub fn check_host_part(name: &str, report: &mut DoctorReport) {
 }
 
 /// Reports that the keytab has no key for `name`, and suggests a similar principal if it has one.
-pub fn report_missing_principal(name: &str, keytab: &Keytab, file: &Path, report: &mut DoctorReport) {
+pub(crate) fn report_missing_principal(name: &str, keytab: &Keytab, file: &Path, report: &mut DoctorReport) {
     let had = keytab.principals();
     let near = nearest(name, had.iter().map(String::as_str));
     let what = format!("{} has no key for {name}; it contains {}", file.display(), had.join(", "));
@@ -191,7 +191,7 @@ fn types(entries: &[&KeytabEntry]) -> Vec<i32> {
 }
 
 /// Appends the default realm to `name` if it has no realm.
-pub fn qualified(name: &str, here: &DoctorContext) -> String {
+pub(crate) fn qualified(name: &str, here: &DoctorContext) -> String {
     match (name.contains('@'), here.krb5.default_realm()) {
         (false, Some(realm)) => format!("{name}@{realm}"),
         _ => name.to_owned(),
@@ -429,7 +429,7 @@ impl PrincipalCheck<'_> {
 
 /// Reports that the KDC does not know `name`. Suggests the lower-case form or the form without a host if the
 /// KDC knows one of those.
-pub fn report_unknown_principal(name: &str, kdc: &Kdc, report: &mut DoctorReport) {
+pub(crate) fn report_unknown_principal(name: &str, kdc: &Kdc, report: &mut DoctorReport) {
     let Some((local, realm)) = name.rsplit_once('@') else { return };
     let lower = local.to_lowercase();
     let short = local.split('/').next().unwrap_or(local);

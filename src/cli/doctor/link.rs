@@ -18,19 +18,19 @@ use crate::types::Acl;
 /// How long to wait for the session to be established.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of znodes that a walk visits.
-pub const MAX_WALK_ZNODES: usize = 20_000;
+pub(crate) const MAX_WALK_ZNODES: usize = 20_000;
 /// Maximum duration of a walk.
 const MAX_WALK_TIME: Duration = Duration::from_secs(5);
 
 /// A session with the server under examination. It is closed on drop.
-pub struct DoctorSession {
+pub(crate) struct DoctorSession {
     session: Blocking,
     /// The connect string, for use in messages.
     pub server: String,
 }
 
 /// Opens a session. On failure, adds a finding and returns `None`.
-pub fn open(
+pub(crate) fn open(
     args: &ConnectionArgs,
     properties: &[String],
     here: &DoctorContext,
@@ -54,7 +54,7 @@ pub fn open(
 }
 
 impl DoctorSession {
-    pub fn session(&self) -> &Blocking {
+    pub(crate) fn session(&self) -> &Blocking {
         &self.session
     }
 
@@ -63,7 +63,7 @@ impl DoctorSession {
     /// # Errors
     ///
     /// Fails if the server refuses the request or the connection is lost.
-    pub fn acl(&self, path: &str) -> Result<Vec<Acl>, ClientError> {
+    pub(crate) fn acl(&self, path: &str) -> Result<Vec<Acl>, ClientError> {
         self.session.wait(self.session.client().get_acl(path)).map(|(list, _)| list)
     }
 
@@ -72,7 +72,7 @@ impl DoctorSession {
     ///
     /// Unlike [`Walk`](crate::cli::walking::Walk), this is breadth-first, so that an incomplete walk still
     /// covers the top of the tree.
-    pub fn walk(&self, root: &str, mut visit: impl FnMut(&str, &[Acl])) -> bool {
+    pub(crate) fn walk(&self, root: &str, mut visit: impl FnMut(&str, &[Acl])) -> bool {
         let begun = Instant::now();
         let mut paths = vec![root.to_owned()];
         let mut at = 0;
@@ -100,7 +100,7 @@ impl Drop for DoctorSession {
 }
 
 /// Adds a finding that explains why the ACL of `path` could not be read.
-pub fn report_unreadable_acl(path: &str, error: &ClientError, report: &mut DoctorReport) {
+pub(crate) fn report_unreadable_acl(path: &str, error: &ClientError, report: &mut DoctorReport) {
     let what = format!("{path}: {error}");
     report.add_finding(match error.code() {
         Code::NoNode => Finding::error(Doc::NoNode, what),

@@ -14,7 +14,7 @@ use crate::auth::reason::Reason;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor map hbase/h1@EXAMPLE.COM --config /etc/oxkeeper/zoo.cfg")]
-pub struct MapArgs {
+pub(crate) struct MapArgs {
     /// Full principal: name@REALM or name/host@REALM
     pub principal: String,
 }
@@ -24,7 +24,11 @@ pub struct MapArgs {
 /// # Errors
 ///
 /// Fails if the name mapping rules are invalid.
-pub fn run(args: &MapArgs, here: &DoctorContext, report: &mut DoctorReport) -> Result<(), DoctorUsageError> {
+pub(crate) fn run(
+    args: &MapArgs,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
     let realm = here.krb5.default_realm();
     let policy = NamePolicy::new(&here.settings.auth, realm).map_err(|e| DoctorUsageError(e.to_string()))?;
     let explained = policy.explain(&args.principal);

@@ -39,14 +39,14 @@ const WRONG_USAGE: i32 = 2;
 
 /// The check cannot run because an argument is missing or invalid. Holds the message for the user.
 #[derive(Debug)]
-pub struct DoctorUsageError(pub String);
+pub(crate) struct DoctorUsageError(pub String);
 
 /// Diagnose problems with Kerberos, TLS and ACLs
 ///
 /// Each problem is reported with a stable code, a cause and a remedy. Nothing is modified. Exits with status
 /// 0 if no problem was found, 1 if a problem was found, and 2 if the arguments are invalid.
 #[derive(Debug, Clone, Args)]
-pub struct DoctorArgs {
+pub(crate) struct DoctorArgs {
     /// Take the keytab, JAAS file, name mapping rules and ports from this zoo.cfg
     #[arg(long, value_name = "ZOO_CFG", global = true)]
     config: Option<PathBuf>,
@@ -77,7 +77,7 @@ enum DoctorCommand {
 }
 
 /// Runs `oxkeeper doctor` and returns the exit status.
-pub fn run(args: &DoctorArgs) -> i32 {
+pub(crate) fn run(args: &DoctorArgs) -> i32 {
     let here = DoctorContext::new(args.config.clone(), &args.property, args.krb5_conf.clone());
     // This changes the environment, so it must happen before any check starts a thread.
     here.adopt_krb5_conf();

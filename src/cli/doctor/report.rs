@@ -20,7 +20,7 @@ const EXIT_PROBLEM_FOUND: i32 = 1;
 
 /// One problem that a check found.
 #[derive(Clone, Debug, Serialize)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// An error means that something already fails. A warning means that it may fail later, or that security
     /// is weakened.
     pub severity: Severity,
@@ -36,12 +36,12 @@ pub struct Finding {
 
 impl Finding {
     /// Creates a finding for a problem that already causes failures.
-    pub fn error(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
+    pub(crate) fn error(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Error, code.into(), what.into())
     }
 
     /// Creates a finding for a problem that may cause failures later, or that weakens security.
-    pub fn warning(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
+    pub(crate) fn warning(code: impl Into<FindingCode>, what: impl Into<String>) -> Finding {
         Finding::new(Severity::Warning, code.into(), what.into())
     }
 
@@ -50,7 +50,7 @@ impl Finding {
     }
 
     /// Replaces the code's default remedy with one that is specific to this case.
-    pub fn with_remedy(mut self, cure: impl Into<String>) -> Finding {
+    pub(crate) fn with_remedy(mut self, cure: impl Into<String>) -> Finding {
         self.cure = cure.into();
         self
     }
@@ -65,7 +65,7 @@ struct Fact {
 
 /// The findings and facts that a doctor command has collected.
 #[derive(Debug, Default, Serialize)]
-pub struct DoctorReport {
+pub(crate) struct DoctorReport {
     findings: Vec<Finding>,
     facts: Vec<Fact>,
     /// Lines for the operator to copy verbatim, such as commands or a JAAS section.
@@ -75,18 +75,18 @@ pub struct DoctorReport {
 
 impl DoctorReport {
     /// Adds a problem.
-    pub fn add_finding(&mut self, finding: Finding) {
+    pub(crate) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
 
     /// Adds an observation.
-    pub fn add_fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
+    pub(crate) fn add_fact(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.facts.push(Fact { name: name.into(), value: value.into() });
     }
 
     /// Returns at most the first `limit` of `items`, and adds a fact if any were left out. `what` names the
     /// items, in the plural.
-    pub fn limit_items<'a, T>(&mut self, items: &'a [T], limit: usize, what: &str) -> &'a [T] {
+    pub(crate) fn limit_items<'a, T>(&mut self, items: &'a [T], limit: usize, what: &str) -> &'a [T] {
         let (kept, skipped) = items.split_at(limit.min(items.len()));
         if !skipped.is_empty() {
             let value = format!("{}; only the first {limit} were checked", skipped.len());
@@ -96,17 +96,17 @@ impl DoctorReport {
     }
 
     /// Adds a line for the operator to copy. These lines are printed at the end of the report.
-    pub fn add_snippet(&mut self, line: impl Into<String>) {
+    pub(crate) fn add_snippet(&mut self, line: impl Into<String>) {
         self.paste.push(line.into());
     }
 
     /// Returns whether no problem has been found so far.
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.findings.is_empty()
     }
 
     /// Prints the report and returns the exit status: 0 if no problem was found, and 1 otherwise.
-    pub fn finish(mut self, json: bool) -> i32 {
+    pub(crate) fn finish(mut self, json: bool) -> i32 {
         self.findings.sort_by_key(|f| Reverse(f.severity));
         let out = &mut crate::cli::output::stdout();
         let written = match json {

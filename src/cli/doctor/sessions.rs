@@ -26,7 +26,7 @@ const MAX_LISTED_SESSIONS: usize = 200;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor sessions --config /etc/oxkeeper/zoo.cfg")]
-pub struct SessionsArgs {
+pub(crate) struct SessionsArgs {
     /// Path of the server's rescue socket [default: rescue.socket in --config]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
@@ -37,7 +37,7 @@ pub struct SessionsArgs {
 /// # Errors
 ///
 /// Fails if neither the arguments nor the configuration specify a rescue socket.
-pub fn run(
+pub(crate) fn run(
     args: &SessionsArgs,
     here: &DoctorContext,
     report: &mut DoctorReport,

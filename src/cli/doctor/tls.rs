@@ -40,7 +40,7 @@ const VERSIONS: [(SslVersion, &str); 2] = [(SslVersion::TLS1_2, "TLS 1.2"), (Ssl
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper doctor tls --config /etc/oxkeeper/zoo.cfg")]
-pub struct TlsArgs {
+pub(crate) struct TlsArgs {
     /// Server to check [default: the TLS ports in --config]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,
@@ -51,7 +51,11 @@ pub struct TlsArgs {
 /// # Errors
 ///
 /// Fails if neither `--server` nor `--config` was given.
-pub fn run(args: &TlsArgs, here: &DoctorContext, report: &mut DoctorReport) -> Result<(), DoctorUsageError> {
+pub(crate) fn run(
+    args: &TlsArgs,
+    here: &DoctorContext,
+    report: &mut DoctorReport,
+) -> Result<(), DoctorUsageError> {
     if here.config.is_none() && args.server.is_none() {
         return Err(DoctorUsageError(
             "specify a server with --server host:port, or its configuration with --config".into(),

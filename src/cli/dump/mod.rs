@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 /// Print the contents of a transaction log or a snapshot
 #[derive(Debug, Clone, Args)]
-pub struct DumpArgs {
+pub(crate) struct DumpArgs {
     #[command(subcommand)]
     what: DumpCommand,
 }
@@ -74,7 +74,7 @@ impl From<io::Error> for DumpError {
 }
 
 /// Runs `oxkeeper dump` and returns the exit status.
-pub fn run(args: &DumpArgs) -> i32 {
+pub(crate) fn run(args: &DumpArgs) -> i32 {
     let destination = Destination::of_stdout();
     let mut out = BufWriter::new(match args.what {
         // The text format of a log is the only one that prints znode data unencoded. The others use Base64.

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "Examples:
   oxkeeper fsck /var/lib/oxkeeper
   oxkeeper fsck /var/lib/oxkeeper --repair --backup /var/tmp/before-repair")]
-pub struct FsckArgs {
+pub(crate) struct FsckArgs {
     /// The server's dataDir
     #[arg(value_name = "DATADIR")]
     pub data_dir: PathBuf,
@@ -49,7 +49,7 @@ pub struct FsckArgs {
 }
 
 /// Runs `oxkeeper fsck` and returns the exit code.
-pub fn run(args: &FsckArgs) -> i32 {
+pub(crate) fn run(args: &FsckArgs) -> i32 {
     let log = args.data_log_dir.as_ref().unwrap_or(&args.data_dir);
     let dirs = Dirs::new(&args.data_dir, log);
     let mut out = output::stdout();

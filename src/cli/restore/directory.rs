@@ -16,7 +16,7 @@ const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
 
 /// Returns an epoch that is one higher than the highest in `known` and in the directory's epoch files, or
 /// `None` if there is no epoch at all, as on a standalone server.
-pub fn next_epoch(
+pub(crate) fn next_epoch(
     dirs: &Dirs,
     known: impl IntoIterator<Item = Option<u32>>,
 ) -> Result<Option<u32>, CommandError> {
@@ -34,7 +34,7 @@ pub fn next_epoch(
 }
 
 /// Writes both epoch files into `folder`, durably.
-pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), CommandError> {
+pub(crate) fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), CommandError> {
     for path in EPOCH_FILES.map(|name| folder.join(name)) {
         let written = disk.replace(&path, epoch.to_string().as_bytes());
         let _durable = written.map_err(|e| CommandError::io("cannot write", &path, &e))?;
@@ -44,7 +44,7 @@ pub fn write_epochs(disk: &RealDisk, folder: &Path, epoch: u32) -> Result<(), Co
 
 /// Renames the files that describe the old history, such as the durable marks, so that the server ignores
 /// them at startup.
-pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), CommandError> {
+pub(crate) fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), CommandError> {
     for record in history_metadata_files(dirs).into_iter().filter(|record| record.exists()) {
         fs::rename(&record, with_suffix(&record, suffix))
             .map_err(|e| CommandError::io("cannot move", &record, &e))?;
@@ -56,7 +56,7 @@ pub fn move_records_aside(dirs: &Dirs, suffix: &str) -> Result<(), CommandError>
 }
 
 /// Returns a suffix of the form `before-restore-<n>` that no earlier restore has used.
-pub fn unused_suffix(dirs: &Dirs) -> String {
+pub(crate) fn unused_suffix(dirs: &Dirs) -> String {
     let mut paths = history_metadata_files(dirs);
     paths.extend([dirs.snap(), dirs.log()]);
     let mut n = 1u32;
@@ -77,7 +77,7 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// If the command runs as root, makes the owner of the data directory the owner of the restored files, so
 /// that the server can use them.
-pub fn chown_to_directory_owner(dirs: &Dirs) -> Result<(), CommandError> {
+pub(crate) fn chown_to_directory_owner(dirs: &Dirs) -> Result<(), CommandError> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }

@@ -43,7 +43,7 @@ Examples:
 /// keeps running, and the command connects to it as a client to create the znodes.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
-pub struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// The archive to restore from: a directory or tar file written by oxkeeper backup
     #[arg(long, value_name = "ARCHIVE", required_unless_present = "accept_older")]
     pub from: Option<PathBuf>,
@@ -94,7 +94,7 @@ pub struct RestoreArgs {
 }
 
 /// Runs `oxkeeper restore` and returns the exit code.
-pub fn run(args: &RestoreArgs) -> i32 {
+pub(crate) fn run(args: &RestoreArgs) -> i32 {
     match restore(args) {
         Ok(true) => 0,
         Ok(false) => FAILED,

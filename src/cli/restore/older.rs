@@ -22,7 +22,7 @@ use crate::storage::recover::{OlderState, find_older_state, lock_dirs};
 use std::io::ErrorKind;
 
 /// Accepts the older state in the data directories as the server's history, giving up the later transactions.
-pub fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
+pub(crate) fn accept(args: &RestoreArgs) -> Result<(), CommandError> {
     let dirs = args.data.dirs()?;
     let disk = RealDisk::new();
     // If the `oxkeeper` directory is missing, Oxkeeper has never run here. Taking the lock would create the

@@ -30,7 +30,7 @@ const BRING_UP_TO_DATE: &str = "If the server's logs still exist, update the bac
 
 /// The restore point as given on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PointSpec {
+pub(crate) enum PointSpec {
     /// The newest state in the archive.
     End,
     /// The state after this transaction.
@@ -59,7 +59,7 @@ impl FromStr for PointSpec {
 }
 
 /// Parses the value of `--before`: the point just before a transaction.
-pub fn before(text: &str) -> Result<PointSpec, &'static str> {
+pub(crate) fn before(text: &str) -> Result<PointSpec, &'static str> {
     let zxid = parse_zxid(text)
         .filter(|zxid| *zxid > Zxid::ZERO)
         .ok_or("expected the zxid of a transaction, such as 0x100000a1b")?;
@@ -116,7 +116,7 @@ fn parse_time(text: &str) -> Option<i64> {
 }
 
 /// A restore point, together with the archive members that are needed to reach it.
-pub struct RestorePoint<'a> {
+pub(crate) struct RestorePoint<'a> {
     /// The snapshot to start from.
     pub snapshot: &'a SnapshotMember,
     /// The logs to replay on top of the snapshot. All but the last are needed in full.
@@ -133,7 +133,7 @@ pub struct RestorePoint<'a> {
 }
 
 /// Resolves `at` to a restore point, or refuses it if the archive cannot reproduce that state exactly.
-pub fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<RestorePoint<'_>, CommandError> {
+pub(crate) fn find<D: Disk>(archive: &Archive<D>, at: PointSpec) -> Result<RestorePoint<'_>, CommandError> {
     let m = &archive.manifest;
     let target = match at {
         PointSpec::End => m.last(),

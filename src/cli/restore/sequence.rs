@@ -21,7 +21,7 @@ const FILLER: &str = "oxkeeper-restore-sequence";
 
 /// The sequence counter of a znode whose value in the backup is higher than the number of children that are
 /// restored.
-pub struct SequenceCounter<'t> {
+pub(crate) struct SequenceCounter<'t> {
     /// The path of the znode in the ensemble.
     path: String,
     node: NodeView<'t>,
@@ -37,7 +37,7 @@ pub struct SequenceCounter<'t> {
 impl<'t> SequenceCounter<'t> {
     /// Returns the counter of `node`, which is restored to `path`, or `None` if recreating its children is
     /// enough to restore the counter.
-    pub fn of(path: &str, node: NodeView<'t>) -> Option<SequenceCounter<'t>> {
+    pub(crate) fn of(path: &str, node: NodeView<'t>) -> Option<SequenceCounter<'t>> {
         // The persisted `cversion` counts only creates, unlike the one that clients see.
         let wanted = u64::try_from(node.persisted().cversion).ok()?;
         let is_left_out = |child: &NodeView<'_>| {
@@ -64,7 +64,7 @@ enum AdvanceError {
 }
 
 /// Advances sequence counters, using at most `steps_left` steps for all of them together.
-pub struct CounterAdvancer<'a> {
+pub(crate) struct CounterAdvancer<'a> {
     pub session: &'a Blocking,
     pub steps_left: u64,
     pub dry_run: bool,
@@ -73,7 +73,7 @@ pub struct CounterAdvancer<'a> {
 impl CounterAdvancer<'_> {
     /// Advances each counter that is lower than in the backup. Returns `false` if the counter of a znode with
     /// sequential children remains too low.
-    pub fn advance_all(
+    pub(crate) fn advance_all(
         mut self,
         mut counters: Vec<SequenceCounter<'_>>,
         progress: &mut Progress,

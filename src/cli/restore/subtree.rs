@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 /// Restores `subtree` as it was at `point`. Returns `false` if a znode that differs from the backup was left
 /// unchanged, or if a sequence counter that is in use could not be advanced.
-pub fn restore<D: Disk>(
+pub(crate) fn restore<D: Disk>(
     args: &RestoreArgs,
     subtree: &str,
     archive: &Archive<D>,

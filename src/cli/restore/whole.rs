@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 const STAGING: &str = "version-2.restoring";
 
 /// Restores the state at `point` into the data directories given by `args`.
-pub fn restore(
+pub(crate) fn restore(
     args: &RestoreArgs,
     disk: &RealDisk,
     archive: &Archive<RealDisk>,

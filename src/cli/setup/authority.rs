@@ -31,13 +31,13 @@ const LONGEST_COMMON_NAME: usize = 64;
 const VERSION_3: i32 = 2;
 
 /// A self-signed certificate authority that issues the members' certificates.
-pub struct CertificateAuthority {
+pub(crate) struct CertificateAuthority {
     key: PKey<Private>,
     certificate: X509,
 }
 
 impl CertificateAuthority {
-    pub fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
+    pub(crate) fn generate(realm: &Realm) -> Result<Self, ErrorStack> {
         let key = generate_key()?;
         let name = subject(&format!("Oxkeeper CA of {realm}"))?;
         let mut builder = begin_certificate(&name, &name, &key, AUTHORITY_DAYS)?;
@@ -48,22 +48,22 @@ impl CertificateAuthority {
     }
 
     /// Returns `None` if the key does not belong to the certificate.
-    pub fn from_pem(key: &[u8], certificate: &[u8]) -> Result<Option<Self>, ErrorStack> {
+    pub(crate) fn from_pem(key: &[u8], certificate: &[u8]) -> Result<Option<Self>, ErrorStack> {
         let key = PKey::private_key_from_pem(key)?;
         let certificate = X509::from_pem(certificate)?;
         Ok(certificate.public_key()?.public_eq(&key).then_some(CertificateAuthority { key, certificate }))
     }
 
-    pub fn key_pem(&self) -> Result<Vec<u8>, ErrorStack> {
+    pub(crate) fn key_pem(&self) -> Result<Vec<u8>, ErrorStack> {
         self.key.private_key_to_pem_pkcs8()
     }
 
-    pub fn certificate_pem(&self) -> Result<Vec<u8>, ErrorStack> {
+    pub(crate) fn certificate_pem(&self) -> Result<Vec<u8>, ErrorStack> {
         self.certificate.to_pem()
     }
 
     /// Issues a certificate for a member and returns it in PEM format.
-    pub fn issue(&self, host: &Host, key: &PKey<Private>, days: u16) -> Result<Vec<u8>, ErrorStack> {
+    pub(crate) fn issue(&self, host: &Host, key: &PKey<Private>, days: u16) -> Result<Vec<u8>, ErrorStack> {
         let name = subject(host.as_str())?;
         let mut builder = begin_certificate(&name, self.certificate.subject_name(), key, days)?;
         let context = builder.x509v3_context(Some(&self.certificate), None);
@@ -77,13 +77,13 @@ impl CertificateAuthority {
     }
 }
 
-pub fn generate_key() -> Result<PKey<Private>, ErrorStack> {
+pub(crate) fn generate_key() -> Result<PKey<Private>, ErrorStack> {
     let curve = EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?;
     PKey::from_ec_key(EcKey::generate(&curve)?)
 }
 
 /// Returns a certificate signing request for a member, in PEM format.
-pub fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
+pub(crate) fn signing_request(host: &Host, key: &PKey<Private>) -> Result<Vec<u8>, ErrorStack> {
     let mut builder = X509Req::builder()?;
     let name = subject(host.as_str())?;
     builder.set_subject_name(&name)?;

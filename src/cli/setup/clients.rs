@@ -56,7 +56,7 @@ const COMPONENTS: [Component; 4] = [
 ];
 
 /// Returns the JVM flags that a client needs to connect to the ensemble.
-pub fn connection_flags(plan: &SetupPlan, trust_store: &str) -> Vec<String> {
+pub(crate) fn connection_flags(plan: &SetupPlan, trust_store: &str) -> Vec<String> {
     match plan.preset {
         Preset::Standard => vec![
             "-Dzookeeper.client.secure=true".to_owned(),
@@ -70,7 +70,7 @@ pub fn connection_flags(plan: &SetupPlan, trust_store: &str) -> Vec<String> {
     }
 }
 
-pub fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
+pub(crate) fn files(plan: &SetupPlan, members: &[Member]) -> Vec<File> {
     let realm = plan.realm.to_string();
     let connect_string = plan.connect_string(members);
     let flags = connection_flags(plan, &format!("{INSTALLED}/ca.pem")).join(" \\\n    ");

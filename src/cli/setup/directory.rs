@@ -17,27 +17,27 @@ use super::authority::CertificateAuthority;
 use super::error::SetupError;
 use super::plan::{Member, SetupPlan};
 
-pub const HOSTS: &str = "hosts";
-pub const CA_KEY: &str = "ca/ca.key";
-pub const CA_CERTIFICATE: &str = "ca/ca.pem";
+pub(crate) const HOSTS: &str = "hosts";
+pub(crate) const CA_KEY: &str = "ca/ca.key";
+pub(crate) const CA_CERTIFICATE: &str = "ca/ca.pem";
 /// The directory of client settings. It is the only one that other users may read, because it holds no
 /// secrets and is copied to hosts where other accounts need it.
-pub const CLIENTS: &str = "clients";
+pub(crate) const CLIENTS: &str = "clients";
 const PLAN: &str = "setup.json";
 
 /// A file to create, with a path relative to the output directory.
-pub struct File {
+pub(crate) struct File {
     path: PathBuf,
     content: Zeroizing<Vec<u8>>,
     mode: u32,
 }
 
 impl File {
-    pub fn private(path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
+    pub(crate) fn private(path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
         File { path: path.into(), content: Zeroizing::new(content.into()), mode: 0o600 }
     }
 
-    pub fn public(path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
+    pub(crate) fn public(path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
         File { mode: 0o644, ..File::private(path, content) }
     }
 
@@ -53,7 +53,7 @@ impl File {
 }
 
 /// Creates the output directory, or accepts an existing empty one and makes it accessible only to its owner.
-pub fn create_empty(out: &Path) -> Result<(), SetupError> {
+pub(crate) fn create_empty(out: &Path) -> Result<(), SetupError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(out);
     match created.and_then(|()| fs::read_dir(out)).map(|mut entries| entries.next()) {
         Ok(None) => fs::set_permissions(out, fs::Permissions::from_mode(0o700))
@@ -63,24 +63,24 @@ pub fn create_empty(out: &Path) -> Result<(), SetupError> {
     }
 }
 
-pub fn write(out: &Path, files: &[File]) -> Result<(), SetupError> {
+pub(crate) fn write(out: &Path, files: &[File]) -> Result<(), SetupError> {
     for file in files {
         file.create_in(out).map_err(|source| SetupError::Write { path: out.join(&file.path), source })?;
     }
     Ok(())
 }
 
-pub fn plan_file(plan: &SetupPlan) -> File {
+pub(crate) fn plan_file(plan: &SetupPlan) -> File {
     File::public(PLAN, serde_json::to_string_pretty(plan).expect("a plan has only plain values") + "\n")
 }
 
-pub fn read_plan(out: &Path) -> Result<SetupPlan, SetupError> {
+pub(crate) fn read_plan(out: &Path) -> Result<SetupPlan, SetupError> {
     let path = out.join(PLAN);
     serde_json::from_slice(&read(&path)?).map_err(|why| SetupError::unusable(&path, why))
 }
 
 /// Returns the members that have a directory under `hosts`, sorted by server ID.
-pub fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
+pub(crate) fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
     let hosts = out.join(HOSTS);
     let mut members: Vec<Member> = Vec::new();
     for entry in fs::read_dir(&hosts).map_err(|why| SetupError::unusable(&hosts, why))? {
@@ -104,7 +104,7 @@ pub fn read_members(out: &Path) -> Result<Vec<Member>, SetupError> {
     Ok(members)
 }
 
-pub fn read_authority(out: &Path) -> Result<CertificateAuthority, SetupError> {
+pub(crate) fn read_authority(out: &Path) -> Result<CertificateAuthority, SetupError> {
     let key = out.join(CA_KEY);
     match CertificateAuthority::from_pem(&read(&key)?, &read(&out.join(CA_CERTIFICATE))?) {
         Ok(Some(authority)) => Ok(authority),

@@ -8,7 +8,7 @@ use openssl::error::ErrorStack;
 use super::names::Host;
 
 #[derive(Debug, thiserror::Error)]
-pub enum SetupError {
+pub(crate) enum SetupError {
     #[error("{0} is already a member; list each host only once")]
     Duplicate(Host),
     #[error(
@@ -31,12 +31,12 @@ pub enum SetupError {
 }
 
 impl SetupError {
-    pub fn unusable(path: &Path, why: impl ToString) -> Self {
+    pub(crate) fn unusable(path: &Path, why: impl ToString) -> Self {
         SetupError::Unusable { path: path.to_owned(), why: why.to_string() }
     }
 
     /// Returns 2 for a usage error, like every other command, and 1 otherwise.
-    pub fn exit_code(&self) -> i32 {
+    pub(crate) fn exit_code(&self) -> i32 {
         match self {
             Self::Duplicate(_) | Self::Address(_) | Self::TooManyMembers(_) | Self::AdminWithMrs => 2,
             Self::NotEmpty(_) | Self::Unusable { .. } | Self::Write { .. } | Self::Crypto(_) => 1,

@@ -46,7 +46,7 @@ const MRS: InstallLayout = InstallLayout {
 
 /// Returns the files for one host. Without an `authority` no certificate is included, and the operator has to
 /// get the signing request signed.
-pub fn files(
+pub(crate) fn files(
     plan: &SetupPlan,
     member: &Member,
     server_lines: &str,
@@ -91,7 +91,7 @@ pub fn files(
 }
 
 /// Returns the scripts that create all keytabs, open a shell as the super user, and change the membership.
-pub fn admin_scripts(plan: &SetupPlan) -> Vec<File> {
+pub(crate) fn admin_scripts(plan: &SetupPlan) -> Vec<File> {
     let principal = plan.admin_principal();
     let keytab = match plan.preset {
         Preset::Standard => "$dir/admin/admin.keytab",

@@ -38,7 +38,7 @@ Examples:
   oxkeeper setup --realm EXAMPLE.COM --out ensemble zk1.example.com zk2.example.com zk3.example.com
   oxkeeper setup --out ensemble --add zk4.example.com
   oxkeeper setup --preset mrs --realm HADOOP.COM --out ensemble 192.168.0.11 192.168.0.12 192.168.0.13")]
-pub struct SetupArgs {
+pub(crate) struct SetupArgs {
     /// The members' fully qualified host names, as clients use them
     #[arg(value_name = "HOST", required_unless_present = "add")]
     hosts: Vec<Host>,
@@ -70,7 +70,7 @@ pub struct SetupArgs {
 }
 
 /// Runs `oxkeeper setup` and returns the exit code.
-pub fn run(args: &SetupArgs) -> i32 {
+pub(crate) fn run(args: &SetupArgs) -> i32 {
     match execute(args) {
         Ok(report) => {
             print!("{report}");

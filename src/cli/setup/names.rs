@@ -19,7 +19,7 @@ const LONGEST_NAME: usize = 253;
 const LONGEST_LABEL: usize = 63;
 
 #[derive(Debug, thiserror::Error)]
-pub enum BadName {
+pub(crate) enum BadName {
     #[error("expected a host name without a port, consisting of letters, digits, hyphens and dots")]
     Host,
     #[error("expected a realm of letters, digits, '.', '-' and '_', such as EXAMPLE.COM")]
@@ -30,24 +30,24 @@ pub enum BadName {
 
 /// An IPv4 address, or a host name in lower case, which is how Kerberos clients spell it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Host(String);
+pub(crate) struct Host(String);
 
 /// A Kerberos realm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Realm(String);
+pub(crate) struct Realm(String);
 
 /// A Kerberos principal with a single component, without its realm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct User(String);
+pub(crate) struct User(String);
 
 impl Host {
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
-    pub fn is_address(&self) -> bool {
+    pub(crate) fn is_address(&self) -> bool {
         self.0.parse::<Ipv4Addr>().is_ok()
     }
 }

@@ -10,13 +10,13 @@ use super::names::{Host, Realm, User};
 const HIGHEST_ID: u8 = 254;
 const DEFAULT_ADMIN: &str = "zkadmin";
 
-pub const TLS_PORT: u16 = 2281;
+pub(crate) const TLS_PORT: u16 = 2281;
 /// The plaintext client port that FusionInsight uses.
-pub const MRS_PORT: u16 = 24002;
+pub(crate) const MRS_PORT: u16 = 24002;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Preset {
+pub(crate) enum Preset {
     /// The packaged systemd unit, a principal for each host, and TLS on every port
     Standard,
     /// The account, paths, client port and shared principal of FusionInsight MRS
@@ -26,7 +26,7 @@ pub enum Preset {
 /// The certificate authority that signs the hosts' certificates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Issuer {
+pub(crate) enum Issuer {
     /// An authority that the first run created.
     Generated,
     /// The organization's own authority, for which only signing requests are written.
@@ -36,7 +36,7 @@ pub enum Issuer {
 /// The options of the first run, as saved in `setup.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetupPlan {
+pub(crate) struct SetupPlan {
     pub realm: Realm,
     pub preset: Preset,
     pub issuer: Issuer,
@@ -45,7 +45,7 @@ pub struct SetupPlan {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub(crate) struct Member {
     pub id: u8,
     pub host: Host,
 }
@@ -58,7 +58,7 @@ impl Member {
 
 impl SetupPlan {
     /// Checks that `host` can join `members` under this plan, and assigns it the next server ID.
-    pub fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
+    pub(crate) fn admit(&self, host: &Host, members: &[Member]) -> Result<Member, SetupError> {
         match self.preset {
             Preset::Standard if host.is_address() => return Err(SetupError::Address(host.clone())),
             Preset::Mrs if self.admin.is_some() => return Err(SetupError::AdminWithMrs),
@@ -76,7 +76,7 @@ impl SetupPlan {
 
     /// Returns the `server.N` lines. With `reconfig`, the `joiner` starts as an observer and is promoted once
     /// it has the data.
-    pub fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
+    pub(crate) fn server_lines(&self, members: &[Member], joiner: Option<&Member>) -> String {
         let line = |member: &Member| {
             let role = if self.reconfig && Some(member) == joiner { ":observer" } else { "" };
             member.server_line() + role
@@ -84,36 +84,36 @@ impl SetupPlan {
         members.iter().map(line).collect::<Vec<_>>().join("\n")
     }
 
-    pub fn client_port(&self) -> u16 {
+    pub(crate) fn client_port(&self) -> u16 {
         match self.preset {
             Preset::Standard => TLS_PORT,
             Preset::Mrs => MRS_PORT,
         }
     }
 
-    pub fn connect_string(&self, members: &[Member]) -> String {
+    pub(crate) fn connect_string(&self, members: &[Member]) -> String {
         let address = |member: &Member| format!("{}:{}", member.host, self.client_port());
         members.iter().map(address).collect::<Vec<_>>().join(",")
     }
 
     /// The name that MRS uses in place of a host in the principals of services.
-    pub fn mrs_pseudo_host(&self) -> String {
+    pub(crate) fn mrs_pseudo_host(&self) -> String {
         format!("hadoop.{}", self.realm).to_ascii_lowercase()
     }
 
     /// The principal, without its realm, that all servers of an MRS cluster share.
-    pub fn mrs_service(&self) -> String {
+    pub(crate) fn mrs_service(&self) -> String {
         format!("zookeeper/{}", self.mrs_pseudo_host())
     }
 
-    pub fn server_principal(&self, host: &Host) -> String {
+    pub(crate) fn server_principal(&self, host: &Host) -> String {
         match self.preset {
             Preset::Standard => format!("zookeeper/{host}@{}", self.realm),
             Preset::Mrs => format!("{}@{}", self.mrs_service(), self.realm),
         }
     }
 
-    pub fn admin_principal(&self) -> String {
+    pub(crate) fn admin_principal(&self) -> String {
         let name = match (self.preset, &self.admin) {
             (Preset::Mrs, _) => self.mrs_service(),
             (Preset::Standard, Some(admin)) => admin.to_string(),

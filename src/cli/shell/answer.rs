@@ -20,7 +20,7 @@ use std::io::Write as _;
 
 /// The format in which znode data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DataFormat {
+pub(crate) enum DataFormat {
     /// UTF-8 text.
     Plain,
     Base64,
@@ -30,7 +30,7 @@ pub enum DataFormat {
 
 /// One item of a command's output.
 #[derive(Clone, Debug)]
-pub enum ShellOutput {
+pub(crate) enum ShellOutput {
     /// A line on standard output. The first field is its key in JSON.
     Line(&'static str, String),
     /// A number on its own line of standard output. The first field is its key in JSON.
@@ -57,14 +57,14 @@ pub enum ShellOutput {
 
 /// Prints the output of commands as text or as JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ShellPrinter {
+pub(crate) struct ShellPrinter {
     /// Whether to print JSON instead of text.
     pub json: bool,
 }
 
 impl ShellPrinter {
     /// Prints one item. Write errors are ignored, so a closed pipe does not make the command fail.
-    pub fn print(self, answer: &ShellOutput) {
+    pub(crate) fn print(self, answer: &ShellOutput) {
         // Data that is piped to a program bypasses `render`, which would escape it and cannot return invalid
         // UTF-8.
         if let ShellOutput::Data(Some(data), DataFormat::Plain, stat) = answer
@@ -81,7 +81,7 @@ impl ShellPrinter {
     }
 
     /// Returns the text for standard output and the text for standard error.
-    pub fn render(self, answer: &ShellOutput) -> (String, String) {
+    pub(crate) fn render(self, answer: &ShellOutput) -> (String, String) {
         if self.json {
             return (format!("{}\n", escape_lines(&to_json(answer).to_string())), String::new());
         }
@@ -238,7 +238,7 @@ fn id_text(acl: &Acl) -> String {
 }
 
 /// Formats permission bits as letters, in the order `cdrwa`.
-pub fn perms_text(bits: i32) -> String {
+pub(crate) fn perms_text(bits: i32) -> String {
     [(perms::CREATE, 'c'), (perms::DELETE, 'd'), (perms::READ, 'r'), (perms::WRITE, 'w'), (perms::ADMIN, 'a')]
         .iter()
         .filter(|(bit, _)| bits & bit != 0)
@@ -248,7 +248,7 @@ pub fn perms_text(bits: i32) -> String {
 
 /// The failure of a shell command: the message to print and the exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ShellError {
+pub(crate) struct ShellError {
     /// The message to print. It is empty for an error created by `bad_arguments` until the usage text is
     /// filled in.
     pub message: String,
@@ -260,24 +260,24 @@ pub struct ShellError {
 
 impl ShellError {
     /// Creates an error for an invalid command line.
-    pub fn usage(message: impl Into<String>) -> ShellError {
+    pub(crate) fn usage(message: impl Into<String>) -> ShellError {
         ShellError { message: message.into(), exit: 1, code: None }
     }
 
     /// Creates an error without a message, for arguments that do not fit the command. The shell prints the
     /// command's usage text instead.
-    pub fn bad_arguments() -> ShellError {
+    pub(crate) fn bad_arguments() -> ShellError {
         ShellError::usage("")
     }
 
     /// Fills in the usage text if the error was created by `bad_arguments`. Other errors are returned
     /// unchanged.
-    pub fn or_usage(self, usage: impl FnOnce() -> String) -> ShellError {
+    pub(crate) fn or_usage(self, usage: impl FnOnce() -> String) -> ShellError {
         if self.message.is_empty() { ShellError::usage(usage()) } else { self }
     }
 
     /// Prints the error, as JSON on standard output or as text on standard error.
-    pub fn print(&self, voice: ShellPrinter) {
+    pub(crate) fn print(&self, voice: ShellPrinter) {
         if voice.json {
             let code = self.code.map(|c| format!("{c:?}"));
             let line = json!({ "error": { "message": self.message, "code": code, "exit": self.exit } });
@@ -290,7 +290,7 @@ impl ShellError {
 
 impl ShellError {
     /// Creates an error for a failed operation on `path`, which is empty if the operation has no path.
-    pub fn from_client_error(e: &ClientError, path: &str) -> ShellError {
+    pub(crate) fn from_client_error(e: &ClientError, path: &str) -> ShellError {
         ShellError { message: super::messages::error_message(e, path), exit: 1, code: Some(e.code()) }
     }
 }

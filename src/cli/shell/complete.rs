@@ -18,10 +18,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// A function that lists the children of a path through the current session.
-pub type ChildLister = Box<dyn Fn(&str) -> Vec<String> + Send>;
+pub(crate) type ChildLister = Box<dyn Fn(&str) -> Vec<String> + Send>;
 
 /// The `rustyline` helper that provides completion.
-pub struct ShellCompleter {
+pub(crate) struct ShellCompleter {
     /// Lists the children of a path. It is replaced after each command, because `connect` starts a new
     /// session.
     pub children: Arc<Mutex<ChildLister>>,
@@ -29,7 +29,7 @@ pub struct ShellCompleter {
 
 /// Returns a function that lists children through `client`. The function returns an empty list if the request
 /// fails or takes longer than `SHELL_COMPLETION_MS`.
-pub fn children_of(client: Client) -> ChildLister {
+pub(crate) fn children_of(client: Client) -> ChildLister {
     Box::new(move |path| {
         let client = client.clone();
         let path = path.to_owned();
@@ -45,7 +45,7 @@ pub fn children_of(client: Client) -> ChildLister {
 
 /// Returns the offset at which the word under the cursor starts, and its possible completions. `before` is
 /// the part of the line before the cursor.
-pub fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usize, Vec<String>) {
+pub(crate) fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usize, Vec<String>) {
     let start = before.rfind(char::is_whitespace).map_or(0, |at| at + 1);
     let word = before.get(start..).unwrap_or_default();
     if !word.starts_with('/') {

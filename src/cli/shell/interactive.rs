@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 /// Reads and executes lines until `quit` or the end of the input.
-pub fn run(shell: &mut Shell) {
+pub(crate) fn run(shell: &mut Shell) {
     if !shell.printer.json {
         println!("Welcome to ZooKeeper!\nJLine support is enabled");
     }

@@ -17,11 +17,11 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A function that writes the text of an event, either to standard output or above the line that is being
 /// edited.
-pub type PrintFn = Box<dyn FnMut(String) + Send>;
+pub(crate) type PrintFn = Box<dyn FnMut(String) + Send>;
 
 /// Prints watch events. The shell shares these settings with the task that receives the events.
 #[derive(Clone)]
-pub struct EventPrinter {
+pub(crate) struct EventPrinter {
     /// Whether events are printed, as set by the `printwatches` command.
     pub enabled: Arc<AtomicBool>,
     /// Writes the text of an event.
@@ -34,7 +34,7 @@ pub struct EventPrinter {
 
 impl EventPrinter {
     /// Creates a printer that writes to standard output.
-    pub fn new(voice: ShellPrinter, states: bool) -> EventPrinter {
+    pub(crate) fn new(voice: ShellPrinter, states: bool) -> EventPrinter {
         let print: PrintFn = Box::new(|text| {
             use std::io::Write as _;
             let mut out = output::stdout();
@@ -60,7 +60,7 @@ impl EventPrinter {
 }
 
 /// A session together with the task that prints its events.
-pub struct ShellSession {
+pub(crate) struct ShellSession {
     zk: Blocking,
     /// Asks the printing task to reply once it has printed all pending events.
     flush: mpsc::Sender<oneshot::Sender<()>>,
@@ -68,19 +68,19 @@ pub struct ShellSession {
 
 impl ShellSession {
     /// Starts a session without waiting for it to be established.
-    pub fn start(config: ClientConfig, watching: EventPrinter) -> Result<ShellSession, ClientError> {
+    pub(crate) fn start(config: ClientConfig, watching: EventPrinter) -> Result<ShellSession, ClientError> {
         let (zk, events) = Blocking::start(config)?;
         let (flush, flushes) = mpsc::channel(1);
         zk.spawn(print_events(events, flushes, watching));
         Ok(ShellSession { zk, flush })
     }
 
-    pub fn client(&self) -> &Client {
+    pub(crate) fn client(&self) -> &Client {
         self.zk.client()
     }
 
     /// Waits for `future`, and then until all events that arrived before it completed have been printed.
-    pub fn wait<F: Future>(&self, future: F) -> F::Output {
+    pub(crate) fn wait<F: Future>(&self, future: F) -> F::Output {
         let output = self.zk.wait(future);
         self.zk.wait(async {
             let (done, printed) = oneshot::channel();
@@ -92,7 +92,7 @@ impl ShellSession {
     }
 
     /// Returns the name of the session state for the prompt, as in `ZooKeeper.States`.
-    pub fn state_name(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         match self.client().state() {
             SessionState::Connecting => "CONNECTING",
             SessionState::Connected { read_only: false, .. } => "CONNECTED",
@@ -103,7 +103,7 @@ impl ShellSession {
     }
 
     /// Returns whether the session can still be used.
-    pub fn is_alive(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         !matches!(self.client().state(), SessionState::Ended(_))
     }
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 /// Formats milliseconds since the Unix epoch, for example as `Fri Nov 20 08:14:32 CET 2026`.
-pub fn date(millis: i64) -> String {
+pub(crate) fn date(millis: i64) -> String {
     local_zone().and_then(|zone| in_zone(millis, &zone)).unwrap_or_else(|| java_date(millis))
 }
 

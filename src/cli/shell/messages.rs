@@ -7,7 +7,7 @@ use crate::error::Code;
 
 /// Returns the message for a failed operation on `path`. For some errors a second line gives the cause, which
 /// the Java client only writes to its log.
-pub fn error_message(e: &ClientError, path: &str) -> String {
+pub(crate) fn error_message(e: &ClientError, path: &str) -> String {
     match e {
         ClientError::Refused { code: Code::SessionClosedRequireSaslAuth, .. } => {
             format!("{}\n{NEEDS_LOGIN}", code_message(e.code(), path))
@@ -27,7 +27,7 @@ pub fn error_message(e: &ClientError, path: &str) -> String {
 }
 
 /// Returns the message for an error code. `path` is empty if the operation has no path.
-pub fn code_message(code: Code, path: &str) -> String {
+pub(crate) fn code_message(code: Code, path: &str) -> String {
     let shown = if path.is_empty() { "null" } else { path };
     match code {
         Code::NoNode => format!("Node does not exist: {shown}"),
@@ -54,7 +54,7 @@ pub fn code_message(code: Code, path: &str) -> String {
 }
 
 /// Returns the message of Java's `KeeperException` for an error code.
-pub fn keeper_error(code: Code, path: &str) -> String {
+pub(crate) fn keeper_error(code: Code, path: &str) -> String {
     let name = match code {
         Code::Ok => "ok",
         Code::SystemError => "SystemError",
@@ -95,7 +95,7 @@ pub fn keeper_error(code: Code, path: &str) -> String {
 
 /// Returns the Java client's error message for an invalid path, or `None` if the path is valid. As in Java,
 /// positions are counted in UTF-16 code units.
-pub fn path_error(path: &str) -> Option<String> {
+pub(crate) fn path_error(path: &str) -> Option<String> {
     let units: Vec<u16> = path.encode_utf16().collect();
     let slash = u16::from(b'/');
     match (units.first(), units.last()) {

@@ -48,7 +48,7 @@ enum LoopAction {
 }
 
 /// The state of a running shell.
-pub struct Shell {
+pub(crate) struct Shell {
     startup: ShellOptions,
     printer: ShellPrinter,
     event_printer: EventPrinter,
@@ -64,7 +64,7 @@ pub struct Shell {
 }
 
 /// Runs the shell with the arguments that follow `shell` on the command line, and returns the exit code.
-pub fn run(args: &[String]) -> i32 {
+pub(crate) fn run(args: &[String]) -> i32 {
     let (mut startup, complaint) = ShellOptions::parse(args);
     startup.apply_environment(|name| std::env::var(name).ok());
     let voice = ShellPrinter { json: startup.json };

@@ -7,7 +7,7 @@
 
 /// One flag of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CommandFlag {
+pub(crate) struct CommandFlag {
     /// The name without the leading dash. It may have several letters, as in `-file`.
     pub name: &'static str,
     /// Whether the flag takes a value.
@@ -18,7 +18,7 @@ pub struct CommandFlag {
 
 /// The flags that a command accepts.
 #[derive(Clone, Copy, Debug)]
-pub struct CommandFlags {
+pub(crate) struct CommandFlags {
     pub list: &'static [CommandFlag],
     /// Whether the flags are mutually exclusive.
     pub exclusive: bool,
@@ -28,7 +28,7 @@ pub struct CommandFlags {
 
 /// A parsed command line.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ParsedCommand {
+pub(crate) struct ParsedCommand {
     /// The words that are neither flags nor their values. The first is the name of the command.
     pub args: Vec<String>,
     /// The flags that were given, in order, with their values.
@@ -39,22 +39,22 @@ pub struct ParsedCommand {
 
 impl ParsedCommand {
     /// Returns the table of the command's flags for its help text.
-    pub fn help(&self) -> String {
+    pub(crate) fn help(&self) -> String {
         help(CommandFlags { list: self.accepted_flags, exclusive: false, required: false })
     }
 
     /// Returns whether the flag was given.
-    pub fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.values.iter().any(|(n, _)| *n == name)
     }
 
     /// Returns the value of the flag. If the flag was given more than once, the first value is returned.
-    pub fn value(&self, name: &str) -> Option<&str> {
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.values.iter().find(|(n, _)| *n == name).and_then(|(_, v)| v.as_deref())
     }
 
     /// Returns the positional argument at index `at`. Index 0 is the name of the command.
-    pub fn arg(&self, at: usize) -> Option<&str> {
+    pub(crate) fn arg(&self, at: usize) -> Option<&str> {
         self.args.get(at).map(String::as_str)
     }
 }
@@ -67,7 +67,7 @@ struct Parser {
 }
 
 /// Parses the words of a command. The error is the message to print.
-pub fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedCommand, String> {
+pub(crate) fn parse(flags: CommandFlags, words: &[String]) -> Result<ParsedCommand, String> {
     let mut p = Parser {
         flags,
         parsed: ParsedCommand { accepted_flags: flags.list, ..ParsedCommand::default() },
@@ -206,7 +206,7 @@ fn strip_quotes(word: &str) -> &str {
 }
 
 /// Formats the flags like the help of Commons CLI: sorted by name, one per line.
-pub fn help(flags: CommandFlags) -> String {
+pub(crate) fn help(flags: CommandFlags) -> String {
     let mut list: Vec<&CommandFlag> = flags.list.iter().collect();
     list.sort_by_key(|f| f.name.to_lowercase());
     let name = |f: &CommandFlag| format!(" -{}{}", f.name, if f.takes_value { " <arg>" } else { "" });
@@ -216,7 +216,7 @@ pub fn help(flags: CommandFlags) -> String {
 
 /// Splits a line into words at whitespace. Single or double quotes at the start of a word group text that
 /// contains whitespace. As in `zkCli.sh`, a quote that is never closed is dropped.
-pub fn split_line(line: &str) -> Vec<String> {
+pub(crate) fn split_line(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line;
     loop {

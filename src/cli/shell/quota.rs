@@ -67,7 +67,7 @@ const FIELDS: [(&str, &str); 4] =
     [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
 /// `listquota`: prints the limits and the current usage of a path.
-pub fn list(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn list(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     sh.print(ShellOutput::Note(format!("absolute path is {ROOT}{path}/{LIMITS}")));
     let zk = sh.zk();
@@ -90,7 +90,7 @@ pub fn list(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `setquota`: sets one limit of a path, creating the quota znodes if necessary.
-pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     if path.starts_with(ROOT) {
         sh.print(ShellOutput::Note(format!("cannot set a quota under the path: {ROOT}")));
@@ -220,7 +220,7 @@ fn make_parents(sh: &Shell, path: &str) -> Result<(), ShellError> {
 }
 
 /// `delquota`: removes the limit selected by a flag, or the entire quota if no flag is given.
-pub fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     match remove(sh, p, path) {
         Err(f) if f.code == Some(Code::NoNode) => {

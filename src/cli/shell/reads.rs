@@ -10,7 +10,7 @@ use crate::client::ClientError;
 use crate::error::Code;
 
 /// `ls`: lists the children of a znode or, with `-R`, all paths in its subtree.
-pub fn ls(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn ls(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     if p.has("?") {
         sh.print(ShellOutput::Line("usage", format!("usage: ls [options] path\n{}", p.help().trim_end())));
     }
@@ -32,7 +32,7 @@ pub fn ls(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `get`: prints the data of a znode.
-pub fn get(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn get(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let (data, stat) = sh.run(path, zk.get(path, p.has("w")))?;
@@ -46,7 +46,7 @@ pub fn get(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `stat`: prints the stat of a znode.
-pub fn stat(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn stat(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     match sh.run(path, zk.exists(path, p.has("w")))? {
@@ -59,7 +59,7 @@ pub fn stat(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `getAcl`: prints the ACL of a znode.
-pub fn get_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn get_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let (acl, stat) = sh.run(path, zk.get_acl(path))?;
@@ -68,7 +68,7 @@ pub fn get_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `getAllChildrenNumber`: prints the number of descendants of a znode.
-pub fn all_children_number(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn all_children_number(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     let number = sh.run(path, zk.all_children_number(path))?;
@@ -77,7 +77,7 @@ pub fn all_children_number(sh: &mut Shell, p: &ParsedCommand) -> Result<(), Shel
 }
 
 /// `getEphemerals`: lists the ephemeral znodes of this session.
-pub fn ephemerals(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn ephemerals(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let prefix = p.arg(1).unwrap_or("/");
     let zk = sh.zk();
     let paths = sh.run(prefix, zk.ephemerals(prefix))?;
@@ -86,7 +86,7 @@ pub fn ephemerals(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `sync`: waits until the connected server has caught up with the leader.
-pub fn sync(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn sync(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let zk = sh.zk();
     if let Some(problem) = super::messages::path_error(path) {
@@ -101,7 +101,7 @@ pub fn sync(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `config`: prints the configuration of the ensemble.
-pub fn config(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn config(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     let (data, stat) = sh.run("/zookeeper/config", zk.config(p.has("w")))?;
     let text = data.map_or_else(|| "null".to_owned(), |d| String::from_utf8_lossy(&d).into_owned());

@@ -10,7 +10,7 @@ use crate::types::version::FULL_VERSION;
 ///
 /// Like `zkCli.sh`, the command does not wait for the server's reply. If the server rejects the identity, the
 /// session ends, and the next command reports that.
-pub fn add_auth(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn add_auth(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let scheme = p.arg(1).unwrap_or_default();
     let auth = p.arg(2).unwrap_or_default();
     let zk = sh.zk();
@@ -18,20 +18,20 @@ pub fn add_auth(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `close`: closes the session without leaving the shell.
-pub fn close(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn close(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     sh.wait(zk.close());
     Ok(())
 }
 
 /// `version`: prints the version of the shell.
-pub fn version(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn version(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
     sh.print(ShellOutput::Line("version", format!("ZooKeeper CLI version: {FULL_VERSION}")));
     Ok(())
 }
 
 /// `whoami`: lists the identities of the session.
-pub fn who_am_i(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn who_am_i(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
     let zk = sh.zk();
     let identities = sh.run("", zk.who_am_i())?;
     sh.print(ShellOutput::Identities(identities));
@@ -40,7 +40,7 @@ pub fn who_am_i(sh: &mut Shell, _: &ParsedCommand) -> Result<(), ShellError> {
 
 /// `reconfig`: changes the membership of the ensemble, either incrementally (`-add`, `-remove`) or by
 /// replacing the whole list (`-file`, `-members`).
-pub fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let whole = p.has("file") || p.has("members");
     let steps = p.has("add") || p.has("remove");
     if !whole && !steps {

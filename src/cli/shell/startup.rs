@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The part of `--help` that precedes the list of commands.
-pub const USAGE: &str = "\
+pub(crate) const USAGE: &str = "\
 Read and change znodes with the commands of zkCli.sh
 
 Usage: oxkeeper shell [OPTIONS] [COMMAND [ARGUMENTS]]
@@ -47,14 +47,14 @@ Commands:
 ";
 
 /// The part of `--help` that follows the list of commands.
-pub const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   oxkeeper shell --config /etc/oxkeeper/zoo.cfg ls /
   oxkeeper shell --server zk1:2281 --tls-ca ca.pem --kerberos";
 
 /// The parsed command line of `oxkeeper shell`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ShellOptions {
+pub(crate) struct ShellOptions {
     /// `-server`: the connect string.
     pub server: Option<String>,
     /// `--config`: the path of a member's `zoo.cfg`.
@@ -86,7 +86,7 @@ impl ShellOptions {
     ///
     /// If an option is missing its value, an error message is returned along with the options parsed so far.
     /// Like `zkCli.sh`, the caller prints the message and continues.
-    pub fn parse(args: &[String]) -> (ShellOptions, Option<String>) {
+    pub(crate) fn parse(args: &[String]) -> (ShellOptions, Option<String>) {
         let mut s = ShellOptions {
             server: None,
             config: None,
@@ -146,7 +146,7 @@ impl ShellOptions {
     /// which users pass properties to `zkCli.sh`.
     ///
     /// The command line takes precedence over `JVMFLAGS`, which takes precedence over `CLIENT_JVMFLAGS`.
-    pub fn apply_environment(&mut self, variable: impl Fn(&str) -> Option<String>) {
+    pub(crate) fn apply_environment(&mut self, variable: impl Fn(&str) -> Option<String>) {
         for name in ["JVMFLAGS", "CLIENT_JVMFLAGS"] {
             // The first value inserted is kept, so iterate in reverse to let the last flag in a variable win.
             for flag in parse_flags(&variable(name).unwrap_or_default()).into_iter().rev() {
@@ -159,7 +159,7 @@ impl ShellOptions {
 
     /// Returns the connection settings that the options describe. The first call must happen before any
     /// thread is started, because it may set an environment variable for the Kerberos library.
-    pub fn connection(&self) -> Result<ConnectionConfig, ClientError> {
+    pub(crate) fn connection(&self) -> Result<ConnectionConfig, ClientError> {
         let mut login = self.login.clone();
         login.properties.extend(self.client_file()?.properties);
         let auth_file = self.auth_file.as_ref().map(PathBuf::from);
@@ -172,7 +172,7 @@ impl ShellOptions {
     }
 
     /// Builds the client configuration for the connect string `server`.
-    pub fn client(&self, server: &str) -> Result<ClientConfig, ClientError> {
+    pub(crate) fn client(&self, server: &str) -> Result<ClientConfig, ClientError> {
         let ms = self.timeout.parse::<u64>().ok().filter(|ms| *ms > 0 && *ms <= i32::MAX as u64).ok_or_else(
             || {
                 ClientError::Config(format!(

@@ -8,11 +8,11 @@ use super::options::{CommandFlag, CommandFlags, ParsedCommand};
 use super::{quota, reads, session, watching, writes};
 
 /// The function that executes a command.
-pub type CommandHandler = fn(&mut Shell, &ParsedCommand) -> Result<(), ShellError>;
+pub(crate) type CommandHandler = fn(&mut Shell, &ParsedCommand) -> Result<(), ShellError>;
 
 /// The definition of a shell command.
 #[derive(Clone, Copy)]
-pub struct ShellCommand {
+pub(crate) struct ShellCommand {
     pub name: &'static str,
     /// The arguments as shown in the usage text.
     pub usage: &'static str,
@@ -32,7 +32,7 @@ pub struct ShellCommand {
 
 impl ShellCommand {
     /// Returns the usage text, which is printed when the arguments are wrong.
-    pub fn usage_text(&self) -> String {
+    pub(crate) fn usage_text(&self) -> String {
         let line = format!("{} {}", self.name, self.usage);
         if self.lists_flags { format!("{line}\n{}", super::options::help(self.flags)) } else { line }
     }
@@ -63,7 +63,7 @@ const DEFAULTS: ShellCommand = ShellCommand {
 };
 
 /// All commands, sorted by name.
-pub const COMMANDS: &[ShellCommand] = &[
+pub(crate) const COMMANDS: &[ShellCommand] = &[
     ShellCommand {
         name: "addWatch",
         usage: "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is \
@@ -264,13 +264,13 @@ pub const COMMANDS: &[ShellCommand] = &[
 ];
 
 /// Looks up a command by name.
-pub fn find(name: &str) -> Option<&'static ShellCommand> {
+pub(crate) fn find(name: &str) -> Option<&'static ShellCommand> {
     COMMANDS.iter().find(|c| c.name == name)
 }
 
 /// Parses the words of a command and checks their number, like the `parse` methods of ZooKeeper's command
 /// classes. Also returns a deprecation warning to print, if there is one.
-pub fn parse(
+pub(crate) fn parse(
     command: &ShellCommand,
     words: &[String],
 ) -> Result<(ParsedCommand, Option<String>), ShellError> {
@@ -307,13 +307,13 @@ pub fn parse(
 }
 
 /// Returns the help text that is printed for an unknown command.
-pub fn overview() -> String {
+pub(crate) fn overview() -> String {
     format!("ZooKeeper -server host:port -client-configuration properties-file cmd args\n{}", usages())
 }
 
 /// Returns the output of `help` (all commands) or `help <command>` (the usage of one), or `None` if `words`
 /// is neither. `zkCli.sh` has no such command.
-pub fn help(words: &[String]) -> Option<String> {
+pub(crate) fn help(words: &[String]) -> Option<String> {
     let text = match words {
         [help] if help == "help" => usages(),
         [help, name] if help == "help" => find(name)?.usage_text(),
@@ -323,7 +323,7 @@ pub fn help(words: &[String]) -> Option<String> {
 }
 
 /// Lists all commands with their arguments, one per line.
-pub fn usages() -> String {
+pub(crate) fn usages() -> String {
     COMMANDS.iter().map(|c| format!("\t{} {}\n", c.name, c.usage)).collect()
 }
 

@@ -8,7 +8,7 @@ use crate::error::Code;
 /// znode, then the descendants of each child in turn.
 ///
 /// The root must exist. If a descendant is deleted during the traversal, its subtree is skipped.
-pub fn depth_first(
+pub(crate) fn depth_first(
     sh: &mut Shell,
     root: &str,
     watch: bool,
@@ -36,7 +36,7 @@ pub fn depth_first(
 }
 
 /// Returns the paths of `root` and all its descendants, with parents before their children.
-pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, ShellError> {
+pub(crate) fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, ShellError> {
     let zk = sh.zk();
     let mut tree = vec![root.to_owned()];
     let mut at = 0;
@@ -49,11 +49,11 @@ pub fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, ShellError> 
 }
 
 /// Returns the path of the child `name` of `parent`.
-pub fn child(parent: &str, name: &str) -> String {
+pub(crate) fn child(parent: &str, name: &str) -> String {
     if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
 }
 
 /// Sorts names as Java sorts strings, by UTF-16 code units.
-pub fn sort(names: &mut [String]) {
+pub(crate) fn sort(names: &mut [String]) {
     names.sort_unstable_by(|a, b| a.encode_utf16().cmp(b.encode_utf16()));
 }

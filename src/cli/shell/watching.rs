@@ -8,7 +8,7 @@ use super::options::ParsedCommand;
 use crate::proto::{AddWatchMode, WatcherType};
 
 /// `addWatch`: adds a persistent watch, which is recursive by default.
-pub fn add_watch(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn add_watch(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let mode = match p.value("m").map(str::to_uppercase).as_deref() {
         None | Some("PERSISTENT_RECURSIVE") => AddWatchMode::PersistentRecursive,
         Some("PERSISTENT") => AddWatchMode::Persistent,
@@ -20,7 +20,7 @@ pub fn add_watch(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `removewatches`: removes the watches of one type, or of all types, from a path.
-pub fn remove_watches(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn remove_watches(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let kind = match () {
         () if p.has("c") => WatcherType::Children,
         () if p.has("d") => WatcherType::Data,

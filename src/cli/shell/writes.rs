@@ -14,7 +14,7 @@ use crate::types::{Acl, CreateMode};
 use base64::Engine as _;
 
 /// `create`: creates a znode and prints its path.
-pub fn create(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn create(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let how = create_as(p)?;
     let path = p.arg(1).unwrap_or_default();
     let data = p.arg(2).map(str::as_bytes);
@@ -110,7 +110,7 @@ fn version(p: &ParsedCommand) -> Result<i32, ShellError> {
 }
 
 /// `delete`: deletes a znode that has no children.
-pub fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let version = version(p)?;
     let zk = sh.zk();
@@ -118,7 +118,7 @@ pub fn delete(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `deleteall`: deletes a subtree, using one multi for each batch of znodes.
-pub fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let batch: i64 = match p.value("b") {
         Some(text) => text
             .parse::<i32>()
@@ -150,7 +150,7 @@ pub fn delete_all(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `set`: replaces the data of a znode.
-pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let text = p.arg(2).unwrap_or_default();
     let data = if p.has("b") {
@@ -170,7 +170,7 @@ pub fn set(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
 }
 
 /// `setAcl`: replaces the ACL of a znode or, with `-R`, of every znode in its subtree.
-pub fn set_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
+pub(crate) fn set_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellError> {
     let path = p.arg(1).unwrap_or_default();
     let acl = parse_acl(sh, p.arg(2).unwrap_or_default());
     let version = version(p)?;

@@ -25,7 +25,12 @@ struct MemberEndpoint {
 
 /// Queries the server given by `--server`, or otherwise the one at the client port in `config`. Returns the
 /// exit code.
-pub fn run(config: Option<&Path>, args: &ConnectionArgs, properties: &[String], timeout: Duration) -> i32 {
+pub(crate) fn run(
+    config: Option<&Path>,
+    args: &ConnectionArgs,
+    properties: &[String],
+    timeout: Duration,
+) -> i32 {
     let mode = match config.filter(|_| args.server.is_none()) {
         Some(config) => {
             let Some((target, keys)) = print_config_lookup(config) else { return 1 };
@@ -71,7 +76,7 @@ fn print_config_lookup(config: &Path) -> Option<(MemberEndpoint, BTreeMap<String
 
 /// Returns the default configuration file: `zoo.cfg` in `$ZOOCFGDIR` if that is set, and otherwise in the
 /// first of `CONFIG_DIRS` that contains it. `$ZOOCFG` overrides the file name.
-pub fn default_config() -> PathBuf {
+pub(crate) fn default_config() -> PathBuf {
     let name = std::env::var_os("ZOOCFG").filter(|n| !n.is_empty()).unwrap_or_else(|| "zoo.cfg".into());
     if let Some(dir) = std::env::var_os("ZOOCFGDIR").filter(|d| !d.is_empty()) {
         return Path::new(&dir).join(name);

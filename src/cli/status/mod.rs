@@ -37,7 +37,7 @@ const TIMEOUT_SECONDS: u64 = 5;
   oxkeeper status --ensemble --config /etc/oxkeeper/zoo.cfg
   oxkeeper status --safe-to-stop 2 --config /etc/oxkeeper/zoo.cfg
   oxkeeper status --json --server zk1:2281 --tls-ca ca.pem --kerberos")]
-pub struct StatusArgs {
+pub(crate) struct StatusArgs {
     /// The same as --config; any further arguments are ignored, as they are by zkServer.sh
     #[arg(value_name = "ZOO_CFG", conflicts_with = "config")]
     file: Option<PathBuf>,
@@ -77,7 +77,7 @@ fn parse_member(text: &str) -> Result<(u64, HostPort), String> {
 }
 
 /// Runs `oxkeeper status` and returns the exit code.
-pub fn run(args: &StatusArgs) -> i32 {
+pub(crate) fn run(args: &StatusArgs) -> i32 {
     let named = args.config.as_ref().or(args.file.as_ref()).cloned();
     let config = named.or_else(|| args.connection.server.is_none().then(member::default_config));
     let timeout = Duration::from_secs(args.timeout);
@@ -110,7 +110,7 @@ pub fn run(args: &StatusArgs) -> i32 {
 
 /// Runs the equivalent of `zkServer.sh status` for the server configured in `config`, and returns the exit
 /// code.
-pub fn run_for_config(config: PathBuf) -> i32 {
+pub(crate) fn run_for_config(config: PathBuf) -> i32 {
     run(&StatusArgs { config: Some(config), timeout: TIMEOUT_SECONDS, ..StatusArgs::default() })
 }
 

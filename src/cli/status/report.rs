@@ -38,7 +38,7 @@ const WARNING: [(&str, &str); 2] = [
 /// The current role of a member, or the reason why it has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberRole {
+pub(crate) enum MemberRole {
     Leader,
     Follower,
     Observer,
@@ -64,7 +64,7 @@ impl MemberRole {
         }
     }
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             MemberRole::Leader => "leader",
             MemberRole::Follower => "follower",
@@ -81,14 +81,14 @@ impl MemberRole {
 /// The site of a member in an ensemble with two sites.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SiteRole {
+pub(crate) enum SiteRole {
     Active,
     Standby,
 }
 
 /// The state of one member, shown as one row of the table.
 #[derive(Debug, Clone, Serialize)]
-pub struct ReportedHealth {
+pub(crate) struct ReportedHealth {
     pub id: u64,
     pub address: Option<String>,
     pub role: MemberRole,
@@ -104,7 +104,7 @@ pub struct ReportedHealth {
 
 /// Whether it is safe to stop a member now, and why.
 #[derive(Debug, Clone, Serialize)]
-pub struct StopVerdict {
+pub(crate) struct StopVerdict {
     pub id: u64,
     pub safe: bool,
     pub reason: String,
@@ -112,11 +112,11 @@ pub struct StopVerdict {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the ensemble has no member with ID {0}")]
-pub struct NoSuchMember(u64);
+pub(crate) struct NoSuchMember(u64);
 
 /// The state of an ensemble.
 #[derive(Debug, Clone, Serialize)]
-pub struct EnsembleHealth {
+pub(crate) struct EnsembleHealth {
     pub healthy: bool,
     pub leader: Option<u64>,
     pub members: Vec<ReportedHealth>,
@@ -130,7 +130,7 @@ pub struct EnsembleHealth {
 
 impl EnsembleHealth {
     /// Evaluates `survey`. If `to_stop` is given, the result includes a verdict on stopping that member.
-    pub fn new(survey: &EnsembleSurvey, to_stop: Option<u64>) -> Result<EnsembleHealth, NoSuchMember> {
+    pub(crate) fn new(survey: &EnsembleSurvey, to_stop: Option<u64>) -> Result<EnsembleHealth, NoSuchMember> {
         let assessment = Assessment::new(survey);
         if let Some(id) = to_stop.filter(|id| assessment.members.iter().all(|member| member.id != *id)) {
             return Err(NoSuchMember(id));
@@ -150,7 +150,7 @@ impl EnsembleHealth {
 
     /// Returns 0 if the ensemble is healthy, and 1 otherwise. With `--safe-to-stop`, only the verdict
     /// decides.
-    pub fn exit_code(&self) -> i32 {
+    pub(crate) fn exit_code(&self) -> i32 {
         i32::from(!self.safe_to_stop.as_ref().map_or(self.healthy, |verdict| verdict.safe))
     }
 }
@@ -396,7 +396,7 @@ fn short_version(line: &str) -> String {
 }
 
 /// Formats IDs as a comma-separated list, or as "none" if there are none.
-pub fn format_ids<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+pub(crate) fn format_ids<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
     let ids: Vec<String> = ids.into_iter().map(u64::to_string).collect();
     if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
 }

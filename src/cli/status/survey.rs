@@ -16,11 +16,11 @@ use crate::types::Zxid;
 
 /// How long a member may take to reach the zxid that the leader reported. A member that takes longer is
 /// lagging.
-pub const CATCH_UP: Duration = Duration::from_secs(2);
+pub(crate) const CATCH_UP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The options of a survey, from the command line.
-pub struct SurveyOptions {
+pub(crate) struct SurveyOptions {
     /// The client addresses given with `--member`.
     pub addresses: BTreeMap<u64, HostPort>,
     pub timeout: Duration,
@@ -29,7 +29,7 @@ pub struct SurveyOptions {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum SurveyError {
+pub(crate) enum SurveyError {
     #[error(transparent)]
     Connection(#[from] ClientError),
     #[error("cannot determine the members of the ensemble: {0}; pass the zoo.cfg of a member with --config")]
@@ -40,7 +40,7 @@ pub enum SurveyError {
 
 /// The source of the member list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MemberSource {
+pub(crate) enum MemberSource {
     /// The running ensemble, through the `conf` command or the configuration znode.
     Ensemble,
     /// `zoo.cfg`, because the ensemble was not queried or cannot have been reconfigured.
@@ -52,14 +52,14 @@ pub enum MemberSource {
 
 /// The members of the two sites, according to `zoo.cfg`.
 #[derive(Debug, Clone)]
-pub struct SiteMembers {
+pub(crate) struct SiteMembers {
     pub first: BTreeSet<u64>,
     pub second: BTreeSet<u64>,
 }
 
 /// The membership of an ensemble and the responses of its members.
 #[derive(Debug, Clone)]
-pub struct EnsembleSurvey {
+pub(crate) struct EnsembleSurvey {
     /// The membership. It is empty for a standalone server, whose response is stored under ID 0.
     pub ensemble: Ensemble,
     pub source: MemberSource,
@@ -70,7 +70,10 @@ pub struct EnsembleSurvey {
 }
 
 /// Determines the members of the ensemble, queries each of them, and measures their lag.
-pub fn run(connection: &ConnectionConfig, request: &SurveyOptions) -> Result<EnsembleSurvey, SurveyError> {
+pub(crate) fn run(
+    connection: &ConnectionConfig,
+    request: &SurveyOptions,
+) -> Result<EnsembleSurvey, SurveyError> {
     let named = connection.named_servers()?;
     let given: Vec<HostPort> = named.iter().chain(request.addresses.values()).cloned().collect();
     let transport = connection.transport(&given);
@@ -210,7 +213,7 @@ fn ensure_distinct(addresses: &BTreeMap<u64, HostPort>) -> Result<(), SurveyErro
 
 /// Returns the number of transactions by which `member` is behind `leader`. If their epochs differ, the
 /// result is a lower bound.
-pub fn lag(leader: Zxid, member: Zxid) -> u64 {
+pub(crate) fn lag(leader: Zxid, member: Zxid) -> u64 {
     // Until its first transaction, a new leader reports the start of its epoch, while its followers still
     // report the last zxid of an older epoch. That must count as no lag.
     let applied = if member.epoch() < leader.epoch() { 0 } else { member.counter() };

@@ -6,7 +6,7 @@ use super::report::{EnsembleHealth, ReportedHealth, SiteRole, format_ids};
 
 const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
 
-pub fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<()> {
     let rows: Vec<[String; 7]> =
         std::iter::once(HEADER.map(str::to_owned)).chain(report.members.iter().map(cells)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);

@@ -37,8 +37,9 @@ pub use quorum::*;
 pub use storage::*;
 pub use throttle::*;
 pub use tls::*;
-pub use typed::{Family, TypedKey};
-pub use vocabulary::{Area, ConfigValueKind, KeySupport};
+pub(crate) use typed::{Family, TypedKey};
+pub(crate) use vocabulary::Area;
+pub use vocabulary::{ConfigValueKind, KeySupport};
 
 /// One entry of the key table.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -64,12 +65,12 @@ pub struct Key {
 
 impl Key {
     /// Returns the identifier of the key: its zoo.cfg name if it has one, and otherwise its system property.
-    pub const fn id(&self) -> &'static str {
+    pub(crate) const fn id(&self) -> &'static str {
         if self.name.is_empty() { self.property } else { self.name }
     }
 
     /// Returns the common prefix if this entry describes a family of keys.
-    pub fn family(&self) -> Option<&'static str> {
+    pub(crate) fn family(&self) -> Option<&'static str> {
         let (prefix, _) = self.name.split_once('<')?;
         Some(match prefix {
             // ZooKeeper matches these two prefixes without the dot.
@@ -81,7 +82,7 @@ impl Key {
 
     /// Returns `value` in a form that is safe to print. A secret, or the password hash in an identity, is
     /// replaced by `***`.
-    pub fn masked<'a>(&self, value: &'a str) -> Cow<'a, str> {
+    pub(crate) fn masked<'a>(&self, value: &'a str) -> Cow<'a, str> {
         let holds_identity =
             self.family().is_some_and(|family| family == "limit." || family.starts_with("admin.auth."));
         match self.kind {
@@ -92,13 +93,13 @@ impl Key {
     }
 
     /// Returns whether this entry describes an environment variable.
-    pub fn is_environment(&self) -> bool {
+    pub(crate) fn is_environment(&self) -> bool {
         self.kind == ConfigValueKind::Environment
     }
 }
 
 /// The parts of the table, one per submodule.
-pub const PARTS: [&[Key]; 8] = [
+pub(crate) const PARTS: [&[Key]; 8] = [
     basic::KEYS,
     storage::KEYS,
     net::KEYS,
@@ -158,12 +159,12 @@ fn of_family(families: &[(&str, &'static Key)], name: &str) -> Option<&'static K
 
 /// Returns the first entry with the given id.
 #[cfg(test)]
-pub fn by_id(id: &str) -> Option<&'static Key> {
+pub(crate) fn by_id(id: &str) -> Option<&'static Key> {
     all().find(|key| key.id() == id)
 }
 
 /// Returns the entry for a zoo.cfg key. An exact match takes precedence over a key family.
-pub fn by_name(name: &str) -> Option<&'static Key> {
+pub(crate) fn by_name(name: &str) -> Option<&'static Key> {
     if name.is_empty() {
         return None;
     }
@@ -171,16 +172,16 @@ pub fn by_name(name: &str) -> Option<&'static Key> {
 }
 
 /// Returns the entry for a system property. An exact match takes precedence over a key family.
-pub fn by_property(property: &str) -> Option<&'static Key> {
+pub(crate) fn by_property(property: &str) -> Option<&'static Key> {
     INDEX.properties.get(property).copied().or_else(|| of_family(&INDEX.property_families, property))
 }
 
 /// The prefix of most of ZooKeeper's system properties.
-pub const PREFIX: &str = "zookeeper.";
+pub(crate) const PREFIX: &str = "zookeeper.";
 
 /// Names that appear in ZooKeeper's administrator guide but that ZooKeeper never reads, each paired with the
 /// key that it does read. They are used only for suggestions.
-pub const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
+pub(crate) const DOCUMENTED_ALIASES: [(&str, &str); 20] = [
     ("advancedFlowControlEnabled", "netty.advancedFlowControl.enabled"),
     ("outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"),
     ("requestThrottleLimit", "request_throttle_max_requests"),

@@ -26,7 +26,7 @@ const PROTOCOLS: ConfigValueKind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"
 
 /// Handles for the TLS keys under one prefix, either [`CLIENT_TLS`] or [`QUORUM_TLS`].
 #[derive(Debug)]
-pub struct TlsKeys {
+pub(crate) struct TlsKeys {
     pub prefix: &'static str,
     pub protocol: TypedKey<String>,
     pub enabled_protocols: TypedKey<Vec<String>>,
@@ -328,9 +328,9 @@ macro_rules! row {
 }
 
 /// The keys `ssl.*`.
-pub const CLIENT_TLS: TlsKeys = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
+pub(crate) const CLIENT_TLS: TlsKeys = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTION, "false", "false");
 /// The keys `ssl.quorum.*`.
-pub const QUORUM_TLS: TlsKeys = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
+pub(crate) const QUORUM_TLS: TlsKeys = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
 
 const CLIENT_KEYS: [Key; 21] = CLIENT_TLS.entries();
 const QUORUM_KEYS: [Key; 21] = QUORUM_TLS.entries();

@@ -38,19 +38,19 @@ impl<T: KeyType> TypedKey<T> {
 
 impl<T> TypedKey<T> {
     /// Returns the key's entry in the table.
-    pub const fn entry(self) -> &'static Key {
+    pub(crate) const fn entry(self) -> &'static Key {
         self.entry
     }
 
     /// Returns the identifier of the key, which is also its name in findings. See [`Key::id`].
-    pub const fn id(self) -> &'static str {
+    pub(crate) const fn id(self) -> &'static str {
         self.entry.id()
     }
 }
 
 impl TypedKey<Family> {
     /// Returns the prefix that the keys of the family share, such as `server.`.
-    pub fn prefix(self) -> &'static str {
+    pub(crate) fn prefix(self) -> &'static str {
         self.entry.family().expect("`new` has checked that the entry is a family")
     }
 }

@@ -102,7 +102,7 @@ pub enum Area {
 
 impl Area {
     /// Returns the heading of the section.
-    pub fn title(self) -> &'static str {
+    pub(crate) fn title(self) -> &'static str {
         match self {
             Area::Basic => "Basic",
             Area::Storage => "Storage",

@@ -16,12 +16,12 @@ use super::{Ensemble, MemberKind, QuorumConfigError, kind_of};
 
 impl Ensemble {
     /// Returns whether quorums are determined by groups and weights rather than by a simple majority.
-    pub fn is_hierarchical(&self) -> bool {
+    pub(crate) fn is_hierarchical(&self) -> bool {
         !self.groups.is_empty() || !self.weights.is_empty()
     }
 
     /// Returns the ids of the voting members in ascending order.
-    pub fn participants(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn participants(&self) -> impl Iterator<Item = u64> + '_ {
         self.members.iter().filter(|(_, m)| m.role == MemberKind::Participant).map(|(&id, _)| id)
     }
 

@@ -22,15 +22,16 @@ mod usage_tests;
 
 pub use super::digest_algorithm::DigestAlgorithm;
 pub use auth::AuthSettings;
-pub use operate::{
-    AdminAuth, AdminSettings, AuditSettings, FOUR_LETTER_WORDS, FourLw, MetricsSettings, SafetySettings,
+pub use operate::{AdminAuth, FourLw};
+pub(crate) use operate::{AdminSettings, AuditSettings, FOUR_LETTER_WORDS, MetricsSettings, SafetySettings};
+pub(crate) use quorum::QuorumSettings;
+pub use server::Compression;
+pub(crate) use server::{
+    ClientSettings, ConnectionThrottle, IpStack, SessionSettings, SizeLimitSettings, StorageSettings,
+    ThrottleSettings, TreeSettings,
 };
-pub use quorum::{QuorumSasl, QuorumSettings};
-pub use server::{
-    ClientSettings, Compression, ConnectionThrottle, IpStack, SessionSettings, SizeLimitSettings,
-    StorageSettings, ThrottleSettings, TreeSettings,
-};
-pub use tls::{ClientAuth, StoreKind, TlsSettings, TlsSide, TlsStoreSettings};
+pub use tls::StoreKind;
+pub(crate) use tls::{ClientAuth, TlsSettings, TlsSide, TlsStoreSettings};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ use super::fair_share::{self, Limit};
 use super::jaas::Jaas;
 use super::parsed_values::ParsedValues;
 pub use super::secret::Secret;
-pub use super::secret_files::SecretFile;
+pub(crate) use super::secret_files::SecretFile;
 
 /// The complete configuration of a server.
 #[derive(Debug, Clone, PartialEq)]
@@ -91,7 +92,7 @@ pub struct Settings {
 impl Settings {
     /// Builds the settings from validated values. The loader later fills in the parts that come from other
     /// files.
-    pub fn read(given: &ParsedValues) -> Self {
+    pub(crate) fn read(given: &ParsedValues) -> Self {
         Settings {
             client: ClientSettings::read(given),
             ip_stack: IpStack::read(given),

@@ -12,7 +12,7 @@ use super::super::values::is_host;
 use super::tls::TlsSide;
 
 /// All four-letter commands, as they are spelled in `4lw.commands.whitelist`.
-pub const FOUR_LETTER_WORDS: [&str; 19] = [
+pub(crate) const FOUR_LETTER_WORDS: [&str; 19] = [
     "ruok",
     "isro",
     "gtmk",

@@ -209,7 +209,7 @@ impl QuorumSettings {
 
     /// Returns whether the server runs as a member of an ensemble rather than standalone (ZooKeeper's
     /// `isDistributed`).
-    pub fn is_distributed(&self) -> bool {
+    pub(crate) fn is_distributed(&self) -> bool {
         !self.standalone_enabled || self.ensemble.voters() > 1
     }
 }

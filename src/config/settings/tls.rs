@@ -88,7 +88,7 @@ impl TlsSide {
     /// # Errors
     ///
     /// Returns a message that names the first property with an invalid value.
-    pub fn from_properties(property: &dyn Fn(&str) -> Option<String>) -> Result<TlsSide, String> {
+    pub(crate) fn from_properties(property: &dyn Fn(&str) -> Option<String>) -> Result<TlsSide, String> {
         let mut given = ParsedValues::default();
         for key in keys::all().filter(|key| key.name.starts_with(keys::CLIENT_TLS.prefix)) {
             let Some(text) = property(key.property) else { continue };

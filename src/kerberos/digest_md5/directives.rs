@@ -15,14 +15,14 @@ use crate::limits::{DIGEST_DIRECTIVES, DIGEST_TOKEN};
 
 /// The reason why a token is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MalformedToken(pub &'static str);
+pub(crate) struct MalformedToken(pub &'static str);
 
 /// The directives of a token, in order. Names are converted to lower case.
-pub struct Directives(Vec<(String, Vec<u8>)>);
+pub(crate) struct Directives(Vec<(String, Vec<u8>)>);
 
 impl Directives {
     /// Parses a token.
-    pub fn parse(text: &[u8]) -> Result<Directives, MalformedToken> {
+    pub(crate) fn parse(text: &[u8]) -> Result<Directives, MalformedToken> {
         if text.len() > DIGEST_TOKEN {
             return Err(MalformedToken("the token is too long"));
         }
@@ -53,12 +53,12 @@ impl Directives {
     }
 
     /// Returns the values of all directives with this name.
-    pub fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         self.0.iter().filter(move |(n, _)| n == name).map(|(_, v)| v.as_slice())
     }
 
     /// Returns the value of an optional directive. Fails if the directive appears more than once.
-    pub fn optional(&self, name: &str) -> Result<Option<&[u8]>, MalformedToken> {
+    pub(crate) fn optional(&self, name: &str) -> Result<Option<&[u8]>, MalformedToken> {
         let mut values = self.all(name);
         let first = values.next();
         match values.next() {
@@ -68,7 +68,7 @@ impl Directives {
     }
 
     /// Returns the value of a directive that must appear exactly once.
-    pub fn required(&self, name: &str) -> Result<&[u8], MalformedToken> {
+    pub(crate) fn required(&self, name: &str) -> Result<&[u8], MalformedToken> {
         self.optional(name)?.ok_or(MalformedToken("a directive is missing"))
     }
 }
@@ -133,7 +133,7 @@ fn is_token(b: u8) -> bool {
 }
 
 /// Appends the directive `name="value"`, escaping quotes and backslashes in the value.
-pub fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
+pub(crate) fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     if !out.is_empty() {
         out.push(b',');
     }
@@ -149,7 +149,7 @@ pub fn quote(out: &mut Vec<u8>, name: &str, value: &[u8]) {
 }
 
 /// Appends the directive `name=value`. The value must not need quoting.
-pub fn plain(out: &mut Vec<u8>, name: &str, value: &str) {
+pub(crate) fn plain(out: &mut Vec<u8>, name: &str, value: &str) {
     if !out.is_empty() {
         out.push(b',');
     }

@@ -9,12 +9,12 @@ use zeroize::Zeroize;
 
 /// The error returned when OpenSSL does not provide MD5.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NoMd5;
+pub(crate) struct NoMd5;
 
 /// The hash `H(user:realm:password)`. It is all that a server needs to store. Within its realm it is
 /// equivalent to the password, so it is never printed and is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Ha1([u8; 16]);
+pub(crate) struct Ha1([u8; 16]);
 
 impl fmt::Debug for Ha1 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -31,7 +31,7 @@ impl Drop for Ha1 {
 impl Ha1 {
     /// Computes the hash for a user. Each part is encoded as ISO 8859-1 if possible, and as UTF-8 otherwise
     /// (section 2.1.2.1).
-    pub fn of(user: &str, realm: &str, password: &str) -> Result<Ha1, NoMd5> {
+    pub(crate) fn of(user: &str, realm: &str, password: &str) -> Result<Ha1, NoMd5> {
         let mut password = octets(password);
         let hash = md5(&[&octets(user), b":", &octets(realm), b":", &password]);
         password.zeroize();
@@ -46,7 +46,7 @@ fn octets(text: &str) -> Vec<u8> {
 }
 
 /// The values from the challenge and the response that are hashed together with the password.
-pub struct DigestInputs<'a> {
+pub(crate) struct DigestInputs<'a> {
     /// The server's nonce, as it appears in the challenge.
     pub nonce: &'a [u8],
     /// The client's nonce.
@@ -58,16 +58,16 @@ pub struct DigestInputs<'a> {
 }
 
 /// The nonce count. It is always 1, because a nonce is never reused.
-pub const NC: &str = "00000001";
+pub(crate) const NC: &str = "00000001";
 
 impl DigestInputs<'_> {
     /// Computes `response`, the client's proof that it knows the password.
-    pub fn response(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
+    pub(crate) fn response(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
         self.value(ha1, b"AUTHENTICATE:")
     }
 
     /// Computes `rspauth`, the server's proof that it knows the password.
-    pub fn rspauth(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
+    pub(crate) fn rspauth(&self, ha1: &Ha1) -> Result<[u8; 32], NoMd5> {
         self.value(ha1, b":")
     }
 
@@ -104,7 +104,7 @@ fn hex(bytes: [u8; 16]) -> [u8; 32] {
 }
 
 /// Compares two byte strings in a time that does not depend on where they differ.
-pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
+pub(crate) fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && openssl::memcmp::eq(a, b)
 }
 

@@ -17,7 +17,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 /// The rsasl property through which the server side obtains the configured users.
-pub struct DigestUsers;
+pub(crate) struct DigestUsers;
 
 impl SizedProperty<'_> for DigestUsers {
     type Value = Arc<DigestConfig>;
@@ -25,7 +25,7 @@ impl SizedProperty<'_> for DigestUsers {
 }
 
 /// The rsasl property through which the client side obtains its user name and password.
-pub struct DigestLogin;
+pub(crate) struct DigestLogin;
 
 impl SizedProperty<'_> for DigestLogin {
     type Value = DigestCredentials;
@@ -33,11 +33,11 @@ impl SizedProperty<'_> for DigestLogin {
 }
 
 /// The SASL name of the mechanism.
-pub const NAME: &Mechname = Mechname::const_new_unchecked(b"DIGEST-MD5");
+pub(crate) const NAME: &Mechname = Mechname::const_new_unchecked(b"DIGEST-MD5");
 
 /// The mechanism, for both clients and servers. The server sends the first challenge, and reports the
 /// authenticated user through rsasl's `AuthId` property.
-pub static DIGEST_MD5: Mechanism = Mechanism::build(
+pub(crate) static DIGEST_MD5: Mechanism = Mechanism::build(
     NAME,
     0,
     Some(start_client),

@@ -24,7 +24,7 @@
 mod client;
 mod directives;
 mod hash;
-pub mod mechanism;
+pub(crate) mod mechanism;
 mod server;
 mod users;
 
@@ -65,6 +65,6 @@ impl DigestNames {
 ///
 /// ZooKeeper's default for `fips-mode` is `true`. The default is ignored here, because enforcing it would
 /// break clusters that currently use DIGEST-MD5.
-pub const fn forbidden_by_fips(written: Option<bool>) -> bool {
+pub(crate) const fn forbidden_by_fips(written: Option<bool>) -> bool {
     cfg!(feature = "fips") || matches!(written, Some(true))
 }

@@ -69,17 +69,20 @@ impl DigestConfig {
     }
 
     /// Returns the number of users.
-    pub fn len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
         self.users.len()
     }
 
     /// Returns whether there are no users.
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.users.is_empty()
     }
 
     /// Returns whether the user `super` exists. That user has all permissions.
-    pub fn has_super(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn has_super(&self) -> bool {
         self.users.contains_key(SUPER)
     }
 

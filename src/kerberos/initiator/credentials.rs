@@ -9,7 +9,7 @@ use crate::kerberos::keytab_of;
 /// # Errors
 ///
 /// Fails if the module is unsupported or incomplete. The message says what to change.
-pub fn of_module(module: &LoginModule) -> Result<InitiatorCredentials, String> {
+pub(crate) fn of_module(module: &LoginModule) -> Result<InitiatorCredentials, String> {
     match module.kind() {
         LoginModuleKind::Digest => {
             let (user, password) =

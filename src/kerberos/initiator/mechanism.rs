@@ -34,11 +34,11 @@ use std::io::Write;
 use std::sync::Mutex;
 
 /// The rsasl property through which the mechanism obtains the client's credential and the server's name.
-pub struct GssLogin;
+pub(crate) struct GssLogin;
 
 /// The value of [`GssLogin`].
 #[derive(Clone, Debug)]
-pub struct GssapiParameters {
+pub(crate) struct GssapiParameters {
     /// The credential that holds the client's tickets.
     pub credential: Cred,
     pub service: TargetName,
@@ -48,7 +48,7 @@ pub struct GssapiParameters {
 
 /// The server's name, as it is passed to GSSAPI.
 #[derive(Clone, Debug)]
-pub enum TargetName {
+pub(crate) enum TargetName {
     /// A full Kerberos principal.
     Principal(String),
     /// A name of the form `service@host`. libkrb5 canonicalizes the host and determines the realm.
@@ -77,10 +77,10 @@ impl SizedProperty<'_> for GssLogin {
 }
 
 /// The SASL name of the mechanism.
-pub const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
+pub(crate) const NAME: &Mechname = Mechname::const_new_unchecked(b"GSSAPI");
 
 /// The client side of the mechanism. The client sends the first token.
-pub static GSSAPI_CLIENT: Mechanism = Mechanism::build(
+pub(crate) static GSSAPI_CLIENT: Mechanism = Mechanism::build(
     NAME,
     300,
     Some(start),

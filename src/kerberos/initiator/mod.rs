@@ -12,10 +12,10 @@
 //! * Only the mechanisms in `MECHANISMS` are used, never those in rsasl's global registry.
 
 mod credentials;
-pub mod mechanism;
+pub(crate) mod mechanism;
 mod service;
 
-pub use credentials::of_module;
+pub(crate) use credentials::of_module;
 pub use service::ServiceRule;
 
 use super::digest_md5::mechanism::{DIGEST_MD5, DigestLogin, NAME as DIGEST_NAME};
@@ -117,7 +117,7 @@ impl Initiator {
     /// # Errors
     ///
     /// The same as for [`Initiator::begin`].
-    pub fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, AuthRefusal> {
+    pub(crate) fn begin_for(&self, service: &ServiceRule, host: &str) -> Result<Conversation, AuthRefusal> {
         let mut conversation = self.start_conversation(service, host)?;
         conversation.offer = self.tickets.as_ref().map(Tickets::offer);
         Ok(conversation)

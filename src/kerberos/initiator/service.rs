@@ -50,7 +50,7 @@ impl ServiceRule {
     }
 
     /// Returns whether [`ServiceRule::name`] needs the canonical name of the host.
-    pub fn wants_canonical(&self) -> bool {
+    pub(crate) fn wants_canonical(&self) -> bool {
         self.principal.is_none() && self.canonicalize
     }
 
@@ -58,7 +58,12 @@ impl ServiceRule {
     ///
     /// `canonical` is the host's canonical name, if it was looked up. It is ignored in favor of `host` if it
     /// is just an IP address. `realm_of` maps a host to its realm.
-    pub fn name(&self, host: &str, canonical: Option<&str>, realm_of: impl Fn(&str) -> String) -> String {
+    pub(crate) fn name(
+        &self,
+        host: &str,
+        canonical: Option<&str>,
+        realm_of: impl Fn(&str) -> String,
+    ) -> String {
         let name = match &self.principal {
             Some(principal) => principal.clone(),
             None => {

@@ -17,7 +17,7 @@ use crate::limits::KDC_ANSWER_BYTES;
 
 /// The transport protocol used to reach a KDC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum KdcTransport {
+pub(crate) enum KdcTransport {
     /// Each message is preceded by its 4-byte length.
     Tcp,
     /// Each message is a single datagram.
@@ -35,7 +35,7 @@ impl fmt::Display for KdcTransport {
 
 /// The result of one request to a KDC.
 #[derive(Debug)]
-pub struct KdcProbeResult {
+pub(crate) struct KdcProbeResult {
     /// The KDC's response, or the reason why there is none.
     pub answer: Result<KdcResponse, String>,
     /// The time from the start of the request to the response or the failure.
@@ -47,7 +47,7 @@ pub struct KdcProbeResult {
 /// # Errors
 ///
 /// Fails if the lookup fails, times out or returns no address.
-pub fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAddr>, String> {
+pub(crate) fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAddr>, String> {
     let (sender, receiver) = mpsc::channel();
     let host = host.to_owned();
     // The system resolver has no timeout parameter, so run it on a thread that can be abandoned.
@@ -67,7 +67,12 @@ pub fn addresses(host: &str, port: u16, limit: Duration) -> Result<Vec<SocketAdd
 }
 
 /// Sends an encoded request to a KDC and waits for the response.
-pub fn ask(kdc: SocketAddr, transport: KdcTransport, message: &[u8], limit: Duration) -> KdcProbeResult {
+pub(crate) fn ask(
+    kdc: SocketAddr,
+    transport: KdcTransport,
+    message: &[u8],
+    limit: Duration,
+) -> KdcProbeResult {
     let begun = Instant::now();
     let bytes = match transport {
         KdcTransport::Tcp => tcp(kdc, message, limit),

@@ -15,8 +15,9 @@ mod ask;
 mod encode;
 mod reply;
 
-pub use ask::{KdcProbeResult, KdcTransport, addresses, ask};
-pub use reply::{AsReply, KdcError, KdcResponse, TicketTimes, read};
+pub(crate) use ask::{KdcProbeResult, KdcTransport, addresses, ask};
+pub(crate) use reply::{AsReply, KdcError, TicketTimes};
+pub use reply::{KdcResponse, read};
 
 use super::ffi::{self, KeyUsage};
 use super::keytab::KeytabEntry;
@@ -37,11 +38,11 @@ const RENEWABLE: u32 = 0x0080_0000;
 const TICKET_LIFETIME_S: i64 = 600;
 
 /// The AES encryption types, newest first. They are requested unless krb5.conf lists others.
-pub const AES: [i32; 4] = [20, 19, 18, 17];
+pub(crate) const AES: [i32; 4] = [20, 19, 18, 17];
 
 /// The parameters of an AS-REQ.
 #[derive(Clone, Debug)]
-pub struct AsRequest<'a> {
+pub(crate) struct AsRequest<'a> {
     /// The client principal, without the realm.
     pub client: &'a str,
     /// The service principal, without the realm.
@@ -58,7 +59,7 @@ pub struct AsRequest<'a> {
 
 impl AsRequest<'_> {
     /// Encodes the request. `now` is in seconds since the Unix epoch.
-    pub fn encode(&self, now: i64) -> Vec<u8> {
+    pub(crate) fn encode(&self, now: i64) -> Vec<u8> {
         let mut padata = Vec::new();
         if let Some((entry, kdc_time)) = self.preauth
             && let Some(value) = encrypted_timestamp(entry, kdc_time)
@@ -108,7 +109,7 @@ fn encrypted_timestamp(entry: &KeytabEntry, kdc_time: i64) -> Option<Vec<u8>> {
 }
 
 /// Describes a KDC error code (RFC 4120, section 7.5.9) for an operator.
-pub fn error_text(code: i64) -> &'static str {
+pub(crate) fn error_text(code: i64) -> &'static str {
     match code {
         6 => "client not found in the Kerberos database",
         7 => "service not found in the Kerberos database",

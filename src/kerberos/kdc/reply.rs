@@ -64,7 +64,7 @@ impl fmt::Debug for AsReply {
 
 /// The times in the encrypted part of an AS-REP, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TicketTimes {
+pub(crate) struct TicketTimes {
     /// When the client's key or password expires, or `None` if the KDC reports no expiry.
     pub key_ends: Option<i64>,
     /// When the ticket was issued, according to the KDC's clock.
@@ -77,7 +77,7 @@ pub struct TicketTimes {
 
 impl AsReply {
     /// Decrypts the client's part of the reply. Returns `None` if `key` is not the key that the KDC used.
-    pub fn decrypt(&self, key: &KeytabEntry) -> Option<TicketTimes> {
+    pub(crate) fn decrypt(&self, key: &KeytabEntry) -> Option<TicketTimes> {
         let data = Encrypted { enctype: self.client_enctype, kvno: self.client_kvno, cipher: &self.cipher };
         if key.enctype != self.client_enctype {
             return None;

@@ -30,7 +30,7 @@ use super::ffi::{CredentialUsage, acquire_credential};
 
 /// An error from libkrb5.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct KrbError {
+pub(crate) struct KrbError {
     /// The error code: a `KRB5_*` constant from `krb5.h`, or an `errno` value.
     pub code: i32,
     pub text: String,
@@ -44,7 +44,7 @@ impl fmt::Display for KrbError {
 
 /// The owner and validity of a ticket-granting ticket (TGT). Times are in seconds since the Unix epoch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Tgt {
+pub(crate) struct Tgt {
     /// The client principal.
     pub principal: String,
     /// When the ticket becomes valid.
@@ -321,7 +321,7 @@ fn c_text(text: &str) -> Result<CString, KrbError> {
 /// An in-memory ticket cache (type `MEMORY`) that belongs to this process. Dropping it erases and frees the
 /// tickets, so keep it alive for as long as its name is in use.
 #[derive(Debug)]
-pub struct MemoryCache(String);
+pub(crate) struct MemoryCache(String);
 
 impl MemoryCache {
     /// Returns a cache that holds no tickets.
@@ -331,7 +331,7 @@ impl MemoryCache {
     }
 
     /// Returns the name of the cache, which can be passed to [`initiator`], [`renew`] or `read_tgt`.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.0
     }
 }
@@ -358,7 +358,7 @@ unsafe fn no_free(_: *mut c_void, _: *mut c_void) {}
 /// # Errors
 ///
 /// Fails if no default realm is set or krb5.conf cannot be read.
-pub fn default_realm() -> Result<String, KrbError> {
+pub(crate) fn default_realm() -> Result<String, KrbError> {
     let context = Krb5Context::new()?;
     let mut raw = null_mut();
     // SAFETY: `context` is valid until the end of this function, and `raw` is a writable local.
@@ -373,7 +373,7 @@ pub fn default_realm() -> Result<String, KrbError> {
 /// # Errors
 ///
 /// Fails if `host` is not a valid name or krb5.conf cannot be read.
-pub fn canonical_host(host: &str) -> Result<String, KrbError> {
+pub(crate) fn canonical_host(host: &str) -> Result<String, KrbError> {
     let context = Krb5Context::new()?;
     let host = c_text(host)?;
     let mut raw = null_mut();
@@ -397,7 +397,7 @@ pub fn canonical_host(host: &str) -> Result<String, KrbError> {
 /// # Errors
 ///
 /// Fails if the cache does not exist or has no ticket-granting ticket.
-pub fn read_tgt(cache: Option<&str>) -> Result<Tgt, KrbError> {
+pub(crate) fn read_tgt(cache: Option<&str>) -> Result<Tgt, KrbError> {
     let context = Krb5Context::new()?;
     let cache = context.open_cache(cache)?;
     let owner = context.cache_principal(&cache)?;
@@ -424,7 +424,7 @@ pub fn read_tgt(cache: Option<&str>) -> Result<Tgt, KrbError> {
 /// # Errors
 ///
 /// Fails if the keytab cannot be read, or if the KDC is unreachable or rejects the key.
-pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
+pub(crate) fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbError> {
     let context = Krb5Context::new()?;
     let client = context.parse_principal(principal)?;
     let name = keytab.to_str().ok_or_else(|| KrbError {
@@ -456,7 +456,7 @@ pub fn login(principal: &str, keytab: &Path) -> Result<(MemoryCache, Tgt), KrbEr
 /// # Errors
 ///
 /// Fails if the ticket cannot be renewed or the KDC is unreachable.
-pub fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
+pub(crate) fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
     let context = Krb5Context::new()?;
     let cache = context.open_cache(cache)?;
     let owner = context.cache_principal(&cache)?;
@@ -475,7 +475,7 @@ pub fn renew(cache: Option<&str>) -> Result<(MemoryCache, Tgt), KrbError> {
 /// # Errors
 ///
 /// Returns the library's error if the cache cannot be used.
-pub fn initiator(cache: Option<&str>) -> Result<Cred, GssError> {
+pub(crate) fn initiator(cache: Option<&str>) -> Result<Cred, GssError> {
     let store: Vec<_> = cache.iter().map(|name| (c"ccache", (*name).to_owned())).collect();
     acquire_credential(CredentialUsage::Initiate, &store)
 }

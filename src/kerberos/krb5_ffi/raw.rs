@@ -11,7 +11,7 @@ use std::ffi::{c_char, c_uint, c_void};
 
 /// `krb5_data`.
 #[repr(C)]
-pub struct Krb5Data {
+pub(crate) struct Krb5Data {
     pub magic: i32,
     pub length: c_uint,
     pub data: *mut c_char,
@@ -19,7 +19,7 @@ pub struct Krb5Data {
 
 /// `krb5_keyblock`.
 #[repr(C)]
-pub struct Keyblock {
+pub(crate) struct Keyblock {
     pub magic: i32,
     pub enctype: i32,
     pub length: c_uint,
@@ -28,7 +28,7 @@ pub struct Keyblock {
 
 /// `krb5_enc_data`.
 #[repr(C)]
-pub struct EncData {
+pub(crate) struct EncData {
     pub magic: i32,
     pub enctype: i32,
     pub kvno: c_uint,
@@ -37,7 +37,7 @@ pub struct EncData {
 
 /// `krb5_ticket_times`.
 #[repr(C)]
-pub struct Krb5TicketTimes {
+pub(crate) struct Krb5TicketTimes {
     pub auth: i32,
     pub start: i32,
     pub end: i32,
@@ -46,7 +46,7 @@ pub struct Krb5TicketTimes {
 
 /// `krb5_creds`. Its layout has not changed since MIT Kerberos 1.0.
 #[repr(C)]
-pub struct RawCreds {
+pub(crate) struct RawCreds {
     pub magic: i32,
     pub client: *mut c_void,
     pub server: *mut c_void,
@@ -61,57 +61,70 @@ pub struct RawCreds {
 }
 
 /// `TKT_FLG_RENEWABLE`.
-pub const RENEWABLE: i32 = 0x0080_0000;
+pub(crate) const RENEWABLE: i32 = 0x0080_0000;
 
 /// `KRB5_NT_SRV_HST`.
-pub const HOST_BASED_SERVICE: i32 = 3;
+pub(crate) const HOST_BASED_SERVICE: i32 = 3;
 
 // Contexts, principals, caches and keytabs are only ever passed back to the library, so they are all declared
 // as `void` pointers.
 #[link(name = "krb5")]
 unsafe extern "C" {
-    pub fn krb5_init_context(context: *mut *mut c_void) -> i32;
-    pub fn krb5_free_context(context: *mut c_void);
-    pub fn krb5_get_error_message(context: *mut c_void, code: i32) -> *const c_char;
-    pub fn krb5_free_error_message(context: *mut c_void, text: *const c_char);
-    pub fn krb5_parse_name(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
-    pub fn krb5_unparse_name(context: *mut c_void, principal: *const c_void, out: *mut *mut c_char) -> i32;
-    pub fn krb5_free_unparsed_name(context: *mut c_void, name: *mut c_char);
-    pub fn krb5_free_principal(context: *mut c_void, principal: *mut c_void);
-    pub fn krb5_get_default_realm(context: *mut c_void, out: *mut *mut c_char) -> i32;
-    pub fn krb5_free_default_realm(context: *mut c_void, realm: *mut c_char);
-    pub fn krb5_sname_to_principal(
+    pub(crate) fn krb5_init_context(context: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_free_context(context: *mut c_void);
+    pub(crate) fn krb5_get_error_message(context: *mut c_void, code: i32) -> *const c_char;
+    pub(crate) fn krb5_free_error_message(context: *mut c_void, text: *const c_char);
+    pub(crate) fn krb5_parse_name(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_unparse_name(
+        context: *mut c_void,
+        principal: *const c_void,
+        out: *mut *mut c_char,
+    ) -> i32;
+    pub(crate) fn krb5_free_unparsed_name(context: *mut c_void, name: *mut c_char);
+    pub(crate) fn krb5_free_principal(context: *mut c_void, principal: *mut c_void);
+    pub(crate) fn krb5_get_default_realm(context: *mut c_void, out: *mut *mut c_char) -> i32;
+    pub(crate) fn krb5_free_default_realm(context: *mut c_void, realm: *mut c_char);
+    pub(crate) fn krb5_sname_to_principal(
         context: *mut c_void,
         host: *const c_char,
         service: *const c_char,
         name_type: i32,
         out: *mut *mut c_void,
     ) -> i32;
-    pub fn krb5_free_string(context: *mut c_void, text: *mut c_char);
-    pub fn krb5_kt_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
-    pub fn krb5_kt_close(context: *mut c_void, keytab: *mut c_void) -> i32;
-    pub fn krb5_cc_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
-    pub fn krb5_cc_default(context: *mut c_void, out: *mut *mut c_void) -> i32;
-    pub fn krb5_cc_new_unique(
+    pub(crate) fn krb5_free_string(context: *mut c_void, text: *mut c_char);
+    pub(crate) fn krb5_kt_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_kt_close(context: *mut c_void, keytab: *mut c_void) -> i32;
+    pub(crate) fn krb5_cc_resolve(context: *mut c_void, name: *const c_char, out: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_cc_default(context: *mut c_void, out: *mut *mut c_void) -> i32;
+    pub(crate) fn krb5_cc_new_unique(
         context: *mut c_void,
         kind: *const c_char,
         hint: *const c_char,
         out: *mut *mut c_void,
     ) -> i32;
-    pub fn krb5_cc_get_full_name(context: *mut c_void, cache: *mut c_void, out: *mut *mut c_char) -> i32;
-    pub fn krb5_cc_get_principal(context: *mut c_void, cache: *mut c_void, out: *mut *mut c_void) -> i32;
-    pub fn krb5_cc_initialize(context: *mut c_void, cache: *mut c_void, principal: *mut c_void) -> i32;
-    pub fn krb5_cc_store_cred(context: *mut c_void, cache: *mut c_void, creds: *mut RawCreds) -> i32;
-    pub fn krb5_cc_retrieve_cred(
+    pub(crate) fn krb5_cc_get_full_name(
+        context: *mut c_void,
+        cache: *mut c_void,
+        out: *mut *mut c_char,
+    ) -> i32;
+    pub(crate) fn krb5_cc_get_principal(
+        context: *mut c_void,
+        cache: *mut c_void,
+        out: *mut *mut c_void,
+    ) -> i32;
+    pub(crate) fn krb5_cc_initialize(context: *mut c_void, cache: *mut c_void, principal: *mut c_void)
+    -> i32;
+    pub(crate) fn krb5_cc_store_cred(context: *mut c_void, cache: *mut c_void, creds: *mut RawCreds) -> i32;
+    pub(crate) fn krb5_cc_retrieve_cred(
         context: *mut c_void,
         cache: *mut c_void,
         flags: i32,
         wanted: *mut RawCreds,
         out: *mut RawCreds,
     ) -> i32;
-    pub fn krb5_cc_close(context: *mut c_void, cache: *mut c_void) -> i32;
-    pub fn krb5_cc_destroy(context: *mut c_void, cache: *mut c_void) -> i32;
-    pub fn krb5_get_init_creds_keytab(
+    pub(crate) fn krb5_cc_close(context: *mut c_void, cache: *mut c_void) -> i32;
+    pub(crate) fn krb5_cc_destroy(context: *mut c_void, cache: *mut c_void) -> i32;
+    pub(crate) fn krb5_get_init_creds_keytab(
         context: *mut c_void,
         out: *mut RawCreds,
         client: *mut c_void,
@@ -120,19 +133,19 @@ unsafe extern "C" {
         service: *const c_char,
         options: *mut c_void,
     ) -> i32;
-    pub fn krb5_get_renewed_creds(
+    pub(crate) fn krb5_get_renewed_creds(
         context: *mut c_void,
         out: *mut RawCreds,
         client: *mut c_void,
         cache: *mut c_void,
         service: *const c_char,
     ) -> i32;
-    pub fn krb5_free_cred_contents(context: *mut c_void, creds: *mut RawCreds);
+    pub(crate) fn krb5_free_cred_contents(context: *mut c_void, creds: *mut RawCreds);
 }
 
 #[link(name = "k5crypto")]
 unsafe extern "C" {
-    pub fn krb5_c_decrypt(
+    pub(crate) fn krb5_c_decrypt(
         context: *mut c_void,
         key: *const Keyblock,
         usage: i32,
@@ -140,9 +153,13 @@ unsafe extern "C" {
         input: *const EncData,
         output: *mut Krb5Data,
     ) -> i32;
-    pub fn krb5_c_encrypt_length(context: *mut c_void, enctype: i32, input: usize, length: *mut usize)
-    -> i32;
-    pub fn krb5_c_encrypt(
+    pub(crate) fn krb5_c_encrypt_length(
+        context: *mut c_void,
+        enctype: i32,
+        input: usize,
+        length: *mut usize,
+    ) -> i32;
+    pub(crate) fn krb5_c_encrypt(
         context: *mut c_void,
         key: *const Keyblock,
         usage: i32,

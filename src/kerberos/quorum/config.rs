@@ -35,7 +35,7 @@ use crate::kerberos::{default_realm, keytab_of};
 const REPLAY_CACHE: &str = "krb5-quorum.rcache2";
 
 /// The principals that may currently join. The value is replaced when the ensemble is reconfigured.
-pub type SharedAllowedPrincipals = Arc<ArcSwap<AllowedPrincipals>>;
+pub(crate) type SharedAllowedPrincipals = Arc<ArcSwap<AllowedPrincipals>>;
 
 /// Returns the hosts of all members.
 fn hosts(ensemble: &Ensemble) -> impl Iterator<Item = &str> {
@@ -69,7 +69,7 @@ pub(super) fn section<'a>(
 /// # Errors
 ///
 /// Fails if the JAAS section, its principal or its keytab is missing or unusable.
-pub fn server_logins(
+pub(crate) fn server_logins(
     settings: &Settings,
 ) -> Result<Option<(SaslServer, SharedAllowedPrincipals)>, KerberosError> {
     let sasl = &settings.quorum.sasl;
@@ -230,7 +230,7 @@ pub(super) mod tests {
     use crate::config::jaas::parse_jaas;
     use crate::config::quorum::parse_member;
 
-    pub fn settings(jaas: &str) -> Settings {
+    pub(crate) fn settings(jaas: &str) -> Settings {
         let mut settings = Settings::default();
         settings.quorum.sasl.enable = true;
         settings.quorum.sasl.learner_require = true;

@@ -25,7 +25,7 @@ use crate::limits::QUORUM_AUTH_ROUNDS;
 /// # Errors
 ///
 /// Fails if a JAAS section, principal or keytab is missing or unusable.
-pub fn config_warning(settings: &Settings) -> Result<Option<String>, KerberosError> {
+pub(crate) fn config_warning(settings: &Settings) -> Result<Option<String>, KerberosError> {
     let sasl = &settings.quorum.sasl;
     if !sasl.enable || !sasl.learner_require {
         return Ok(None);

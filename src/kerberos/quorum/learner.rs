@@ -62,7 +62,7 @@ impl<S: SaslInitiator> AuthLearner<S> {
     /// # Errors
     ///
     /// Fails if the server rejects this member, fails to authenticate itself, or violates the protocol.
-    pub fn packet(&mut self, packet: &AuthPacket) -> Result<LearnerStep, AuthRefusal> {
+    pub(crate) fn packet(&mut self, packet: &AuthPacket) -> Result<LearnerStep, AuthRefusal> {
         let success = match packet.status {
             AuthStatus::Error => {
                 let text = "the other server rejected the authentication; see its log for the reason";

@@ -43,7 +43,7 @@ impl AllowedPrincipals {
 
     /// Returns the host component of a principal, if principals are authorized by their host. Returns `None`
     /// if they are listed explicitly.
-    pub fn host_of<'a>(&self, principal: &'a str) -> Option<&'a str> {
+    pub(crate) fn host_of<'a>(&self, principal: &'a str) -> Option<&'a str> {
         match self {
             AllowedPrincipals::Listed(_) => None,
             AllowedPrincipals::EnsembleHosts { realm, .. } => split(principal, realm).map(|(_, host)| host),
@@ -53,7 +53,7 @@ impl AllowedPrincipals {
     /// Returns a copy with the hosts replaced, for use after a reconfiguration. An explicit list is
     /// unchanged.
     #[must_use]
-    pub fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> AllowedPrincipals {
+    pub(crate) fn with_hosts<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> AllowedPrincipals {
         match self {
             AllowedPrincipals::Listed(list) => AllowedPrincipals::Listed(list.clone()),
             AllowedPrincipals::EnsembleHosts { name, realm, .. } => AllowedPrincipals::EnsembleHosts {
@@ -65,7 +65,7 @@ impl AllowedPrincipals {
     }
 
     /// Returns whether this full principal may join.
-    pub fn allows(&self, principal: &str) -> bool {
+    pub(crate) fn allows(&self, principal: &str) -> bool {
         match self {
             AllowedPrincipals::Listed(list) => list.contains(principal),
             AllowedPrincipals::EnsembleHosts { name, realm, hosts } => {

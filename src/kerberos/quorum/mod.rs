@@ -26,10 +26,12 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use config::{LearnerLogin, SharedAllowedPrincipals, learner_login, server_logins};
-pub use doubts::config_warning;
+pub use config::learner_login;
+pub(crate) use config::{LearnerLogin, SharedAllowedPrincipals, server_logins};
+pub(crate) use doubts::config_warning;
 pub use drive::{DriveError, drive_learner, drive_server};
 pub use judge::{member_name_mapper, token_verifier};
-pub use learner::{AuthLearner, LearnerStep, SaslInitiator};
+pub use learner::{AuthLearner, LearnerStep};
 pub use members::AllowedPrincipals;
-pub use server::{AuthServer, LearnerAdmission, ServerStep, TokenVerdict, TokenVerifier};
+pub use server::LearnerAdmission;
+pub(crate) use server::{AuthServer, ServerStep, TokenVerdict, TokenVerifier};

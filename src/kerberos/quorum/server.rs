@@ -51,7 +51,7 @@ pub enum LearnerAdmission {
 
 /// What the caller must do next on the connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ServerStep {
+pub(crate) enum ServerStep {
     /// Send the packet and read the next one.
     Reply(AuthPacket),
     /// Send the packet, if there is one, and admit the learner.
@@ -61,7 +61,7 @@ pub enum ServerStep {
 }
 
 /// The server's state for one connection.
-pub struct AuthServer<J> {
+pub(crate) struct AuthServer<J> {
     verifier: J,
     required: bool,
     rounds: usize,
@@ -70,12 +70,12 @@ pub struct AuthServer<J> {
 
 impl<J: TokenVerifier> AuthServer<J> {
     /// Creates the state for a new connection. `required` is the value of `quorum.auth.serverRequireSasl`.
-    pub fn new(judge: J, required: bool) -> AuthServer<J> {
+    pub(crate) fn new(judge: J, required: bool) -> AuthServer<J> {
         AuthServer { verifier: judge, required, rounds: 0, finished: false }
     }
 
     /// Handles a learner that sent something other than an [`AuthPacket`].
-    pub fn no_attempt(&mut self) -> ServerStep {
+    pub(crate) fn no_attempt(&mut self) -> ServerStep {
         // Authentication can only be skipped entirely. A learner that has started an exchange must complete
         // it.
         if std::mem::replace(&mut self.finished, true) || self.rounds > 0 || self.required {
@@ -87,7 +87,7 @@ impl<J: TokenVerifier> AuthServer<J> {
     }
 
     /// Processes the learner's next packet.
-    pub fn packet(&mut self, packet: &AuthPacket) -> ServerStep {
+    pub(crate) fn packet(&mut self, packet: &AuthPacket) -> ServerStep {
         if self.finished {
             return self.refuse(AuthRefusal::new(
                 Reason::SaslSequence,

@@ -49,7 +49,7 @@ const KNOWN: &[(i32, Reason, &str)] = &[
 ];
 
 /// Builds the refusal for a libkrb5 error. `what` describes the operation that failed.
-pub fn failure(error: &KrbError, what: &str) -> AuthRefusal {
+pub(crate) fn failure(error: &KrbError, what: &str) -> AuthRefusal {
     let offset = error.code.checked_sub(BASE);
     let known = KNOWN.iter().find(|(code, ..)| Some(*code) == offset);
     let (reason, cure) = match known {

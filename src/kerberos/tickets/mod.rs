@@ -15,8 +15,8 @@
 mod failure;
 mod plan;
 
-pub use failure::failure;
-pub use plan::{TicketAction, TicketLifetime};
+pub(crate) use failure::failure;
+pub(crate) use plan::{TicketAction, TicketLifetime};
 
 use super::keytab;
 use super::krb5_ffi::{self, MemoryCache, Tgt};
@@ -120,7 +120,7 @@ impl Tickets {
     }
 
     /// Returns a guard that tracks whether a server accepts one of these tickets.
-    pub fn offer(&self) -> TicketOffer {
+    pub(crate) fn offer(&self) -> TicketOffer {
         TicketOffer { refusals: Arc::downgrade(&self.refusals) }
     }
 }
@@ -132,13 +132,13 @@ impl Tickets {
 /// keytab. The server does not report that cause: it sends a generic error or closes the connection. Any
 /// ticket that is not accepted is therefore assumed to be outdated.
 #[derive(Debug)]
-pub struct TicketOffer {
+pub(crate) struct TicketOffer {
     refusals: Weak<SyncSender<()>>,
 }
 
 impl TicketOffer {
     /// Records that the server could decrypt the ticket, so no replacement is needed.
-    pub fn accepted(mut self) {
+    pub(crate) fn accepted(mut self) {
         self.refusals = Weak::new();
     }
 }

@@ -5,7 +5,7 @@ use crate::limits::{TICKET_CHECK_MAX_S, TICKET_CHECK_MIN_S};
 
 /// The validity of a ticket. Times are in seconds since the Unix epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TicketLifetime {
+pub(crate) struct TicketLifetime {
     /// When the ticket becomes valid.
     pub start: i64,
     /// When the ticket expires.
@@ -16,7 +16,7 @@ pub struct TicketLifetime {
 
 /// What to do with a ticket.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TicketAction {
+pub(crate) enum TicketAction {
     /// Keep using the ticket.
     Keep,
     Renew,
@@ -28,13 +28,13 @@ pub enum TicketAction {
 
 impl TicketLifetime {
     /// Returns the time at which 80% of the lifetime has passed. The Java client renews at the same point.
-    pub fn due(self) -> i64 {
+    pub(crate) fn due(self) -> i64 {
         let length = self.end.saturating_sub(self.start).max(0);
         self.start.saturating_add(length / 5 * 4)
     }
 
     /// Decides what to do at `now`. `keytab` is true if a keytab is available to obtain a new ticket.
-    pub fn plan(self, now: i64, keytab: bool) -> TicketAction {
+    pub(crate) fn plan(self, now: i64, keytab: bool) -> TicketAction {
         let alive = now < self.end;
         if alive && now < self.due() {
             return TicketAction::Keep;
@@ -49,7 +49,7 @@ impl TicketLifetime {
     }
 
     /// Returns the number of seconds until the ticket should be checked again.
-    pub fn next_check_in(self, now: i64) -> u64 {
+    pub(crate) fn next_check_in(self, now: i64) -> u64 {
         let due = if now < self.due() { self.due() } else { self.end };
         let wait = u64::try_from(due.saturating_sub(now)).unwrap_or(0);
         wait.clamp(TICKET_CHECK_MIN_S, TICKET_CHECK_MAX_S)

@@ -38,7 +38,7 @@ const WILDCARD_OBSERVER_ID: ServerId = ServerId(i64::MAX);
 /// them.
 ///
 /// After the last attempt, it is enough that one address is bound. The others are logged.
-pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, PortError> {
+pub(crate) fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, PortError> {
     if listen.is_empty() {
         return Err(PortError::NoServerLine);
     }
@@ -60,7 +60,7 @@ pub fn bind(listen: &[PeerAddress], most: Option<u32>) -> Result<Vec<Reserved>, 
 }
 
 /// Starts accepting connections on a bound socket.
-pub fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), PortError> {
+pub(crate) fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), PortError> {
     let at = socket.at().clone();
     let me = Arc::clone(shared);
     let greet = move |stream, from| {
@@ -77,7 +77,7 @@ pub fn open(shared: &Arc<ElectionContext>, socket: Reserved) -> Result<(), PortE
 
 /// Changes the set of listening addresses to `listen`. New addresses are bound before old ones are closed, so
 /// that a failure leaves the port reachable.
-pub async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddress>) {
+pub(crate) async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddress>) {
     let _in_turn = shared.rebind_lock.lock().await;
     let new: Vec<PeerAddress> = {
         let open = shared.accept_tasks.lock();

@@ -18,45 +18,45 @@ use crate::types::ServerId;
 
 /// This member's own election addresses, and the configurations in which those of the others are looked up.
 #[derive(Debug)]
-pub struct AddressBook {
+pub(crate) struct AddressBook {
     own: RwLock<Vec<ElectionAddress>>,
     ensembles: RwLock<Vec<Arc<Ensemble>>>,
 }
 
 impl AddressBook {
     /// Creates an address book that knows only this member's own addresses.
-    pub fn new(own: Vec<ElectionAddress>) -> AddressBook {
+    pub(crate) fn new(own: Vec<ElectionAddress>) -> AddressBook {
         AddressBook { own: RwLock::new(own), ensembles: RwLock::default() }
     }
 
     /// Replaces this member's own addresses.
-    pub fn set_own(&self, own: Vec<ElectionAddress>) {
+    pub(crate) fn set_own(&self, own: Vec<ElectionAddress>) {
         *self.own.write() = own;
     }
 
     /// Sets the active configuration and, during a reconfiguration, the proposed one.
-    pub fn set(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
+    pub(crate) fn set(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
         *self.ensembles.write() = std::iter::once(active).chain(next).cloned().collect();
     }
 
     /// Returns the known configurations, the active one first.
-    pub fn ensembles(&self) -> Vec<Arc<Ensemble>> {
+    pub(crate) fn ensembles(&self) -> Vec<Arc<Ensemble>> {
         self.ensembles.read().clone()
     }
 
     /// Returns this member's own election addresses.
-    pub fn own(&self) -> Vec<ElectionAddress> {
+    pub(crate) fn own(&self) -> Vec<ElectionAddress> {
         self.own.read().clone()
     }
 
     /// Returns whether `server` appears in any known configuration.
-    pub fn knows(&self, server: ServerId) -> bool {
+    pub(crate) fn knows(&self, server: ServerId) -> bool {
         !self.configured(server).is_empty()
     }
 
     /// Returns the configured election addresses of `server` without duplicates, those of the active
     /// configuration first.
-    pub fn configured(&self, server: ServerId) -> Vec<ElectionAddress> {
+    pub(crate) fn configured(&self, server: ServerId) -> Vec<ElectionAddress> {
         let Ok(id) = u64::try_from(server.0) else { return Vec::new() };
         let mut seen = BTreeSet::new();
         let ensembles = self.ensembles.read();
@@ -71,7 +71,7 @@ impl AddressBook {
 
 /// Returns those of a peer's announced addresses that resolve to `from`, the IP address that it connected
 /// from. Host names are resolved on a blocking thread.
-pub async fn verified_addresses(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
+pub(crate) async fn verified_addresses(said: Vec<ElectionAddress>, from: IpAddr) -> Vec<ElectionAddress> {
     let from = from.to_canonical();
     let mut kept = Vec::new();
     for address in said {

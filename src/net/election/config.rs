@@ -44,7 +44,7 @@ pub struct ElectionConfig {
 }
 
 /// Returns the election addresses in a member's server line.
-pub fn election_addresses(own: &ConfiguredMember) -> Vec<ElectionAddress> {
+pub(crate) fn election_addresses(own: &ConfiguredMember) -> Vec<ElectionAddress> {
     own.addresses.iter().map(|a| ElectionAddress { host: a.host.clone(), port: a.election_port }).collect()
 }
 

@@ -21,7 +21,7 @@ use crate::types::text::escape;
 use crate::zab::dialling::DialStep;
 
 /// Starts a task that dials a member, if the member's channel needs a connection and no such task is running.
-pub fn begin_if_needed(shared: &Arc<ElectionContext>, to: ServerId) {
+pub(crate) fn begin_if_needed(shared: &Arc<ElectionContext>, to: ServerId) {
     if shared.peers.claim_dialling(to) {
         shared.acceptor.spawn(run(Arc::clone(shared), to));
     }

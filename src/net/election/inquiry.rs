@@ -48,7 +48,7 @@ const INQUIRY_TIMEOUT: Duration = Duration::from_millis(INQUIRY_MS);
 
 /// The security properties of the connection on which an inquiry arrived.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Protection {
+pub(crate) struct Protection {
     pub is_encrypted: bool,
     /// The caller has presented a certificate that the port accepts.
     pub has_certificate: bool,
@@ -58,11 +58,11 @@ pub struct Protection {
 }
 
 /// Computes the answer to a question. It may block. `None` closes the connection without an answer.
-pub type Responder = dyn Fn(&[u8], Protection) -> Option<Vec<u8>> + Send + Sync;
+pub(crate) type Responder = dyn Fn(&[u8], Protection) -> Option<Vec<u8>> + Send + Sync;
 
 /// The reason why an inquiry failed.
 #[derive(Debug, thiserror::Error)]
-pub enum InquiryError {
+pub(crate) enum InquiryError {
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
     #[error("the member does not support console inquiries")]
@@ -85,7 +85,7 @@ pub enum InquiryError {
 ///
 /// It is created before the election port is opened. Its identity and its responder are set later during
 /// startup.
-pub struct Inquiries {
+pub(crate) struct Inquiries {
     identity: OnceLock<(ServerId, Arc<PeerAuth>)>,
     responder: OnceLock<(Handle, Arc<Responder>)>,
     /// Limits the number of answers that are computed concurrently.
@@ -105,7 +105,7 @@ impl Default for Inquiries {
 impl Inquiries {
     /// Sets the function that answers questions. It will run on the blocking threads of the current tokio
     /// runtime.
-    pub fn answer_with(&self, responder: Arc<Responder>) {
+    pub(crate) fn answer_with(&self, responder: Arc<Responder>) {
         self.responder.get_or_init(|| (Handle::current(), responder));
     }
 
@@ -119,7 +119,11 @@ impl Inquiries {
     ///
     /// Fails if the member cannot be reached, refuses the inquiry, or does not answer completely within
     /// [`INQUIRY_MS`] milliseconds.
-    pub async fn ask(&self, member: &ConfiguredMember, question: &[u8]) -> Result<Vec<u8>, InquiryError> {
+    pub(crate) async fn ask(
+        &self,
+        member: &ConfiguredMember,
+        question: &[u8],
+    ) -> Result<Vec<u8>, InquiryError> {
         let (me, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
         let exchange = async {
             let dialled =

@@ -22,7 +22,7 @@
 
 mod accept;
 mod address_book;
-pub mod config;
+pub(crate) mod config;
 mod dial;
 mod inquiry;
 mod notifications;
@@ -49,7 +49,7 @@ use crate::types::ServerId;
 use address_book::AddressBook;
 pub use config::ElectionConfig;
 use config::election_addresses;
-pub use inquiry::{Inquiries, InquiryError, Protection};
+pub(crate) use inquiry::{Inquiries, InquiryError, Protection};
 use peers::PeerTable;
 
 /// An event that the election network reports to the member.
@@ -70,7 +70,7 @@ pub enum ElectionEvent {
 }
 
 /// The callback that receives [`ElectionEvent`]s. It runs on the election network's threads.
-pub type ElectionEvents = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
+pub(crate) type ElectionEvents = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
 
 /// The state shared by all tasks of the election network.
 struct ElectionContext {
@@ -134,7 +134,7 @@ impl ElectionNetwork {
     }
 
     /// Enables this member to send and answer console inquiries.
-    pub fn enable_inquiries(&self, inquiries: &Arc<Inquiries>) {
+    pub(crate) fn enable_inquiries(&self, inquiries: &Arc<Inquiries>) {
         inquiries.identify_as(self.shared.config.me, &self.shared.auth);
         self.shared.inquiries.get_or_init(|| Arc::clone(inquiries));
     }
@@ -149,7 +149,7 @@ impl ElectionNetwork {
     ///
     /// This returns immediately and does the work in the background. If the new addresses cannot be bound, an
     /// error is logged and the old ones stay in use.
-    pub fn move_to(&self, own: &ConfiguredMember) {
+    pub(crate) fn move_to(&self, own: &ConfiguredMember) {
         self.shared.book.set_own(election_addresses(own));
         let config = &self.shared.config;
         let listen = PeerAddress::of(own, config.listen_on_all_ips, config.stack, |a| a.election_port);
@@ -166,15 +166,10 @@ impl ElectionNetwork {
 
     /// Queues a heartbeat for a member, without replacing a queued notification. If there is no connection,
     /// one is opened only if this member has the larger id.
-    pub fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
+    pub(crate) fn send_heartbeat(&self, to: ServerId, heartbeat: &Heartbeat) {
         let frame = framed(|body| heartbeat.encode(body));
         self.shared.peers.post(to, |channel| channel.post_heartbeat(frame));
         dial::begin_if_needed(&self.shared, to);
-    }
-
-    /// Returns the members to which there is currently a connection.
-    pub fn connected(&self) -> Vec<ServerId> {
-        self.shared.peers.connected()
     }
 }
 

@@ -46,7 +46,7 @@ impl From<io::Error> for ElectionDisconnect {
 ///
 /// `TCP_NODELAY` sends small messages immediately. `TCP_USER_TIMEOUT` detects a dead host by closing the
 /// connection when sent data stays unacknowledged for too long.
-pub fn set_socket_options(stream: &TcpStream, config: &ElectionConfig) {
+pub(crate) fn set_socket_options(stream: &TcpStream, config: &ElectionConfig) {
     let _ = stream.set_nodelay(true);
     let millis = u32::try_from(ELECTION_WRITE_MS).unwrap_or(u32::MAX);
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
@@ -57,7 +57,7 @@ pub fn set_socket_options(stream: &TcpStream, config: &ElectionConfig) {
 
 /// Registers a connection as the current one for `peer` and spawns its task. If `patience` is set, the
 /// connection is closed unless the peer's first message arrives within that time.
-pub fn begin(
+pub(crate) fn begin(
     shared: &Arc<ElectionContext>,
     peer: ServerId,
     conn: PeerConnection,

@@ -63,7 +63,7 @@ impl ElectionPeer {
 
 /// The state of all peers, shared between the tasks of the election network.
 #[derive(Debug)]
-pub struct PeerTable {
+pub(crate) struct PeerTable {
     me: ServerId,
     first_pause: Duration,
     clock: Clock,
@@ -81,7 +81,7 @@ struct PeerTableState {
 
 /// The registration of a new connection.
 #[derive(Debug)]
-pub struct Registered {
+pub(crate) struct Registered {
     pub number: u64,
     /// Notified when there is something to send.
     pub wake: Arc<Notify>,
@@ -91,12 +91,12 @@ pub struct Registered {
 
 impl PeerTable {
     /// Creates an empty table. `first_pause` is the delay after the first failed dial of a peer.
-    pub fn new(me: ServerId, first_pause: Duration) -> PeerTable {
+    pub(crate) fn new(me: ServerId, first_pause: Duration) -> PeerTable {
         PeerTable { me, first_pause, clock: Clock::start(), all: Mutex::default(), contact: Notify::new() }
     }
 
     /// Returns the clock that the times in a [`DialStep`] refer to.
-    pub fn clock(&self) -> Clock {
+    pub(crate) fn clock(&self) -> Clock {
         self.clock
     }
 
@@ -116,7 +116,7 @@ impl PeerTable {
     }
 
     /// Lets `post` queue a message in a member's channel, and wakes the connection.
-    pub fn post(&self, to: ServerId, post: impl FnOnce(&mut Channel)) {
+    pub(crate) fn post(&self, to: ServerId, post: impl FnOnce(&mut Channel)) {
         self.with(to, |peer| {
             post(&mut peer.channel);
             if let Some(live) = &peer.connection {
@@ -126,12 +126,12 @@ impl PeerTable {
     }
 
     /// Returns true if the caller must start a task that polls [`PeerTable::poll_dial`] until the channel is idle.
-    pub fn claim_dialling(&self, to: ServerId) -> bool {
+    pub(crate) fn claim_dialling(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.is_dialling() && !std::mem::replace(&mut peer.has_dialler, true))
     }
 
     /// Returns the next step for the task that dials `to`.
-    pub fn poll_dial(&self, to: ServerId) -> DialStep {
+    pub(crate) fn poll_dial(&self, to: ServerId) -> DialStep {
         self.with(to, |peer| {
             let step = peer.channel.poll(self.clock.now());
             // Clear the flag under the same lock as the poll, so that a message queued after `Idle` starts a
@@ -142,27 +142,27 @@ impl PeerTable {
     }
 
     /// Completes when any member connects or asks for a call-back.
-    pub fn contact(&self) -> Notified<'_> {
+    pub(crate) fn contact(&self) -> Notified<'_> {
         self.contact.notified()
     }
 
     /// See [`Channel::reached`].
-    pub fn reached(&self, to: ServerId) -> bool {
+    pub(crate) fn reached(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.reached())
     }
 
     /// See [`Channel::keeps_dialled`].
-    pub fn keeps_dialled(&self, to: ServerId) -> bool {
+    pub(crate) fn keeps_dialled(&self, to: ServerId) -> bool {
         self.with(to, |peer| peer.channel.keeps_dialled())
     }
 
     /// See [`Channel::greeted`].
-    pub fn greeted(&self, to: ServerId) {
+    pub(crate) fn greeted(&self, to: ServerId) {
         self.with(to, |peer| peer.channel.greeted());
     }
 
     /// Records a failed dial. Returns the number of failures in a row, or `None` if the dial was no longer needed.
-    pub fn failed(&self, to: ServerId) -> Option<u32> {
+    pub(crate) fn failed(&self, to: ServerId) -> Option<u32> {
         self.with(to, |peer| {
             peer.channel.failed(self.clock.now()).then(|| {
                 peer.failures = peer.failures.saturating_add(1);
@@ -173,7 +173,7 @@ impl PeerTable {
 
     /// Decides whether to keep an incoming connection or to call the peer back. A call-back also closes the
     /// current connection, because the peer would not ask for one if that connection still worked.
-    pub fn incoming(&self, from: ServerId) -> Incoming {
+    pub(crate) fn incoming(&self, from: ServerId) -> Incoming {
         self.with(from, |peer| {
             let incoming = peer.channel.incoming();
             if incoming == Incoming::CallBack {
@@ -186,25 +186,19 @@ impl PeerTable {
         })
     }
 
-    /// Returns the peers that currently have a connection.
-    pub fn connected(&self) -> Vec<ServerId> {
-        let all = self.all.lock();
-        all.peers.iter().filter(|(_, peer)| peer.connection.is_some()).map(|(id, _)| *id).collect()
-    }
-
     /// Returns the addresses that a peer announced in its last initial message.
-    pub fn announced(&self, of: ServerId) -> Vec<ElectionAddress> {
+    pub(crate) fn announced(&self, of: ServerId) -> Vec<ElectionAddress> {
         self.all.lock().peers.get(&of).map(|peer| peer.announced.clone()).unwrap_or_default()
     }
 
     /// Returns the record of which of a peer's election addresses have been silent.
-    pub fn history(&self, of: ServerId) -> Arc<AddressHistory> {
+    pub(crate) fn history(&self, of: ServerId) -> Arc<AddressHistory> {
         self.with(of, |peer| Arc::clone(&peer.history))
     }
 
     /// Records the addresses that a peer has announced. Returns false if the peer is not in any configuration
     /// (according to `known`) and the limit on such peers is reached.
-    pub fn announce(
+    pub(crate) fn announce(
         &self,
         of: ServerId,
         addresses: Vec<ElectionAddress>,
@@ -225,7 +219,7 @@ impl PeerTable {
     }
 
     /// Registers a new connection, and closes the previous one.
-    pub fn connect(&self, to: ServerId, from: SocketAddr) -> Registered {
+    pub(crate) fn connect(&self, to: ServerId, from: SocketAddr) -> Registered {
         let mut all = self.all.lock();
         all.connections += 1;
         let number = all.connections;
@@ -244,7 +238,7 @@ impl PeerTable {
     }
 
     /// Records the task of a connection, so that it can be closed.
-    pub fn set_task(&self, to: ServerId, number: u64, task: AbortHandle) {
+    pub(crate) fn set_task(&self, to: ServerId, number: u64, task: AbortHandle) {
         let mut all = self.all.lock();
         match all.peers.get_mut(&to).and_then(|p| p.connection.as_mut()).filter(|live| live.number == number)
         {
@@ -256,7 +250,7 @@ impl PeerTable {
 
     /// Records that a connection's task has ended. Returns true if it was still the peer's current
     /// connection.
-    pub fn ended(&self, from: ServerId, number: u64) -> bool {
+    pub(crate) fn ended(&self, from: ServerId, number: u64) -> bool {
         let mut all = self.all.lock();
         let Some(peer) = all.peers.get_mut(&from).filter(|peer| peer.uses(number)) else { return false };
         peer.connection = None;
@@ -266,7 +260,7 @@ impl PeerTable {
 
     /// Takes the next message to send on connection `number`, provided that it is still the peer's current
     /// connection.
-    pub fn next(&self, to: ServerId, number: u64) -> Option<Bytes> {
+    pub(crate) fn next(&self, to: ServerId, number: u64) -> Option<Bytes> {
         self.all.lock().peers.get_mut(&to).filter(|peer| peer.uses(number))?.channel.next_frame()
     }
 }

@@ -54,7 +54,7 @@ pub(super) struct PortContext {
 }
 
 impl PortContext {
-    pub fn new(site: Arc<dyn HttpHandler>, idle: Duration) -> PortContext {
+    pub(crate) fn new(site: Arc<dyn HttpHandler>, idle: Duration) -> PortContext {
         let turns = Semaphore::new(HTTP_ANSWERS);
         let large = Semaphore::new(HTTP_LARGE_ANSWERS);
         PortContext {

@@ -24,7 +24,7 @@ use crate::tls::unify::{DetectedProtocol, detect_within};
 
 /// Whether a port accepts HTTP, HTTPS or both.
 #[derive(Debug, Clone)]
-pub enum HttpSecurity {
+pub(crate) enum HttpSecurity {
     /// HTTP only.
     Plain,
     /// HTTPS only.
@@ -35,7 +35,7 @@ pub enum HttpSecurity {
 
 /// A bound HTTP port, ready to be passed to [`serve`].
 #[derive(Debug)]
-pub struct HttpListener {
+pub(crate) struct HttpListener {
     listener: Listening,
     security: HttpSecurity,
     idle: Duration,
@@ -47,7 +47,7 @@ impl HttpListener {
     /// # Errors
     ///
     /// Fails if the address cannot be bound.
-    pub fn bind(at: &ListenAddress, wire: HttpSecurity, idle: Duration) -> io::Result<HttpListener> {
+    pub(crate) fn bind(at: &ListenAddress, wire: HttpSecurity, idle: Duration) -> io::Result<HttpListener> {
         Ok(HttpListener { listener: bind(at)?, security: wire, idle })
     }
 
@@ -56,7 +56,7 @@ impl HttpListener {
     /// # Errors
     ///
     /// Fails if the operating system cannot report the address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 }
@@ -67,7 +67,7 @@ impl HttpListener {
 /// # Errors
 ///
 /// Fails if the runtime cannot register the socket.
-pub fn serve(listener: HttpListener, site: Arc<dyn HttpHandler>) -> io::Result<JoinHandle<()>> {
+pub(crate) fn serve(listener: HttpListener, site: Arc<dyn HttpHandler>) -> io::Result<JoinHandle<()>> {
     let HttpListener { listener, security: wire, idle } = listener;
     let listener = listener.register()?;
     Ok(tokio::spawn(accept(listener, wire, Arc::new(PortContext::new(site, idle)))))

@@ -21,18 +21,18 @@
 //! * A streamed request body is read only if the handler asks for it.
 
 mod connection;
-pub mod listener;
+pub(crate) mod listener;
 mod pace;
-pub mod reply;
-pub mod request;
+pub(crate) mod reply;
+pub(crate) mod request;
 pub mod target;
 #[cfg(test)]
 mod tests;
 
 pub use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 pub use hyper::{Method, StatusCode};
-pub use listener::{HttpListener, HttpSecurity, serve};
-pub use reply::{Reply, ReplyBody};
+pub(crate) use listener::{HttpListener, HttpSecurity, serve};
+pub(crate) use reply::{Reply, ReplyBody};
 pub use request::{Body, HttpRequest};
 
 use crate::auth::sasl::AuthRefusal;
@@ -40,7 +40,7 @@ use std::net::SocketAddr;
 
 /// Whether a request and its reply are buffered or streamed. This depends only on the method and the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum TransferMode {
+pub(crate) enum TransferMode {
     /// The request body is limited in size and is read completely before the handler is called.
     #[default]
     Buffered,
@@ -50,7 +50,7 @@ pub enum TransferMode {
 }
 
 /// Answers the requests that arrive on an HTTP port.
-pub trait HttpHandler: Send + Sync + 'static {
+pub(crate) trait HttpHandler: Send + Sync + 'static {
     /// Answers a request. This runs on a blocking thread, and only a few calls run concurrently.
     fn answer(&self, asked: HttpRequest) -> Reply;
 

@@ -32,7 +32,7 @@ struct DeadlineState {
 
 impl ConnectionDeadline {
     /// Starts the timeout for the first request's headers. `idle` is the time allowed between two requests.
-    pub fn new(idle: Duration) -> ConnectionDeadline {
+    pub(crate) fn new(idle: Duration) -> ConnectionDeadline {
         let deadline = Instant::now() + Duration::from_millis(HTTP_HEAD_MS);
         let state = Mutex::new(DeadlineState { deadline, has_request: false });
         ConnectionDeadline { idle, state, shortened: Notify::new() }
@@ -49,7 +49,7 @@ impl ConnectionDeadline {
 
     /// Starts the timeout for handling a request whose headers have been read. A streamed request gets a much
     /// longer one.
-    pub fn request_started(&self, streams: bool) {
+    pub(crate) fn request_started(&self, streams: bool) {
         self.reset(Duration::from_millis(match streams {
             true => HTTP_STREAM_MS,
             false => HTTP_BODY_MS + HTTP_QUEUE_TIMEOUT_MS + HTTP_ANSWER_MS,
@@ -57,18 +57,18 @@ impl ConnectionDeadline {
     }
 
     /// Restarts the stall timeout after a chunk of a streamed reply has been passed to hyper.
-    pub fn chunk_sent(&self) {
+    pub(crate) fn chunk_sent(&self) {
         self.reset(Duration::from_millis(HTTP_STALL_MS));
     }
 
     /// Starts the idle timeout after a reply has been passed to hyper. Within it, the client must read the
     /// rest of the reply and send the headers of its next request.
-    pub fn reply_finished(&self) {
+    pub(crate) fn reply_finished(&self) {
         self.reset(self.idle);
     }
 
     /// Waits until the deadline has passed, and returns whether the client has sent any request.
-    pub async fn expired(&self) -> bool {
+    pub(crate) async fn expired(&self) -> bool {
         loop {
             let deadline = self.state.lock().deadline;
             let _ = tokio::time::timeout_at(deadline, self.shortened.notified()).await;

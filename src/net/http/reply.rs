@@ -11,7 +11,7 @@ use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONT
 
 /// An HTTP reply.
 #[derive(Debug)]
-pub struct Reply {
+pub(crate) struct Reply {
     pub status: StatusCode,
     /// The headers, except for those that describe the body's length.
     pub headers: Vec<(HeaderName, HeaderValue)>,
@@ -19,7 +19,7 @@ pub struct Reply {
 }
 
 /// The body of an HTTP reply.
-pub enum ReplyBody {
+pub(crate) enum ReplyBody {
     /// A body that is held in memory.
     Bytes(Bytes),
     /// A body that is read on a dedicated thread, as fast as the client receives it.
@@ -42,7 +42,7 @@ impl fmt::Debug for ReplyBody {
 
 impl Reply {
     /// Creates a reply with the given content type.
-    pub fn new(status: StatusCode, content_type: &'static str, body: ReplyBody) -> Reply {
+    pub(crate) fn new(status: StatusCode, content_type: &'static str, body: ReplyBody) -> Reply {
         let headers = vec![
             (CONTENT_TYPE, HeaderValue::from_static(content_type)),
             (CACHE_CONTROL, HeaderValue::from_static("no-store")),
@@ -52,23 +52,23 @@ impl Reply {
     }
 
     /// Creates a plain text reply.
-    pub fn text(status: StatusCode, text: impl Into<String>) -> Reply {
+    pub(crate) fn text(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "text/plain; charset=utf-8", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
     /// Creates a JSON reply.
-    pub fn json(status: StatusCode, text: impl Into<String>) -> Reply {
+    pub(crate) fn json(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "application/json", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
     /// Creates an HTML reply.
-    pub fn html(status: StatusCode, text: impl Into<String>) -> Reply {
+    pub(crate) fn html(status: StatusCode, text: impl Into<String>) -> Reply {
         Reply::new(status, "text/html; charset=utf-8", ReplyBody::Bytes(Bytes::from(text.into())))
     }
 
     /// Adds a header. The header is omitted if `value` is not a valid header value.
     #[must_use]
-    pub fn with(mut self, name: HeaderName, value: &str) -> Reply {
+    pub(crate) fn with(mut self, name: HeaderName, value: &str) -> Reply {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.push((name, value));
         }

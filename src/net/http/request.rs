@@ -32,13 +32,13 @@ pub struct HttpRequest {
 
 impl HttpRequest {
     /// Returns the value of the first query parameter with this name.
-    pub fn parameter(&self, name: &str) -> Option<&str> {
+    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of a header, provided that the header appears exactly once and contains only visible
     /// ASCII characters.
-    pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+    pub(crate) fn header(&self, name: impl AsHeaderName) -> Option<&str> {
         let mut all = self.headers.get_all(name).iter();
         let first = all.next()?;
         first.to_str().ok().filter(|_| all.next().is_none())
@@ -62,7 +62,7 @@ struct BodyStream {
 
 impl Body {
     /// Creates a body that is already in memory.
-    pub fn whole(bytes: Bytes) -> Body {
+    pub(crate) fn whole(bytes: Bytes) -> Body {
         Body { ready: bytes, stream: None }
     }
 

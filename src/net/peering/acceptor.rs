@@ -28,7 +28,7 @@ use crate::limits::ACCEPT_PAUSE_MS;
 use crate::net::sockets::Listener;
 
 /// Accepts the connections of one port, on all addresses that the port is bound to.
-pub struct PeerAcceptor {
+pub(crate) struct PeerAcceptor {
     /// Logs why connections are refused or closed.
     pub log: PeerConnectionLog,
     port: &'static str,
@@ -43,7 +43,7 @@ impl PeerAcceptor {
     /// # Errors
     ///
     /// Fails if the threads cannot be started.
-    pub fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, PortError> {
+    pub(crate) fn new(port: &'static str, threads: usize) -> Result<PeerAcceptor, PortError> {
         let runtime = PeerRuntime::start(port, threads)?;
         Ok(PeerAcceptor {
             log: PeerConnectionLog::new(port),
@@ -54,7 +54,7 @@ impl PeerAcceptor {
     }
 
     /// Spawns a task on the port's runtime. It is aborted if the acceptor shuts down first.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         self.runtime.spawn(task)
     }
 
@@ -64,7 +64,7 @@ impl PeerAcceptor {
     /// # Errors
     ///
     /// Fails if another process has started listening on the address since it was bound.
-    pub fn open<F>(
+    pub(crate) fn open<F>(
         self: &Arc<Self>,
         socket: Reserved,
         greet: impl Fn(TcpStream, SocketAddr) -> F + Send + 'static,
@@ -108,7 +108,7 @@ impl PeerAcceptor {
     }
 
     /// Aborts all tasks and shuts down the port's runtime.
-    pub fn shutdown(&self) {
+    pub(crate) fn shutdown(&self) {
         self.runtime.shutdown();
     }
 }

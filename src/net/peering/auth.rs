@@ -48,7 +48,7 @@ pub enum PeerAuthError {
 
 /// The result of SASL authentication for a peer that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PeerAuthStatus {
+pub(crate) enum PeerAuthStatus {
     /// This server does not have quorum SASL enabled.
     NotConfigured,
     /// The peer did not attempt to authenticate, and authentication is optional.
@@ -119,13 +119,13 @@ impl PeerAuth {
 
     /// Returns the last second in which this member's certificate is valid, as Unix time, or `None` without
     /// TLS.
-    pub fn own_not_after(&self) -> Option<i64> {
+    pub(crate) fn own_not_after(&self) -> Option<i64> {
         self.tls.as_ref().and_then(QuorumTls::own_not_after)
     }
 
     /// Updates the hosts whose principals and certificates are accepted, after a change of the ensemble's
     /// membership.
-    pub fn set_ensembles(&self, active: &Ensemble, next: Option<&Ensemble>) {
+    pub(crate) fn set_ensembles(&self, active: &Ensemble, next: Option<&Ensemble>) {
         let members = || active.members.values().chain(next.iter().flat_map(|e| e.members.values()));
         let hosts = || members().flat_map(|m| m.addresses.iter().map(|a| a.host.as_str()));
         if let Some(logins) = &self.incoming_sasl {
@@ -144,7 +144,7 @@ impl PeerAuth {
     /// # Errors
     ///
     /// Returns the reason why the connection is refused.
-    pub async fn encrypt_accepted(
+    pub(crate) async fn encrypt_accepted(
         &self,
         stream: TcpStream,
         from: IpAddr,
@@ -178,7 +178,10 @@ impl PeerAuth {
     ///
     /// Returns the reason why the peer is refused. The peer has already been notified, where the protocol
     /// allows that.
-    pub async fn authenticate_peer(&self, conn: &mut PeerConnection) -> Result<PeerAuthStatus, AuthRefusal> {
+    pub(crate) async fn authenticate_peer(
+        &self,
+        conn: &mut PeerConnection,
+    ) -> Result<PeerAuthStatus, AuthRefusal> {
         let Some(logins) = &self.incoming_sasl else { return Ok(PeerAuthStatus::NotConfigured) };
         let limit = Duration::from_millis(QUORUM_AUTH_MS);
         timeout(limit, logins.admit(conn)).await.unwrap_or_else(|_| Err(timeout_refusal()))
@@ -204,7 +207,7 @@ impl PeerAuth {
     /// # Errors
     ///
     /// Fails if the host in the peer's principal is not one of that member's hosts.
-    pub fn authorize_server_id(
+    pub(crate) fn authorize_server_id(
         &self,
         who: &PeerAuthStatus,
         server: ServerId,
@@ -231,7 +234,7 @@ impl PeerAuth {
 
     /// Periodically reloads the key store, trust store and revocation lists until the task is aborted.
     /// Returns immediately unless TLS and `sslQuorumReloadCertFiles` are enabled.
-    pub async fn watch(self: Arc<Self>) {
+    pub(crate) async fn watch(self: Arc<Self>) {
         while self.reload && self.tls.is_some() {
             tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
             let me = Arc::clone(&self);
@@ -242,7 +245,7 @@ impl PeerAuth {
     }
 
     /// Checks the key store, trust store and revocation lists now, and reloads any that have changed.
-    pub fn reload_tls(&self) {
+    pub(crate) fn reload_tls(&self) {
         for side in self.tls.iter().flat_map(QuorumTls::poll) {
             match side {
                 ReloadOutcome::Unchanged => {}

@@ -6,21 +6,21 @@ use crate::types::Instant;
 
 /// A monotonic clock that starts at zero.
 #[derive(Debug, Clone, Copy)]
-pub struct Clock {
+pub(crate) struct Clock {
     start: tokio::time::Instant,
 }
 
 impl Clock {
-    pub fn start() -> Clock {
+    pub(crate) fn start() -> Clock {
         Clock { start: tokio::time::Instant::now() }
     }
 
-    pub fn now(self) -> Instant {
+    pub(crate) fn now(self) -> Instant {
         Instant(0) + self.start.elapsed()
     }
 
     /// Sleeps until the given time on this clock, or forever if it is `None`.
-    pub async fn sleep_until(self, until: Option<Instant>) {
+    pub(crate) async fn sleep_until(self, until: Option<Instant>) {
         match until {
             Some(until) => tokio::time::sleep_until(self.start + Duration::from_nanos(until.0)).await,
             None => std::future::pending().await,

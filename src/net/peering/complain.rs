@@ -19,14 +19,14 @@ use crate::types::{IntervalLimiter, ServerId};
 
 /// The rate-limited connection log of one port.
 #[derive(Debug)]
-pub struct PeerConnectionLog {
+pub(crate) struct PeerConnectionLog {
     port: &'static str,
     limiter: IntervalLimiter,
 }
 
 impl PeerConnectionLog {
     /// Creates a log whose lines are labelled with the port name `port`.
-    pub fn new(port: &'static str) -> PeerConnectionLog {
+    pub(crate) fn new(port: &'static str) -> PeerConnectionLog {
         PeerConnectionLog { port, limiter: IntervalLimiter::default() }
     }
 
@@ -36,7 +36,7 @@ impl PeerConnectionLog {
     }
 
     /// Logs that a connection failed TLS or SASL authentication, with the cause and the remedy.
-    pub fn refused(&self, from: SocketAddr, refusal: &AuthRefusal) {
+    pub(crate) fn refused(&self, from: SocketAddr, refusal: &AuthRefusal) {
         if !self.allow_line() {
             return;
         }
@@ -49,14 +49,14 @@ impl PeerConnectionLog {
     }
 
     /// Logs that a connection was closed because it sent data that violates the protocol.
-    pub fn malformed(&self, from: SocketAddr, bad: &BadPacket) {
+    pub(crate) fn malformed(&self, from: SocketAddr, bad: &BadPacket) {
         let cure = "an ensemble member would not send this, so check what is connecting to this port";
         self.closed(from, &format!("{bad}; {cure}"));
     }
 
     /// Logs that an incoming connection was closed. The caller must escape any text in `why` that came from
     /// the peer.
-    pub fn closed(&self, from: SocketAddr, why: &str) {
+    pub(crate) fn closed(&self, from: SocketAddr, why: &str) {
         if self.allow_line() {
             warn!(port = self.port, %from, "closed an incoming connection (other connections are not affected): {why}");
         }
@@ -64,14 +64,14 @@ impl PeerConnectionLog {
 
     /// Logs that this server closed its connection to a member. The protocol cannot carry the reason, so it
     /// appears only in this server's log.
-    pub fn hung_up(&self, member: Option<ServerId>, why: &str) {
+    pub(crate) fn hung_up(&self, member: Option<ServerId>, why: &str) {
         if self.allow_line() {
             info!(port = self.port, "closed the connection to {}: {}", named(member), escape(why));
         }
     }
 
     /// Logs that the connection to a member ended without this server having asked for that.
-    pub fn ended(&self, member: Option<ServerId>, why: &str) {
+    pub(crate) fn ended(&self, member: Option<ServerId>, why: &str) {
         if self.allow_line() {
             info!(port = self.port, "the connection to {} ended: {}", named(member), escape(why));
         }
@@ -79,7 +79,7 @@ impl PeerConnectionLog {
 
     /// Logs that a connection ended during its handshake. Port scanners and health checks cause this
     /// routinely, so it is logged at debug level.
-    pub fn handshake_abandoned(&self, from: SocketAddr, why: &str) {
+    pub(crate) fn handshake_abandoned(&self, from: SocketAddr, why: &str) {
         debug!(port = self.port, %from, "a connection ended during its handshake: {why}");
     }
 }

@@ -16,7 +16,7 @@ use crate::tls::quorum::PeerStream;
 
 /// Describes an I/O error for the log. The most common one, an unexpected end of stream, is reported as the
 /// peer closing the connection.
-pub fn describe_io_error(e: &io::Error) -> String {
+pub(crate) fn describe_io_error(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::UnexpectedEof => "the other end closed the connection".to_owned(),
         _ => e.to_string(),

@@ -21,7 +21,7 @@ use crate::zab::dialling::{AddressRace, RaceStep};
 
 /// An established connection.
 #[derive(Debug)]
-pub struct Dialled {
+pub(crate) struct Dialled {
     pub stream: TcpStream,
     /// The host name from the configuration. The peer must authenticate as this host.
     pub host: String,
@@ -121,7 +121,7 @@ async fn lookup(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// # Errors
 ///
 /// Fails if every address has failed or has not responded in time.
-pub async fn connect(
+pub(crate) async fn connect(
     names: &[ElectionAddress],
     limit: Duration,
     pauses: &[Duration],

@@ -13,20 +13,20 @@ use crate::limits::{PEER_HANDSHAKES, PEER_HANDSHAKES_PER_ADDRESS};
 
 /// Counts the handshakes in progress on one port, by IP address.
 #[derive(Debug, Default)]
-pub struct HandshakeLimiter {
+pub(crate) struct HandshakeLimiter {
     in_progress: Mutex<BTreeMap<IpAddr, usize>>,
 }
 
 /// Counts one handshake against a [`HandshakeLimiter`] until it is dropped.
 #[derive(Debug)]
-pub struct HandshakePermit {
+pub(crate) struct HandshakePermit {
     handshake_limiter: Arc<HandshakeLimiter>,
     from: IpAddr,
 }
 
 /// The limit that a new handshake would exceed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum HandshakeLimitReached {
+pub(crate) enum HandshakeLimitReached {
     #[error("too many handshakes are in progress")]
     Total,
     #[error("too many handshakes from this address are in progress")]
@@ -39,7 +39,10 @@ impl HandshakeLimiter {
     /// # Errors
     ///
     /// Fails if a limit is reached.
-    pub fn try_acquire(self: &Arc<Self>, from: IpAddr) -> Result<HandshakePermit, HandshakeLimitReached> {
+    pub(crate) fn try_acquire(
+        self: &Arc<Self>,
+        from: IpAddr,
+    ) -> Result<HandshakePermit, HandshakeLimitReached> {
         let mut standing = self.in_progress.lock();
         if standing.values().sum::<usize>() >= PEER_HANDSHAKES {
             return Err(HandshakeLimitReached::Total);

@@ -18,7 +18,7 @@ use crate::limits::{SILENT_ADDRESS_DELAY_MS, SILENT_ADDRESSES};
 
 /// The silent addresses of one port of one member.
 #[derive(Debug, Default)]
-pub struct AddressHistory {
+pub(crate) struct AddressHistory {
     state: Mutex<PeerHistoryState>,
 }
 
@@ -33,7 +33,7 @@ struct PeerHistoryState {
 impl AddressHistory {
     /// Records a new connection. If the member has other addresses, this one counts as silent until
     /// [`AddressHistory::answered`] is called.
-    pub fn connected(&self, dialled: &Dialled) {
+    pub(crate) fn connected(&self, dialled: &Dialled) {
         self.forget(dialled.to);
         if dialled.has_alternative {
             self.await_answer(dialled.to);
@@ -54,7 +54,7 @@ impl AddressHistory {
     }
 
     /// Records that the member has responded to the latest connection.
-    pub fn answered(&self) {
+    pub(crate) fn answered(&self) {
         let mut state = self.state.lock();
         if let Some(address) = state.awaited.take() {
             state.silent.retain(|silent| *silent != address);
@@ -62,7 +62,7 @@ impl AddressHistory {
     }
 
     /// Stops treating an address as silent.
-    pub fn forget(&self, address: SocketAddr) {
+    pub(crate) fn forget(&self, address: SocketAddr) {
         self.state.lock().silent.retain(|silent| *silent != address);
     }
 
@@ -71,7 +71,7 @@ impl AddressHistory {
     ///
     /// The address that was silent most recently gets the longest delay, so the addresses take turns if all
     /// of them are silent.
-    pub fn delay(&self, address: SocketAddr, limit: Duration) -> Option<Duration> {
+    pub(crate) fn delay(&self, address: SocketAddr, limit: Duration) -> Option<Duration> {
         let state = self.state.lock();
         let rank = state.silent.iter().position(|silent| *silent == address)? + 1;
         let longest = Duration::from_millis(SILENT_ADDRESS_DELAY_MS).min(limit / 2);

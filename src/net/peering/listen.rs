@@ -30,7 +30,7 @@ impl fmt::Display for PeerAddress {
 
 /// The bound sockets of a [`PeerAddress`]. They refuse connections until [`Reserved::listen`].
 #[derive(Debug)]
-pub struct Reserved {
+pub(crate) struct Reserved {
     sockets: Sockets,
     at: PeerAddress,
 }
@@ -38,7 +38,7 @@ pub struct Reserved {
 impl PeerAddress {
     /// Returns the addresses to listen on for the server line `own`: one for each of its hosts, or the
     /// wildcard address if `everywhere` is set. `port` selects the election or the quorum port.
-    pub fn of(
+    pub(crate) fn of(
         own: &ConfiguredMember,
         everywhere: bool,
         stack: IpStack,
@@ -60,7 +60,7 @@ impl PeerAddress {
     /// # Errors
     ///
     /// Fails if the host is not local or the port is in use.
-    pub fn reserve(&self) -> Result<Reserved, PortError> {
+    pub(crate) fn reserve(&self) -> Result<Reserved, PortError> {
         let sockets = Sockets::bind(self.host.as_deref(), self.port, self.stack).map_err(|e| {
             let remedy = match e.kind() {
                 io::ErrorKind::AddrInUse => listeners::port_in_use_remedy(self.port, "the server line"),
@@ -79,7 +79,7 @@ impl PeerAddress {
 
 /// Binds each address in `listen`. Returns the sockets that were bound, and an error for each address that
 /// failed.
-pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<PortError>) {
+pub(crate) fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<PortError>) {
     let mut bound: Vec<Reserved> = Vec::new();
     let mut failures = Vec::new();
     for at in listen {
@@ -99,7 +99,7 @@ pub fn reserve_all(listen: &[PeerAddress]) -> (Vec<Reserved>, Vec<PortError>) {
 
 impl Reserved {
     /// Returns the address as it was configured.
-    pub fn at(&self) -> &PeerAddress {
+    pub(crate) fn at(&self) -> &PeerAddress {
         &self.at
     }
 
@@ -108,7 +108,7 @@ impl Reserved {
     /// # Errors
     ///
     /// Fails if another process has started listening on the address since it was bound.
-    pub fn listen(self) -> io::Result<Listening> {
+    pub(crate) fn listen(self) -> io::Result<Listening> {
         self.sockets.listen(DEFAULT_LISTEN_BACKLOG)
     }
 }

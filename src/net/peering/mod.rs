@@ -18,19 +18,21 @@
 //! * Nothing that a peer sends is acted upon until the configured TLS and SASL handshakes have completed.
 //! * Invalid input closes only the connection that sent it.
 
-pub mod acceptor;
-pub mod auth;
-pub mod clock;
-pub mod complain;
-pub mod conn;
-pub mod dial;
+pub(crate) mod acceptor;
+pub(crate) mod auth;
+pub(crate) mod clock;
+pub(crate) mod complain;
+pub(crate) mod conn;
+pub(crate) mod dial;
 mod error;
-pub mod handshake_limiter;
-pub mod history;
-pub mod listen;
-pub mod runtime;
+pub(crate) mod handshake_limiter;
+pub(crate) mod history;
+pub(crate) mod listen;
+pub(crate) mod runtime;
 
-pub use acceptor::PeerAcceptor;
-pub use auth::{PeerAuth, PeerAuthStatus};
-pub use conn::{PeerConnection, describe_io_error};
-pub use error::PortError;
+pub(crate) use acceptor::PeerAcceptor;
+pub use auth::PeerAuth;
+pub(crate) use auth::PeerAuthStatus;
+pub use conn::PeerConnection;
+pub(crate) use conn::describe_io_error;
+pub(crate) use error::PortError;

@@ -30,7 +30,7 @@ thread_local! {
 
 /// A tokio runtime and the tasks spawned on it.
 #[derive(Debug)]
-pub struct PeerRuntime {
+pub(crate) struct PeerRuntime {
     handle: Handle,
     /// `None` after shutdown.
     runtime: Mutex<Option<Runtime>>,
@@ -43,7 +43,7 @@ impl PeerRuntime {
     /// # Errors
     ///
     /// Fails if the threads cannot be started.
-    pub fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, PortError> {
+    pub(crate) fn start(name: &'static str, threads: usize) -> Result<PeerRuntime, PortError> {
         let usual = getpriority_process(None).unwrap_or(0);
         let runtime = Builder::new_multi_thread()
             .thread_name(name)
@@ -59,12 +59,12 @@ impl PeerRuntime {
 
     /// Enters the runtime's context, so that sockets created while the guard exists are registered with this
     /// runtime.
-    pub fn enter(&self) -> EnterGuard<'_> {
+    pub(crate) fn enter(&self) -> EnterGuard<'_> {
         self.handle.enter()
     }
 
     /// Spawns a task. It is aborted if the runtime shuts down first.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let mut tasks = self.tasks.lock();
         // Remove finished tasks, so that the set does not grow without bound.
         while tasks.try_join_next().is_some() {}
@@ -73,7 +73,7 @@ impl PeerRuntime {
 
     /// Aborts all tasks and shuts down the runtime without waiting. Each thread exits when its current work
     /// is done.
-    pub fn shutdown(&self) {
+    pub(crate) fn shutdown(&self) {
         self.tasks.lock().abort_all();
         // Shut down with no lock held, because a task that is ending may still call `spawn`.
         let runtime = self.runtime.lock().take();
@@ -92,7 +92,7 @@ fn raise_priority(usual: i32) {
 
 /// Returns the calling thread to the normal priority for the rest of its life. A blocking thread calls this
 /// before it starts long-running work.
-pub fn restore_normal_priority() {
+pub(crate) fn restore_normal_priority() {
     if let Some(usual) = NORMAL_NICENESS.take() {
         // Lowering the priority needs no privilege, so this does not fail.
         let _ = setpriority_process(None, usual);

@@ -27,7 +27,7 @@ use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 
 /// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
-pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {
+pub(crate) fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {
     let (reserved, mut failures) = reserve_all(listen);
     if reserved.is_empty() {
         failures.push(PortError::NoLearnerAddress);
@@ -38,7 +38,7 @@ pub fn reserve(listen: &[PeerAddress]) -> Result<Vec<Reserved>, PortError> {
 }
 
 /// Opens the port if `wanted` is true, and closes it otherwise.
-pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), PortError> {
+pub(crate) fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<(), PortError> {
     let mut listener = shared.listeners.of(port).lock();
     if !wanted {
         listener.accept_tasks.drain(..).for_each(|task| task.abort());
@@ -74,7 +74,7 @@ pub fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> Result<
 
 /// Sets the addresses that the port uses the next time it is opened. An open port is left alone, because a
 /// change of the server line ends the role for which it was opened.
-pub fn move_to(shared: &LinksContext, port: LinkPort, listen: Vec<PeerAddress>) {
+pub(crate) fn move_to(shared: &LinksContext, port: LinkPort, listen: Vec<PeerAddress>) {
     let mut listener = shared.listeners.of(port).lock();
     if listener.listen == listen {
         return;
@@ -234,7 +234,7 @@ fn admit(
 ///
 /// `announce` is called when the link is ready to send, but before anything is read from it. The receiver of
 /// the announcement can therefore send packets and hang up immediately.
-pub fn run_link(
+pub(crate) fn run_link(
     shared: &Arc<LinksContext>,
     link: super::LinkId,
     conn: PeerConnection,

@@ -26,13 +26,13 @@ use crate::types::{Rate, TokenBucket};
 const BURST: Duration = Duration::from_millis(BANDWIDTH_BURST_MS);
 
 /// A rate limit shared by several links.
-pub struct Bandwidth {
+pub(crate) struct Bandwidth {
     bytes_per_second: u64,
     bucket: Mutex<TokenBucket>,
 }
 
 impl Bandwidth {
-    pub fn new(bytes_per_second: u64) -> Bandwidth {
+    pub(crate) fn new(bytes_per_second: u64) -> Bandwidth {
         Bandwidth { bytes_per_second, bucket: Mutex::default() }
     }
 
@@ -53,7 +53,7 @@ impl Bandwidth {
 }
 
 /// A writer whose throughput is limited by a [`Bandwidth`].
-pub struct RateLimitedWriter<W> {
+pub(crate) struct RateLimitedWriter<W> {
     writer: W,
     bandwidth: Arc<Bandwidth>,
     /// Created once and then reset. A timer can only be created inside the runtime, but threads outside it
@@ -63,7 +63,7 @@ pub struct RateLimitedWriter<W> {
 }
 
 impl<W> RateLimitedWriter<W> {
-    pub fn new(writer: W, bandwidth: Arc<Bandwidth>) -> RateLimitedWriter<W> {
+    pub(crate) fn new(writer: W, bandwidth: Arc<Bandwidth>) -> RateLimitedWriter<W> {
         RateLimitedWriter { writer, bandwidth, timer: Box::pin(sleep(Duration::ZERO)), is_paused: false }
     }
 }

@@ -25,7 +25,7 @@ use crate::zab::dialling::leader_pauses;
 
 /// Registers a link and starts a task that connects it. The task reports [`LinkEvent::Up`] or
 /// [`LinkEvent::Down`].
-pub fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port: LinkPort) {
+pub(crate) fn begin(shared: &Arc<LinksContext>, link: LinkId, to: ServerId, port: LinkPort) {
     shared.register(link, Some(to), false);
     let me = Arc::clone(shared);
     let task = shared.acceptor.spawn(async move {

@@ -8,25 +8,25 @@ use crate::peer::{Packet, PacketKind, Ping, Pong};
 
 /// Returns whether `packet` shows that its sender understands keep-alives. `learns` is true if this member is
 /// the learner on the link, so that the packet came from its leader or from the follower that serves it.
-pub fn is_understood(packet: &Packet, learns: bool) -> bool {
+pub(crate) fn is_understood(packet: &Packet, learns: bool) -> bool {
     packet.kind == PacketKind::Ping
         && if learns { Ping::from_packet(packet).is_some() } else { Pong::from_zxid(packet.zxid).is_native }
 }
 
 /// Counts the ticks of the link's timer since the core loop last sent a packet.
 #[derive(Default)]
-pub struct Idleness {
+pub(crate) struct Idleness {
     ticks: u32,
 }
 
 impl Idleness {
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.ticks = 0;
     }
 
     /// Counts a tick and returns whether a keep-alive is due. None is due on the first tick, because the core
     /// loop may have sent a packet just before it.
-    pub fn tick(&mut self) -> bool {
+    pub(crate) fn tick(&mut self) -> bool {
         self.ticks = self.ticks.saturating_add(1);
         (2..=KEEP_ALIVE_TICKS).contains(&self.ticks)
     }

@@ -27,14 +27,14 @@
 
 mod accept;
 mod bandwidth;
-pub mod config;
+pub(crate) mod config;
 mod dial;
 mod error;
 mod keep_alive;
 mod outbox;
 mod receive;
 mod send;
-pub mod types;
+pub(crate) mod types;
 
 #[cfg(test)]
 mod tests;
@@ -61,9 +61,11 @@ use crate::types::{LinkId, ServerId};
 
 use bandwidth::Bandwidth;
 pub use config::LinksConfig;
-pub use error::{LinkError, StreamError};
+pub(crate) use error::LinkError;
+pub use error::StreamError;
 use outbox::{LinkOutbox, QueueMeter};
-pub use types::{Chunks, InboxPermit, LinkEvent, LinkEvents, LinkOut, Staging, StagingProvider};
+pub(crate) use types::{Chunks, InboxPermit, LinkEvents};
+pub use types::{LinkEvent, LinkOut, Staging, StagingProvider};
 
 /// A link that is established or still connecting.
 struct LinkEntry {
@@ -265,14 +267,14 @@ impl Links {
     ///
     /// Fails if the port cannot listen on any of its addresses. Observers must then connect to another
     /// member.
-    pub fn serve_observers(&self, serves: bool) -> Result<(), PortError> {
+    pub(crate) fn serve_observers(&self, serves: bool) -> Result<(), PortError> {
         let serves = serves && self.shared.config.observers.is_some();
         accept::open(&self.shared, LinkPort::Observers, serves)
     }
 
     /// Applies a change of this member's server line. Each port uses its new addresses the next time it is
     /// opened.
-    pub fn move_to(&self, own: &ConfiguredMember) {
+    pub(crate) fn move_to(&self, own: &ConfiguredMember) {
         let config = &self.shared.config;
         let quorum = PeerAddress::of(own, config.listen_on_all_ips, config.stack, |a| a.quorum_port);
         accept::move_to(&self.shared, LinkPort::Observers, config.observers_at(&quorum));
@@ -303,7 +305,7 @@ impl Links {
 
     /// Pauses reading from `link`, and resumes the link that was paused before, if any. At most one link is
     /// paused at a time. A learner pauses its link while it installs a snapshot.
-    pub fn pause_reading(&self, link: Option<LinkId>) {
+    pub(crate) fn pause_reading(&self, link: Option<LinkId>) {
         self.shared.paused.send_if_modified(|held| std::mem::replace(held, link) != link);
     }
 
@@ -325,12 +327,14 @@ impl Links {
     }
 
     /// Returns the number of links, including those that are still connecting.
-    pub fn len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
         self.shared.links.lock().len()
     }
 
     /// Returns whether there are no links.
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }

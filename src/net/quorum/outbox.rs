@@ -23,7 +23,7 @@ use crate::types::ServerId;
 
 /// The packets and streams that are waiting to be sent on one link.
 #[derive(Default)]
-pub struct LinkOutbox {
+pub(crate) struct LinkOutbox {
     pub idle_sender: IdleSender,
     state: Mutex<OutboxState>,
     filled: Notify,
@@ -31,7 +31,7 @@ pub struct LinkOutbox {
 }
 
 /// Records the length of the queue to one learner and the time that packets spend in it.
-pub struct QueueMeter {
+pub(crate) struct QueueMeter {
     metrics: Arc<Metrics>,
     /// The learner's id, used as the metrics key.
     learner: String,
@@ -39,7 +39,7 @@ pub struct QueueMeter {
 
 impl QueueMeter {
     /// Creates a meter for the queue to `learner`.
-    pub fn new(metrics: Arc<Metrics>, learner: ServerId) -> QueueMeter {
+    pub(crate) fn new(metrics: Arc<Metrics>, learner: ServerId) -> QueueMeter {
         QueueMeter { metrics, learner: learner.0.to_string() }
     }
 }
@@ -78,7 +78,7 @@ impl OutboxState {
 }
 
 /// The next unit of work for the sending task.
-pub enum OutboxBatch {
+pub(crate) enum OutboxBatch {
     /// Consecutive encoded packets.
     Bytes(Vec<Bytes>),
     Stream(Box<dyn Chunks>),
@@ -88,7 +88,7 @@ pub enum OutboxBatch {
 
 impl LinkOutbox {
     /// Creates an outbox that reports to `meter`, if there is one. The first item pushed is sampled.
-    pub fn measured(meter: Option<QueueMeter>) -> LinkOutbox {
+    pub(crate) fn measured(meter: Option<QueueMeter>) -> LinkOutbox {
         let state = OutboxState { pushes_since_sample: LINK_MARK_EVERY, ..OutboxState::default() };
         LinkOutbox { meter, state: Mutex::new(state), ..LinkOutbox::default() }
     }
@@ -99,7 +99,7 @@ impl LinkOutbox {
     /// # Errors
     ///
     /// Fails if the queue exceeds its size limit, which means that the peer is not keeping up.
-    pub fn push(&self, out: LinkOut) -> Result<(), LinkError> {
+    pub(crate) fn push(&self, out: LinkOut) -> Result<(), LinkError> {
         let mut state = self.state.lock();
         if state.hung_up {
             return Ok(());
@@ -120,24 +120,24 @@ impl LinkOutbox {
     }
 
     /// Wakes the link's sending task.
-    pub fn notify(&self) {
+    pub(crate) fn notify(&self) {
         self.filled.notify_one();
     }
 
     /// Waits for [`LinkOutbox::notify`]. Returns immediately if it has been called since the previous wait.
-    pub async fn notified(&self) {
+    pub(crate) async fn notified(&self) {
         self.filled.notified().await;
     }
 
     /// Supplies the write half of the established connection, so that queued items can be sent.
-    pub fn connected(&self, half: LinkWriteHalf) {
+    pub(crate) fn connected(&self, half: LinkWriteHalf) {
         self.idle_sender.open(half);
         self.state.lock().connected = true;
     }
 
     /// Stops accepting items, so that the link ends once the queue is empty. Returns false if the link is not
     /// connected yet, in which case the queue cannot be sent.
-    pub fn hang_up(&self) -> bool {
+    pub(crate) fn hang_up(&self) -> bool {
         let mut state = self.state.lock();
         state.hung_up = true;
         let connected = state.connected;
@@ -146,13 +146,13 @@ impl LinkOutbox {
         connected
     }
 
-    pub fn was_hung_up(&self) -> bool {
+    pub(crate) fn was_hung_up(&self) -> bool {
         self.state.lock().hung_up
     }
 
     /// Takes the whole queue for a direct write. Returns `None` if the queue is empty, holds a stream or more
     /// than `most` bytes, or if the link has been hung up.
-    pub fn take_if_small(&self, most: usize) -> Option<Vec<Bytes>> {
+    pub(crate) fn take_if_small(&self, most: usize) -> Option<Vec<Bytes>> {
         let mut state = self.state.lock();
         let packets = state.waiting.iter().all(|out| matches!(out, LinkOut::Bytes(_)));
         if state.bytes > most || state.hung_up || !packets {
@@ -166,7 +166,7 @@ impl LinkOutbox {
 
     /// Takes either the next stream or a batch of packets. A batch ends before the next stream, or as soon as
     /// it reaches `most` bytes. Returns `None` if the queue is empty and the link has not been hung up.
-    pub fn take_batch(&self, most: usize) -> Option<OutboxBatch> {
+    pub(crate) fn take_batch(&self, most: usize) -> Option<OutboxBatch> {
         self.take_from(&mut self.state.lock(), most)
     }
 

@@ -29,10 +29,10 @@ use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
 /// The read half of a link's connection.
-pub type LinkReadHalf = Box<dyn AsyncRead + Send + Unpin>;
+pub(crate) type LinkReadHalf = Box<dyn AsyncRead + Send + Unpin>;
 
 /// The state of a link's receiving task.
-pub struct Receiver {
+pub(crate) struct Receiver {
     half: LinkReadHalf,
     read_buffer: BytesMut,
     /// Has one permit for each byte of packets that may be waiting for the core loop.
@@ -48,7 +48,12 @@ pub struct Receiver {
 impl Receiver {
     /// Creates a receiver. `inbox` holds any bytes that were already read during the handshake. `learns` is
     /// true if this member is the learner on the link.
-    pub fn new(half: LinkReadHalf, inbox: BytesMut, learns: bool, is_native: Arc<AtomicBool>) -> Receiver {
+    pub(crate) fn new(
+        half: LinkReadHalf,
+        inbox: BytesMut,
+        learns: bool,
+        is_native: Arc<AtomicBool>,
+    ) -> Receiver {
         let room = Arc::new(Semaphore::new(LINK_INBOX_BYTES));
         Receiver {
             half,
@@ -61,7 +66,7 @@ impl Receiver {
     }
 
     /// Reads until the link ends, and returns the reason.
-    pub async fn run(&mut self, shared: &LinksContext, link: LinkId) -> LinkError {
+    pub(crate) async fn run(&mut self, shared: &LinksContext, link: LinkId) -> LinkError {
         let mut held = shared.paused.subscribe();
         loop {
             match self.deliver_packets(shared, link).await {

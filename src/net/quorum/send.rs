@@ -41,18 +41,18 @@ use crate::peer::KEEP_ALIVE;
 use crate::types::LinkId;
 
 /// The write half of a link's connection.
-pub type LinkWriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
+pub(crate) type LinkWriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// Holds a link's [`LinkSender`] while the sending task is idle, so that other threads can use it for direct
 /// writes. It is empty while the task is sending, and before the link is connected.
 #[derive(Default)]
-pub struct IdleSender {
+pub(crate) struct IdleSender {
     sender: Mutex<Option<LinkSender>>,
 }
 
 impl IdleSender {
     /// Creates the sender once the connection is established.
-    pub fn open(&self, half: LinkWriteHalf) {
+    pub(crate) fn open(&self, half: LinkWriteHalf) {
         *self.sender.lock() = Some(LinkSender {
             half,
             buffer: BytesMut::new(),
@@ -64,7 +64,7 @@ impl IdleSender {
 
 /// Tries to write the contents of `outbox` on the calling thread, without blocking. Returns false if the
 /// caller must notify the link's task.
-pub fn try_send_directly(outbox: &LinkOutbox) -> bool {
+pub(crate) fn try_send_directly(outbox: &LinkOutbox) -> bool {
     let mut resting = outbox.idle_sender.sender.lock();
     // Leave the work to the task if it is already sending, or if an earlier direct write left bytes behind.
     let Some(sender) = resting.as_mut().filter(|sender| sender.buffer.is_empty()) else { return false };
@@ -75,7 +75,7 @@ pub fn try_send_directly(outbox: &LinkOutbox) -> bool {
 ///
 /// `limited` says whether the link has a bandwidth limit. `is_native` is set once the peer has shown that it
 /// understands keep-alives.
-pub async fn run(
+pub(crate) async fn run(
     shared: Arc<LinksContext>,
     link: LinkId,
     outbox: Arc<LinkOutbox>,

@@ -110,4 +110,4 @@ pub enum LinkEvent {
 }
 
 /// The callback that receives [`LinkEvent`]s.
-pub type LinkEvents = Arc<dyn Fn(LinkEvent) + Send + Sync>;
+pub(crate) type LinkEvents = Arc<dyn Fn(LinkEvent) + Send + Sync>;

@@ -21,7 +21,7 @@ use std::time::Duration;
 /// * `junk` closes the connection without a reply.
 /// * `bye!` closes the connection after the reply.
 #[derive(Default)]
-pub struct Echo {
+pub(crate) struct Echo {
     pub not_serving: AtomicBool,
     pub now_ms: AtomicU64,
     pub submitted: Mutex<Vec<Vec<Vec<u8>>>>,
@@ -32,7 +32,7 @@ pub struct Echo {
 }
 
 #[derive(Default)]
-pub struct EchoClient {
+pub(crate) struct EchoClient {
     pub outgoing: Mutex<Vec<u8>>,
     /// The part of a long reply that has not been taken yet.
     pub rest: Mutex<Vec<u8>>,
@@ -44,13 +44,13 @@ pub struct EchoClient {
 }
 
 impl EchoClient {
-    pub fn answer(&self, body: &[u8]) {
+    pub(crate) fn answer(&self, body: &[u8]) {
         let mut out = self.outgoing.lock();
         out.extend_from_slice(&(body.len() as u32).to_be_bytes());
         out.extend_from_slice(body);
     }
 
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.waker.lock().as_ref().expect("opened").wake();
     }
 }

@@ -31,7 +31,7 @@ pub enum LogFormat {
 impl LogFormat {
     /// Returns whether standard error is connected to journald. systemd sets `JOURNAL_STREAM` to the
     /// `device:inode` of that connection.
-    pub fn journal_is_listening() -> bool {
+    pub(crate) fn journal_is_listening() -> bool {
         let Ok(stream) = std::env::var("JOURNAL_STREAM") else { return false };
         // The variable is inherited even if standard error has been redirected, so its presence alone is not
         // enough.

@@ -39,7 +39,7 @@ const CRATE: &str = env!("CARGO_CRATE_NAME");
 
 /// A part of a log level that was not understood. The server logs it and continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LevelWarning {
+pub(crate) enum LevelWarning {
     /// The word is not the name of a level.
     UnknownLevel { word: String, used: LevelFilter },
     /// The left side of a `target=level` pair is not a module of the server.
@@ -67,7 +67,7 @@ impl fmt::Display for LevelWarning {
 
 /// A default log level, and levels for individual modules.
 #[derive(Debug, Clone)]
-pub struct LogLevel {
+pub(crate) struct LogLevel {
     default: LevelFilter,
     targets: Vec<Directive>,
     warnings: Vec<LevelWarning>,
@@ -76,7 +76,7 @@ pub struct LogLevel {
 impl LogLevel {
     /// Parses a comma-separated list of a level and `target=level` pairs. If the list has no level, the
     /// default is `info`.
-    pub fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let mut level = LogLevel { default: LevelFilter::INFO, targets: Vec::new(), warnings: Vec::new() };
         let mut unknown = Vec::new();
         // Values from properties files and container environment variables may still include quotes or a
@@ -101,7 +101,7 @@ impl LogLevel {
     }
 
     /// Returns warnings about the parts of the text that were not understood.
-    pub fn warnings(&self) -> &[LevelWarning] {
+    pub(crate) fn warnings(&self) -> &[LevelWarning] {
         &self.warnings
     }
 

@@ -19,8 +19,8 @@ mod rolling;
 mod sink;
 
 pub use format::LogFormat;
-pub use level::{LevelWarning, LogLevel};
-pub use rolling::RollingFile;
+pub(crate) use level::LogLevel;
+pub(crate) use rolling::RollingFile;
 
 use std::fmt;
 use std::io;
@@ -39,7 +39,7 @@ static INSTALLED: OnceLock<(LogFormat, Arc<LogQueue>)> = OnceLock::new();
 
 /// The logging configuration.
 #[derive(Debug, Clone)]
-pub struct LogOptions {
+pub(crate) struct LogOptions {
     /// Which events are logged.
     pub level: LogLevel,
     /// The line format. If `None`, the journal format is used when the log goes to journald, and the text
@@ -51,7 +51,7 @@ pub struct LogOptions {
 
 /// The settings for a rotating log file.
 #[derive(Debug, Clone)]
-pub struct LogFileOptions {
+pub(crate) struct LogFileOptions {
     /// The path of the current file. Older files are named `<path>.1`, `<path>.2` and so on.
     pub path: PathBuf,
     /// The size in bytes at which the file is rotated.
@@ -62,7 +62,7 @@ pub struct LogFileOptions {
 
 /// An error from setting up or reconfiguring the log.
 #[derive(Debug)]
-pub enum LogError {
+pub(crate) enum LogError {
     /// The file cannot be opened.
     File(PathBuf, io::Error),
     /// The writer thread could not be started, or the `tracing` subscriber could not be installed or updated.
@@ -88,7 +88,7 @@ impl fmt::Display for LogError {
 /// lines are lost.
 #[derive(Debug)]
 #[must_use = "lines that were not flushed are lost at exit"]
-pub struct LogGuard {
+pub(crate) struct LogGuard {
     queue: Arc<LogQueue>,
     filter: reload::Handle<EnvFilter, Registry>,
 }
@@ -99,14 +99,14 @@ impl LogGuard {
     /// # Errors
     ///
     /// Returns an error if the subscriber no longer exists.
-    pub fn set_level(&self, level: &LogLevel) -> Result<(), LogError> {
+    pub(crate) fn set_level(&self, level: &LogLevel) -> Result<(), LogError> {
         self.filter.reload(level.filter()).map_err(|e| LogError::System(e.to_string()))?;
         log_level_warnings(level);
         Ok(())
     }
 
     /// Waits up to one second for all queued lines to be written.
-    pub fn flush(&self) {
+    pub(crate) fn flush(&self) {
         self.queue.flush(Duration::from_secs(1));
     }
 }
@@ -122,7 +122,7 @@ impl Drop for LogGuard {
 /// # Errors
 ///
 /// See [`LogError`].
-pub fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
+pub(crate) fn install(options: &LogOptions) -> Result<LogGuard, LogError> {
     let (filter, handle) = reload::Layer::new(options.level.filter());
     let file = match &options.file {
         None => None,

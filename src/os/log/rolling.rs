@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// A rotating log file. The current file is `path`, and the older ones are `path.1` (the newest) to
 /// `path.<keep>`.
 #[derive(Debug)]
-pub struct RollingFile {
+pub(crate) struct RollingFile {
     path: PathBuf,
     file: File,
     size: u64,
@@ -26,7 +26,7 @@ impl RollingFile {
     /// # Errors
     ///
     /// Returns an error if the file cannot be opened.
-    pub fn open(path: &Path, max_bytes: u64, keep: u32) -> io::Result<RollingFile> {
+    pub(crate) fn open(path: &Path, max_bytes: u64, keep: u32) -> io::Result<RollingFile> {
         let file = open(path)?;
         let size = file.metadata()?.len();
         Ok(RollingFile { path: path.to_owned(), file, size, max_bytes: max_bytes.max(1), keep })
@@ -38,7 +38,7 @@ impl RollingFile {
     /// # Errors
     ///
     /// Returns an error if writing or rotating fails. The remaining lines are not written.
-    pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+    pub(crate) fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         for line in lines.split_inclusive(|b| *b == b'\n') {
             let length = line.len() as u64;
             // A line that is longer than the maximum size is still written, to a file of its own.

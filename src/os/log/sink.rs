@@ -28,7 +28,7 @@ struct LogQueueState {
 
 /// The log lines that are waiting to be written.
 #[derive(Debug, Default)]
-pub struct LogQueue {
+pub(crate) struct LogQueue {
     state: Mutex<LogQueueState>,
     /// Wakes the writer thread when the queue is no longer empty.
     filled: Condvar,
@@ -38,7 +38,7 @@ pub struct LogQueue {
 
 impl LogQueue {
     /// Returns a writer for one log event.
-    pub fn line(self: &Arc<Self>) -> LineWriter {
+    pub(crate) fn line(self: &Arc<Self>) -> LineWriter {
         LineWriter(Arc::clone(self))
     }
 
@@ -63,7 +63,7 @@ impl LogQueue {
     }
 
     /// Waits until all queued lines have been written, but no longer than `patience`.
-    pub fn flush(&self, patience: Duration) {
+    pub(crate) fn flush(&self, patience: Duration) {
         let deadline = Instant::now() + patience;
         let mut state = self.state.lock();
         while (!state.lines.is_empty() || state.writing)
@@ -87,7 +87,7 @@ impl LogQueue {
 
 /// A writer that adds the text of one event to the queue.
 #[derive(Debug)]
-pub struct LineWriter(Arc<LogQueue>);
+pub(crate) struct LineWriter(Arc<LogQueue>);
 
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -104,7 +104,7 @@ impl Write for LineWriter {
 
 /// Starts the writer thread and returns its queue. The thread writes to `file`, or to standard error if that
 /// is `None`.
-pub fn start(mut file: Option<RollingFile>, format: LogFormat) -> io::Result<Arc<LogQueue>> {
+pub(crate) fn start(mut file: Option<RollingFile>, format: LogFormat) -> io::Result<Arc<LogQueue>> {
     let queue = Arc::new(LogQueue::default());
     let lines = Arc::clone(&queue);
     let work = move || {

@@ -39,7 +39,7 @@ use std::hash::BuildHasher;
 
 /// The state of a znode as admission sees it.
 #[derive(Clone, Debug)]
-pub struct NodeState {
+pub(crate) struct NodeState {
     /// The stat as it is stored, rather than as clients see it.
     pub stat: StatPersisted,
     pub children: i64,
@@ -55,7 +55,7 @@ pub struct NodeState {
 
 impl NodeState {
     /// Replaces the stat and updates the digest to match.
-    pub fn with_stat(mut self, stat: StatPersisted) -> NodeState {
+    pub(crate) fn with_stat(mut self, stat: StatPersisted) -> NodeState {
         self.digest = digest::with_changed_stat(self.digest, &self.stat, &stat);
         self.stat = stat;
         self
@@ -77,7 +77,7 @@ impl NodeState {
 
 /// The fields of a znode that a `setData` changes.
 #[derive(Clone, Copy, Debug)]
-pub struct NewData {
+pub(crate) struct NewData {
     pub zxid: Zxid,
     pub mtime: i64,
     pub version: i32,
@@ -88,7 +88,7 @@ pub struct NewData {
 
 /// The result of looking up a path, used both to read its state and to record its next change.
 #[derive(Clone, Copy, Debug)]
-pub struct ChangeSlot {
+pub(crate) struct ChangeSlot {
     hash: u64,
     /// The index of the path's entry, if it has one.
     number: Option<u32>,
@@ -113,7 +113,7 @@ struct PathEntry {
 
 /// The changes that have been admitted but not yet applied.
 #[derive(Debug, Default)]
-pub struct OutstandingChanges {
+pub(crate) struct OutstandingChanges {
     entries: Vec<PathEntry>,
     /// The indexes of the entries that are in use, by path.
     by_path: HashTable<u32>,
@@ -164,7 +164,7 @@ enum UndoRecord {
 
 /// The state at the start of a multi, and the undo list that leads back to it.
 #[derive(Debug)]
-pub struct Savepoint {
+pub(crate) struct Savepoint {
     digest: i64,
     undo: Vec<UndoRecord>,
     /// The number of change records at the start of the multi.
@@ -173,19 +173,19 @@ pub struct Savepoint {
 
 impl OutstandingChanges {
     /// Creates an empty overlay for a tree that has no transactions in flight.
-    pub fn new(tree: &Tree, digesting: bool) -> OutstandingChanges {
+    pub(crate) fn new(tree: &Tree, digesting: bool) -> OutstandingChanges {
         let hash = FixedState::with_seed(tree.config().hash_seed);
         OutstandingChanges { hash, digest: tree.digest(), digest_enabled: digesting, ..Default::default() }
     }
 
     /// Returns the digest that the tree will have once all admitted transactions are applied, or `None` if
     /// digests are disabled.
-    pub fn digest(&self) -> Option<i64> {
+    pub(crate) fn digest(&self) -> Option<i64> {
         self.digest_enabled.then_some(self.digest)
     }
 
     /// Looks up the entry for a path.
-    pub fn slot(&self, path: &str) -> ChangeSlot {
+    pub(crate) fn slot(&self, path: &str) -> ChangeSlot {
         let path = key(path);
         let hash = self.hash.hash_one(path);
         let is = |number: &u32| self.entries.get(*number as usize).is_some_and(|p| p.path == path);
@@ -195,7 +195,7 @@ impl OutstandingChanges {
 
     /// Returns the znode's state after all admitted transactions. The result is borrowed if the path has an
     /// outstanding change, and owned if it was read from the tree.
-    pub fn get(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Result<Cow<'_, NodeState>, Code> {
+    pub(crate) fn get(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Result<Cow<'_, NodeState>, Code> {
         if let Some(change) = self.change(spot) {
             return change.state.as_ref().map(Cow::Borrowed).ok_or(Code::NoNode);
         }
@@ -212,7 +212,7 @@ impl OutstandingChanges {
     }
 
     /// Returns the znode's digest after all admitted transactions, or `None` if the znode will not exist.
-    pub fn digest_at(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Option<u32> {
+    pub(crate) fn digest_at(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> Option<u32> {
         match self.change(spot) {
             Some(change) => change.state.as_ref().map(|node| node.digest),
             None => self.in_tree(tree, path).map(|node| node.digest()),
@@ -220,7 +220,7 @@ impl OutstandingChanges {
     }
 
     /// Returns whether the znode exists after all admitted transactions.
-    pub fn exists(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> bool {
+    pub(crate) fn exists(&self, tree: &Tree, path: &str, spot: ChangeSlot) -> bool {
         match self.change(spot) {
             Some(change) => change.state.is_some(),
             None => self.in_tree(tree, path).is_some(),
@@ -252,7 +252,7 @@ impl OutstandingChanges {
     ///
     /// `old` is the znode's previous digest, or 0 if it did not exist. `new` is its new state, or `None` if
     /// it is deleted. For a part of a multi, `mark` collects what is needed to undo the change.
-    pub fn put(
+    pub(crate) fn put(
         &mut self,
         zxid: Zxid,
         path: &str,
@@ -293,7 +293,7 @@ impl OutstandingChanges {
     ///
     /// `owned` is the znode's state if [`OutstandingChanges::get`] read it from the tree. If it is `None`,
     /// the path already has a change, which is updated in place.
-    pub fn put_data(
+    pub(crate) fn put_data(
         &mut self,
         path: &str,
         spot: ChangeSlot,
@@ -349,23 +349,23 @@ impl OutstandingChanges {
 
     /// Prevents records from being removed until [`OutstandingChanges::unpin`] is called, even if their
     /// transactions are applied in the meantime.
-    pub fn pin(&mut self) {
+    pub(crate) fn pin(&mut self) {
         self.pinned = true;
     }
 
-    pub fn unpin(&mut self) {
+    pub(crate) fn unpin(&mut self) {
         self.pinned = false;
     }
 
     /// Begins a multi. The caller must pass the savepoint to [`OutstandingChanges::release_savepoint`] when
     /// the multi ends.
-    pub fn savepoint(&mut self) -> Savepoint {
+    pub(crate) fn savepoint(&mut self) -> Savepoint {
         self.pin();
         Savepoint { digest: self.digest, undo: std::mem::take(&mut self.spare), order: self.order.len() }
     }
 
     /// Ends a multi. Any changes that have not been undone remain.
-    pub fn release_savepoint(&mut self, mut mark: Savepoint) {
+    pub(crate) fn release_savepoint(&mut self, mut mark: Savepoint) {
         self.unpin();
         mark.undo.clear();
         if mark.undo.capacity() <= CHANGES_KEPT {
@@ -375,7 +375,7 @@ impl OutstandingChanges {
 
     /// Undoes up to `most` of the changes made since the savepoint, newest first. Returns true when none is
     /// left.
-    pub fn undo(&mut self, mark: &mut Savepoint, most: usize) -> bool {
+    pub(crate) fn undo(&mut self, mark: &mut Savepoint, most: usize) -> bool {
         // The counters, the records and the digest are restored by the first call. Repeating this in later
         // calls has no effect.
         self.recorded = self.recorded.saturating_sub(self.order.len().saturating_sub(mark.order));
@@ -403,29 +403,29 @@ impl OutstandingChanges {
     }
 
     /// Returns the number of changes recorded since the last call.
-    pub fn take_recorded(&mut self) -> usize {
+    pub(crate) fn take_recorded(&mut self) -> usize {
         std::mem::take(&mut self.recorded)
     }
 
     /// Returns the number of change records in memory, including obsolete ones.
-    pub fn records(&self) -> usize {
+    pub(crate) fn records(&self) -> usize {
         self.order.len()
     }
 
     /// Returns the number of records whose transactions have been applied.
     #[inline]
-    pub fn obsolete(&self) -> usize {
+    pub(crate) fn obsolete(&self) -> usize {
         self.obsolete
     }
 
     /// Returns the number of ephemerals that outstanding closes will delete without a change record.
-    pub fn unrecorded(&self) -> usize {
+    pub(crate) fn unrecorded(&self) -> usize {
         self.unrecorded_deletes
     }
 
     /// Marks the records of all transactions up to `zxid` as obsolete. Returns the number of changes that
     /// those transactions had, including ephemerals that were deleted without a record.
-    pub fn applied(&mut self, zxid: Zxid) -> usize {
+    pub(crate) fn applied(&mut self, zxid: Zxid) -> usize {
         self.growth.applied(zxid);
         let going = self.unrecorded_deletes;
         // The ephemerals of an applied close are gone from the tree, so they no longer need to be hidden.
@@ -445,13 +445,13 @@ impl OutstandingChanges {
 
     /// Returns whether [`OutstandingChanges::remove_obsolete`] would remove anything.
     #[inline]
-    pub fn has_obsolete(&self) -> bool {
+    pub(crate) fn has_obsolete(&self) -> bool {
         self.obsolete > 0 && !self.pinned
     }
 
     /// Removes up to `CHANGES_AT_ONCE` obsolete records.
     #[inline]
-    pub fn remove_obsolete(&mut self) {
+    pub(crate) fn remove_obsolete(&mut self) {
         if !self.has_obsolete() {
             return;
         }
@@ -473,13 +473,13 @@ impl OutstandingChanges {
     }
 
     /// Returns the paths of the session's ephemerals that have an outstanding change.
-    pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &str> {
+    pub(crate) fn owned_by(&self, session: i64) -> impl Iterator<Item = &str> {
         let numbers = self.owned.range((session, 0)..=(session, u32::MAX));
         numbers.filter_map(|(_, number)| Some(self.entries.get(*number as usize)?.path.as_str()))
     }
 
     /// Returns whether an outstanding close already accounts for the session's ephemerals in the tree.
-    pub fn has_outstanding_close(&self, session: i64) -> bool {
+    pub(crate) fn has_outstanding_close(&self, session: i64) -> bool {
         self.closed_sessions.contains(&session)
     }
 
@@ -487,7 +487,7 @@ impl OutstandingChanges {
     ///
     /// Returns false and does nothing if the path already has a change, because that change supersedes the
     /// znode in the tree.
-    pub fn delete_unrecorded(&mut self, path: &str, digest: u32) -> bool {
+    pub(crate) fn delete_unrecorded(&mut self, path: &str, digest: u32) -> bool {
         let is_unrecorded = self.change(self.slot(path)).is_none();
         if is_unrecorded {
             self.update_digest(path, digest, 0);
@@ -497,7 +497,7 @@ impl OutstandingChanges {
 
     /// Hides the session's ephemerals in the tree until the transaction `zxid` is applied. `unrecorded` is
     /// the number of those ephemerals.
-    pub fn record_close(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
+    pub(crate) fn record_close(&mut self, zxid: Zxid, session: i64, unrecorded: usize) {
         if unrecorded > 0 {
             self.closed_sessions.insert(session);
             self.closes.push_back((zxid, session, unrecorded));

@@ -22,7 +22,7 @@ const UNITS_PER_EPHEMERAL: usize = 2;
 
 /// The state of a close between two steps of its admission.
 #[derive(Default)]
-pub struct OpenClose {
+pub(crate) struct OpenClose {
     /// Where to resume iterating over the session's ephemerals in the tree.
     next: NodeId,
     /// The number of ephemerals that are deleted without a change record of their own.
@@ -43,7 +43,7 @@ impl OpenClose {
 }
 
 /// The result of one step.
-pub struct CloseStep {
+pub(crate) struct CloseStep {
     /// The finished transaction, or `None` if more steps are needed.
     pub record: Option<Record>,
     /// The units of work done in this step.
@@ -53,7 +53,7 @@ pub struct CloseStep {
 impl Admission<'_> {
     /// Runs one step of admitting the close of the session. Nothing else may be admitted until a step has
     /// returned the transaction.
-    pub fn close_session(&mut self, close: &mut OpenClose) -> CloseStep {
+    pub(crate) fn close_session(&mut self, close: &mut OpenClose) -> CloseStep {
         // Marking the session as closing makes all its later writes fail, so it cannot gain new ephemerals.
         self.sessions.set_closing(self.session);
         self.outstanding.pin();

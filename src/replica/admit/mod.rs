@@ -27,7 +27,7 @@ mod update;
 pub(super) use changes::OutstandingChanges;
 pub(super) use close::OpenClose;
 pub(super) use multi::OpenMulti;
-pub use reconfig::ReconfigState;
+pub(crate) use reconfig::ReconfigState;
 pub(super) use room::TxnSizeBudget;
 pub(super) use txn_pool::TxnPool;
 
@@ -105,7 +105,7 @@ pub(super) enum Admitted {
 
 impl Admission<'_> {
     /// Admits a client's write.
-    pub fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
+    pub(crate) fn admit(&mut self, op: OpCode, record: &Bytes) -> Admitted {
         // The cached ACL results are those of the previous request, which may have come from another client.
         self.checks.clear_cache();
         if op == OpCode::Multi {
@@ -124,7 +124,7 @@ impl Admission<'_> {
 
     /// Builds the record for a transaction that needs no checks, such as the creation of a session or a
     /// delete by the server itself.
-    pub fn admit_own(&mut self, kind: i32, txn: Txn) -> Record {
+    pub(crate) fn admit_own(&mut self, kind: i32, txn: Txn) -> Record {
         self.make_record(kind, txn)
     }
 
@@ -136,13 +136,13 @@ impl Admission<'_> {
     }
 
     /// Returns an error transaction with this code.
-    pub fn error_txn(&self, code: Code) -> Record {
+    pub(crate) fn error_txn(&self, code: Code) -> Record {
         Record { header: self.header(kind::ERROR), txn: Txn::Error { err: code.number() }, digest: None }
     }
 
     /// Turns a refusal into an error transaction. A learner waits for a transaction for every write that it
     /// has forwarded, so such a write cannot be refused without one.
-    pub fn refusal_to_error_txn(&self, admitted: Admitted) -> Admitted {
+    pub(crate) fn refusal_to_error_txn(&self, admitted: Admitted) -> Admitted {
         match admitted {
             Admitted::Refused(code) => Admitted::Txn(self.error_txn(code)),
             other => other,

@@ -25,7 +25,7 @@ use std::cell::OnceCell;
 const CHANGES_PER_PART: usize = 2;
 
 /// A multi between two steps of its admission.
-pub struct OpenMulti {
+pub(crate) struct OpenMulti {
     progress: MultiAdmission,
     frame: Bytes,
     session_check: OnceCell<Result<(), AdmissionError>>,
@@ -59,7 +59,7 @@ impl Admission<'_> {
     }
 
     /// Runs the next step of admitting a multi.
-    pub fn resume(&mut self, open: OpenMulti) -> Admitted {
+    pub(crate) fn resume(&mut self, open: OpenMulti) -> Admitted {
         // Each step has a new `Admission`, so restore the values that must carry over from the previous step.
         (self.session_check, self.size_budget, self.wall_ms) =
             (open.session_check, open.size_budget, open.wall_ms);

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// The leader's state that a reconfiguration is checked against.
 #[derive(Clone, PartialEq, Debug)]
-pub struct ReconfigState {
+pub(crate) struct ReconfigState {
     /// The leader's own id.
     pub me: ServerId,
     /// The version of the committed configuration.

@@ -21,10 +21,10 @@ const OPERATION_BYTES: usize = 4 + 4 + 4 + 4;
 
 /// The number of bytes by which a transaction may still grow.
 #[derive(Clone, Copy, Debug)]
-pub struct TxnSizeBudget(usize);
+pub(crate) struct TxnSizeBudget(usize);
 
 impl TxnSizeBudget {
-    pub fn new(config: &ReplicaConfig) -> TxnSizeBudget {
+    pub(crate) fn new(config: &ReplicaConfig) -> TxnSizeBudget {
         TxnSizeBudget(config.max_transaction.saturating_sub(FIXED_BYTES))
     }
 

@@ -7,19 +7,19 @@ use crate::txn::{CreateTxn, SubTxn, Txn};
 
 /// A pool of lists for the parts of a multi, and of strings for paths.
 #[derive(Default)]
-pub struct TxnPool {
+pub(crate) struct TxnPool {
     lists: Vec<Vec<SubTxn>>,
     paths: Vec<String>,
 }
 
 impl TxnPool {
     /// Returns an empty list for the parts of a multi.
-    pub fn list(&mut self) -> Vec<SubTxn> {
+    pub(crate) fn list(&mut self) -> Vec<SubTxn> {
         self.lists.pop().unwrap_or_default()
     }
 
     /// Returns a copy of `path`, reusing a pooled string if there is one.
-    pub fn path(&mut self, path: &str) -> String {
+    pub(crate) fn path(&mut self, path: &str) -> String {
         let Some(mut old) = self.paths.pop() else { return path.to_owned() };
         old.clear();
         old.push_str(path);
@@ -27,7 +27,7 @@ impl TxnPool {
     }
 
     /// Returns the allocations of a finished transaction to the pool.
-    pub fn recycle(&mut self, txn: Txn) {
+    pub(crate) fn recycle(&mut self, txn: Txn) {
         match txn {
             Txn::Multi(mut parts) => {
                 for part in parts.drain(..) {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use std::borrow::Cow;
 
 impl Admission<'_> {
-    pub fn delete(
+    pub(crate) fn delete(
         &mut self,
         path: &str,
         version: i32,
@@ -49,7 +49,7 @@ impl Admission<'_> {
     ///
     /// Returns `None` if the znode no longer qualifies, because it was deleted, replaced or given a child
     /// after it was selected.
-    pub fn delete_container(&mut self, path: &str) -> Option<SubTxn> {
+    pub(crate) fn delete_container(&mut self, path: &str) -> Option<SubTxn> {
         let parent_path = deletable_parent(path).ok()?;
         let from = self.outstanding.slot(parent_path);
         let at = self.outstanding.slot(path);

@@ -66,7 +66,12 @@ impl Delivery {
     /// Queues the first batch of notifications for a transaction, and returns the units of work done. The
     /// caller must hold the store's write lock.
     #[inline]
-    pub fn begin(&mut self, shared: &Shared, changes: &[NodeChange<'_>], wakeups: &mut Wakeups) -> u64 {
+    pub(crate) fn begin(
+        &mut self,
+        shared: &Shared,
+        changes: &[NodeChange<'_>],
+        wakeups: &mut Wakeups,
+    ) -> u64 {
         if changes.is_empty() || mutant::on("event-lost") {
             return 0;
         }
@@ -85,13 +90,13 @@ impl Delivery {
 
     /// Saves changes for later delivery. A long transaction uses this because no client may learn of its
     /// changes until it is complete.
-    pub fn collect(&mut self, changes: &[NodeChange<'_>]) {
+    pub(crate) fn collect(&mut self, changes: &[NodeChange<'_>]) {
         self.collected.extend(changes.iter().map(NodeChange::to_static));
     }
 
     /// Schedules the collected changes for delivery in the next steps, and stops connection threads from
     /// answering reads until then. The caller must hold the store's write lock.
-    pub fn begin_collected(&mut self, shared: &Shared) {
+    pub(crate) fn begin_collected(&mut self, shared: &Shared) {
         if !self.collected.is_empty() && !mutant::on("event-lost") {
             self.remaining = std::mem::take(&mut self.collected).into_iter();
             shared.delivering.store(true, Ordering::Release);
@@ -100,7 +105,7 @@ impl Delivery {
 
     /// Queues the next batch of notifications, and returns the units of work done. The caller must hold the
     /// store's write lock.
-    pub fn resume(&mut self, shared: &Shared, wakeups: &mut Wakeups) -> u64 {
+    pub(crate) fn resume(&mut self, shared: &Shared, wakeups: &mut Wakeups) -> u64 {
         let mut rest = std::mem::take(&mut self.remaining);
         let (finished, work) = self.step(shared, rest.as_slice());
         if finished == rest.len() {
@@ -119,7 +124,7 @@ impl Delivery {
 
     /// Ends the delivery and allows connection threads to answer reads again. Every watcher must have been
     /// notified or disconnected.
-    pub fn end(&mut self, shared: &Shared, wakeups: &mut Wakeups) {
+    pub(crate) fn end(&mut self, shared: &Shared, wakeups: &mut Wakeups) {
         wakeups.append_marked(&mut self.to_wake);
         *self = Delivery::default();
         shared.delivering.store(false, Ordering::Release);
@@ -127,7 +132,7 @@ impl Delivery {
 
     /// Whether notifications are left for later steps.
     #[inline]
-    pub fn is_unfinished(&self) -> bool {
+    pub(crate) fn is_unfinished(&self) -> bool {
         self.remaining.len() > 0
     }
 

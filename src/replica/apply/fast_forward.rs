@@ -28,7 +28,7 @@ use crate::types::{SessionId, Zxid, mutant};
 impl Applier {
     /// Closes every connection and abandons all requests in flight. Their transactions stay in the pipeline,
     /// because they may still be committed.
-    pub fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
+    pub(crate) fn stop_serving(&mut self, cx: &mut Context<'_>, why: &'static str) {
         // A request in flight is in the pipeline, in a session's queue on a learner, or in the operation in
         // progress. It is in only one of these places, so it is subtracted from the counts exactly once.
         let mut waiting = self.pipeline.detach_requests();
@@ -46,13 +46,13 @@ impl Applier {
 
     /// Moves the requests in flight to the queues of their sessions when the member begins to hold its
     /// connections.
-    pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
+    pub(crate) fn move_requests_to(&mut self, learner: &mut LearnerState) {
         self.pipeline.move_requests_to(learner);
     }
 
     /// Discards the transactions after `last` while the member holds its connections. Their requests go back
     /// to waiting for a proposal.
-    pub fn discard_after(&mut self, shared: &Shared, last: Zxid, learner: &mut LearnerState) {
+    pub(crate) fn discard_after(&mut self, shared: &Shared, last: Zxid, learner: &mut LearnerState) {
         while let Some(pending) = self.pipeline.pop_after(last) {
             if matches!(pending.source, TxnSource::Queued) && !mutant::on("truncated-write-stays-matched") {
                 learner.unmatch_proposal(SessionId(pending.record.header.client_id));
@@ -64,7 +64,12 @@ impl Applier {
 
     /// Runs one step of applying the transactions up to `last`, the end of the local log, without
     /// notifications or replies. Returns true when all of them are applied.
-    pub fn fast_forward(&mut self, shared: &Shared, meter: &mut WorkMeter, last: &Durable<Zxid>) -> bool {
+    pub(crate) fn fast_forward(
+        &mut self,
+        shared: &Shared,
+        meter: &mut WorkMeter,
+        last: &Durable<Zxid>,
+    ) -> bool {
         // A partly applied transaction has to be finished before the next one can begin.
         if self.fast_forward_long_txn(shared, meter) {
             return false;
@@ -92,7 +97,7 @@ impl Applier {
 
     /// Finishes a partly applied transaction, if there is one, and discards all transactions that have not
     /// been started.
-    pub fn discard_unapplied(&mut self, shared: &Shared, meter: &mut WorkMeter) {
+    pub(crate) fn discard_unapplied(&mut self, shared: &Shared, meter: &mut WorkMeter) {
         while self.fast_forward_long_txn(shared, meter) {}
         self.pipeline = Pipeline::default();
     }

@@ -30,7 +30,12 @@ pub(super) enum ClaimResult {
 
 impl Applier {
     /// Answers a request that is not forwarded to the leader, or queues it if it cannot be answered yet.
-    pub fn answer_in_session(&mut self, cx: &mut Context<'_>, session: SessionId, entry: QueuedRequest) {
+    pub(crate) fn answer_in_session(
+        &mut self,
+        cx: &mut Context<'_>,
+        session: SessionId,
+        entry: QueuedRequest,
+    ) {
         let Some(learner) = cx.role.learner_mut() else { return };
         let sets_watches = matches!(&entry, QueuedRequest::Read(request) if request.watches.is_some());
         if learner.has_queued_requests(session) {
@@ -48,7 +53,7 @@ impl Applier {
     }
 
     /// Replies to the syncs that the leader has answered, once the tree has caught up with them.
-    pub fn answer_syncs(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn answer_syncs(&mut self, cx: &mut Context<'_>) {
         let budget = cx.meter.budget(Task::HeldReads);
         // A sync is complete when the pipeline has no transaction left at or before its zxid.
         while let Some(learner) = cx.role.learner_mut()

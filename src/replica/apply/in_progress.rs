@@ -22,7 +22,7 @@ pub(super) struct CommittedTxn {
 
 impl CommittedTxn {
     /// Wraps a transaction that is not associated with a session's queue.
-    pub fn new(pending: PendingTxn) -> CommittedTxn {
+    pub(crate) fn new(pending: PendingTxn) -> CommittedTxn {
         CommittedTxn { pending, queued: None, queue: None }
     }
 }
@@ -55,7 +55,7 @@ pub(super) struct LongTxn {
 }
 
 impl LongTxn {
-    pub fn new(txn: CommittedTxn) -> LongTxn {
+    pub(crate) fn new(txn: CommittedTxn) -> LongTxn {
         LongTxn { txn, is_complete: false, audited: MultiCursor::default() }
     }
 }
@@ -69,7 +69,7 @@ pub(super) struct LongRead {
 }
 
 impl LongRead {
-    pub fn new(request: Request, op: OpCode, checks: AclChecks) -> LongRead {
+    pub(crate) fn new(request: Request, op: OpCode, checks: AclChecks) -> LongRead {
         LongRead { request, op, answer: LongAnswer::default(), checks }
     }
 }

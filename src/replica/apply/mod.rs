@@ -33,7 +33,7 @@ mod step;
 mod txn;
 mod written;
 
-pub use pipeline::{Pipeline, PipelineEntry};
+pub(crate) use pipeline::{Pipeline, PipelineEntry};
 
 use super::digest_state::{DigestState, Divergence};
 use super::observe::Event;
@@ -47,7 +47,7 @@ use in_progress::InProgress;
 use report::StepMetrics;
 
 /// Owns each transaction from the time it is proposed until it has been applied and answered.
-pub struct Applier {
+pub(crate) struct Applier {
     pipeline: Pipeline,
     /// The last committed zxid. It never decreases, except when the role changes or the database is replaced.
     committed: Zxid,
@@ -70,7 +70,7 @@ pub struct Applier {
 
 impl Applier {
     /// Creates an applier for a tree whose last transaction is `last`.
-    pub fn new(last: Zxid) -> Applier {
+    pub(crate) fn new(last: Zxid) -> Applier {
         Applier {
             pipeline: Pipeline::default(),
             committed: last,
@@ -86,51 +86,51 @@ impl Applier {
     }
 
     /// Empties the pipeline, and treats everything up to `last` as committed and applied.
-    pub fn restart(&mut self, last: Zxid) {
+    pub(crate) fn restart(&mut self, last: Zxid) {
         self.pipeline = Pipeline::default();
         self.committed = last;
         self.last = last;
     }
 
-    pub fn pipeline(&self) -> &Pipeline {
+    pub(crate) fn pipeline(&self) -> &Pipeline {
         &self.pipeline
     }
 
-    pub fn committed(&self) -> Zxid {
+    pub(crate) fn committed(&self) -> Zxid {
         self.committed
     }
 
     /// Returns the zxid up to which all transactions are applied and answered.
-    pub fn last(&self) -> Zxid {
+    pub(crate) fn last(&self) -> Zxid {
         self.last
     }
 
     /// Pauses applying after the committed transaction `zxid`. Passing `None` resumes it.
-    pub fn stop_at(&mut self, zxid: Option<Zxid>) {
+    pub(crate) fn stop_at(&mut self, zxid: Option<Zxid>) {
         self.stop = zxid;
     }
 
     /// Returns the evidence if the tree has diverged from the ensemble's.
-    pub fn divergence(&self) -> Option<&Divergence> {
+    pub(crate) fn divergence(&self) -> Option<&Divergence> {
         self.digests.divergence()
     }
 
     /// Gives access to the digest state, which a change of role has to update.
-    pub fn digests_mut(&mut self) -> &mut DigestState {
+    pub(crate) fn digests_mut(&mut self) -> &mut DigestState {
         &mut self.digests
     }
 
     /// Returns whether an operation is in progress that must finish before anything else is applied or
     /// answered.
     #[inline]
-    pub fn is_occupied(&self) -> bool {
+    pub(crate) fn is_occupied(&self) -> bool {
         self.in_progress.is_some()
     }
 
     /// Returns whether [`Task::Commits`] has work to do. It has none during an election, when
     /// [`Applier::fast_forward`] processes the pipeline instead.
     #[inline]
-    pub fn has_commits(&self, role: &RoleState) -> bool {
+    pub(crate) fn has_commits(&self, role: &RoleState) -> bool {
         (self.is_occupied() || self.pipeline.is_ready(self.committed))
             && !role.is_looking()
             && !self.digests.has_diverged()
@@ -138,18 +138,18 @@ impl Applier {
 
     /// Returns whether committed transactions, or requests that could be answered, are waiting for a step.
     #[inline]
-    pub fn is_behind(&self, role: &RoleState) -> bool {
+    pub(crate) fn is_behind(&self, role: &RoleState) -> bool {
         self.has_commits(role) || role.has_held_reads()
     }
 
     /// Queues a transaction until it is committed.
     #[inline]
-    pub fn push(&mut self, pending: PendingTxn) {
+    pub(crate) fn push(&mut self, pending: PendingTxn) {
         self.pipeline.push(PipelineEntry::Txn(pending));
     }
 
     /// Reports how long each transaction up to `upto` took to become durable on this member.
-    pub fn note_logged(&mut self, shared: &Shared, upto: Zxid, now: Now) {
+    pub(crate) fn note_logged(&mut self, shared: &Shared, upto: Zxid, now: Now) {
         self.pipeline.logged(upto, now.mono, |header| {
             shared.note(&Event::Logged { age_ms: now.wall_ms.saturating_sub(header.time) });
         });

@@ -24,7 +24,7 @@ use std::sync::Arc;
     clippy::large_enum_variant,
     reason = "most entries are transactions, and a box would cost each an allocation"
 )]
-pub enum PipelineEntry {
+pub(crate) enum PipelineEntry {
     /// A transaction, which is applied once its zxid is committed.
     Txn(PendingTxn),
     /// A request that is answered from the tree once all earlier entries are done. This includes the close of
@@ -39,7 +39,7 @@ pub enum PipelineEntry {
 }
 
 #[derive(Debug, Default)]
-pub struct Pipeline {
+pub(crate) struct Pipeline {
     entries: VecDeque<PipelineEntry>,
     /// The number of entries that are transactions.
     transactions: usize,
@@ -50,7 +50,7 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    pub fn push(&mut self, entry: PipelineEntry) {
+    pub(crate) fn push(&mut self, entry: PipelineEntry) {
         if matches!(entry, PipelineEntry::Txn(_)) {
             self.transactions += 1;
         }
@@ -58,19 +58,19 @@ impl Pipeline {
     }
 
     /// Puts the transaction that was just popped back at the front.
-    pub fn put_back(&mut self, pending: PendingTxn) {
+    pub(crate) fn put_back(&mut self, pending: PendingTxn) {
         self.transactions += 1;
         self.entries.push_front(PipelineEntry::Txn(pending));
     }
 
     /// Marks the oldest unconfirmed [`PipelineEntry::Sync`] as confirmed, so that it can be answered.
-    pub fn confirm_sync(&mut self) {
+    pub(crate) fn confirm_sync(&mut self) {
         self.confirmed_syncs += 1;
     }
 
     /// Returns whether the first entry can be processed, given that the transactions up to `committed` may be
     /// applied.
-    pub fn is_ready(&self, committed: Zxid) -> bool {
+    pub(crate) fn is_ready(&self, committed: Zxid) -> bool {
         match self.entries.front() {
             None => false,
             Some(PipelineEntry::Txn(pending)) => pending.record.header.zxid <= committed,
@@ -81,7 +81,7 @@ impl Pipeline {
 
     /// Returns the first entry if it is a read.
     #[inline]
-    pub fn first_read(&mut self) -> Option<&mut Request> {
+    pub(crate) fn first_read(&mut self) -> Option<&mut Request> {
         match self.entries.front_mut()? {
             PipelineEntry::Read(request) => Some(request),
             _ => None,
@@ -89,7 +89,7 @@ impl Pipeline {
     }
 
     /// Returns the session of the first entry, if that entry is a transaction for a client of this learner.
-    pub fn next_queued(&self) -> Option<SessionId> {
+    pub(crate) fn next_queued(&self) -> Option<SessionId> {
         match self.entries.front()? {
             PipelineEntry::Txn(PendingTxn { record, source: TxnSource::Queued, .. }) => {
                 Some(SessionId(record.header.client_id))
@@ -99,7 +99,7 @@ impl Pipeline {
     }
 
     /// Removes and returns the first entry if it [is ready](Pipeline::is_ready).
-    pub fn pop_ready(&mut self, committed: Zxid) -> Option<PipelineEntry> {
+    pub(crate) fn pop_ready(&mut self, committed: Zxid) -> Option<PipelineEntry> {
         if !self.is_ready(committed) {
             return None;
         }
@@ -119,7 +119,7 @@ impl Pipeline {
 
     /// Records `now` as the time at which the transactions up to `upto` became durable on this server, and
     /// calls `note` once for each of them.
-    pub fn logged(&mut self, upto: Zxid, now: Instant, mut note: impl FnMut(&TxnHeader)) {
+    pub(crate) fn logged(&mut self, upto: Zxid, now: Instant, mut note: impl FnMut(&TxnHeader)) {
         while let Some(entry) = self.entries.get_mut(self.logged) {
             if let PipelineEntry::Txn(pending) = entry {
                 if pending.record.header.zxid > upto {
@@ -138,7 +138,7 @@ impl Pipeline {
 
     /// Returns the header of a queued transaction. The search is linear, so use this only for sampled
     /// metrics.
-    pub fn header(&self, zxid: Zxid) -> Option<&TxnHeader> {
+    pub(crate) fn header(&self, zxid: Zxid) -> Option<&TxnHeader> {
         self.entries.iter().find_map(|entry| match entry {
             PipelineEntry::Txn(pending) if pending.record.header.zxid == zxid => Some(&pending.record.header),
             _ => None,
@@ -147,7 +147,7 @@ impl Pipeline {
 
     /// Removes all client requests, and returns the connection of each. The transactions stay, because they
     /// may still be committed.
-    pub fn detach_requests(&mut self) -> Vec<Arc<Conn>> {
+    pub(crate) fn detach_requests(&mut self) -> Vec<Arc<Conn>> {
         let mut conns = Vec::new();
         self.logged = 0;
         self.confirmed_syncs = 0;
@@ -167,7 +167,7 @@ impl Pipeline {
 
     /// Like [`Pipeline::detach_requests`], but moves the requests to the queues of their sessions. Only a
     /// former leader has requests to move, because a learner keeps them in those queues already.
-    pub fn move_requests_to(&mut self, learner: &mut LearnerState) {
+    pub(crate) fn move_requests_to(&mut self, learner: &mut LearnerState) {
         self.logged = 0;
         self.confirmed_syncs = 0;
         for entry in std::mem::take(&mut self.entries) {
@@ -193,7 +193,7 @@ impl Pipeline {
     }
 
     /// Returns the zxid of the last entry, if that entry is a transaction.
-    pub fn last_zxid(&self) -> Option<Zxid> {
+    pub(crate) fn last_zxid(&self) -> Option<Zxid> {
         match self.entries.back()? {
             PipelineEntry::Txn(pending) => Some(pending.record.header.zxid),
             _ => None,
@@ -201,7 +201,7 @@ impl Pipeline {
     }
 
     /// Removes and returns the last entry if it is a transaction after `last`.
-    pub fn pop_after(&mut self, last: Zxid) -> Option<PendingTxn> {
+    pub(crate) fn pop_after(&mut self, last: Zxid) -> Option<PendingTxn> {
         self.last_zxid().filter(|zxid| *zxid > last)?;
         let PipelineEntry::Txn(pending) = self.entries.pop_back()? else { return None };
         self.transactions -= 1;
@@ -209,12 +209,12 @@ impl Pipeline {
         Some(pending)
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Returns the number of entries that are transactions.
-    pub fn transactions(&self) -> usize {
+    pub(crate) fn transactions(&self) -> usize {
         self.transactions
     }
 }

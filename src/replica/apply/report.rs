@@ -19,7 +19,7 @@ pub(super) struct StepMetrics {
 }
 
 impl StepMetrics {
-    pub fn begin_round(&mut self, cx: &Context<'_>, pipeline: &Pipeline) {
+    pub(crate) fn begin_round(&mut self, cx: &Context<'_>, pipeline: &Pipeline) {
         let waiting_writes = pipeline.transactions();
         // Waiting reads are in the session queues on a learner, and in the pipeline on any other server.
         let waiting_reads = cx.role.waiting_requests().max(pipeline.len() - waiting_writes);
@@ -32,31 +32,31 @@ impl StepMetrics {
         cx.shared.note(&Event::Begins(TimedWork::Round));
     }
 
-    pub fn end_round(&mut self, shared: &Shared) {
+    pub(crate) fn end_round(&mut self, shared: &Shared) {
         shared.note(&Event::Ends(TimedWork::Round));
         shared.note(&Event::Round(std::mem::take(&mut self.round)));
     }
 
     #[inline]
-    pub fn count_read(&mut self) {
+    pub(crate) fn count_read(&mut self) {
         self.round.reads += 1;
     }
 
     /// Returns the number of reads answered so far in this round.
     #[inline]
-    pub fn reads(&self) -> usize {
+    pub(crate) fn reads(&self) -> usize {
         self.round.reads
     }
 
     /// Counts a write that has been answered. [`StepMetrics::end_step`] subtracts it from the outstanding
     /// requests.
     #[inline]
-    pub fn count_reply(&mut self) {
+    pub(crate) fn count_reply(&mut self) {
         self.answered += 1;
     }
 
     #[inline]
-    pub fn count_transaction(&mut self, shared: &Shared, applied: AppliedStats) {
+    pub(crate) fn count_transaction(&mut self, shared: &Shared, applied: AppliedStats) {
         self.round.writes += 1;
         if applied.queue.is_some() {
             self.round.drained += 1;
@@ -71,7 +71,7 @@ impl StepMetrics {
     }
 
     #[inline]
-    pub fn end_step(&mut self, shared: &Shared) {
+    pub(crate) fn end_step(&mut self, shared: &Shared) {
         self.flush(shared);
         if self.answered > 0 {
             shared.subtract_outstanding(std::mem::take(&mut self.answered));

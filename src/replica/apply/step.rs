@@ -21,17 +21,17 @@ use crate::types::Zxid;
 impl Applier {
     /// Queues a request that needs no transaction. It is answered once all earlier entries in the pipeline
     /// are done.
-    pub fn answer_in_order(&mut self, cx: &mut Context<'_>, entry: PipelineEntry) {
+    pub(crate) fn answer_in_order(&mut self, cx: &mut Context<'_>, entry: PipelineEntry) {
         self.change_and_step(cx, |applier| applier.pipeline.push(entry));
     }
 
     /// Marks all transactions up to `upto` as committed, and starts applying them.
-    pub fn commit(&mut self, cx: &mut Context<'_>, upto: Zxid) {
+    pub(crate) fn commit(&mut self, cx: &mut Context<'_>, upto: Zxid) {
         self.change_and_step(cx, |applier| applier.committed = applier.committed.max(upto));
     }
 
     /// Records that a quorum has confirmed this leader for the oldest unconfirmed `sync`.
-    pub fn confirm_sync(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn confirm_sync(&mut self, cx: &mut Context<'_>) {
         self.change_and_step(cx, |applier| applier.pipeline.confirm_sync());
     }
 
@@ -50,7 +50,7 @@ impl Applier {
 
     /// Runs one step: resumes the operation in progress, if any, and then runs the tasks that are waiting for
     /// the tree.
-    pub fn step(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn step(&mut self, cx: &mut Context<'_>) {
         let has_commits = self.committed > self.last;
         if has_commits {
             self.metrics.begin_round(cx, &self.pipeline);

@@ -69,7 +69,7 @@ fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
 
 /// Accepts a connect request that the I/O layer has already decoded. No further frames may be read from the
 /// connection until the node has changed its phase.
-pub fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
+pub(crate) fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
     conn.set_phase(ConnPhase::Connecting);
     Input::Connect { conn: conn.clone(), request }
 }

@@ -35,7 +35,7 @@ use std::sync::atomic::Ordering;
 
 /// The state of a SASL exchange after one token has been processed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SaslProgress {
+pub(crate) enum SaslProgress {
     /// The server is waiting for the client's next token.
     AwaitingToken,
     LoggedIn,
@@ -62,7 +62,7 @@ pub(super) fn begin(conn: &Conn, xid: i32, mut r: Reader<'_>) -> Accepted {
 
 /// Returns a refusal if the token must not be processed at all, because it is too long or the client has
 /// already authenticated.
-pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<AuthRefusal> {
+pub(crate) fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<AuthRefusal> {
     let length = token.map_or(0, <[u8]>::len);
     if length > SASL_TOKEN {
         let detail = format!("the token has {length} bytes, and the limit is {SASL_TOKEN}");
@@ -77,14 +77,14 @@ pub fn sasl_token_refusal(conn: &Conn, token: Option<&[u8]>) -> Option<AuthRefus
 
 /// Answers a SASL request on a server that has no SASL configuration. As in ZooKeeper, the reply has a null
 /// token and no error, and the session continues without a SASL identity.
-pub fn without_sasl(conn: &Conn, xid: i32) {
+pub(crate) fn without_sasl(conn: &Conn, xid: i32) {
     reply(conn, xid, Code::Ok, None);
     finish_token(conn);
 }
 
 /// Acts on the result of processing a token: queues the reply, and adds the client's identities or closes the
 /// connection. This may be called on any thread.
-pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslProgress {
+pub(crate) fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> SaslProgress {
     let ended = match step {
         SaslStep::Challenge(token) => {
             conn.login.challenged.store(true, Ordering::Relaxed);
@@ -159,20 +159,20 @@ fn finish_token(conn: &Conn) {
 }
 
 /// Reports a refusal to the observer, without sending a reply.
-pub fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &AuthRefusal) {
+pub(crate) fn note_refusal(shared: &Shared, conn: &Conn, scheme: &str, refusal: &AuthRefusal) {
     let principal = refusal.who.as_deref();
     shared.note(&Event::Authenticated { conn, scheme, principal, refused: Some(refusal) });
 }
 
 /// Marks the connection as rejected if it opened its session, so that the session ends when the connection
 /// closes. A resumed session is not affected.
-pub fn mark_rejected(conn: &Conn) {
+pub(crate) fn mark_rejected(conn: &Conn) {
     conn.login.rejected.store(conn.login.new_session.load(Ordering::Relaxed), Ordering::Release);
 }
 
 /// Returns whether the connection has authenticated with one of the required schemes, or no authentication is
 /// required.
-pub fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
+pub(crate) fn meets_auth_requirement(shared: &Shared, conn: &Conn) -> bool {
     let Some(schemes) = &shared.config.enforcement.schemes else { return true };
     // This runs for every request, so a positive result is cached.
     if conn.login.requirement_met.load(Ordering::Relaxed) {

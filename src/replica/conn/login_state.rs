@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 #[derive(Default)]
-pub struct LoginState {
+pub(crate) struct LoginState {
     /// Whether a SASL token is being processed.
     pub(super) in_progress: AtomicBool,
     /// Whether the server has sent a SASL challenge.
@@ -37,7 +37,7 @@ impl LoginState {
         self.challenged.load(Ordering::Relaxed)
     }
 
-    pub fn set_new_session(&self) {
+    pub(crate) fn set_new_session(&self) {
         self.new_session.store(true, Ordering::Relaxed);
     }
 

@@ -22,8 +22,8 @@
 //! * A connection has at most one session during its lifetime.
 //! * Nothing more is queued after [`Conn::close_after_flush`].
 
-pub mod accept;
-pub mod login;
+pub(crate) mod accept;
+pub(crate) mod login;
 mod login_state;
 mod permissions;
 mod reconnect;
@@ -66,7 +66,7 @@ const SUPER: &str = "super";
 /// The stage that a connection has reached in its lifetime.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum ConnPhase {
+pub(crate) enum ConnPhase {
     /// The client has not sent a connect request yet.
     Fresh = 0,
     /// The node is processing the connect request. No further frames may be read yet.
@@ -220,12 +220,12 @@ pub struct ConnStats {
 
 impl ConnStats {
     /// Returns the number of replies and events sent.
-    pub fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.replies.load(Ordering::Relaxed) + self.events.load(Ordering::Relaxed)
     }
 
     /// Resets the counters for the `crst` command, like ZooKeeper's `ServerCnxn.resetStats`.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         let sums = [&self.received, &self.events, &self.total_latency_ms, &self.replies];
         let latencies = [&self.last_latency_ms, &self.min_latency_ms, &self.max_latency_ms];
         sums.into_iter().for_each(|counter| counter.store(0, Ordering::Relaxed));
@@ -316,16 +316,16 @@ impl Conn {
     }
 
     /// Returns whether the connection uses TLS. With port unification, this can differ from [`Conn::secure`].
-    pub fn encrypted(&self) -> bool {
+    pub(crate) fn encrypted(&self) -> bool {
         self.encrypted.load(Ordering::Acquire)
     }
 
     /// Records that the TLS handshake has completed.
-    pub fn set_encrypted(&self) {
+    pub(crate) fn set_encrypted(&self) {
         self.encrypted.store(true, Ordering::Release);
     }
 
-    pub fn phase(&self) -> ConnPhase {
+    pub(crate) fn phase(&self) -> ConnPhase {
         match self.phase.load(Ordering::Acquire) {
             0 => ConnPhase::Fresh,
             1 => ConnPhase::Connecting,
@@ -343,7 +343,7 @@ impl Conn {
         self.session.get().map_or(SessionId::NONE, |s| s.id)
     }
 
-    pub fn session(&self) -> Option<&Arc<Session>> {
+    pub(crate) fn session(&self) -> Option<&Arc<Session>> {
         self.session.get()
     }
 
@@ -355,7 +355,7 @@ impl Conn {
     /// Returns whether the client opened a new session and was then rejected, because it failed the required
     /// authentication or exceeded its connection limit. The node ends such a session on
     /// [`Input::Disconnected`](super::Input::Disconnected).
-    pub fn is_rejected(&self) -> bool {
+    pub(crate) fn is_rejected(&self) -> bool {
         self.login.is_rejected()
     }
 
@@ -370,14 +370,14 @@ impl Conn {
     }
 
     /// Restarts the timeout of the connection's session.
-    pub fn touch(&self, now: Instant) {
+    pub(crate) fn touch(&self, now: Instant) {
         if let Some(s) = self.session.get() {
             s.touch(now);
         }
     }
 
     /// Returns the client's authenticated identities, including its IP address.
-    pub fn identities(&self) -> Identities {
+    pub(crate) fn identities(&self) -> Identities {
         self.identities.read().clone()
     }
 
@@ -406,18 +406,18 @@ impl Conn {
     }
 
     /// Returns the result of the SASL exchange, if it has succeeded.
-    pub fn login(&self) -> Option<Arc<SaslLogin>> {
+    pub(crate) fn login(&self) -> Option<Arc<SaslLogin>> {
         self.login.login()
     }
 
     /// Returns whether a SASL token is being processed. No frames may be read from the connection during that
     /// time.
-    pub fn is_logging_in(&self) -> bool {
+    pub(crate) fn is_logging_in(&self) -> bool {
         self.login.is_in_progress()
     }
 
     /// Temporarily grants the super identity. Returns false if the connection already has it.
-    pub fn grant_super(&self) -> bool {
+    pub(crate) fn grant_super(&self) -> bool {
         let mut held = self.identities.write();
         if held.iter().any(|id| id.scheme == SUPER) {
             return false;
@@ -427,7 +427,7 @@ impl Conn {
     }
 
     /// Undoes [`Conn::grant_super`]. Requests that have already arrived keep the identity.
-    pub fn revoke_super(&self) {
+    pub(crate) fn revoke_super(&self) {
         let mut held = self.identities.write();
         *held = held.iter().filter(|id| id.scheme != SUPER).cloned().collect();
     }
@@ -443,7 +443,7 @@ impl Conn {
 
     /// Returns whether the core is building a long reply for this connection. No frames may be read from the
     /// connection during that time.
-    pub fn awaits_long_answer(&self) -> bool {
+    pub(crate) fn awaits_long_answer(&self) -> bool {
         self.long_read.load(Ordering::Relaxed) && self.in_flight() > 0
     }
 
@@ -557,7 +557,7 @@ impl Conn {
     }
 
     /// Marks the connection to be closed once the queued bytes have been sent. This does not wake its task.
-    pub fn close_after_flush(&self) {
+    pub(crate) fn close_after_flush(&self) {
         self.queue.lock().close = true;
         self.set_phase(ConnPhase::Closed);
     }
@@ -577,7 +577,7 @@ impl Conn {
 
     /// Sends the queued bytes on the calling thread if that is possible without waiting, and otherwise wakes
     /// the connection's task.
-    pub fn send(&self) {
+    pub(crate) fn send(&self) {
         self.needs_wakeup.store(false, Ordering::Release);
         self.wake.send();
     }
@@ -597,13 +597,13 @@ impl Conn {
     }
 
     /// Holds back the queued bytes until the audit records up to the position `place` are on disk.
-    pub fn wait_for_record(&self, place: u64) {
+    pub(crate) fn wait_for_record(&self, place: u64) {
         self.audit_position.fetch_max(place, Ordering::AcqRel);
     }
 
     /// Like [`Conn::take_chunk`], but takes nothing while the queue is waiting for an audit record after
     /// `safe`, the position up to which the audit trail is on disk.
-    pub fn take_if_recorded(
+    pub(crate) fn take_if_recorded(
         &self,
         safe: u64,
         into: &mut Vec<u8>,
@@ -618,7 +618,7 @@ impl Conn {
 
     /// Gives the empty `buffer` to the queue if the queue has no allocation of its own, so that the next
     /// replies do not have to allocate.
-    pub fn lend_buffer(&self, buffer: &mut Vec<u8>) {
+    pub(crate) fn lend_buffer(&self, buffer: &mut Vec<u8>) {
         let mut q = self.queue.lock();
         if q.bytes.capacity() == 0 {
             std::mem::swap(&mut q.bytes, buffer);
@@ -627,7 +627,7 @@ impl Conn {
 
     /// Returns the number of queued bytes, without locking the queue. Long replies count as at most
     /// `OUTGOING_HIGH_WATER`.
-    pub fn outgoing_len(&self) -> usize {
+    pub(crate) fn outgoing_len(&self) -> usize {
         self.queued.load(Ordering::Relaxed)
     }
 

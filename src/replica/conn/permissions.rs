@@ -67,7 +67,7 @@ impl Conn {
     /// If the connection has spent its budget for ACL checks, resets the budget and returns true. The caller
     /// must then let other connections run before it handles this connection's next request.
     #[inline]
-    pub fn renew_spent_acl_budget(&self) -> bool {
+    pub(crate) fn renew_spent_acl_budget(&self) -> bool {
         let is_spent = self.acl_work.load(Ordering::Relaxed) >= ACL_WORK_BEFORE_YIELD;
         if is_spent {
             self.acl_work.store(0, Ordering::Relaxed);

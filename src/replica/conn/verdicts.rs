@@ -26,11 +26,11 @@ struct CachedVerdict {
 }
 
 impl VerdictCache {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.verdicts.is_empty()
     }
 
-    pub fn get(&self, list: &AclList, perms: i32, identities: &Identities) -> Option<bool> {
+    pub(crate) fn get(&self, list: &AclList, perms: i32, identities: &Identities) -> Option<bool> {
         if !self.is_for(identities) {
             return None;
         }
@@ -42,7 +42,7 @@ impl VerdictCache {
 
     /// Adds a result. Results for other identities or for ACLs that no longer exist are removed first, and
     /// then the oldest result if the cache is still full.
-    pub fn insert(&mut self, list: &AclList, perms: i32, identities: &Identities, is_allowed: bool) {
+    pub(crate) fn insert(&mut self, list: &AclList, perms: i32, identities: &Identities, is_allowed: bool) {
         if !self.is_for(identities) {
             self.identities = Some(identities.clone());
             self.verdicts.clear();

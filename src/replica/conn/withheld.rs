@@ -13,12 +13,12 @@ pub(super) struct WithheldEvents {
 }
 
 impl WithheldEvents {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.events.is_empty()
     }
 
     /// Saves an event, or drops it if the list is full.
-    pub fn keep(&mut self, event: &NodeChange<'_>) {
+    pub(crate) fn keep(&mut self, event: &NodeChange<'_>) {
         // The limit is checked first, because computing the size of a long ACL is itself expensive.
         if self.bytes < WITHHELD_EVENTS_BYTES {
             let acl: usize = event.acl.iter().map(|entry| size_of_val(entry) + entry.id.id.len()).sum();
@@ -28,7 +28,7 @@ impl WithheldEvents {
     }
 
     /// Removes and returns the matching events, oldest first.
-    pub fn take_if(
+    pub(crate) fn take_if(
         &mut self,
         matches: impl FnMut(&mut NodeChange<'static>) -> bool,
     ) -> Vec<NodeChange<'static>> {

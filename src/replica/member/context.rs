@@ -55,17 +55,17 @@ pub(super) struct ConfigActivation {
 
 impl MemberContext {
     /// Reports to the I/O layer that the member has no leader and serves no clients.
-    pub fn report_no_leader(&mut self, role: ServerRole, why: impl Into<RoleChangeReason>) {
+    pub(crate) fn report_no_leader(&mut self, role: ServerRole, why: impl Into<RoleChangeReason>) {
         let epoch = *self.promises.current_epoch.get();
         self.report(RoleChange { role, leader: None, epoch, serving: false, why: why.into() });
     }
 
-    pub fn report(&mut self, change: RoleChange) {
+    pub(crate) fn report(&mut self, change: RoleChange) {
         self.outbox.push(MemberOutput::Role(change));
     }
 
     /// Records a configuration that a leader has proposed. Returns whether it is new to this member.
-    pub fn propose_config(&mut self, ensemble: &Ensemble) -> bool {
+    pub(crate) fn propose_config(&mut self, ensemble: &Ensemble) -> bool {
         let is_new = self.membership.record_proposed(ensemble);
         if is_new {
             // The proposal may be committed without this member learning of it, so from now on an election
@@ -80,7 +80,7 @@ impl MemberContext {
 
     /// Activates a committed configuration. `leader` is the current leader, and `designated` is the member
     /// that it has chosen to lead the new configuration.
-    pub fn activate_config(
+    pub(crate) fn activate_config(
         &mut self,
         ensemble: &Ensemble,
         leader: Option<ServerId>,
@@ -106,7 +106,7 @@ impl MemberContext {
 
     /// Switches to the configuration in which the members of the active site are the voters. Does nothing if
     /// there is no second site.
-    pub fn activate_site(&mut self) {
+    pub(crate) fn activate_site(&mut self) {
         let Some(sites) = self.second_site.get() else { return };
         let ensemble = sites.active().ensemble().clone();
         self.membership = Membership::new(self.config.me, &ensemble, None, false, self.config.observer);
@@ -121,7 +121,7 @@ impl MemberContext {
 
     /// Writes the active configuration to `/zookeeper/config`, unless a logged transaction has already put a
     /// newer one there. No transaction contains the initial configuration, so every member writes it locally.
-    pub fn update_config_znode(&mut self) {
+    pub(crate) fn update_config_znode(&mut self) {
         let active = self.membership.active();
         self.node.install_config(active.text(), Zxid(active.version()));
     }

@@ -46,7 +46,7 @@ pub(super) struct DiskWatchdog {
 }
 
 impl DiskWatchdog {
-    pub fn new(patience: Duration, now: Instant) -> DiskWatchdog {
+    pub(crate) fn new(patience: Duration, now: Instant) -> DiskWatchdog {
         DiskWatchdog {
             stall_timeout: patience,
             pending: VecDeque::new(),
@@ -59,11 +59,11 @@ impl DiskWatchdog {
     }
 
     /// Sets the time at which subsequent operations are considered to be submitted.
-    pub fn set_time(&mut self, now: Instant) {
+    pub(crate) fn set_time(&mut self, now: Instant) {
         self.now = now;
     }
 
-    pub fn record_submitted(&mut self, op: &DiskOp) {
+    pub(crate) fn record_submitted(&mut self, op: &DiskOp) {
         let pending = match op {
             _ if self.has_failed => return,
             DiskOp::Append(proposal) => {
@@ -91,7 +91,7 @@ impl DiskWatchdog {
         self.pending.push_back(pending);
     }
 
-    pub fn record_completed(&mut self, done: &DiskDone, now: Instant) {
+    pub(crate) fn record_completed(&mut self, done: &DiskDone, now: Instant) {
         // This must be evaluated before the timer is reset below. Only writes that were synced say something
         // about the speed of the disk.
         if matches!(
@@ -149,36 +149,36 @@ impl DiskWatchdog {
 
     /// Returns when `timeout` must be called next, or `None` if the disk is idle or busy with a long
     /// operation.
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.pending
             .front()
             .filter(|op| **op != PendingDiskOp::Long)
             .map(|_| self.timer.due(self.stall_timeout))
     }
 
-    pub fn timeout(&mut self, now: Instant) {
+    pub(crate) fn timeout(&mut self, now: Instant) {
         if self.poll_timeout().is_some() {
             self.timer.check(self.stall_timeout, now);
         }
     }
 
-    pub fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.has_stalled_for(1)
     }
 
     /// Returns whether the disk has made no progress for `times` times the stall timeout.
-    pub fn has_stalled_for(&self, times: u32) -> bool {
+    pub(crate) fn has_stalled_for(&self, times: u32) -> bool {
         self.timer.has_lasted(times)
     }
 
     /// Returns whether the most recent write completed only after the disk was considered stalled. If so, the
     /// disk is slow rather than frozen.
-    pub fn was_last_write_slow(&self) -> bool {
+    pub(crate) fn was_last_write_slow(&self) -> bool {
         self.was_last_write_slow
     }
 
     /// Returns the memory used by the transactions that are waiting for the disk, in bytes.
-    pub fn backlog(&self) -> usize {
+    pub(crate) fn backlog(&self) -> usize {
         self.backlog
     }
 }

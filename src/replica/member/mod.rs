@@ -60,12 +60,15 @@ mod transfer;
 #[cfg(test)]
 mod tests;
 
-pub use config::{Integrity, MemberConfig, MemberStart};
+pub(crate) use config::Integrity;
+pub use config::{MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput, RoleChange};
-pub use last_copy::{LastCopyWarning, LeaderRefusal};
+pub use last_copy::LastCopyWarning;
 pub use links::OpenSnapshot;
 pub use machine::Member;
-pub use reasons::{LinkEnd, RoleChangeReason, TransferError};
-pub use role_end::RoleEnd;
-pub use second_site::MustNotLead;
-pub use status::MemberStatus;
+#[cfg(test)]
+pub(crate) use reasons::RoleChangeReason;
+pub(crate) use reasons::TransferError;
+#[cfg(test)]
+pub(crate) use role_end::RoleEnd;
+pub(crate) use status::MemberStatus;

@@ -10,7 +10,7 @@ pub(super) struct Random {
 }
 
 impl Random {
-    pub fn new(seed: u64) -> Random {
+    pub(crate) fn new(seed: u64) -> Random {
         Random { state: seed }
     }
 
@@ -24,12 +24,12 @@ impl Random {
     }
 
     /// Returns a random delay of whole milliseconds below `limit`, or zero if `limit` is zero.
-    pub fn pause(&mut self, limit: Duration) -> Duration {
+    pub(crate) fn pause(&mut self, limit: Duration) -> Duration {
         Duration::from_millis(self.below(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)))
     }
 
     /// Shuffles `items` with the Fisher-Yates algorithm.
-    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+    pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
         for end in (1..items.len()).rev() {
             let other = self.below(end as u64 + 1);
             items.swap(end, usize::try_from(other).unwrap_or_default());

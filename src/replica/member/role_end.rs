@@ -78,7 +78,7 @@ pub enum RoleEnd {
 impl RoleEnd {
     /// Returns whether client connections may stay open until the next role starts. This is the case if the
     /// member expects to serve again soon, from the same tree.
-    pub fn allows_hold(&self) -> bool {
+    pub(crate) fn allows_hold(&self) -> bool {
         match self {
             // These causes concern the ensemble or the network. The local data is fine, and an election
             // usually resolves them quickly.
@@ -135,7 +135,7 @@ pub(super) struct CarryOver {
 }
 
 impl CarryOver {
-    pub fn from_window(window: CommitWindow) -> CarryOver {
+    pub(crate) fn from_window(window: CommitWindow) -> CarryOver {
         CarryOver { window, uncommitted: VecDeque::new(), designated: None }
     }
 }

@@ -37,7 +37,7 @@ pub enum MustNotLead {
 }
 
 impl SecondSite {
-    pub fn new(config: &MemberConfig, promises: &DurableState, now: Instant) -> SecondSite {
+    pub(crate) fn new(config: &MemberConfig, promises: &DurableState, now: Instant) -> SecondSite {
         // The generation is not stored separately. It is the one that contains `acceptedEpoch`.
         let generation = Generation::of(*promises.accepted_epoch.get());
         let sites = (!config.second_site.is_empty())
@@ -46,26 +46,26 @@ impl SecondSite {
     }
 
     /// Returns `None` if there is no second site.
-    pub fn get(&self) -> Option<&Sites> {
+    pub(crate) fn get(&self) -> Option<&Sites> {
         self.sites.as_deref()
     }
 
-    pub fn get_mut(&mut self) -> Option<&mut Sites> {
+    pub(crate) fn get_mut(&mut self) -> Option<&mut Sites> {
         self.sites.as_deref_mut()
     }
 
     /// Returns whether this member belongs to the standby site.
-    pub fn is_standby(&self) -> bool {
+    pub(crate) fn is_standby(&self) -> bool {
         self.get().is_some_and(Sites::is_standby)
     }
 
     /// Returns whether the other site may have been promoted without this member's knowledge.
-    pub fn is_unconfirmed(&self) -> bool {
+    pub(crate) fn is_unconfirmed(&self) -> bool {
         self.get().is_some_and(|sites| !sites.is_confirmed())
     }
 
     /// Returns the current generation if its first epoch has not been written to disk yet.
-    pub fn unwritten_generation(
+    pub(crate) fn unwritten_generation(
         &self,
         promises: &DurableState,
         history: &HistoryState,
@@ -80,13 +80,13 @@ impl SecondSite {
     }
 
     /// Returns the current generation if this member has not yet synchronized with one of its leaders.
-    pub fn unadopted_generation(&self, promises: &DurableState) -> Option<Generation> {
+    pub(crate) fn unadopted_generation(&self, promises: &DurableState) -> Option<Generation> {
         let generation = self.get()?.generation();
         (*promises.current_epoch.get() < generation.first_epoch()).then_some(generation)
     }
 
     /// Checks whether this member may lead after it has won an election.
-    pub fn check_may_lead(&self, promises: &DurableState) -> Result<(), MustNotLead> {
+    pub(crate) fn check_may_lead(&self, promises: &DurableState) -> Result<(), MustNotLead> {
         let Some(sites) = self.get() else { return Ok(()) };
         if *promises.accepted_epoch.get() >= sites.generation().last_epoch() {
             // The next epoch would belong to the next generation, so other members would mistake it for a

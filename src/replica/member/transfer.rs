@@ -19,7 +19,7 @@ pub(super) struct TransferRequest {
 impl TransferRequest {
     /// Registers a transfer request. If an earlier request is still waiting for its result, rejects the new
     /// one and returns `false`.
-    pub fn try_begin(&mut self, outbox: &mut MemberOutbox) -> bool {
+    pub(crate) fn try_begin(&mut self, outbox: &mut MemberOutbox) -> bool {
         if self.is_unanswered {
             outbox.push(MemberOutput::Transferred(Err(TransferError::EarlierRequestPending)));
             return false;
@@ -30,19 +30,19 @@ impl TransferRequest {
 
     /// Registers a shutdown request. A shutdown does not wait for a transfer that is in progress, so the
     /// request for that transfer fails.
-    pub fn begin_shutdown(&mut self, outbox: &mut MemberOutbox) {
+    pub(crate) fn begin_shutdown(&mut self, outbox: &mut MemberOutbox) {
         self.answer(Err(TransferError::Interrupted(RoleEnd::Stopping)), outbox);
         self.is_unanswered = true;
         self.is_stopping = true;
     }
 
-    pub fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.is_stopping
     }
 
     /// Reports the outcome if a request is waiting for it. There is no request if the leader started the
     /// transfer itself because its disk is nearly full.
-    pub fn answer(&mut self, outcome: Result<(), TransferError>, outbox: &mut MemberOutbox) {
+    pub(crate) fn answer(&mut self, outcome: Result<(), TransferError>, outbox: &mut MemberOutbox) {
         if std::mem::take(&mut self.is_unanswered) {
             outbox.push(MemberOutput::Transferred(outcome));
         }

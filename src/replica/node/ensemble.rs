@@ -34,7 +34,7 @@ pub enum BadProposal {
 
 impl Node {
     /// Marks all transactions up to and including `upto` as committed by a quorum, and starts to apply them.
-    pub fn handle_committed(&mut self, upto: Zxid, now: Now) {
+    pub(crate) fn handle_committed(&mut self, upto: Zxid, now: Now) {
         // A node that is holding its connections and has no established leader yet only records the commit,
         // because applying a transaction cannot be undone.
         if matches!(self.role, RoleState::Leading(_) | RoleState::Learning(_))
@@ -46,19 +46,19 @@ impl Node {
 
     /// Reports that all transactions up to `upto` are durable on this member. The node uses this only for
     /// latency metrics; commits come from [`Node::handle_committed`].
-    pub fn handle_logged(&mut self, upto: &Durable<Zxid>, now: Now) {
+    pub(crate) fn handle_logged(&mut self, upto: &Durable<Zxid>, now: Now) {
         self.applier.note_logged(&self.shared, *upto.get(), now);
     }
 
     /// Returns the value that was last passed to [`Node::renew_lease`].
-    pub fn contact(&self) -> Contact {
+    pub(crate) fn contact(&self) -> Contact {
         self.shared.lease.contact()
     }
 
     /// Extends the lease that allows this member to send to its clients, and wakes the connections whose
     /// output was waiting for it.
     #[inline]
-    pub fn renew_lease(&mut self, contact: Contact) {
+    pub(crate) fn renew_lease(&mut self, contact: Contact) {
         for conn in self.shared.lease.renew(contact).values() {
             self.wakeups.add(conn);
         }
@@ -66,7 +66,7 @@ impl Node {
 
     /// Pauses applying after the committed transaction `zxid`, so that a snapshot for a learner can start at
     /// exactly that point. Passing `None` lifts the pause.
-    pub fn stop_at(&mut self, zxid: Option<Zxid>) {
+    pub(crate) fn stop_at(&mut self, zxid: Option<Zxid>) {
         self.applier.stop_at(zxid);
     }
 }
@@ -74,7 +74,7 @@ impl Node {
 /// Methods for the leader.
 impl Node {
     /// Sets the current membership, which reconfiguration requests are validated against.
-    pub fn set_membership(&mut self, standing: ReconfigState) {
+    pub(crate) fn set_membership(&mut self, standing: ReconfigState) {
         if let Some(leader) = self.role.leader_mut() {
             leader.set_membership(standing);
         }
@@ -82,7 +82,7 @@ impl Node {
 
     /// Handles a request that a learner has forwarded for one of its clients. `auth` holds the client's
     /// identities.
-    pub fn handle_forwarded(
+    pub(crate) fn handle_forwarded(
         &mut self,
         from: LearnerLink,
         request: ForwardedRequest,
@@ -94,13 +94,13 @@ impl Node {
 
     /// Handles a learner's request to resume a session for one of its clients. The response is collected with
     /// [`Node::take_revalidations`].
-    pub fn revalidate(&mut self, from: LearnerLink, touch: Touch, now: Now) {
+    pub(crate) fn revalidate(&mut self, from: LearnerLink, touch: Touch, now: Now) {
         self.parts(now).submit(Deferred::Revalidation { from, touch });
     }
 
     /// Appends the pending responses to [`Node::revalidate`] to `into`. The caller must send each response
     /// directly after the commit of the zxid that comes with it.
-    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
+    pub(crate) fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_revalidations(into);
         }
@@ -108,7 +108,7 @@ impl Node {
 
     /// Appends the syncs that have arrived since the last call to `into`, in order. Each comes with the zxid
     /// that must be committed before the sync is answered.
-    pub fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
+    pub(crate) fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
         if let Some(leader) = self.role.leader_mut() {
             leader.take_syncs(into);
         }
@@ -116,7 +116,7 @@ impl Node {
 
     /// Releases the oldest waiting sync of the leader's own clients. Call this when a quorum has confirmed,
     /// after the sync arrived, that this node is still the leader.
-    pub fn handle_sync_confirmed(&mut self, now: Now) {
+    pub(crate) fn handle_sync_confirmed(&mut self, now: Now) {
         if self.role.leader().is_some() {
             let Parts { mut cx, applier, .. } = self.parts(now);
             applier.confirm_sync(&mut cx);
@@ -125,14 +125,14 @@ impl Node {
 
     /// Records a learner's response to a ping. The session tracker uses these reports to delay the expiry of
     /// sessions whose clients may be connected to a learner that has stopped responding.
-    pub fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
+    pub(crate) fn record_report(&mut self, learner: ServerId, report: LearnerReport) {
         if self.role.leader().is_some() {
             self.shared.sessions.lock().record_report(learner, report);
         }
     }
 
     /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub fn handle_touches(&mut self, server: ServerId, touches: &[Touch], now: Now) {
+    pub(crate) fn handle_touches(&mut self, server: ServerId, touches: &[Touch], now: Now) {
         if let Some(leader) = self.role.leader_mut() {
             leader.touch(&mut self.shared.sessions.lock(), server, touches, now.mono);
         }
@@ -143,7 +143,7 @@ impl Node {
     ///
     /// One in every `leader.ackLoggingFrequency` proposals is measured. A proposal that has already been
     /// applied is skipped, because its timestamp is no longer in the pipeline.
-    pub fn handle_acknowledged(&self, server: ServerId, before: Zxid, upto: Zxid, now: Now) {
+    pub(crate) fn handle_acknowledged(&self, server: ServerId, before: Zxid, upto: Zxid, now: Now) {
         let Some(every) = self.shared.config.ack_every.map(i64::from).filter(|n| *n > 0) else { return };
         // One acknowledgement can cover many proposals. Sample the newest one whose zxid is a multiple of the
         // frequency.
@@ -166,7 +166,7 @@ impl Node {
 impl Node {
     /// Queues a proposal from the leader until it is committed. If this returns an error, the learner must
     /// disconnect from that leader.
-    pub fn handle_proposal(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
+    pub(crate) fn handle_proposal(&mut self, proposal: &Proposal, now: Now) -> Result<(), BadProposal> {
         let Some(learner) = self.role.learner_mut() else { return Ok(()) };
         let zxid = proposal.zxid;
         // A long multi is not fully decoded here. The applier decodes its parts in steps, so that one large
@@ -198,7 +198,7 @@ impl Node {
 
     /// Handles the leader's response to the oldest forwarded sync. The client gets its reply once every
     /// transaction that was committed before this response has been applied.
-    pub fn handle_sync_response(&mut self, now: Now) {
+    pub(crate) fn handle_sync_response(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         if let Some(learner) = cx.role.learner_mut() {
             // The leader sends the response after the commits that the sync must reflect, and the link
@@ -209,20 +209,20 @@ impl Node {
     }
 
     /// Handles the leader's decision on whether a client may resume its session on this server.
-    pub fn handle_revalidation_response(&mut self, answer: Revalidation, now: Now) {
+    pub(crate) fn handle_revalidation_response(&mut self, answer: Revalidation, now: Now) {
         let committed = self.applier.committed();
         connect::revalidated(&mut self.parts(now).cx, answer, committed);
     }
 
     /// Returns the global sessions that have been active since the last call. The learner sends them in its
     /// response to the leader's ping.
-    pub fn take_touches(&mut self, now: Now) -> Vec<Touch> {
+    pub(crate) fn take_touches(&mut self, now: Now) -> Vec<Touch> {
         let Some(learner) = self.role.learner_mut() else { return Vec::new() };
         learner.take_touches(self.sessions.conns(), now.mono)
     }
 
     /// Appends the pending messages for the leader to `into`, in the order in which they must be sent.
-    pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
+    pub(crate) fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
         if let Some(learner) = self.role.learner_mut() {
             learner.take_to_leader(into);
         }

@@ -48,7 +48,7 @@ const TOOK_TOO_LONG: &str = "no leader was elected in time; the client must try 
 /// Starting a hold.
 impl Node {
     /// Returns whether the node is between two roles and is keeping its client connections open.
-    pub fn is_holding(&self) -> bool {
+    pub(crate) fn is_holding(&self) -> bool {
         self.hold.is_some()
     }
 
@@ -57,7 +57,7 @@ impl Node {
     /// The caller must ensure that the leader of that epoch logged every session move ([`session::moves`]),
     /// which a ZooKeeper leader does not. If there is no connection to keep, this is the same as
     /// [`Node::start_looking`].
-    pub fn hold(&mut self, epoch: u32, longest: Duration, now: Now) {
+    pub(crate) fn hold(&mut self, epoch: u32, longest: Duration, now: Now) {
         assert!(!self.is_holding(), "a role has served clients during a hold");
         let deadlines = self.deadlines(longest, now.mono);
         if deadlines.is_empty() {
@@ -103,7 +103,7 @@ impl Node {
 
     /// Continues the hold after an attempt to lead or follow has failed. The node waits for the next
     /// established leader.
-    pub fn keep_holding(&mut self) {
+    pub(crate) fn keep_holding(&mut self) {
         if let Some(hold) = &mut self.hold {
             hold.stage = HoldStage::Waiting;
             // The failed role may have paused the applier for a snapshot that will never be sent.
@@ -138,7 +138,7 @@ impl Node {
     ///
     /// Applies only the transactions that are known to be committed, and discards those after `last`, which
     /// never reached the log. Returns false if work remains and the caller must call it again.
-    pub fn settle_hold(&mut self, last: &Durable<Zxid>, now: Now) -> bool {
+    pub(crate) fn settle_hold(&mut self, last: &Durable<Zxid>, now: Now) -> bool {
         self.catch_up(now);
         if self.is_behind() {
             return false;
@@ -149,7 +149,7 @@ impl Node {
 
     /// Returns the zxid of the last transaction in the pipeline, or of the last one in the tree if there is
     /// none. Between two roles, the pipeline has transactions only during a hold.
-    pub fn history_end(&self) -> Zxid {
+    pub(crate) fn history_end(&self) -> Zxid {
         self.applier.pipeline().last_zxid().unwrap_or_else(|| self.shared.store().tree.last_zxid())
     }
 
@@ -202,7 +202,7 @@ impl Node {
 
     /// Commits the postponed history, now that a leader is established. The next role can serve clients once
     /// the node has applied that history.
-    pub fn release_hold(&mut self, now: Now) {
+    pub(crate) fn release_hold(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
         hold.stage = HoldStage::CatchingUp;
         let upto = hold.history_end;
@@ -210,7 +210,7 @@ impl Node {
     }
 
     /// Returns whether the history that [`Node::release_hold`] committed has been applied.
-    pub fn has_caught_up(&self) -> bool {
+    pub(crate) fn has_caught_up(&self) -> bool {
         // On a busy ensemble new commits keep arriving, so the node may never be idle. It is enough that the
         // node has reached the end of the held history.
         !self.is_behind() || self.hold.as_ref().is_none_or(|hold| self.applier.last() >= hold.history_end)
@@ -221,13 +221,13 @@ impl Node {
 impl Node {
     /// Returns the time at which [`Node::close_overdue`] must be called next, or `None` if no connection is
     /// held.
-    pub fn hold_deadline(&self) -> Option<Instant> {
+    pub(crate) fn hold_deadline(&self) -> Option<Instant> {
         self.hold.as_ref()?.deadlines.last().map(|(at, _)| *at)
     }
 
     /// Closes the connections whose hold deadline has passed. Their clients still have most of their session
     /// timeout left to find a member that has a leader.
-    pub fn close_overdue(&mut self, now: Now) {
+    pub(crate) fn close_overdue(&mut self, now: Now) {
         let Some(hold) = &mut self.hold else { return };
         // The deadlines are sorted latest first, so the overdue connections are at the end.
         let first_overdue = hold.deadlines.partition_point(|(at, _)| *at > now.mono);
@@ -241,7 +241,7 @@ impl Node {
 
     /// Closes all held connections and ends the hold. The postponed history is applied without waiting for an
     /// established leader, as on any learner that is being synchronized.
-    pub fn abandon_hold(&mut self, why: &'static str, now: Now) {
+    pub(crate) fn abandon_hold(&mut self, why: &'static str, now: Now) {
         self.close_held(why, now);
         // With no client left, nobody can observe a transaction that a later leader truncates.
         if let Some(hold) = self.hold.take() {

@@ -33,15 +33,15 @@ pub(super) struct HoldState {
 
 impl HoldState {
     /// Queues a request until the hold ends.
-    pub fn queue_request(&mut self, request: Request) {
+    pub(crate) fn queue_request(&mut self, request: Request) {
         self.arrivals.push(request);
     }
 
-    pub fn request_count(&self) -> usize {
+    pub(crate) fn request_count(&self) -> usize {
         self.arrivals.len()
     }
 
-    pub fn count_received(&mut self, bytes: usize) {
+    pub(crate) fn count_received(&mut self, bytes: usize) {
         self.received_bytes += bytes;
     }
 }

@@ -26,8 +26,8 @@ mod hold_state;
 mod roles;
 mod scheduler;
 
-pub use ensemble::BadProposal;
-pub use roles::CannotPropose;
+pub(crate) use ensemble::BadProposal;
+pub(crate) use roles::CannotPropose;
 
 use super::apply::{Applier, PipelineEntry};
 use super::config::ReplicaConfig;
@@ -112,7 +112,7 @@ impl Node {
     ///
     /// Unlike [`Node::new`], this leaves the recovered state unchanged, because only transactions may change
     /// the state that all members share.
-    pub fn member(
+    pub(crate) fn member(
         config: ReplicaConfig,
         recovered: RecoveredDatabase,
         now: Now,
@@ -199,7 +199,7 @@ impl Node {
 
     /// Drops a request that has waited too long for the node. Its connection is closed, because a client that
     /// pipelines requests must not receive later replies when this one is missing.
-    pub fn abandon(&mut self, request: Request) {
+    pub(crate) fn abandon(&mut self, request: Request) {
         self.wakeups.drop_conn(&self.shared, &request.conn, "its request waited too long and was dropped");
         self.wakeups.finish_request(&self.shared, &request.conn);
     }
@@ -210,7 +210,7 @@ impl Node {
     }
 
     /// Moves the connections that need to be woken to the end of `into`. Each connection appears once.
-    pub fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
+    pub(crate) fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
         self.wakeups.take(into);
     }
 
@@ -219,12 +219,12 @@ impl Node {
         self.proposer.last()
     }
 
-    pub fn committed(&self) -> Zxid {
+    pub(crate) fn committed(&self) -> Zxid {
         self.applier.committed()
     }
 
     /// Returns whether the tree contains the transaction `zxid`, which must be committed.
-    pub fn has_applied(&self, zxid: Zxid) -> bool {
+    pub(crate) fn has_applied(&self, zxid: Zxid) -> bool {
         // An applier that is not behind has applied every commit, so there is no need to lock the store. The
         // exception is a member that holds its connections, because it may postpone commits.
         (!self.is_behind() && !self.is_holding()) || self.shared.store().tree.last_zxid() >= zxid
@@ -234,7 +234,7 @@ impl Node {
     ///
     /// The node then serves no clients. The caller is expected to save the evidence, fetch a snapshot from
     /// the leader, and pass it to [`Node::replace_database`].
-    pub fn divergence(&self) -> Option<&Divergence> {
+    pub(crate) fn divergence(&self) -> Option<&Divergence> {
         self.applier.divergence()
     }
 
@@ -249,12 +249,13 @@ impl Node {
     }
 
     /// Returns the number of transactions that are proposed but not yet applied.
-    pub fn txns_in_flight(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn txns_in_flight(&self) -> usize {
         self.applier.pipeline().transactions()
     }
 
     /// Returns the number of requests and transactions that the node has received but not finished.
-    pub fn in_process(&self) -> usize {
+    pub(crate) fn in_process(&self) -> usize {
         self.admitter.input_count()
             + self.applier.pipeline().len()
             + self.role.waiting_requests()

@@ -35,7 +35,7 @@ impl Node {
     /// Every session gets a full timeout, because its client had no server to talk to during the election.
     /// The exception is a session that this node already knew to be inactive when it led the previous epoch
     /// ([`crate::session::Silence`]).
-    pub fn lead(&mut self, epoch: u32, now: Now) {
+    pub(crate) fn lead(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         if held.is_none() {
             self.begin_role(now);
@@ -66,7 +66,7 @@ impl Node {
 
     /// Starts to accept proposals and commits from a leader. The node serves clients only after
     /// [`Node::serve`].
-    pub fn start_learning(&mut self, now: Now) {
+    pub(crate) fn start_learning(&mut self, now: Now) {
         // A node that is holding connections already has the state of a learner. Resetting that state would
         // lose the requests in flight.
         if self.hold_deadline().is_some() {
@@ -81,7 +81,7 @@ impl Node {
     }
 
     /// Starts to serve clients, after the leader of `epoch` has declared this learner up to date.
-    pub fn serve(&mut self, epoch: u32, now: Now) {
+    pub(crate) fn serve(&mut self, epoch: u32, now: Now) {
         let held = self.take_held(epoch);
         let Some(learner) = self.role.learner_mut() else { return };
         learner.serve(epoch);
@@ -99,7 +99,7 @@ impl Node {
 
     /// Starts to serve reads without a leader, to clients that accept read-only mode
     /// (`ReadOnlyZooKeeperServer`).
-    pub fn start_read_only(&mut self, now: Now) {
+    pub(crate) fn start_read_only(&mut self, now: Now) {
         if self.is_holding() {
             self.abandon_hold("this server is switching to read-only mode until it has a leader again", now);
             // Apply the whole history first, because `begin_role` discards every unapplied transaction.
@@ -111,7 +111,7 @@ impl Node {
 
     /// Ends the current role or hold and closes every connection, as ZooKeeper does when it enters the
     /// LOOKING state. Unapplied transactions stay in the pipeline for [`Node::fast_forward`].
-    pub fn start_looking(&mut self, now: Now) {
+    pub(crate) fn start_looking(&mut self, now: Now) {
         let why = "this server has lost contact with its leader or with a quorum of followers";
         self.close_held(why, now);
         self.hold = None;
@@ -125,7 +125,7 @@ impl Node {
 
     /// Like [`Node::start_looking`], but does nothing during a hold. The member uses this to leave read-only
     /// mode during an election.
-    pub fn start_looking_unless_holding(&mut self, now: Now) {
+    pub(crate) fn start_looking_unless_holding(&mut self, now: Now) {
         if !self.is_holding() {
             self.start_looking(now);
         }
@@ -154,7 +154,7 @@ impl Node {
     /// what a restart would recover. Returns false if work remains and the caller must call it again.
     ///
     /// The node must be looking, and the log must have completed all its writes.
-    pub fn fast_forward(&mut self, last: &Durable<Zxid>) -> bool {
+    pub(crate) fn fast_forward(&mut self, last: &Durable<Zxid>) -> bool {
         assert!(self.role.is_looking(), "a node that serves would show uncommitted transactions");
         let is_done = self.applier.fast_forward(&self.shared, &mut self.meter, last);
         if is_done {
@@ -168,7 +168,7 @@ impl Node {
     ///
     /// During a hold, the node keeps its own tree and its connections if the truncation removed nothing that
     /// it had already applied. The caller must abandon a hold before it installs a snapshot.
-    pub fn replace_database(&mut self, recovered: RecoveredDatabase, now: Now) {
+    pub(crate) fn replace_database(&mut self, recovered: RecoveredDatabase, now: Now) {
         if self.truncate_held(recovered.tree.last_zxid()) {
             // The current tree and pipeline already end at the truncation point, so the reloaded copy is not
             // needed.
@@ -186,7 +186,7 @@ impl Node {
 
     /// Replaces the database of a standalone server with a restored one that is already on disk. Every
     /// connection is closed, and the restored sessions get a full timeout, as they do at startup.
-    pub fn restore_database(&mut self, recovered: RecoveredDatabase, now: Now) {
+    pub(crate) fn restore_database(&mut self, recovered: RecoveredDatabase, now: Now) {
         assert!(
             self.role.is_standalone(),
             "only a standalone server can be restored, because members get their state from the leader"
@@ -206,7 +206,7 @@ impl Node {
     /// Writes the ensemble configuration to `/zookeeper/config`, unless a transaction has already written a
     /// newer one. As in ZooKeeper's `initConfigInZKDatabase`, each member does this on its own, without a
     /// transaction.
-    pub fn install_config(&mut self, text: &str, version: Zxid) {
+    pub(crate) fn install_config(&mut self, text: &str, version: Zxid) {
         let mut store = self.shared.store_mut();
         let is_queued = (self.is_behind() && version <= self.applier.committed())
             || (self.is_holding() && version <= self.proposer.last());
@@ -229,7 +229,7 @@ impl Node {
 
     /// Returns the reason why this leader must step down, or `None` if it can continue or the node is not
     /// leading.
-    pub fn step_down_reason(&self) -> Option<CannotPropose> {
+    pub(crate) fn step_down_reason(&self) -> Option<CannotPropose> {
         let leader = self.role.leader()?;
         if self.divergence().is_some() {
             Some(CannotPropose::Diverged)

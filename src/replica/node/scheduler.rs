@@ -51,12 +51,12 @@ impl Node {
     /// Returns whether there are committed transactions to apply or queued requests that are ready to be
     /// answered. In that case the tree shows a committed state, but possibly not the latest one.
     #[inline]
-    pub fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         self.applier.is_behind(&self.role)
     }
 
     /// Returns whether a request is partly admitted or inputs are waiting for admission.
-    pub fn is_admitting(&self) -> bool {
+    pub(crate) fn is_admitting(&self) -> bool {
         self.admitter.has_work()
     }
 
@@ -88,7 +88,7 @@ impl Node {
 
     /// Runs one turn without expiry. A server that has stopped serving uses this to complete the requests
     /// that it has already accepted.
-    pub fn drain_requests(&mut self, now: Now) {
+    pub(crate) fn drain_requests(&mut self, now: Now) {
         self.catch_up(now);
         let mut parts = self.parts(now);
         parts.admitter.resume(&mut parts.cx, parts.applier);
@@ -97,7 +97,7 @@ impl Node {
 
     /// Runs one turn that applies commits but proposes nothing, for example on a leader that is handing over
     /// its leadership.
-    pub fn catch_up(&mut self, now: Now) {
+    pub(crate) fn catch_up(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         if applier.is_behind(cx.role) {
             applier.step(&mut cx);
@@ -108,7 +108,7 @@ impl Node {
     /// Applies every committed transaction and answers every request that is ready, so that a role can end
     /// without leaving those clients unanswered. This ignores the step budget, but the server's limits on
     /// outstanding requests bound the work.
-    pub fn drain_commits(&mut self, now: Now) {
+    pub(crate) fn drain_commits(&mut self, now: Now) {
         let Parts { mut cx, applier, .. } = self.parts(now);
         // If the applier were still paused for a snapshot, the loop below would never end.
         applier.stop_at(None);

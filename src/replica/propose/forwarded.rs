@@ -24,7 +24,7 @@ use crate::zab::leader::SyncOrigin;
 impl Admitter {
     /// Handles a request that a learner has forwarded for one of its clients. Does nothing if this node is no
     /// longer the leader.
-    pub fn forwarded(
+    pub(crate) fn forwarded(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,

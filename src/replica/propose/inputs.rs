@@ -9,7 +9,7 @@ use crate::types::{Id, Instant, SessionId};
 
 /// An input that may create a transaction or move a session, and must therefore be processed in arrival
 /// order.
-pub enum Deferred {
+pub(crate) enum Deferred {
     /// An input from a connection to this server.
     Client(Input),
     /// A write or a sync that a learner has forwarded.
@@ -31,7 +31,7 @@ pub(super) enum WriteSender {
 }
 
 impl WriteSender {
-    pub fn requester(&self, moved: bool) -> Requester<'_> {
+    pub(crate) fn requester(&self, moved: bool) -> Requester<'_> {
         match self {
             WriteSender::Client(Request { conn, xid, identities, .. }) => {
                 Requester { session: conn.session_id(), xid: *xid, moved, identities }
@@ -64,7 +64,7 @@ pub(super) struct Requester<'a> {
 
 impl Requester<'_> {
     /// Creates a requester for a transaction that needs no ACL check.
-    pub fn without_identity(session: SessionId, xid: i32) -> Requester<'static> {
+    pub(crate) fn without_identity(session: SessionId, xid: i32) -> Requester<'static> {
         Requester { session, xid, moved: false, identities: &[] }
     }
 }

@@ -16,9 +16,9 @@
 mod forwarded;
 mod inputs;
 mod open;
-pub mod proposer;
+pub(crate) mod proposer;
 
-pub use inputs::Deferred;
+pub(crate) use inputs::Deferred;
 
 use super::admit::{Admission, Admitted, TxnSizeBudget};
 use super::apply::{Applier, PipelineEntry};
@@ -43,7 +43,7 @@ use std::collections::VecDeque;
 
 /// Admits requests one at a time, in arrival order.
 #[derive(Default)]
-pub struct Admitter {
+pub(crate) struct Admitter {
     /// The request whose admission is in progress and takes several steps. It reserves the next zxid.
     open: Option<OpenRequest>,
     /// Inputs that are waiting for admission, oldest first.
@@ -55,7 +55,7 @@ pub struct Admitter {
 impl Admitter {
     /// Handles a request from a client that is connected to this server. A write becomes a proposal, and any
     /// other request is queued in the pipeline so that its reply keeps its place in the order.
-    pub fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {
+    pub(crate) fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {
         let entry = match (request.op, request.refusal) {
             // The op code is unknown, or clients may not send it.
             (None, _) => PipelineEntry::Refused(request, Code::Unimplemented),
@@ -150,7 +150,7 @@ impl Admitter {
     }
 
     /// Proposes the `createSession` transaction for a session that is already in the tracker.
-    pub fn open_session(
+    pub(crate) fn open_session(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,
@@ -176,7 +176,7 @@ impl Admitter {
     /// Proposes the deletion of an empty container or an expired TTL node, and returns its zxid. Returns
     /// `None` if the znode no longer qualifies because it has changed since the scan, or if the epoch has no
     /// zxid left.
-    pub fn delete_container(
+    pub(crate) fn delete_container(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,
@@ -193,7 +193,7 @@ impl Admitter {
 
     /// Proposes a transaction that changes nothing. It belongs to no session, so no learner can mistake it
     /// for the result of a forwarded request.
-    pub fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
+    pub(crate) fn propose_empty(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
         let Some(zxid) = self.next_zxid(cx) else { return };
         let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: cx.now.wall_ms, kind: kind::ERROR };
         let record = Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None };
@@ -201,7 +201,7 @@ impl Admitter {
     }
 
     /// Proposes the transaction which records that `session` has moved to a new connection. See [`moves`].
-    pub fn propose_move(
+    pub(crate) fn propose_move(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,

@@ -31,29 +31,29 @@ use crate::types::{Instant, SessionId, mutant};
 impl Admitter {
     /// Returns whether a partly admitted request has reserved the next zxid.
     #[inline]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.open.is_some()
     }
 
     /// Returns whether [`Task::Admission`](crate::replica::work::Task::Admission) has work to do.
     #[inline]
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         self.is_open() || !self.deferred.is_empty()
     }
 
     /// Returns the number of inputs that are open or deferred.
-    pub fn input_count(&self) -> usize {
+    pub(crate) fn input_count(&self) -> usize {
         usize::from(self.is_open()) + self.deferred.len()
     }
 
     /// Returns whether a new input can be handled immediately instead of being deferred.
     #[inline]
-    pub fn may_admit_at_once(&self, cx: &Context<'_>) -> bool {
+    pub(crate) fn may_admit_at_once(&self, cx: &Context<'_>) -> bool {
         !self.has_work() && !must_wait(cx)
     }
 
     /// Queues an input until it can be admitted.
-    pub fn defer(&mut self, cx: &Context<'_>, input: Deferred) {
+    pub(crate) fn defer(&mut self, cx: &Context<'_>, input: Deferred) {
         // Expiry can run before this input is processed. If the input resumes a session, restart that
         // session's timeout now, so that it does not expire only because the server is busy. A connect
         // request counts only if it has the right password.
@@ -73,7 +73,7 @@ impl Admitter {
     }
 
     /// Removes and returns the oldest deferred input, unless admission has to wait.
-    pub fn pop_deferred(&mut self, cx: &Context<'_>) -> Option<Deferred> {
+    pub(crate) fn pop_deferred(&mut self, cx: &Context<'_>) -> Option<Deferred> {
         if self.is_open() || must_wait(cx) {
             return None;
         }
@@ -88,7 +88,7 @@ impl Admitter {
     }
 
     /// Runs the next admission step of the open request, if there is one.
-    pub fn resume(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
+    pub(crate) fn resume(&mut self, cx: &mut Context<'_>, applier: &mut Applier) {
         match self.open.take() {
             Some(OpenRequest::Multi { multi, moved, sender }) => {
                 self.resume_multi(cx, applier, *multi, moved, sender)
@@ -99,7 +99,7 @@ impl Admitter {
     }
 
     /// Abandons the open request after the role has ended.
-    pub fn abandon_open(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn abandon_open(&mut self, cx: &mut Context<'_>) {
         match self.open.take() {
             Some(OpenRequest::Multi { sender: WriteSender::Client(request), .. }) => {
                 cx.finish_request(&request.conn)
@@ -115,7 +115,7 @@ impl Admitter {
     /// A multi from a client of this server is returned so that the caller can queue it again. A close from
     /// such a client goes to its session's queue instead, as a write that has no proposal yet. Its session is
     /// already marked as closing, and the end of the hold looks for such a write to clear that mark.
-    pub fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
+    pub(crate) fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
         match self.open.take()? {
             OpenRequest::Multi { sender: WriteSender::Client(request), .. } => return Some(request),
             OpenRequest::Close(PendingClose { source: TxnSource::Client(origin), received, .. }) => {
@@ -131,7 +131,7 @@ impl Admitter {
     /// Closes a session and deletes its ephemerals in a single transaction. `xid` is 0 unless the client
     /// requested the close. If the session has many ephemerals, the request stays open and its admission
     /// continues in later steps.
-    pub fn close_session(
+    pub(crate) fn close_session(
         &mut self,
         cx: &mut Context<'_>,
         applier: &mut Applier,

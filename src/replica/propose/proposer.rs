@@ -8,7 +8,7 @@ use crate::txn::{Record, Txn, encode, kind};
 use crate::types::{Zxid, mutant};
 use crate::zab::Proposal;
 
-pub struct Proposer {
+pub(crate) struct Proposer {
     /// The zxid of the last transaction that this node or its leader has proposed.
     last: Zxid,
     /// The effects of proposed transactions that are not in the tree yet. Admission checks new writes against
@@ -23,7 +23,7 @@ pub struct Proposer {
 }
 
 impl Proposer {
-    pub fn new(tree: &Tree, digests: bool) -> Proposer {
+    pub(crate) fn new(tree: &Tree, digests: bool) -> Proposer {
         Proposer {
             last: tree.last_zxid(),
             outstanding: OutstandingChanges::new(tree, digests),
@@ -35,41 +35,41 @@ impl Proposer {
     }
 
     /// Resets the proposer so that the next transaction follows `last`, with no transaction in flight.
-    pub fn restart(&mut self, tree: &Tree, last: Zxid) {
+    pub(crate) fn restart(&mut self, tree: &Tree, last: Zxid) {
         self.forget_appends();
         self.last = last;
         self.outstanding = OutstandingChanges::new(tree, self.digests);
     }
 
-    pub fn last(&self) -> Zxid {
+    pub(crate) fn last(&self) -> Zxid {
         self.last
     }
 
     /// Records, on a learner, that the leader has proposed the transaction `zxid`.
-    pub fn set_last_proposed(&mut self, zxid: Zxid) {
+    pub(crate) fn set_last_proposed(&mut self, zxid: Zxid) {
         self.last = zxid;
     }
 
-    pub fn outstanding(&self) -> &OutstandingChanges {
+    pub(crate) fn outstanding(&self) -> &OutstandingChanges {
         &self.outstanding
     }
 
     /// Records that the transaction `zxid` has been applied to the tree. Returns the number of outstanding
     /// changes that belonged to it.
     #[inline]
-    pub fn mark_applied(&mut self, zxid: Zxid) -> usize {
+    pub(crate) fn mark_applied(&mut self, zxid: Zxid) -> usize {
         self.outstanding.applied(zxid)
     }
 
     /// Runs one step of [`Task::Cleanup`](crate::replica::work::Task::Cleanup).
     #[inline]
-    pub fn clean_up(&mut self) {
+    pub(crate) fn clean_up(&mut self) {
         self.outstanding.remove_obsolete();
     }
 
     /// Keeps the allocations of a finished transaction so that later transactions can reuse them.
     #[inline]
-    pub fn recycle(&mut self, txn: Txn) {
+    pub(crate) fn recycle(&mut self, txn: Txn) {
         self.txn_pool.recycle(txn);
     }
 
@@ -90,12 +90,12 @@ impl Proposer {
         self.appends.push(Proposal { zxid: self.last, bytes });
     }
 
-    pub fn take_appends(&mut self, into: &mut Vec<Proposal>) {
+    pub(crate) fn take_appends(&mut self, into: &mut Vec<Proposal>) {
         into.append(&mut self.appends);
     }
 
     /// Discards the encoded transactions that the I/O layer has not collected.
-    pub fn forget_appends(&mut self) {
+    pub(crate) fn forget_appends(&mut self) {
         self.appends.clear();
     }
 }

@@ -15,7 +15,7 @@ use crate::watch::WatchKind;
 
 /// Selects the identities that a read's permissions are checked against.
 #[derive(Clone, Copy, Debug)]
-pub enum IdentitySource<'a> {
+pub(crate) enum IdentitySource<'a> {
     /// The connection's current identities. Used for a read that is answered as soon as it arrives.
     Current,
     /// The identities that the connection had when the read arrived. Used for a queued read, so that a later
@@ -25,7 +25,7 @@ pub enum IdentitySource<'a> {
 
 /// A read request, together with the context that is needed to answer it.
 #[derive(Clone, Copy, Debug)]
-pub struct ReadRequest<'a> {
+pub(crate) struct ReadRequest<'a> {
     pub conn: &'a Conn,
     pub xid: i32,
     pub op: OpCode,
@@ -39,18 +39,18 @@ pub struct ReadRequest<'a> {
 
 /// Returns whether the connection's session is closing or has ended. A connection without a session counts as
 /// closing.
-pub fn is_closing(conn: &Conn) -> bool {
+pub(crate) fn is_closing(conn: &Conn) -> bool {
     conn.session().is_none_or(|s| s.is_closing())
 }
 
 /// Registers a watch for the connection. The caller must have the store locked, so that no transaction is
 /// applied between its read and the watch.
-pub fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
+pub(crate) fn add_watch(shared: &Shared, conn: &Conn, path: &str, kind: WatchKind) {
     shared.watches.lock().add(conn.id, path, kind);
 }
 
 /// Returns whether the ACL `list` grants the caller at least one of the permissions in `bits`.
-pub fn has_permission(shared: &Shared, ask: &ReadRequest<'_>, list: &AclList, bits: i32) -> bool {
+pub(crate) fn has_permission(shared: &Shared, ask: &ReadRequest<'_>, list: &AclList, bits: i32) -> bool {
     let providers = &shared.config.providers;
     let check = |identities: &Identities| {
         ask.checks.check_once(list, bits, || ask.conn.check_acl(providers, identities, list, bits))
@@ -63,7 +63,7 @@ pub fn has_permission(shared: &Shared, ask: &ReadRequest<'_>, list: &AclList, bi
 }
 
 /// Looks up a znode and checks that the caller has the permission that the operation requires.
-pub fn readable_node<'s>(
+pub(crate) fn readable_node<'s>(
     shared: &Shared,
     store: &'s Store,
     ask: &ReadRequest<'_>,
@@ -74,7 +74,7 @@ pub fn readable_node<'s>(
 }
 
 /// Appends the body of a `getData` reply: the znode's data followed by its stat.
-pub fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
+pub(crate) fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
     let mut w = Writer::new(out);
     w.buffer(node.data());
     write_stat(&mut w, &node.stat());
@@ -82,6 +82,6 @@ pub fn write_data(node: &NodeView<'_>, out: &mut Vec<u8>) {
 
 /// Returns whether `list` is a single `world:anyone` entry that grants one of `bits`. This is a fast path for
 /// the most common ACL, which avoids locking the connection's identities.
-pub fn world_allows(list: &[Acl], bits: i32) -> bool {
+pub(crate) fn world_allows(list: &[Acl], bits: i32) -> bool {
     matches!(list, [only] if only.perms & bits != 0 && only.id.scheme == "world" && only.id.id == "anyone")
 }

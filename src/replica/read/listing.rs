@@ -86,7 +86,7 @@ fn large_readable_parent<'s>(
 /// Returns `None` if the request is not a large listing or must be refused, in which case the caller answers
 /// it in the normal way. Otherwise returns the size of the reply, or `Some(None)` if the connection is
 /// closing and nothing was queued.
-pub fn answer(
+pub(crate) fn answer(
     shared: &Shared,
     store: &Store,
     ask: &ReadRequest<'_>,

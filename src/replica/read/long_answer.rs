@@ -27,7 +27,7 @@ fn piece_size(shared: &Shared) -> usize {
 
 /// Returns whether the request is a `getEphemerals` or a multi-read whose reply needs more than one piece.
 #[inline]
-pub fn is_long(shared: &Shared, store: &Store, ask: &ReadRequest<'_>) -> bool {
+pub(crate) fn is_long(shared: &Shared, store: &Store, ask: &ReadRequest<'_>) -> bool {
     match ask.op {
         OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
         OpCode::MultiRead => has_long_parts(store, ask, piece_size(shared)),
@@ -69,7 +69,7 @@ fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
 
 /// A reply that is being built piece by piece, with the position at which the next piece continues.
 #[derive(Debug, Default)]
-pub struct LongAnswer {
+pub(crate) struct LongAnswer {
     pieces: Vec<Bytes>,
     /// The total size of the pieces, in bytes.
     len: usize,
@@ -89,7 +89,7 @@ pub struct LongAnswer {
 
 impl LongAnswer {
     /// Appends the complete body of a short reply to `out`.
-    pub fn write_short(
+    pub(crate) fn write_short(
         shared: &Shared,
         store: &Store,
         ask: &ReadRequest<'_>,
@@ -108,7 +108,7 @@ impl LongAnswer {
     }
 
     /// Builds the next piece. Returns true if the reply is now complete.
-    pub fn make_piece(
+    pub(crate) fn make_piece(
         &mut self,
         shared: &Shared,
         store: &Store,
@@ -129,14 +129,14 @@ impl LongAnswer {
 
     /// Appends the part of the body that precedes the pieces. For `getEphemerals` this is the number of
     /// paths, which is known only after the last piece.
-    pub fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
+    pub(crate) fn write_head(&self, op: OpCode, out: &mut Vec<u8>) {
         if op == OpCode::GetEphemerals {
             Writer::new(out).length(self.paths);
         }
     }
 
     /// Returns the pieces and their total size in bytes.
-    pub fn into_pieces(self) -> (Vec<Bytes>, usize) {
+    pub(crate) fn into_pieces(self) -> (Vec<Bytes>, usize) {
         (self.pieces, self.len)
     }
 

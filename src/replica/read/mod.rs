@@ -10,10 +10,10 @@
 //!   transaction cannot overtake the reply.
 //! * A read that fails sets no watch, except for `exists` on a missing znode.
 
-pub mod ask;
-pub mod listing;
-pub mod long_answer;
-pub mod set_watches;
+pub(crate) mod ask;
+pub(crate) mod listing;
+pub(crate) mod long_answer;
+pub(crate) mod set_watches;
 
 use crate::auth::masked;
 use crate::auth::rules::VIEW_HASHES_PERMISSION;
@@ -33,7 +33,7 @@ use ask::{IdentitySource, ReadRequest, add_watch, has_permission, is_closing, re
 use long_answer::LongAnswer;
 
 /// Answers a read and appends the reply to its connection's output queue.
-pub fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instant) {
+pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instant) {
     // The reply header carries the last applied zxid. The client presents it when it reconnects, so that a
     // server with an older state can refuse the connection.
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
@@ -90,7 +90,7 @@ pub fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instan
 }
 
 /// Queues the reply for a finished [`LongAnswer`], or the error that made it fail.
-pub fn answer_in_pieces(
+pub(crate) fn answer_in_pieces(
     shared: &Shared,
     store: &Store,
     ask: &ReadRequest<'_>,

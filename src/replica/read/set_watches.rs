@@ -29,7 +29,7 @@ use std::sync::atomic::Ordering;
 /// An encoded `setWatches` request without any paths: a zxid and five empty lists. It is valid for both
 /// `setWatches` and `setWatches2`. It replaces the body of a request whose paths have already been decoded,
 /// so that they are not copied and decoded again.
-pub const WITHOUT_PATHS: &[u8] = &[0; 8 + 5 * 4];
+pub(crate) const WITHOUT_PATHS: &[u8] = &[0; 8 + 5 * 4];
 
 /// The zxid in the header of a watch event that `setWatches` generates.
 const NO_ZXID: Zxid = Zxid(-1);
@@ -84,7 +84,7 @@ fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (WatchList,
 
 /// The paths of a `setWatches` request that the core still has to process.
 #[derive(Debug)]
-pub struct RemainingWatches {
+pub(crate) struct RemainingWatches {
     /// The last zxid that the client saw before it reconnected.
     seen: i64,
     paths: std::vec::IntoIter<(WatchList, Box<str>)>,
@@ -92,13 +92,13 @@ pub struct RemainingWatches {
 
 impl RemainingWatches {
     /// Processes the next batch of paths, and returns the units of work done.
-    pub fn set_next_batch(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
+    pub(crate) fn set_next_batch(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
         let work = conn.push(|out| set_batch(shared, store, conn, self.seen, &mut self.paths, out));
         // If the connection is closed it needs no watches, so the batch is just dropped.
         work.unwrap_or_else(|| self.paths.by_ref().take(WATCHES_SET_AT_ONCE).count())
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.paths.len() == 0
     }
 }
@@ -107,7 +107,7 @@ impl RemainingWatches {
 /// paths that remain for the core, if there are any.
 ///
 /// If `waits` is true, the request must wait for earlier ones, and all paths are left for the core.
-pub fn begin(
+pub(crate) fn begin(
     shared: &Shared,
     conn: &Conn,
     op: OpCode,

@@ -22,7 +22,7 @@ impl LearnerState {
     /// Forwards a write or a sync to the leader and returns `None`. Any other request is returned, so that
     /// this server can answer or refuse it in the order of its session.
     #[must_use]
-    pub fn route(
+    pub(crate) fn route(
         &mut self,
         shared: &Shared,
         storage: StorageState,
@@ -81,7 +81,7 @@ impl LearnerState {
     }
 
     /// Queues a read or a sync that this node accepted while it was the leader. Used when a hold begins.
-    pub fn adopt_read(&mut self, request: Request) {
+    pub(crate) fn adopt_read(&mut self, request: Request) {
         let session = request.conn.session_id();
         if request.op == Some(OpCode::Sync) {
             // This sync was never forwarded, so no response will arrive for it. Number 0 matches no forwarded
@@ -93,7 +93,7 @@ impl LearnerState {
     }
 
     /// Queues a write that this node proposed while it was the leader. Used when a hold begins.
-    pub fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
+    pub(crate) fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
         // If the transaction did not reach the local log, the next leader may send it back in its logged
         // form, in which `create2` parts appear as `create`. Record their positions so that the reply has the
         // right format.
@@ -127,7 +127,7 @@ impl LearnerState {
 
     /// Asks the leader to create a global session. `origin` is the client that waits for the connect
     /// response, or `None` if a local session is being upgraded.
-    pub fn forward_open(&mut self, id: SessionId, timeout: i32, origin: Option<Origin>, now: Instant) {
+    pub(crate) fn forward_open(&mut self, id: SessionId, timeout: i32, origin: Option<Origin>, now: Instant) {
         let identities = origin.as_ref().map(|origin| origin.conn.identities()).unwrap_or_default();
         let op = OpCode::CreateSession;
         self.push(id, QueuedRequest::Write { op, xid: 0, origin, received: now });
@@ -140,7 +140,7 @@ impl LearnerState {
     }
 
     /// Asks the leader to close a session. No client waits for the result.
-    pub fn forward_close(&mut self, id: SessionId) {
+    pub(crate) fn forward_close(&mut self, id: SessionId) {
         let op = OpCode::CloseSession.number();
         self.send(ForwardedRequest { session: id, cxid: 0, op, record: Bytes::new() }, Identities::default());
     }

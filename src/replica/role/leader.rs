@@ -15,7 +15,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 /// The server to which a session's client is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SessionOwner {
+pub(crate) enum SessionOwner {
     /// The client is connected to the leader itself.
     Leader,
     /// The client is connected to this learner, or to an observer for which this learner relays. The learner
@@ -25,14 +25,14 @@ pub enum SessionOwner {
 
 /// The learner from which the leader received a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LearnerLink {
+pub(crate) struct LearnerLink {
     pub server: ServerId,
     /// The connection on which the response must be sent.
     pub link: LinkId,
 }
 
 #[derive(Debug, Default)]
-pub struct LeaderState {
+pub(crate) struct LeaderState {
     epoch: u32,
     /// The owner of each session. The map starts empty in each epoch.
     owners: HashMap<SessionId, SessionOwner>,
@@ -56,46 +56,46 @@ pub struct LeaderState {
 }
 
 impl LeaderState {
-    pub fn new(epoch: u32) -> LeaderState {
+    pub(crate) fn new(epoch: u32) -> LeaderState {
         LeaderState { epoch, ..LeaderState::default() }
     }
 
-    pub fn epoch(&self) -> u32 {
+    pub(crate) fn epoch(&self) -> u32 {
         self.epoch
     }
 
     /// Converts the tracker into a record of how long each session has been inactive. The node uses that
     /// record if it also leads the next epoch.
-    pub fn silence(&self, sessions: SessionTracker) -> SessionSilence {
+    pub(crate) fn silence(&self, sessions: SessionTracker) -> SessionSilence {
         SessionSilence::new(self.epoch, sessions, self.reported.values().copied())
     }
 
-    pub fn membership_mut(&mut self) -> Option<&mut ReconfigState> {
+    pub(crate) fn membership_mut(&mut self) -> Option<&mut ReconfigState> {
         self.membership.as_mut()
     }
 
-    pub fn set_membership(&mut self, standing: ReconfigState) {
+    pub(crate) fn set_membership(&mut self, standing: ReconfigState) {
         self.membership = Some(standing);
     }
 
     /// Returns whether `server` owns the session. If the session has no owner yet, as after an election,
     /// `server` becomes the owner (`SessionTrackerImpl.checkSession`).
-    pub fn claim(&mut self, session: SessionId, server: SessionOwner) -> bool {
+    pub(crate) fn claim(&mut self, session: SessionId, server: SessionOwner) -> bool {
         *self.owners.entry(session).or_insert(server) == server || mutant::on("moved-session-writes")
     }
 
     /// Returns whether a server other than `server` owns the session. Unlike [`LeaderState::claim`], this
     /// never assigns an owner.
-    pub fn is_owned_elsewhere(&self, session: SessionId, server: SessionOwner) -> bool {
+    pub(crate) fn is_owned_elsewhere(&self, session: SessionId, server: SessionOwner) -> bool {
         self.owners.get(&session).is_some_and(|owner| *owner != server) && !mutant::on("moved-session-closes")
     }
 
-    pub fn set_owner(&mut self, session: SessionId, server: SessionOwner) {
+    pub(crate) fn set_owner(&mut self, session: SessionId, server: SessionOwner) {
         self.owners.insert(session, server);
     }
 
     /// Records that the transaction which closes a global session has been applied.
-    pub fn session_ended(&mut self, session: SessionId) {
+    pub(crate) fn session_ended(&mut self, session: SessionId) {
         self.owners.remove(&session);
         if self.ended.insert(session) {
             self.ended_in_order.push_back(session);
@@ -110,17 +110,17 @@ impl LeaderState {
     }
 
     /// Records that one of the leader's own local sessions has ended.
-    pub fn local_session_ended(&mut self, session: SessionId) {
+    pub(crate) fn local_session_ended(&mut self, session: SessionId) {
         self.owners.remove(&session);
     }
 
     /// Returns whether the session is a global session that ended recently.
-    pub fn has_ended(&self, session: SessionId) -> bool {
+    pub(crate) fn has_ended(&self, session: SessionId) -> bool {
         self.ended.contains(&session) && !mutant::on("ended-session-writes")
     }
 
     /// Restarts the timeouts of the sessions that the learner `server` reports as active.
-    pub fn touch(
+    pub(crate) fn touch(
         &mut self,
         sessions: &mut SessionTracker,
         server: ServerId,
@@ -142,7 +142,7 @@ impl LeaderState {
 
     /// Handles a learner's request to resume a session (`Leader.revalidateSession`). If the session is alive,
     /// restarts its timeout, makes the learner its owner and returns true.
-    pub fn revalidate(
+    pub(crate) fn revalidate(
         &mut self,
         sessions: &mut SessionTracker,
         server: ServerId,
@@ -157,7 +157,7 @@ impl LeaderState {
     }
 
     /// Queues the response to a revalidation, to be sent directly after the commit of `after`.
-    pub fn queue_revalidation(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
+    pub(crate) fn queue_revalidation(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
         // If the epoch has no zxid left, the session move may not have been logged. The client must not be
         // accepted without that record, so no response is sent before the leader steps down.
         if !self.is_exhausted {
@@ -165,12 +165,12 @@ impl LeaderState {
         }
     }
 
-    pub fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
+    pub(crate) fn take_revalidations(&mut self, into: &mut Vec<(LinkId, Revalidation, Zxid)>) {
         into.append(&mut self.revalidations);
     }
 
     /// Queues the response to a sync, to be sent after the commit of `after`.
-    pub fn queue_sync(&mut self, origin: SyncOrigin, after: Zxid) {
+    pub(crate) fn queue_sync(&mut self, origin: SyncOrigin, after: Zxid) {
         // Once the epoch has no zxid left, forwarded writes are dropped. Answering a later sync would let it
         // overtake them.
         if !self.is_exhausted {
@@ -178,16 +178,16 @@ impl LeaderState {
         }
     }
 
-    pub fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
+    pub(crate) fn take_syncs(&mut self, into: &mut Vec<(SyncOrigin, Zxid)>) {
         into.append(&mut self.syncs);
     }
 
-    pub fn set_exhausted(&mut self) {
+    pub(crate) fn set_exhausted(&mut self) {
         self.is_exhausted = true;
     }
 
     /// Returns whether the leader must step down because its epoch has no zxid left.
-    pub fn is_exhausted(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.is_exhausted
     }
 }

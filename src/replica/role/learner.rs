@@ -29,7 +29,7 @@ const SPARE_QUEUES: usize = 64;
 
 /// A message for the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ToLeader {
+pub(crate) enum ToLeader {
     /// A client's write or sync, with the identities of its connection. Sent as a REQUEST packet.
     Request(ForwardedRequest, Identities),
     /// A request to resume a client's session on this server. Sent as a REVALIDATE packet.
@@ -38,7 +38,7 @@ pub enum ToLeader {
 
 /// A request in the queue of its session.
 #[derive(Debug)]
-pub enum QueuedRequest {
+pub(crate) enum QueuedRequest {
     /// A forwarded write. `origin` is `None` for the upgrade of a local session, because no client requested
     /// it.
     Write { op: OpCode, xid: i32, origin: Option<Origin>, received: Instant },
@@ -53,7 +53,7 @@ pub enum QueuedRequest {
 
 impl QueuedRequest {
     /// Returns the connection that sent this request, if the request is a client's write.
-    pub fn writer(&self) -> Option<&Arc<Conn>> {
+    pub(crate) fn writer(&self) -> Option<&Arc<Conn>> {
         match self {
             QueuedRequest::Write { origin, .. } => origin.as_ref().map(|origin| &origin.conn),
             _ => None,
@@ -64,7 +64,7 @@ impl QueuedRequest {
     ///
     /// A request to create a session is never resubmitted. In that case this returns an error with the
     /// connection that was waiting for the session, if there is one.
-    pub fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
+    pub(crate) fn into_request(self) -> Result<Request, Option<Arc<Conn>>> {
         match self {
             QueuedRequest::Write { origin, received, .. } => {
                 origin.ok_or(None)?.into_request(received).map_err(Some)
@@ -92,7 +92,7 @@ impl RequestQueue {
 }
 
 #[derive(Debug, Default)]
-pub struct LearnerState {
+pub(crate) struct LearnerState {
     /// The leader's epoch, once this learner is in sync with the leader and serves clients.
     serving_epoch: Option<u32>,
     queues: HashMap<SessionId, RequestQueue>,
@@ -121,37 +121,37 @@ pub struct LearnerState {
 }
 
 impl LearnerState {
-    pub fn new(now: Instant) -> LearnerState {
+    pub(crate) fn new(now: Instant) -> LearnerState {
         LearnerState { reported_ms: Some(now.millis()), ..LearnerState::default() }
     }
 
     /// Returns whether the learner is in sync with its leader and accepts clients.
-    pub fn is_serving(&self) -> bool {
+    pub(crate) fn is_serving(&self) -> bool {
         self.serving_epoch.is_some()
     }
 
-    pub fn serving_epoch(&self) -> Option<u32> {
+    pub(crate) fn serving_epoch(&self) -> Option<u32> {
         self.serving_epoch
     }
 
-    pub fn serve(&mut self, epoch: u32) {
+    pub(crate) fn serve(&mut self, epoch: u32) {
         self.serving_epoch = Some(epoch);
     }
 
     /// Returns the total number of requests in all queues.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.waiting
     }
 
     /// Returns the length of a session's queue and the number of queues, for metrics.
-    pub fn queue_metrics(&self, session: SessionId) -> SessionQueueStats {
+    pub(crate) fn queue_metrics(&self, session: SessionId) -> SessionQueueStats {
         let requests = self.queues.get(&session).map_or(0, |queue| queue.entries.len());
         SessionQueueStats { requests, sessions: self.queues.len(), reads_after: 0 }
     }
 
     /// Appends the pending messages for the leader to `into`. They are kept back while the learner is not
     /// serving.
-    pub fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
+    pub(crate) fn take_to_leader(&mut self, into: &mut Vec<ToLeader>) {
         if self.is_serving() {
             into.append(&mut self.to_leader);
         }
@@ -163,11 +163,11 @@ impl LearnerState {
 
     /// Returns whether the session has a request in flight, in which case its next request must be queued
     /// too.
-    pub fn has_queued_requests(&self, session: SessionId) -> bool {
+    pub(crate) fn has_queued_requests(&self, session: SessionId) -> bool {
         self.queues.contains_key(&session) && !mutant::on("learner-read-overtakes")
     }
 
-    pub fn push(&mut self, session: SessionId, entry: QueuedRequest) {
+    pub(crate) fn push(&mut self, session: SessionId, entry: QueuedRequest) {
         let spare = &mut self.spare;
         let queue = self
             .queues
@@ -178,7 +178,7 @@ impl LearnerState {
     }
 
     /// Queues a client's write until its transaction is applied.
-    pub fn push_write(&mut self, origin: Origin, received: Instant) {
+    pub(crate) fn push_write(&mut self, origin: Origin, received: Instant) {
         let session = origin.conn.session_id();
         self.push(
             session,
@@ -195,7 +195,7 @@ impl LearnerState {
 
     /// Matches a proposal to the queued write that caused it. Returns false if the proposal does not belong
     /// to a request from this learner.
-    pub fn match_proposal(&mut self, header: &TxnHeader) -> bool {
+    pub(crate) fn match_proposal(&mut self, header: &TxnHeader) -> bool {
         let Some(queue) = self.queues.get_mut(&SessionId(header.client_id)) else { return false };
         // Skip entries that get no proposal, and compare only the first unmatched write. Proposals arrive in
         // the order of the writes, so a later write cannot match before this one.
@@ -220,14 +220,14 @@ impl LearnerState {
     }
 
     /// Undoes the most recent match of a session, because its proposal has been truncated from the history.
-    pub fn unmatch_proposal(&mut self, session: SessionId) {
+    pub(crate) fn unmatch_proposal(&mut self, session: SessionId) {
         if let Some(queue) = self.queues.get_mut(&session) {
             queue.matched = queue.last_proposed().unwrap_or(0);
         }
     }
 
     /// Removes and returns the first entry of a session's queue, whether or not it is ready.
-    pub fn pop(&mut self, session: SessionId) -> Option<QueuedRequest> {
+    pub(crate) fn pop(&mut self, session: SessionId) -> Option<QueuedRequest> {
         let queue = self.queues.get_mut(&session)?;
         let entry = queue.entries.pop_front()?;
         queue.matched = queue.matched.saturating_sub(1);
@@ -244,7 +244,7 @@ impl LearnerState {
     }
 
     /// Returns the first entry of a session's queue, if it is a read.
-    pub fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
+    pub(crate) fn first_read(&mut self, session: SessionId) -> Option<&mut Request> {
         match self.queues.get_mut(&session)?.entries.front_mut()? {
             QueuedRequest::Read(request) => Some(request),
             _ => None,
@@ -253,38 +253,38 @@ impl LearnerState {
 
     /// Returns whether the first entry of a session's queue can be answered now. A write is never ready,
     /// because it is answered when its transaction is applied.
-    pub fn is_ready(&self, session: SessionId) -> bool {
+    pub(crate) fn is_ready(&self, session: SessionId) -> bool {
         let first = self.queues.get(&session).and_then(|queue| queue.entries.front());
         !matches!(first, None | Some(QueuedRequest::Write { .. } | QueuedRequest::Sync { done: false, .. }))
     }
 
     /// Schedules the ready entries of a session to be answered in a later step.
-    pub fn postpone(&mut self, session: SessionId) {
+    pub(crate) fn postpone(&mut self, session: SessionId) {
         self.postponed.push_back(session);
     }
 
     #[inline]
-    pub fn has_postponed(&self) -> bool {
+    pub(crate) fn has_postponed(&self) -> bool {
         !self.postponed.is_empty()
     }
 
-    pub fn pop_postponed(&mut self) -> Option<SessionId> {
+    pub(crate) fn pop_postponed(&mut self) -> Option<SessionId> {
         self.postponed.pop_front()
     }
 
     /// Records the leader's response to the oldest unanswered sync. The client gets its reply when the tree
     /// has reached `zxid`.
-    pub fn sync_answered(&mut self, zxid: Zxid) {
+    pub(crate) fn sync_answered(&mut self, zxid: Zxid) {
         self.answered_syncs.push_back(zxid);
     }
 
     /// Returns the zxid that the tree must reach for the oldest sync that the leader has responded to.
-    pub fn next_sync(&self) -> Option<Zxid> {
+    pub(crate) fn next_sync(&self) -> Option<Zxid> {
         self.answered_syncs.front().copied()
     }
 
     /// Marks the oldest sync that the leader has responded to as done, and returns its session.
-    pub fn complete_sync(&mut self) -> Option<SessionId> {
+    pub(crate) fn complete_sync(&mut self) -> Option<SessionId> {
         self.answered_syncs.pop_front();
         let (session, completed) = self.syncs.pop_front()?;
         // The sync may already have left its queue. If a later write of the same session commits first, that
@@ -300,14 +300,14 @@ impl LearnerState {
     }
 
     /// Asks the leader whether `conn` may resume `session`.
-    pub fn revalidate(&mut self, session: SessionId, timeout_ms: u32, conn: Arc<Conn>) {
+    pub(crate) fn revalidate(&mut self, session: SessionId, timeout_ms: u32, conn: Arc<Conn>) {
         self.revalidations.entry(session).or_default().push_back((conn, timeout_ms));
         self.to_leader.push(ToLeader::Revalidate(Touch { session, timeout: wire_timeout(timeout_ms) }));
     }
 
     /// Removes and returns the connection that has waited longest for the revalidation of `session`, together
     /// with its negotiated timeout.
-    pub fn pop_revalidation(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
+    pub(crate) fn pop_revalidation(&mut self, session: SessionId) -> Option<(Arc<Conn>, u32)> {
         let queue = self.revalidations.get_mut(&session)?;
         let first = queue.pop_front();
         if queue.is_empty() {
@@ -319,7 +319,7 @@ impl LearnerState {
     /// Remembers the session of a closed connection for the next report to the leader, if the client was
     /// active since the last report. Without this, the leader would miss the client's last activity and could
     /// expire the session too early.
-    pub fn connection_closed(&mut self, conn: &Conn) {
+    pub(crate) fn connection_closed(&mut self, conn: &Conn) {
         if let Some(session) = conn.session()
             && !session.is_local()
             && self.reported_ms.is_none_or(|reported| session.heard_ms() >= reported)
@@ -329,7 +329,7 @@ impl LearnerState {
     }
 
     /// Returns the global sessions that have been active since the last call, sorted by id.
-    pub fn take_touches<'a>(
+    pub(crate) fn take_touches<'a>(
         &mut self,
         conns: impl Iterator<Item = &'a Arc<Conn>>,
         now: Instant,
@@ -356,7 +356,7 @@ impl LearnerState {
 
     /// Stops serving after the leader was lost. Forgets unsent messages and the syncs and revalidations that
     /// were waiting for that leader, but keeps the session queues.
-    pub fn suspend(&mut self) {
+    pub(crate) fn suspend(&mut self) {
         self.reported_ms = None;
         self.serving_epoch = None;
         self.syncs.clear();
@@ -367,7 +367,7 @@ impl LearnerState {
 
     /// Removes and returns, for each session, the entries after its last write that has a proposal. The
     /// result is sorted by session so that the order is deterministic.
-    pub fn take_unproposed(&mut self) -> Vec<QueuedRequest> {
+    pub(crate) fn take_unproposed(&mut self) -> Vec<QueuedRequest> {
         let mut queues: Vec<_> = self.queues.iter_mut().collect();
         queues.sort_unstable_by_key(|(session, _)| **session);
         let mut taken = Vec::new();
@@ -384,7 +384,7 @@ impl LearnerState {
 
     /// Stops serving and empties all queues. Returns the connection of each removed request, once per
     /// request, sorted by session so that the order is deterministic.
-    pub fn stop(&mut self) -> Vec<Arc<Conn>> {
+    pub(crate) fn stop(&mut self) -> Vec<Arc<Conn>> {
         self.suspend();
         self.postponed.clear();
         self.waiting = 0;

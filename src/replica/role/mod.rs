@@ -5,13 +5,13 @@ mod forward;
 mod leader;
 mod learner;
 
-pub use leader::{LeaderState, LearnerLink, SessionOwner};
-pub use learner::{LearnerState, QueuedRequest, ToLeader};
+pub(crate) use leader::{LeaderState, LearnerLink, SessionOwner};
+pub(crate) use learner::{LearnerState, QueuedRequest, ToLeader};
 
 use crate::types::ServerRole;
 
 #[derive(Debug)]
-pub enum RoleState {
+pub(crate) enum RoleState {
     /// A standalone server, which commits a transaction as soon as it is durable on its own disk. It never
     /// changes its role.
     Standalone,
@@ -26,7 +26,7 @@ pub enum RoleState {
 }
 
 impl RoleState {
-    pub fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             RoleState::Standalone => "standalone",
             RoleState::Looking => "looking",
@@ -37,7 +37,7 @@ impl RoleState {
     }
 
     /// Returns the role under which metrics report applied transactions. An observer counts as a follower.
-    pub fn for_metrics(&self) -> ServerRole {
+    pub(crate) fn for_metrics(&self) -> ServerRole {
         match self {
             RoleState::Leading(_) => ServerRole::Leader,
             RoleState::Learning(_) => ServerRole::Follower,
@@ -47,7 +47,7 @@ impl RoleState {
 
     /// Returns the epoch in which the node is serving, as the leader or as a learner. Returns `None` if it is
     /// not serving under an established leader.
-    pub fn serving_epoch(&self) -> Option<u32> {
+    pub(crate) fn serving_epoch(&self) -> Option<u32> {
         match self {
             RoleState::Leading(leader) => Some(leader.epoch()),
             RoleState::Learning(learner) => learner.serving_epoch(),
@@ -56,46 +56,46 @@ impl RoleState {
     }
 
     /// Returns whether the node turns requests into transactions itself.
-    pub fn proposes(&self) -> bool {
+    pub(crate) fn proposes(&self) -> bool {
         matches!(self, RoleState::Standalone | RoleState::Leading(_))
     }
 
-    pub fn is_standalone(&self) -> bool {
+    pub(crate) fn is_standalone(&self) -> bool {
         matches!(self, RoleState::Standalone)
     }
 
-    pub fn is_looking(&self) -> bool {
+    pub(crate) fn is_looking(&self) -> bool {
         matches!(self, RoleState::Looking)
     }
 
-    pub fn is_read_only(&self) -> bool {
+    pub(crate) fn is_read_only(&self) -> bool {
         matches!(self, RoleState::ReadOnly)
     }
 
-    pub fn leader(&self) -> Option<&LeaderState> {
+    pub(crate) fn leader(&self) -> Option<&LeaderState> {
         if let RoleState::Leading(leader) = self { Some(leader) } else { None }
     }
 
-    pub fn leader_mut(&mut self) -> Option<&mut LeaderState> {
+    pub(crate) fn leader_mut(&mut self) -> Option<&mut LeaderState> {
         if let RoleState::Leading(leader) = self { Some(leader) } else { None }
     }
 
-    pub fn learner(&self) -> Option<&LearnerState> {
+    pub(crate) fn learner(&self) -> Option<&LearnerState> {
         if let RoleState::Learning(learner) = self { Some(learner) } else { None }
     }
 
-    pub fn learner_mut(&mut self) -> Option<&mut LearnerState> {
+    pub(crate) fn learner_mut(&mut self) -> Option<&mut LearnerState> {
         if let RoleState::Learning(learner) = self { Some(learner) } else { None }
     }
 
     /// Returns whether [`Task::HeldReads`](super::work::Task::HeldReads) has work to do.
     #[inline]
-    pub fn has_held_reads(&self) -> bool {
+    pub(crate) fn has_held_reads(&self) -> bool {
         self.learner().is_some_and(LearnerState::has_postponed)
     }
 
     /// Returns the number of requests in a learner's session queues, or 0 in any other role.
-    pub fn waiting_requests(&self) -> usize {
+    pub(crate) fn waiting_requests(&self) -> usize {
         self.learner().map_or(0, LearnerState::waiting)
     }
 }

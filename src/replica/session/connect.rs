@@ -31,7 +31,7 @@ const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
 /// session.
-pub fn connect(
+pub(crate) fn connect(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
     applier: &mut Applier,
@@ -187,7 +187,7 @@ fn resume(
 }
 
 /// Decides, on the leader, whether a learner's client may resume its session, and queues the response.
-pub fn revalidate(
+pub(crate) fn revalidate(
     cx: &mut Context<'_>,
     admitter: &mut Admitter,
     applier: &mut Applier,
@@ -233,7 +233,7 @@ fn record_move(
 
 /// Completes, on a learner, the connect request that was waiting for the leader's revalidation response.
 /// `committed` is the last zxid that was committed before the response arrived.
-pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
+pub(crate) fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) {
     let id = answer.session;
     let Some((conn, timeout_ms)) = cx.role.learner_mut().and_then(|learner| learner.pop_revalidation(id))
     else {
@@ -250,7 +250,7 @@ pub fn revalidated(cx: &mut Context<'_>, answer: Revalidation, committed: Zxid) 
 
 /// Moves a session to `conn`, sends the connect response, and closes the connection that previously held the
 /// session on this server. Only a move with a zxid after `since` will disconnect `conn` again.
-pub fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
+pub(crate) fn take_over(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Zxid) {
     // The connection may have closed while the move was being committed.
     if conn.phase() == ConnPhase::Closed {
         return;
@@ -282,7 +282,7 @@ fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
 }
 
 /// Queues the connect response that establishes the session, and returns its size in bytes.
-pub fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
+pub(crate) fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
     let timeout = conn.session().map_or(0, |session| session.timeout_ms());
     let response = ConnectResponse {
         timeout: i32::try_from(timeout).unwrap_or(i32::MAX),
@@ -304,7 +304,7 @@ pub fn send_response(conn: &Conn, id: SessionId, read_only: bool) -> usize {
 
 /// Returns the id of the session that the client wants to resume, if the request has the right password for
 /// it.
-pub fn verified_session_id(request: &ConnectRequest) -> Option<SessionId> {
+pub(crate) fn verified_session_id(request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
     constant_time_eq(&request.password, &password(id)).then_some(id)
 }

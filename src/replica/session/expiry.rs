@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 /// Finds expired sessions and znodes, and keeps them until their removal can be proposed. The node creates a
 /// new instance for each role.
 #[derive(Debug)]
-pub struct Expirer {
+pub(crate) struct Expirer {
     /// Expired sessions whose close has not been proposed yet.
     sessions: VecDeque<SessionId>,
     /// The position of the scan for empty containers and expired TTL nodes, while a scan is in progress.
@@ -45,7 +45,7 @@ pub struct Expirer {
 }
 
 impl Expirer {
-    pub fn new(shared: &Shared, now: Instant) -> Expirer {
+    pub(crate) fn new(shared: &Shared, now: Instant) -> Expirer {
         Expirer {
             sessions: VecDeque::new(),
             scan: None,
@@ -57,12 +57,12 @@ impl Expirer {
     }
 
     /// Queues sessions to be closed as if they had expired.
-    pub fn close_sessions(&mut self, sessions: impl IntoIterator<Item = SessionId>) {
+    pub(crate) fn close_sessions(&mut self, sessions: impl IntoIterator<Item = SessionId>) {
         self.sessions.extend(sessions);
     }
 
     /// Returns when [`Expirer::expire_sessions`] must run next.
-    pub fn sessions_due(&self, shared: &Shared, sessions: &SessionRegistry) -> Instant {
+    pub(crate) fn sessions_due(&self, shared: &Shared, sessions: &SessionRegistry) -> Instant {
         let tracker = shared.sessions.lock();
         if self.sessions.is_empty() {
             tracker.next_check()
@@ -77,7 +77,7 @@ impl Expirer {
 
     /// Returns when [`Expirer::expire_nodes`] must run next, or `None` if it has to wait for a commit.
     /// `applied` is the last applied zxid.
-    pub fn nodes_due(&self, applied: Zxid) -> Option<Instant> {
+    pub(crate) fn nodes_due(&self, applied: Zxid) -> Option<Instant> {
         if self.scan.is_some() && self.nodes.len() < EXPIRED_NODES_LISTED {
             Some(AT_ONCE)
         } else if self.nodes.is_empty() {
@@ -91,13 +91,13 @@ impl Expirer {
     ///
     /// If a check comes more than a tick late, the tracker concludes that the server was paused and restarts
     /// every timeout. Without this call, a busy server might never expire a session.
-    pub fn poll_tracker(cx: &Context<'_>) {
+    pub(crate) fn poll_tracker(cx: &Context<'_>) {
         take_expired(cx, 0);
     }
 
     /// Finds expired sessions, and proposes as many closes as the budget and the limit on closes in flight
     /// allow.
-    pub fn expire_sessions(
+    pub(crate) fn expire_sessions(
         &mut self,
         cx: &mut Context<'_>,
         admitter: &mut Admitter,
@@ -145,7 +145,12 @@ impl Expirer {
     }
 
     /// Finds and deletes empty containers and expired TTL nodes.
-    pub fn expire_nodes(&mut self, cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier) {
+    pub(crate) fn expire_nodes(
+        &mut self,
+        cx: &mut Context<'_>,
+        admitter: &mut Admitter,
+        applier: &mut Applier,
+    ) {
         if cx.storage == StorageState::Failed || !cx.role.proposes() {
             return;
         }

@@ -21,7 +21,11 @@ use std::sync::Arc;
 /// In that case, returns the session id and timeout for the `createSession` transaction, which the caller
 /// must submit before the request. Returns `Ok(None)` if no upgrade is needed, and an error if upgrades are
 /// disabled.
-pub fn upgrade_for(shared: &Shared, op: OpCode, request: &Request) -> Result<Option<(SessionId, i32)>, Code> {
+pub(crate) fn upgrade_for(
+    shared: &Shared,
+    op: OpCode,
+    request: &Request,
+) -> Result<Option<(SessionId, i32)>, Code> {
     let Some(session) = request.conn.session() else { return Ok(None) };
     if !creates_ephemeral(op, &request.record) {
         return Ok(None);
@@ -49,7 +53,7 @@ pub(super) fn complete_upgrade(cx: &Context<'_>, id: SessionId) {
 }
 
 /// Ends a local session at its client's request, replies, and closes the connection.
-pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
+pub(crate) fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
     let conn = &request.conn;
     let id = conn.session_id();
     remove(cx, id);
@@ -61,7 +65,7 @@ pub fn close(cx: &mut Context<'_>, store: &Store, request: &Request) {
 
 /// Ends a local session and closes its connection. Returns false without doing anything if the session is not
 /// local.
-pub fn end(cx: &mut Context<'_>, id: SessionId) -> bool {
+pub(crate) fn end(cx: &mut Context<'_>, id: SessionId) -> bool {
     let Some(session) = cx.shared.sessions.lock().get(id).filter(|session| session.is_local) else {
         return false;
     };

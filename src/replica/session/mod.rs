@@ -4,13 +4,13 @@
 //! Timeouts are tracked separately by the [`Tracker`](crate::session::Tracker), which is shared with the
 //! connection threads.
 
-pub mod connect;
+pub(crate) mod connect;
 mod expiry;
-pub mod local;
-pub mod moves;
-pub mod table;
+pub(crate) mod local;
+pub(crate) mod moves;
+pub(crate) mod table;
 
-pub use expiry::Expirer;
+pub(crate) use expiry::Expirer;
 
 use super::conn::{Conn, ConnPhase};
 use super::context::Context;
@@ -25,7 +25,7 @@ use crate::watch::Watches;
 /// Removes a connection whose socket has closed. Returns its session id if the caller must end that session
 /// too.
 #[must_use]
-pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
+pub(crate) fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId> {
     conn.set_phase(ConnPhase::Closed);
     cx.shared.conns.lock().remove(&conn.id);
     cx.sessions.remove_watches(cx.shared, conn);
@@ -44,7 +44,7 @@ pub fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<SessionId>
 
 /// Closes the connection that holds a session on this server, if there is one. The session itself does not
 /// end.
-pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
+pub(crate) fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
     if let Some(conn) = cx.sessions.take_holder(id) {
         cx.drop_conn(&conn, why);
     }
@@ -52,7 +52,7 @@ pub fn disconnect(cx: &mut Context<'_>, id: SessionId, why: &'static str) {
 
 /// Closes the connections that are still waiting for their connect response. Used when a hold begins, so that
 /// their clients try another server.
-pub fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
+pub(crate) fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
     let mut conns = cx.shared.connections();
     conns.retain(|conn| conn.phase() == ConnPhase::Connecting);
     // Sort the connections so that the order of the output is deterministic.
@@ -65,7 +65,7 @@ pub fn disconnect_unestablished(cx: &mut Context<'_>, why: &'static str) {
 }
 
 /// Closes every connection and removes all watches.
-pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
+pub(crate) fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
     let shared = cx.shared;
     let mut conns: Vec<_> = std::mem::take(&mut *shared.conns.lock()).into_iter().collect();
     // Sort the connections so that the order of the output is deterministic.
@@ -93,7 +93,7 @@ pub fn disconnect_all(cx: &mut Context<'_>, why: &'static str) {
 /// Updates the session table, the tracker and the connections after a transaction that creates, closes or
 /// moves a session has been applied.
 #[inline]
-pub fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &PendingTxn) {
+pub(crate) fn apply_effects(cx: &mut Context<'_>, store: &mut Store, pending: &PendingTxn) {
     let id = SessionId(pending.record.header.client_id);
     match pending.record.txn {
         // Leaders of earlier Oxkeeper releases log this marker before they delete a large session's

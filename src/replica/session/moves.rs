@@ -21,13 +21,13 @@ use crate::types::{SessionId, Zxid};
 const NO_REQUEST: i32 = crate::proto::xid::NOTIFICATION;
 
 /// Builds the transaction that records a move of `session`.
-pub fn record(session: SessionId, zxid: Zxid, wall_ms: i64) -> Record {
+pub(crate) fn record(session: SessionId, zxid: Zxid, wall_ms: i64) -> Record {
     let header = TxnHeader { client_id: session.0, cxid: NO_REQUEST, zxid, time: wall_ms, kind: kind::ERROR };
     Record { header, txn: Txn::Error { err: Code::Ok.number() }, digest: None }
 }
 
 /// Returns whether the transaction was built by [`record`].
 #[inline]
-pub fn is_move(record: &Record) -> bool {
+pub(crate) fn is_move(record: &Record) -> bool {
     matches!(record.txn, Txn::Error { err: 0 }) && record.header.cxid == NO_REQUEST
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Maps sessions to their connections on this server. Also allocates session ids, counts the closes in
 /// flight, and frees the watches of closed connections.
-pub struct SessionRegistry {
+pub(crate) struct SessionRegistry {
     ids: SessionIdGenerator,
     /// The connection that holds each session on this server, and the last committed zxid at the time it took
     /// over the session. Only a session move after that zxid closes the connection.
@@ -22,7 +22,7 @@ pub struct SessionRegistry {
 }
 
 impl SessionRegistry {
-    pub fn new(ids: SessionIdGenerator) -> SessionRegistry {
+    pub(crate) fn new(ids: SessionIdGenerator) -> SessionRegistry {
         SessionRegistry { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
     }
 
@@ -56,7 +56,7 @@ impl SessionRegistry {
     }
 
     /// Returns the connections that hold a session, in no particular order.
-    pub fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
+    pub(crate) fn conns(&self) -> impl Iterator<Item = &Arc<Conn>> {
         self.holders.values().map(|(conn, _)| conn)
     }
 
@@ -64,7 +64,7 @@ impl SessionRegistry {
         self.own_closes = 0;
     }
 
-    pub fn own_close_proposed(&mut self) {
+    pub(crate) fn own_close_proposed(&mut self) {
         self.own_closes += 1;
     }
 
@@ -88,12 +88,12 @@ impl SessionRegistry {
         }
     }
 
-    pub fn has_unswept_watches(&self) -> bool {
+    pub(crate) fn has_unswept_watches(&self) -> bool {
         self.has_unswept_watches
     }
 
     /// Frees one batch of watches that belong to closed connections.
-    pub fn sweep_watches(&mut self, shared: &Shared) {
+    pub(crate) fn sweep_watches(&mut self, shared: &Shared) {
         if self.has_unswept_watches {
             self.has_unswept_watches = shared.watches.lock().sweep(WATCHES_SWEPT_AT_ONCE);
         }

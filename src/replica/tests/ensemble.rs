@@ -32,7 +32,7 @@ pub(super) struct TestEnsemble {
 }
 
 impl TestEnsemble {
-    pub fn new(members: usize, adjust: impl Fn(&mut ReplicaConfig)) -> TestEnsemble {
+    pub(crate) fn new(members: usize, adjust: impl Fn(&mut ReplicaConfig)) -> TestEnsemble {
         let mut ensemble = TestEnsemble {
             members: (0..members).map(|i| NodeHarness::member(i as i64 + 1, &adjust)).collect(),
             up: (0..members).map(|_| VecDeque::new()).collect(),
@@ -50,16 +50,16 @@ impl TestEnsemble {
         ensemble
     }
 
-    pub fn plain(members: usize) -> TestEnsemble {
+    pub(crate) fn plain(members: usize) -> TestEnsemble {
         TestEnsemble::new(members, |_| {})
     }
 
-    pub fn leader(&mut self) -> &mut NodeHarness {
+    pub(crate) fn leader(&mut self) -> &mut NodeHarness {
         &mut self.members[0]
     }
 
     /// Moves the pending output of all nodes to the link queues, without delivering it.
-    pub fn collect(&mut self) {
+    pub(crate) fn collect(&mut self) {
         let mut appends = Vec::new();
         let mut syncs = Vec::new();
         self.members[0].node.take_appends(&mut appends);
@@ -96,7 +96,7 @@ impl TestEnsemble {
     }
 
     /// Delivers one message from learner `i` to the leader. Returns false if there is none.
-    pub fn up(&mut self, i: usize) -> bool {
+    pub(crate) fn up(&mut self, i: usize) -> bool {
         let link = learner(i as u64);
         let Some(packet) = self.up[i].pop_front() else { return false };
         let now = self.members[0].now;
@@ -112,7 +112,7 @@ impl TestEnsemble {
     }
 
     /// Delivers one message from the leader to learner `i`. Returns false if there is none.
-    pub fn down(&mut self, i: usize) -> bool {
+    pub(crate) fn down(&mut self, i: usize) -> bool {
         let Some(packet) = self.down[i].pop_front() else { return false };
         let now = self.members[i].now;
         let node = &mut self.members[i].node;
@@ -130,7 +130,7 @@ impl TestEnsemble {
 
     /// Commits the oldest uncommitted proposal, as if a quorum had acknowledged it. Returns false if there is
     /// none.
-    pub fn commit(&mut self) -> bool {
+    pub(crate) fn commit(&mut self) -> bool {
         let Some(zxid) = self.uncommitted.pop_front() else { return false };
         let now = self.members[0].now;
         self.members[0].node.handle_committed(zxid, now);
@@ -146,7 +146,7 @@ impl TestEnsemble {
     }
 
     /// Delivers messages and commits proposals until none is left.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.collect();
         loop {
             let mut busy = self.commit();
@@ -160,7 +160,7 @@ impl TestEnsemble {
     }
 
     /// Delivers all messages and runs all members until none of them has any work left.
-    pub fn run_until_idle(&mut self) {
+    pub(crate) fn run_until_idle(&mut self) {
         self.settle();
         while let Some(w) = self.members.iter_mut().find(|w| w.node.is_behind() || w.node.is_admitting()) {
             w.node.handle_timeout(w.now);
@@ -169,18 +169,18 @@ impl TestEnsemble {
     }
 
     /// Returns the requests that learner `i` has forwarded and the leader has not received yet.
-    pub fn undelivered_requests(&self, i: usize) -> Vec<&ForwardedRequest> {
+    pub(crate) fn undelivered_requests(&self, i: usize) -> Vec<&ForwardedRequest> {
         let requests = self.up[i].iter();
         requests.filter_map(|p| if let ToLeader::Request(r, _) = p { Some(r) } else { None }).collect()
     }
 
-    pub fn connect(&mut self, i: usize) -> Arc<Conn> {
+    pub(crate) fn connect(&mut self, i: usize) -> Arc<Conn> {
         let (conn, response) = self.connect_as(i, 0, vec![0; 16]);
         assert_ne!(response.expect("an answer").session_id, 0);
         conn
     }
 
-    pub fn connect_as(
+    pub(crate) fn connect_as(
         &mut self,
         i: usize,
         session: i64,
@@ -194,25 +194,25 @@ impl TestEnsemble {
 
     /// Sends a request from a client of member `i`. The resulting messages are queued on the links but not
     /// delivered.
-    pub fn send(&mut self, i: usize, conn: &Arc<Conn>, xid: i32, op: OpCode, request: &Request<'_>) {
+    pub(crate) fn send(&mut self, i: usize, conn: &Arc<Conn>, xid: i32, op: OpCode, request: &Request<'_>) {
         self.members[i].send(conn, xid, op, request);
         self.collect();
     }
 
     /// Sends a request, delivers all messages, and returns the error code of the reply.
-    pub fn ask(&mut self, i: usize, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> i32 {
+    pub(crate) fn ask(&mut self, i: usize, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> i32 {
         self.send(i, conn, 7, op, request);
         self.settle();
         headers(&self.members[i].frames(conn)).last().expect("a reply").1
     }
 
-    pub fn headers(&mut self, i: usize, conn: &Conn) -> Vec<(i32, i32)> {
+    pub(crate) fn headers(&mut self, i: usize, conn: &Conn) -> Vec<(i32, i32)> {
         headers(&self.members[i].frames(conn))
     }
 
     /// Asserts that all members have the same last zxid, digest, node count and sessions, and that no learner
     /// has detected a divergence.
-    pub fn assert_equal(&self) {
+    pub(crate) fn assert_equal(&self) {
         let state = |w: &NodeHarness| {
             let store = w.shared.store();
             let mut sessions: Vec<_> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();

@@ -18,14 +18,14 @@ const TIMEOUT_MESSAGE: &str = "the operation did not finish in time, and may sti
 
 /// Parses a hexadecimal session id, as printed by `cons` and `dump`. The `0x` prefix is optional, and zero is
 /// rejected.
-pub fn parse_session(text: &str) -> Option<SessionId> {
+pub(crate) fn parse_session(text: &str) -> Option<SessionId> {
     let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16).ok()?;
     (id != 0).then_some(SessionId(id.cast_signed()))
 }
 
 /// Closes a session, regardless of which member its client is connected to, and waits until the session is
 /// gone.
-pub fn end_session(state: &ServerState, id: SessionId) -> Result<(), String> {
+pub(crate) fn end_session(state: &ServerState, id: SessionId) -> Result<(), String> {
     let serving = state.serving().ok_or("the server is not serving")?;
     let lives = || serving.shared.store().sessions.contains_key(&id.0);
     if !lives() {
@@ -37,7 +37,7 @@ pub fn end_session(state: &ServerState, id: SessionId) -> Result<(), String> {
 
 /// Transfers the leadership from this member to `to`, or to the most up-to-date voter if `to` is `None`.
 /// Waits until another member is the leader.
-pub fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<(), String> {
+pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<(), String> {
     let status = state.ensemble_status().ok_or("this server is not a member of an ensemble")?;
     let core = state.core().ok_or("the server has not finished starting")?;
     let deadline = Instant::now() + ACTION_TIMEOUT;

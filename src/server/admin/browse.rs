@@ -22,7 +22,7 @@ fn is_permitted(caller: AclCaller<'_>, acl: &[Acl], op: OpCode) -> bool {
 }
 
 /// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
-pub fn znode(shared: &Shared, caller: AclCaller<'_>, path: &str, after: &str) -> ZnodeView {
+pub(crate) fn znode(shared: &Shared, caller: AclCaller<'_>, path: &str, after: &str) -> ZnodeView {
     let store = shared.store();
     let Some(node) = store.tree.get(path) else { return ZnodeView::Missing };
     let acl = node.acl();

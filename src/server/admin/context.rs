@@ -13,7 +13,7 @@ use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::status::Facts;
 
 /// The admin server's handles to the rest of the server. It is assembled once, at startup.
-pub struct AdminContext {
+pub(crate) struct AdminContext {
     state: Arc<ServerState>,
     admission: Arc<AdmissionControl>,
     keys: Arc<TlsKeys>,
@@ -23,7 +23,7 @@ pub struct AdminContext {
 }
 
 impl AdminContext {
-    pub fn new(
+    pub(crate) fn new(
         state: Arc<ServerState>,
         admission: Arc<AdmissionControl>,
         keys: Arc<TlsKeys>,

@@ -13,18 +13,18 @@ use crate::types::{ServerId, Zxid};
 use crate::zab::quorum::{Quorum, server_id};
 
 /// For each member id, the member's report or the reason why it gave none.
-pub type MemberReports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
+pub(crate) type MemberReports = BTreeMap<u64, Result<MemberReport, NoAnswer>>;
 
 /// The ids of the members at each of the two sites, as configured in zoo.cfg. Both sets are empty if
 /// `secondSite.servers` is not set.
 #[derive(Debug, Default)]
-pub struct SiteMap {
+pub(crate) struct SiteMap {
     pub first: BTreeSet<u64>,
     pub second: BTreeSet<u64>,
 }
 
 impl SiteMap {
-    pub fn new(configured: &Ensemble, second: &BTreeSet<u64>) -> SiteMap {
+    pub(crate) fn new(configured: &Ensemble, second: &BTreeSet<u64>) -> SiteMap {
         let voters = configured.members.iter().filter(|(_, member)| member.role == MemberKind::Participant);
         let first = voters.map(|(id, _)| *id).filter(|_| !second.is_empty()).collect();
         SiteMap { first, second: second.clone() }
@@ -54,7 +54,7 @@ fn leader(reports: &MemberReports) -> Option<&MemberReport> {
 }
 
 /// Builds one row of the console's member table for each configured member.
-pub fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &MemberReports) -> Vec<MemberLine> {
+pub(crate) fn member_lines(ensemble: &Ensemble, sites: &SiteMap, reports: &MemberReports) -> Vec<MemberLine> {
     let leader = leader(reports);
     let lists_learners = leader.is_some_and(|leader| !leader.learners.is_empty());
     let lines = ensemble.members.iter().map(|(&id, member)| {
@@ -109,7 +109,7 @@ fn lag(leader: i64, member: i64) -> MemberLag {
 
 /// Returns the problems of the ensemble as a whole, followed by those of individual members. A problem that
 /// several members share is listed once.
-pub fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<ReportedProblem> {
+pub(crate) fn ensemble_problems(ensemble: &Ensemble, members: &[MemberLine]) -> Vec<ReportedProblem> {
     let mut all = Vec::from_iter(quorum_problem(ensemble, members));
     let mut shared: Vec<(ReportedProblem, Vec<String>)> = Vec::new();
     for member in members {

@@ -39,7 +39,7 @@ pub struct AuthenticatedUser {
 }
 
 /// The challenge that makes a browser ask for a password.
-pub const BASIC_CHALLENGE: &str = "Basic realm=\"Oxkeeper\", charset=\"UTF-8\"";
+pub(crate) const BASIC_CHALLENGE: &str = "Basic realm=\"Oxkeeper\", charset=\"UTF-8\"";
 
 /// The Basic credentials `logged-out:logged-out`. On logout, the console's script makes the browser store
 /// these in place of the user's password.
@@ -47,13 +47,13 @@ const LOGGED_OUT: &str = "Basic bG9nZ2VkLW91dDpsb2dnZWQtb3V0";
 
 /// Returns whether the request carries HTTP Basic credentials, which browsers remember and resend. The logout
 /// placeholder does not count.
-pub fn is_basic(request: &HttpRequest) -> bool {
+pub(crate) fn is_basic(request: &HttpRequest) -> bool {
     let scheme = request.header(header::AUTHORIZATION).and_then(|text| text.split_whitespace().next());
     scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("Basic")) && !is_logged_out(request)
 }
 
 /// Returns whether the request carries the placeholder credentials that a browser sends after a logout.
-pub fn is_logged_out(request: &HttpRequest) -> bool {
+pub(crate) fn is_logged_out(request: &HttpRequest) -> bool {
     request.header(header::AUTHORIZATION) == Some(LOGGED_OUT)
 }
 
@@ -79,7 +79,7 @@ impl Authenticator {
     }
 
     /// Returns the `WWW-Authenticate` values to send to a client that has to authenticate.
-    pub fn challenges(&self, asked: &HttpRequest) -> Vec<&'static str> {
+    pub(crate) fn challenges(&self, asked: &HttpRequest) -> Vec<&'static str> {
         let mut challenges = Vec::new();
         if self.spnego.is_some() {
             challenges.push("Negotiate");
@@ -195,7 +195,7 @@ impl Authenticator {
     }
 
     /// Returns the highest role that is assigned to any of `ids`.
-    pub fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
+    pub(crate) fn role<'a>(&self, ids: impl Iterator<Item = &'a Id> + Clone) -> Option<AdminRole> {
         // The digest scheme accepts any user name and password and derives an id from them. `digest:*` would
         // therefore match everyone, so the wildcard is ignored for that scheme.
         let is_meant = |wanted: &ConfiguredId, id: &Id| {
@@ -219,7 +219,7 @@ impl Authenticator {
     ///
     /// On a new server the ACL of `/` is open, and the server cannot know whether the first client that
     /// changes it is an operator. The ACL is therefore consulted only if the configuration assigns no roles.
-    pub fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
+    pub(crate) fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
         if [&self.auth.readers, &self.auth.operators, &self.auth.restorers].iter().any(|ids| !ids.is_empty())
         {
             return false;
@@ -250,7 +250,7 @@ impl Authenticator {
     }
 
     /// Returns the authentication providers, which the tree browser needs to evaluate ACLs.
-    pub fn providers(&self) -> &Providers {
+    pub(crate) fn providers(&self) -> &Providers {
         &self.providers
     }
 }

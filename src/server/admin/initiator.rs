@@ -20,7 +20,7 @@ use crate::net::http::{HttpRequest, header};
 
 /// The source that caused a request to be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RequestInitiator {
+pub(crate) enum RequestInitiator {
     /// A program other than a browser.
     Program,
     /// A link or form on one of this server's pages.
@@ -35,7 +35,7 @@ pub enum RequestInitiator {
 impl RequestInitiator {
     /// Classifies a request by its headers. A single header that points to another site is enough to classify
     /// it as `OtherSite`.
-    pub fn of(request: &HttpRequest) -> RequestInitiator {
+    pub(crate) fn of(request: &HttpRequest) -> RequestInitiator {
         let mut is_own_page = false;
         for site in request.headers.get_all("sec-fetch-site") {
             match site.as_bytes() {

@@ -22,7 +22,7 @@ struct Peak {
 }
 
 /// Builds one table row for each configured limit.
-pub fn limit_lines(rules: &ActiveLimits, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
+pub(crate) fn limit_lines(rules: &ActiveLimits, shared: &Shared, providers: &Providers) -> Vec<LimitLine> {
     let mut peaks = vec![Peak::default(); rules.all.len()];
     let index = |rule: &Arc<ActiveLimit>| rules.all.iter().position(|other| Arc::ptr_eq(other, rule));
     let now = clock::mono();

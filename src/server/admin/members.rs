@@ -34,7 +34,7 @@ static QUERY_THREADS: Semaphore = Semaphore::const_new(INQUIRY_THREADS);
 
 /// The reason why a member did not answer an inquiry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoAnswer {
+pub(crate) enum NoAnswer {
     #[error("it runs ZooKeeper or an older Oxkeeper release, or it rejects this member's certificate")]
     Unsupported,
     #[error("{0}")]
@@ -42,11 +42,11 @@ pub enum NoAnswer {
 }
 
 /// For each member id, the member's answer or the reason why it gave none.
-pub type MemberAnswers = BTreeMap<u64, Result<ConsoleResponse, NoAnswer>>;
+pub(crate) type MemberAnswers = BTreeMap<u64, Result<ConsoleResponse, NoAnswer>>;
 
 /// A client that sends inquiries to the other members.
 #[derive(Clone)]
-pub struct MemberQuerier {
+pub(crate) struct MemberQuerier {
     inquiries: Arc<Inquiries>,
     /// For each member, the time at which it was last found not to support inquiries. Such a member logs an
     /// error for every attempt, so it is retried only rarely.
@@ -54,7 +54,7 @@ pub struct MemberQuerier {
 }
 
 impl MemberQuerier {
-    pub fn new(inquiries: Arc<Inquiries>) -> MemberQuerier {
+    pub(crate) fn new(inquiries: Arc<Inquiries>) -> MemberQuerier {
         MemberQuerier { inquiries, unsupported: Arc::default() }
     }
 
@@ -62,7 +62,7 @@ impl MemberQuerier {
     ///
     /// `client_port` is this server's plaintext client port. Members whose server line has no client port are
     /// assumed to use the same one.
-    pub fn ask(
+    pub(crate) fn ask(
         &self,
         facts: &MemberFacts,
         client_port: Option<u16>,

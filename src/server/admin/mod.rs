@@ -26,13 +26,13 @@
 
 mod actions;
 mod browse;
-pub mod context;
+pub(crate) mod context;
 mod ensemble_view;
 pub mod identity;
 mod initiator;
 mod limit_use;
 mod members;
-pub mod pages;
+pub(crate) mod pages;
 mod probes;
 mod problems;
 mod reports;
@@ -41,8 +41,8 @@ mod search;
 mod session_lists;
 mod shed;
 mod site;
-pub mod snapshots;
-pub mod source;
+pub(crate) mod snapshots;
+pub(crate) mod source;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ const REPLAY_CACHE: &str = "krb5.http.rcache2";
 /// # Errors
 ///
 /// Returns an error if an explicitly configured port, key store or keytab cannot be used.
-pub fn open(
+pub(crate) fn open(
     settings: &Settings,
     context: &Arc<AdminContext>,
     inquiries: &Arc<Inquiries>,
@@ -176,7 +176,7 @@ fn cannot_listen(admin: &AdminSettings, e: &std::io::Error) -> ServerFailure {
 
 /// Checks, without starting the admin server, whether its explicitly configured port can be bound. If not,
 /// returns the configuration key and the error.
-pub fn unavailable_port(settings: &Settings) -> Option<(&'static str, ServerFailure)> {
+pub(crate) fn unavailable_port(settings: &Settings) -> Option<(&'static str, ServerFailure)> {
     let admin = Some(&settings.admin).filter(|admin| admin.enable_server && admin.address_is_explicit)?;
     let why = net::bind_error(&address(settings))?;
     Some(("admin.serverPort", cannot_listen(admin, &why)))
@@ -212,7 +212,7 @@ fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure
 /// # Errors
 ///
 /// Returns an error if the keys or the keytab cannot be used.
-pub fn check_credentials(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), ServerFailure> {
+pub(crate) fn check_credentials(settings: &Settings, names: &Arc<NamePolicy>) -> Result<(), ServerFailure> {
     if settings.admin.enable_server {
         load_tls(settings)?;
         settings.admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;

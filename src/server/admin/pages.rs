@@ -53,7 +53,7 @@ const REFRESH_SELDOM: u32 = 30;
 
 /// A page or static asset of the console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Page {
+pub(crate) enum Page {
     /// `/`.
     Overview,
     /// `/console/sessions`.
@@ -72,7 +72,7 @@ pub enum Page {
 
 impl Page {
     /// Returns the page with this URL path, if there is one.
-    pub fn of(path: &str) -> Option<Page> {
+    pub(crate) fn of(path: &str) -> Option<Page> {
         Some(match path {
             "/" | "/console" | "/console/" => Page::Overview,
             "/console/sessions" => Page::Sessions,
@@ -87,7 +87,7 @@ impl Page {
 }
 
 /// The console state that is kept between requests.
-pub struct Console {
+pub(crate) struct Console {
     members: MemberQuerier,
     sites: SiteMap,
     /// Whether inquiries are encrypted and the other member's host name is verified. Only then may an inquiry
@@ -96,7 +96,7 @@ pub struct Console {
 }
 
 impl Console {
-    pub fn new(settings: &Settings, inquiries: &Arc<Inquiries>) -> Console {
+    pub(crate) fn new(settings: &Settings, inquiries: &Arc<Inquiries>) -> Console {
         Console {
             members: MemberQuerier::new(Arc::clone(inquiries)),
             sites: SiteMap::new(&settings.quorum.ensemble, &settings.quorum.second_site),
@@ -106,7 +106,7 @@ impl Console {
 }
 
 /// The context for handling one request to the console.
-pub struct ConsoleRequest<'a> {
+pub(crate) struct ConsoleRequest<'a> {
     pub console: &'a Console,
     pub context: &'a AdminContext,
     pub source: &'a LiveSource<'a>,
@@ -121,7 +121,7 @@ pub struct ConsoleRequest<'a> {
 
 impl ConsoleRequest<'_> {
     /// Renders a page, or returns a static asset.
-    pub fn page(&self, page: Page) -> Reply {
+    pub(crate) fn page(&self, page: Page) -> Reply {
         if self.request.method == Method::POST {
             return Reply::text(
                 StatusCode::METHOD_NOT_ALLOWED,
@@ -155,7 +155,7 @@ impl ConsoleRequest<'_> {
 
     /// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
     /// Returns the page, together with the outcome if the action was attempted.
-    pub fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
+    pub(crate) fn action(&self, action: Action) -> (Reply, Option<Result<(), String>>) {
         let outcome = (self.request.method == Method::POST).then(|| match action {
             Action::EndSession(id) => actions::end_session(self.context.state(), id),
             Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)),
@@ -372,14 +372,14 @@ impl ConsoleRequest<'_> {
 }
 
 /// Renders the page that is shown after a logout. It reveals nothing about the server.
-pub fn logged_out(status: StatusCode) -> Reply {
+pub(crate) fn logged_out(status: StatusCode) -> Reply {
     let content = html! { p { "The browser has forgotten your password. " a href="/" { "Log in again" } } };
     let frame = Frame { title: "Logged out", now_ms: clock::wall_ms(), ..Frame::default() };
     with_security_headers(Reply::html(status, frame.page(&content)))
 }
 
 /// Adds the security headers that every console response carries.
-pub fn with_security_headers(reply: Reply) -> Reply {
+pub(crate) fn with_security_headers(reply: Reply) -> Reply {
     reply
         .with(header::CONTENT_SECURITY_POLICY, console::POLICY)
         .with(header::X_FRAME_OPTIONS, "DENY")

@@ -16,7 +16,7 @@ use crate::server::state::ServerState;
 use crate::types::ServerRole;
 
 /// Answers a probe. Returns `None` if `path` is not the path of a probe.
-pub fn probe(path: &str, state: &ServerState) -> Option<Reply> {
+pub(crate) fn probe(path: &str, state: &ServerState) -> Option<Reply> {
     let mode = state.serving().filter(|_| !state.is_draining()).map(|_| {
         state.ensemble_status().map_or(ServerRole::Standalone, |ensemble_status| ensemble_status.mode())
     });

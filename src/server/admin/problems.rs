@@ -21,7 +21,7 @@ const MAX_OUTSTANDING_REQUESTS: usize = 1000;
 const SITE_LAG_WARNING_SECONDS: u64 = 10;
 
 /// Returns all known problems of this server. `now` is the Unix time in seconds.
-pub fn problems(context: &AdminContext, now: i64) -> Vec<ReportedProblem> {
+pub(crate) fn problems(context: &AdminContext, now: i64) -> Vec<ReportedProblem> {
     let mut all = Vec::new();
     let mut add = |what: String, remedy: &str| all.push(ReportedProblem::new(what, remedy));
     for (port, end) in context.keys().certificate_expiries() {

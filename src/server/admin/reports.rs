@@ -32,7 +32,7 @@ use crate::types::{Id, ServerRole};
 
 /// The maximum number of rows in a report. This is one more than a page, so that the receiver can tell
 /// whether another page follows.
-pub const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
+pub(crate) const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
 
 /// The access requirements of this member's console, which also apply to inquiries from other members.
 #[derive(Debug, Clone, Copy, Default)]
@@ -67,7 +67,7 @@ impl Disclosure {
 
 /// Installs the handler that answers inquiries from other members. `is_open` says whether this member's
 /// console can be used without authentication.
-pub fn answer_inquiries(
+pub(crate) fn answer_inquiries(
     inquiries: &Inquiries,
     context: &Arc<AdminContext>,
     settings: &Settings,
@@ -102,7 +102,7 @@ pub fn answer_inquiries(
 }
 
 /// Returns this member's status report.
-pub fn status(context: &AdminContext) -> MemberReport {
+pub(crate) fn status(context: &AdminContext) -> MemberReport {
     let source = WordSource::of_port(context.monitor(), false);
     let server = source.server();
     let ensemble = context.state().ensemble_status();
@@ -124,7 +124,7 @@ pub fn status(context: &AdminContext) -> MemberReport {
 }
 
 /// Returns the first rows of this member's sessions that match `query`.
-pub fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionReport {
+pub(crate) fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionReport {
     if query.list == SessionList::Live {
         return SessionReport { connected: connected(context, query), ended: Vec::new() };
     }

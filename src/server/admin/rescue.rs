@@ -52,7 +52,7 @@ use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 /// # Errors
 ///
 /// Returns an error that names the path if the socket cannot be bound.
-pub fn open(
+pub(crate) fn open(
     path: &Path,
     state: Arc<ServerState>,
     metrics: Arc<Metrics>,

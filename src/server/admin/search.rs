@@ -14,7 +14,7 @@ use crate::types::perms;
 
 /// The result of a search.
 #[derive(Debug)]
-pub struct SearchResult {
+pub(crate) struct SearchResult {
     /// The matching paths in sorted order, at most [`CONSOLE_ROWS`] of them.
     pub paths: Vec<String>,
     /// Whether the search reached a limit, so that there may be further matches.
@@ -22,7 +22,7 @@ pub struct SearchResult {
 }
 
 /// Finds the znodes below `path` whose name contains `part`, ignoring case.
-pub fn search(shared: &Shared, caller: AclCaller<'_>, path: &str, part: &str) -> SearchResult {
+pub(crate) fn search(shared: &Shared, caller: AclCaller<'_>, path: &str, part: &str) -> SearchResult {
     let part = part.to_lowercase();
     // A stack of znodes that remain to be searched, each with the number of its children that were already
     // examined. The root is the empty string, so that appending `/name` gives a valid path.

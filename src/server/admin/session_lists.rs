@@ -15,7 +15,7 @@ use crate::replica::Shared;
 use crate::types::SessionId;
 
 /// Session reports, each with the id of the member that sent it. The id is `None` on a standalone server.
-pub type SessionReports = Vec<(Option<u64>, SessionReport)>;
+pub(crate) type SessionReports = Vec<(Option<u64>, SessionReport)>;
 
 /// Returns the first page of `rows` and, if more rows follow, the position of the last row on that page.
 fn first_page<T>(rows: BTreeMap<PageCursor, T>) -> (Vec<T>, Option<PageCursor>) {
@@ -25,7 +25,7 @@ fn first_page<T>(rows: BTreeMap<PageCursor, T>) -> (Vec<T>, Option<PageCursor>) 
 
 /// Builds one page of live sessions. Also returns the position after which the next page starts, if there is
 /// one.
-pub fn live(
+pub(crate) fn live(
     shared: &Shared,
     query: &SessionQuery,
     reports: SessionReports,
@@ -72,7 +72,7 @@ fn fill_in_details(shared: &Shared, line: &mut LiveLine) {
 }
 
 /// Returns the ids of the ended sessions in `reports` that belong on the page.
-pub fn ended_ids(reports: &SessionReports) -> Vec<i64> {
+pub(crate) fn ended_ids(reports: &SessionReports) -> Vec<i64> {
     let sessions = reports.iter().flat_map(|(_, report)| &report.ended);
     let sorted: BTreeSet<(PageCursor, i64)> =
         sessions.map(|session| (session.position(), session.id)).collect();
@@ -81,7 +81,7 @@ pub fn ended_ids(reports: &SessionReports) -> Vec<i64> {
 
 /// Builds one page of ended sessions, merging what different members know about the same session. Also
 /// returns the position after which the next page starts, if there is one.
-pub fn ended(reports: SessionReports) -> (Vec<EndedLine>, Option<PageCursor>) {
+pub(crate) fn ended(reports: SessionReports) -> (Vec<EndedLine>, Option<PageCursor>) {
     let mut rows: BTreeMap<PageCursor, EndedLine> = BTreeMap::new();
     for (member, report) in reports {
         for session in report.ended {

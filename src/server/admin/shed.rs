@@ -15,7 +15,7 @@ use crate::server::clients::listeners::ClientListeners;
 
 /// Closes the percentage of connections that the request body specifies. Returns the HTTP reply and the
 /// detail text for the audit record.
-pub fn shed(mut asked: HttpRequest, listeners: &ClientListeners) -> (Reply, String) {
+pub(crate) fn shed(mut asked: HttpRequest, listeners: &ClientListeners) -> (Reply, String) {
     let mut body = String::new();
     let read = asked.body.read_to_string(&mut body);
     let percentage = read.ok().and_then(|_| percentage(&body));

@@ -36,7 +36,7 @@ use crate::types::ServerId;
 use crate::types::text::escape;
 
 /// The request handler of the admin server.
-pub struct AdminSite {
+pub(crate) struct AdminSite {
     /// The running server.
     pub context: Arc<AdminContext>,
     pub console: Console,

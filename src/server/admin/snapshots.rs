@@ -21,7 +21,7 @@ const SNAPSHOT_SIZE: HeaderName = HeaderName::from_static("snapshot_size");
 
 /// The handler of the `snapshot` and `restore` commands. A command's rate limiter is `None` if the command is
 /// disabled.
-pub struct SnapshotCommands {
+pub(crate) struct SnapshotCommands {
     snapshot: Option<IntervalLimiter>,
     restore: Option<IntervalLimiter>,
     /// How often each command may run.
@@ -40,7 +40,7 @@ fn answer(name: &str, status: StatusCode, data: JsonObject, error: Option<&str>)
 
 impl SnapshotCommands {
     /// Creates the handler from `admin.snapshot.*`, `admin.restore.*` and `admin.rateLimiterIntervalInMS`.
-    pub fn new(settings: &Settings) -> SnapshotCommands {
+    pub(crate) fn new(settings: &Settings) -> SnapshotCommands {
         let admin = &settings.admin;
         let interval = Duration::from_millis(u64::from(admin.rate_limiter_interval_ms));
         let limiter = |enabled: bool| enabled.then(IntervalLimiter::default);
@@ -76,7 +76,7 @@ impl SnapshotCommands {
     }
 
     /// Takes a snapshot, and sends it in the response body unless the request has `streaming=false`.
-    pub fn take(&self, asked: &HttpRequest, state: &ServerState, metrics: &Metrics) -> AuditedReply {
+    pub(crate) fn take(&self, asked: &HttpRequest, state: &ServerState, metrics: &Metrics) -> AuditedReply {
         let name = "snapshot";
         if let Some(refusal) = self.check_preconditions(name, &self.snapshot) {
             if refusal.0.status == StatusCode::TOO_MANY_REQUESTS {
@@ -112,7 +112,12 @@ impl SnapshotCommands {
     }
 
     /// Replaces the entire database with the snapshot in the request body.
-    pub fn restore(&self, mut asked: HttpRequest, state: &ServerState, metrics: &Metrics) -> AuditedReply {
+    pub(crate) fn restore(
+        &self,
+        mut asked: HttpRequest,
+        state: &ServerState,
+        metrics: &Metrics,
+    ) -> AuditedReply {
         let name = "restore";
         let Some(service) = state.snapshots() else {
             let why = "the server is not serving yet";

@@ -30,7 +30,7 @@ const HIDDEN: &str = "***";
 
 /// The server's configuration with all secrets masked, so that admin commands can show it.
 #[derive(Debug, Clone, Default)]
-pub struct RedactedConfig {
+pub(crate) struct RedactedConfig {
     /// The text of zoo.cfg at startup.
     pub initial_configuration: String,
     /// The configured values, keyed by their Java system property names.
@@ -42,7 +42,7 @@ pub struct RedactedConfig {
 impl RedactedConfig {
     /// Reads and redacts zoo.cfg. This is called once at startup, so later changes to the file are not
     /// reflected.
-    pub fn of(settings: &Settings) -> RedactedConfig {
+    pub(crate) fn of(settings: &Settings) -> RedactedConfig {
         let text = settings.quorum.config_file.as_deref().and_then(read).unwrap_or_default();
         let properties =
             settings.configured_properties.iter().map(|(name, value)| (name.clone(), value.clone()));
@@ -98,7 +98,7 @@ fn without_secret(line: &str) -> String {
 }
 
 /// The data source that reads from the running server.
-pub struct LiveSource<'a> {
+pub(crate) struct LiveSource<'a> {
     context: &'a AdminContext,
     plain: WordSource<'a>,
     secure: WordSource<'a>,
@@ -107,7 +107,7 @@ pub struct LiveSource<'a> {
 
 impl<'a> LiveSource<'a> {
     /// Creates a source that reports on the running server. `told` is the redacted configuration.
-    pub fn new(context: &'a AdminContext, told: &'a RedactedConfig) -> LiveSource<'a> {
+    pub(crate) fn new(context: &'a AdminContext, told: &'a RedactedConfig) -> LiveSource<'a> {
         let [plain, secure] = [false, true].map(|secure| WordSource::of_port(context.monitor(), secure));
         LiveSource { context, plain, secure, config: told }
     }

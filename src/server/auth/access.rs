@@ -25,7 +25,7 @@ use crate::server::failure::ServerFailure;
 /// # Errors
 ///
 /// Returns an error if a mapping rule is invalid or the authentication settings contradict each other.
-pub fn name_policy(
+pub(crate) fn name_policy(
     settings: &Settings,
     default_realm: Option<&str>,
 ) -> Result<Arc<NamePolicy>, ServerFailure> {
@@ -44,7 +44,7 @@ pub fn name_policy(
 ///
 /// Returns an error if a JAAS section or the keytab is unusable, because no client could authenticate in that
 /// case.
-pub fn sasl_server(
+pub(crate) fn sasl_server(
     settings: &Settings,
     names: &Arc<NamePolicy>,
     meters: Arc<dyn KerberosMetrics>,
@@ -65,7 +65,7 @@ pub fn sasl_server(
 /// # Errors
 ///
 /// Returns the errors of [`sasl_server`], or an error if the threads cannot be started.
-pub fn mechanisms(
+pub(crate) fn mechanisms(
     settings: &Settings,
     names: &Arc<NamePolicy>,
     metrics: &Arc<Metrics>,

@@ -31,10 +31,10 @@ use crate::types::ConnId;
 
 /// The SASL exchange of one connection. Each call processes one token from the client and returns the next
 /// step. A call may block.
-pub type SaslExchangeFn = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
+pub(crate) type SaslExchangeFn = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
 
 /// The SASL implementation and the thread pool that [`SaslAuthenticator`] uses.
-pub struct Mechanisms {
+pub(crate) struct Mechanisms {
     /// Starts a new exchange.
     pub begin: Box<dyn Fn() -> SaslExchangeFn + Send + Sync>,
     /// Submits a job to the given lane of the thread pool. Returns false if that lane's queue is full.
@@ -45,7 +45,7 @@ pub struct Mechanisms {
 }
 
 /// A SASL token from a client, together with everything that is needed to reply to it.
-pub struct SaslRequest {
+pub(crate) struct SaslRequest {
     /// The state that the node shares with connections.
     pub shared: Arc<Shared>,
     /// The inbox of the core loop.
@@ -59,7 +59,7 @@ pub struct SaslRequest {
 }
 
 /// Manages the SASL exchanges of all client connections.
-pub struct SaslAuthenticator {
+pub(crate) struct SaslAuthenticator {
     mechanisms: Mechanisms,
     exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchangeFn>>>>,
     penalties: Penalties,
@@ -70,7 +70,7 @@ pub struct SaslAuthenticator {
 impl SaslAuthenticator {
     /// Creates an authenticator with no exchanges in progress. This must be called within the runtime that
     /// serves connections.
-    pub fn new(
+    pub(crate) fn new(
         mechanisms: Mechanisms,
         unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     ) -> SaslAuthenticator {
@@ -85,7 +85,7 @@ impl SaslAuthenticator {
 
     /// Processes a token. The reply is normally queued later by a pool thread. If the token is rejected
     /// without being verified, the result is applied before this returns.
-    pub fn process_token(self: &Arc<Self>, token: SaslRequest) {
+    pub(crate) fn process_token(self: &Arc<Self>, token: SaslRequest) {
         if let Some(refusal) = sasl_token_refusal(&token.conn, token.bytes.as_deref()) {
             return self.finish(&token, SaslStep::Refused(refusal));
         }
@@ -162,12 +162,12 @@ impl SaslAuthenticator {
     }
 
     /// Rereads the keytab and describes its keys. See [`Mechanisms::describe_keytab`].
-    pub fn describe_keytab(&self) -> Option<Result<String, String>> {
+    pub(crate) fn describe_keytab(&self) -> Option<Result<String, String>> {
         (self.mechanisms.describe_keytab)()
     }
 
     /// Drops the exchange of a connection that has closed.
-    pub fn connection_closed(&self, conn: &Conn) {
+    pub(crate) fn connection_closed(&self, conn: &Conn) {
         self.exchanges.lock().remove(&conn.id);
     }
 }

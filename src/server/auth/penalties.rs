@@ -21,13 +21,13 @@ const RATE: Rate = Rate::new(REFUSALS_FORGIVEN, REFUSALS_IN_A_ROW);
 
 /// The recent authentication failures of each address.
 #[derive(Debug, Default)]
-pub struct Penalties {
+pub(crate) struct Penalties {
     buckets: Mutex<HashMap<IpAddr, TokenBucket>>,
 }
 
 impl Penalties {
     /// Records a failed authentication attempt from `source`.
-    pub fn record_failure(&self, source: IpAddr, now: Instant) {
+    pub(crate) fn record_failure(&self, source: IpAddr, now: Instant) {
         let mut buckets = self.buckets.lock();
         if buckets.len() >= REFUSAL_SOURCES && !buckets.contains_key(&source) {
             evict(&mut buckets, now);
@@ -40,7 +40,7 @@ impl Penalties {
     }
 
     /// Returns whether tokens from `source` have to use the slow lane.
-    pub fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
+    pub(crate) fn is_flooding(&self, source: IpAddr, now: Instant) -> bool {
         let is_empty = |bucket: &TokenBucket| bucket.time_until_full(now) >= RATE.time_for(REFUSALS_IN_A_ROW);
         self.buckets.lock().get(&source).is_some_and(is_empty)
     }

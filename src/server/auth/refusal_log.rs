@@ -27,7 +27,7 @@ struct LastLogged {
 
 /// Decides which authentication failures are logged.
 #[derive(Default)]
-pub struct RefusalLog {
+pub(crate) struct RefusalLog {
     lines: Mutex<HashMap<(IpAddr, Reason), LastLogged>>,
     /// The limit on the lines of all peers combined.
     all: IntervalLimiter,
@@ -36,7 +36,7 @@ pub struct RefusalLog {
 impl RefusalLog {
     /// Registers a failure and decides whether to log it. Returns the number of suppressed failures to report
     /// in the line, or `None` if this failure is suppressed as well.
-    pub fn admit(&self, peer: IpAddr, reason: Reason, now: Instant) -> Option<u64> {
+    pub(crate) fn admit(&self, peer: IpAddr, reason: Reason, now: Instant) -> Option<u64> {
         let mut lines = self.lines.lock();
         let mut suppressed = 0;
         if let Some(line) = lines.get_mut(&(peer, reason)) {

@@ -38,7 +38,7 @@ struct Caps {
 }
 
 /// Tracks the sessions that have not authenticated yet.
-pub struct UnauthenticatedSessions {
+pub(crate) struct UnauthenticatedSessions {
     caps: Caps,
     state: Mutex<SlotTable>,
 }
@@ -79,7 +79,7 @@ impl SlotTable {
 
 impl UnauthenticatedSessions {
     /// Creates an empty table with the limits from the settings.
-    pub fn new(auth: &AuthSettings) -> UnauthenticatedSessions {
+    pub(crate) fn new(auth: &AuthSettings) -> UnauthenticatedSessions {
         let caps = Caps {
             per_source: auth.without_login_per_source,
             total: auth.without_login_max,
@@ -90,7 +90,7 @@ impl UnauthenticatedSessions {
     }
 
     /// Starts the authentication timeout of a newly accepted connection.
-    pub fn accepted(&self, conn: &Arc<Conn>, now: Instant) {
+    pub(crate) fn accepted(&self, conn: &Arc<Conn>, now: Instant) {
         self.state.lock().deadlines.push_back((now + self.caps.time, Arc::downgrade(conn)));
     }
 
@@ -100,7 +100,7 @@ impl UnauthenticatedSessions {
     ///
     /// Returns an `AUTH_CAP` refusal if the total limit or the limit for the client's address has been
     /// reached.
-    pub fn acquire_slot(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
+    pub(crate) fn acquire_slot(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
         let source = conn.peer.ip();
         if state.len() >= self.caps.total as usize {
@@ -122,7 +122,7 @@ impl UnauthenticatedSessions {
     /// # Errors
     ///
     /// Returns an `AUTH_BUDGET` refusal if the connection has now exceeded the budget.
-    pub fn received(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
+    pub(crate) fn received(&self, conn: &Conn, bytes: usize) -> Result<(), AuthRefusal> {
         let mut state = self.state.lock();
         let Some(place) = state.slots.get_mut(&conn.id) else { return Ok(()) };
         place.bytes = place.bytes.saturating_add(bytes as u64);
@@ -135,20 +135,20 @@ impl UnauthenticatedSessions {
 
     /// Returns whether a frame of this length fits in the connection's byte budget. This is checked before
     /// the body of the frame is read.
-    pub fn has_room(&self, conn: &Conn, length: usize) -> bool {
+    pub(crate) fn has_room(&self, conn: &Conn, length: usize) -> bool {
         let taken = self.state.lock().slots.get(&conn.id).map_or(0, |place| place.bytes);
         taken.saturating_add(length as u64) <= self.caps.bytes
     }
 
     /// Returns the refusal for a frame that does not fit in the byte budget.
-    pub fn budget_refusal(&self, length: usize) -> AuthRefusal {
+    pub(crate) fn budget_refusal(&self, length: usize) -> AuthRefusal {
         let detail =
             format!("a frame of {length} bytes; sessionsWithoutLogin.maxBytes is {}", self.caps.bytes);
         AuthRefusal::new(Reason::AuthBudget, detail)
     }
 
     /// Releases the slot of a connection that has authenticated.
-    pub fn authenticated(&self, conn: &Conn) {
+    pub(crate) fn authenticated(&self, conn: &Conn) {
         let mut state = self.state.lock();
         if let Some(place) = state.slots.remove(&conn.id) {
             state.release(place.source);
@@ -157,7 +157,7 @@ impl UnauthenticatedSessions {
 
     /// Handles the end of a connection. If it leaves a live session behind, the slot stays occupied until
     /// that session times out. Otherwise the slot is released now.
-    pub fn connection_closed(&self, conn: &Conn, now: Instant) {
+    pub(crate) fn connection_closed(&self, conn: &Conn, now: Instant) {
         let mut state = self.state.lock();
         let Some(place) = state.slots.remove(&conn.id) else { return };
         match conn.session().filter(|_| !conn.is_rejected()) {
@@ -175,7 +175,7 @@ impl UnauthenticatedSessions {
     ///
     /// The batch includes connections that authenticated in time, so the caller has to check each one before
     /// closing it.
-    pub fn take_overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
+    pub(crate) fn take_overdue(&self, now: Instant) -> Vec<Arc<Conn>> {
         let mut state = self.state.lock();
         let ended = state.disconnected.partition_point(|(ends, _)| *ends <= now);
         let sources: Vec<IpAddr> = state.disconnected.drain(..ended).map(|(_, source)| source).collect();
@@ -190,12 +190,12 @@ impl UnauthenticatedSessions {
     }
 
     /// Returns the number of occupied slots.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.state.lock().len()
     }
 
     /// Returns the refusal for a connection that did not authenticate in time.
-    pub fn timeout_refusal(&self) -> AuthRefusal {
+    pub(crate) fn timeout_refusal(&self) -> AuthRefusal {
         let detail = format!("sessionsWithoutLogin.timeoutMs is {}", self.caps.time.as_millis());
         AuthRefusal::new(Reason::AuthTimeout, detail)
     }

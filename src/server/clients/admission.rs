@@ -23,7 +23,7 @@ use crate::types::Now;
 
 /// The decision of the connection throttle on a connect request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectDecision {
+pub(crate) enum ConnectDecision {
     /// The request may proceed. `deficit` is the number of tokens that the throttle's bucket is missing.
     Admitted {
         deficit: u64,
@@ -32,7 +32,7 @@ pub enum ConnectDecision {
 }
 
 /// The limits on the load that clients can put on the server.
-pub struct AdmissionControl {
+pub(crate) struct AdmissionControl {
     connection_throttle: Option<Mutex<BlueThrottle>>,
     /// Whether new sessions are local sessions, which the connection throttle weighs differently.
     local_sessions: bool,
@@ -43,7 +43,7 @@ pub struct AdmissionControl {
 }
 
 impl AdmissionControl {
-    pub fn new(settings: &Settings) -> AdmissionControl {
+    pub(crate) fn new(settings: &Settings) -> AdmissionControl {
         let throttle = &settings.throttle;
         AdmissionControl {
             connection_throttle: BlueThrottle::new(&throttle.connection, clock::mono()).map(Mutex::new),
@@ -57,29 +57,29 @@ impl AdmissionControl {
     }
 
     /// Applies the limit on outstanding requests and the per-client limits after a reload.
-    pub fn apply_settings(&self, settings: &Settings) {
+    pub(crate) fn apply_settings(&self, settings: &Settings) {
         self.outstanding_limit.store(outstanding_limit(settings), Ordering::Relaxed);
         self.fair_share.set_limits(&settings.fair_share);
     }
 
     /// Returns the per-client limits (`limit.<name>.*`).
     #[inline]
-    pub fn fair_share(&self) -> &FairShare {
+    pub(crate) fn fair_share(&self) -> &FairShare {
         &self.fair_share
     }
 
     /// Returns the memory budget for large requests, if one is configured.
-    pub fn large_request_budget(&self) -> Option<&Arc<LargeBudget>> {
+    pub(crate) fn large_request_budget(&self) -> Option<&Arc<LargeBudget>> {
         self.large_request_budget.as_ref()
     }
 
     /// Returns the probability with which the connection throttle currently drops a connect request early.
-    pub fn drop_chance(&self) -> f64 {
+    pub(crate) fn drop_chance(&self) -> f64 {
         self.connection_throttle.as_ref().map_or(0.0, |t| t.lock().drop_chance())
     }
 
     /// Consults the connection throttle about the connect request in `body`.
-    pub fn admit_connect(&self, body: &[u8], now: Now) -> ConnectDecision {
+    pub(crate) fn admit_connect(&self, body: &[u8], now: Now) -> ConnectDecision {
         let Some(throttle) = &self.connection_throttle else {
             return ConnectDecision::Admitted { deficit: 0 };
         };
@@ -100,7 +100,7 @@ impl AdmissionControl {
     /// Returns whether the next request of a connection has to wait for a reason other than a per-client
     /// limit.
     #[inline]
-    pub fn must_hold(&self, state: &ServerState, conn: &Conn) -> bool {
+    pub(crate) fn must_hold(&self, state: &ServerState, conn: &Conn) -> bool {
         match conn.phase() {
             ConnPhase::Connecting | ConnPhase::Closed => true,
             ConnPhase::Fresh => false,
@@ -116,7 +116,7 @@ impl AdmissionControl {
 
     /// Returns whether the server should read further requests from `conn`, considering all limits.
     #[inline]
-    pub fn flow(&self, state: &ServerState, conn: &Conn) -> Flow {
+    pub(crate) fn flow(&self, state: &ServerState, conn: &Conn) -> Flow {
         let hold = self.must_hold(state, conn)
             || self.fair_share.is_on()
                 && self.fair_share.existing_client(conn.id).is_some_and(|c| c.is_full());
@@ -125,13 +125,13 @@ impl AdmissionControl {
 
     /// Returns whether requests of `conn` are queued because of a per-client limit.
     #[inline]
-    pub fn is_over_limit(&self, conn: &Conn) -> bool {
+    pub(crate) fn is_over_limit(&self, conn: &Conn) -> bool {
         self.fair_share.is_on()
             && self.fair_share.existing_client(conn.id).is_some_and(|client| client.has_waiting())
     }
 
     /// Returns whether `conn` is waiting for the server, either for a reply or for its turn under a limit.
-    pub fn is_busy(&self, conn: &Conn) -> bool {
+    pub(crate) fn is_busy(&self, conn: &Conn) -> bool {
         conn.in_flight() > 0
             || conn.phase() == ConnPhase::Connecting
             || conn.is_logging_in()

@@ -21,7 +21,12 @@ use crate::types::text::escape;
 
 /// Handles a successful handshake: marks the connection as encrypted, and adds the identities of the client's
 /// certificate if it presented one.
-pub fn secured(tls: &SecureClients, audit: Option<&Auditor>, conn: &Conn, identity: Option<&X509Identity>) {
+pub(crate) fn secured(
+    tls: &SecureClients,
+    audit: Option<&Auditor>,
+    conn: &Conn,
+    identity: Option<&X509Identity>,
+) {
     conn.set_encrypted();
     if let Some(identity) = identity {
         conn.add_identities(x509_identities(&identity.name, tls.super_user.as_deref()));
@@ -32,7 +37,7 @@ pub fn secured(tls: &SecureClients, audit: Option<&Auditor>, conn: &Conn, identi
 }
 
 /// Handles a failed handshake: audits it, counts it in the metrics, and logs it if the rate limit allows.
-pub fn refused(
+pub(crate) fn refused(
     tls: &SecureClients,
     metrics: &Metrics,
     audit: Option<&Auditor>,

@@ -19,14 +19,14 @@ use crate::tls::{ReloadOutcome, ServerTls};
 
 /// Polls the TLS files of the client ports until the task is aborted. Returns at once if the client ports
 /// have no TLS or reloading is disabled.
-pub async fn reload_loop(keys: Arc<TlsKeys>, metrics: Arc<Metrics>) {
+pub(crate) async fn reload_loop(keys: Arc<TlsKeys>, metrics: Arc<Metrics>) {
     if let Some(tls) = keys.clients().tls.clone().filter(|_| keys.clients().reload) {
         reload(metrics, CLIENT, tls).await;
     }
 }
 
 /// Polls the TLS files of one port until the task is aborted.
-pub async fn reload(metrics: Arc<Metrics>, port: &'static str, tls: Arc<ServerTls>) {
+pub(crate) async fn reload(metrics: Arc<Metrics>, port: &'static str, tls: Arc<ServerTls>) {
     loop {
         tokio::time::sleep(Duration::from_millis(TLS_RELOAD_MS)).await;
         let metrics = Arc::clone(&metrics);
@@ -39,7 +39,7 @@ pub async fn reload(metrics: Arc<Metrics>, port: &'static str, tls: Arc<ServerTl
 
 /// Checks the TLS files of all client and HTTP ports now, and reloads those that have changed. This blocks on
 /// file I/O.
-pub fn reload_all(keys: &TlsKeys, metrics: &Metrics) {
+pub(crate) fn reload_all(keys: &TlsKeys, metrics: &Metrics) {
     if let Some(tls) = &keys.clients().tls {
         reload_if_changed(metrics, CLIENT, tls);
     }

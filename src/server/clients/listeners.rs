@@ -11,7 +11,7 @@ use crate::net::{KillReason, Registry};
 use crate::replica::Conn;
 
 /// The open connections of both client ports, and the address that the plaintext port should listen on.
-pub struct ClientListeners {
+pub(crate) struct ClientListeners {
     plain: Arc<Registry<Conn>>,
     secure: Arc<Registry<Conn>>,
     /// The address that the latest reconfiguration assigned to the plaintext client port.
@@ -19,7 +19,7 @@ pub struct ClientListeners {
 }
 
 impl ClientListeners {
-    pub fn new(settings: &Settings) -> ClientListeners {
+    pub(crate) fn new(settings: &Settings) -> ClientListeners {
         let client = &settings.client;
         let registry =
             || Registry::new(client.max_client_cnxns, client.max_cnxns, client.sessionless_cnxn_timeout);
@@ -27,45 +27,45 @@ impl ClientListeners {
     }
 
     /// Applies the connection limits (`maxClientCnxns` and `maxCnxns`) after a reload.
-    pub fn apply_settings(&self, settings: &Settings) {
+    pub(crate) fn apply_settings(&self, settings: &Settings) {
         for registry in self.registries() {
             registry.set_limits(settings.client.max_client_cnxns, settings.client.max_cnxns);
         }
     }
 
     /// Returns the connections of the TLS port if `secure` is set, and those of the plaintext port otherwise.
-    pub fn registry(&self, secure: bool) -> &Arc<Registry<Conn>> {
+    pub(crate) fn registry(&self, secure: bool) -> &Arc<Registry<Conn>> {
         if secure { &self.secure } else { &self.plain }
     }
 
     /// Returns the connections of the plaintext port and of the TLS port, in that order.
-    pub fn registries(&self) -> [&Registry<Conn>; 2] {
+    pub(crate) fn registries(&self) -> [&Registry<Conn>; 2] {
         [&self.plain, &self.secure]
     }
 
     /// Returns the number of open client connections.
-    pub fn connection_count(&self) -> usize {
+    pub(crate) fn connection_count(&self) -> usize {
         self.plain.len() + self.secure.len()
     }
 
     /// Closes all client connections.
-    pub fn kill_all(&self, why: KillReason) {
+    pub(crate) fn kill_all(&self, why: KillReason) {
         self.plain.kill_all(why);
         self.secure.kill_all(why);
     }
 
     /// Moves the plaintext client port to the address that a reconfiguration has assigned to this server.
-    pub fn move_client_port(&self, to: &ClientAddress) {
+    pub(crate) fn move_client_port(&self, to: &ClientAddress) {
         self.client_port_moves.send_replace(Some(to.clone()));
     }
 
     /// Returns a receiver that is notified of each call of [`ClientListeners::move_client_port`].
-    pub fn subscribe_client_port_moves(&self) -> watch::Receiver<Option<ClientAddress>> {
+    pub(crate) fn subscribe_client_port_moves(&self) -> watch::Receiver<Option<ClientAddress>> {
         self.client_port_moves.subscribe()
     }
 }
 
 /// Returns how long `conn` may be idle before it is closed, or `None` if it has no session.
-pub fn session_timeout(conn: &Conn) -> Option<Duration> {
+pub(crate) fn session_timeout(conn: &Conn) -> Option<Duration> {
     conn.session().map(|session| Duration::from_millis(u64::from(session.timeout_ms())))
 }

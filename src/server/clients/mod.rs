@@ -1,12 +1,12 @@
 //! The client-facing side of a server: the client ports, their TLS, the handling of connections, and
 //! per-client limits.
 
-pub mod admission;
-pub mod fair_share;
-pub mod handshakes;
-pub mod key_reload;
-pub mod keys;
-pub mod listeners;
-pub mod ports;
-pub mod service;
-pub mod tls;
+pub(crate) mod admission;
+pub(crate) mod fair_share;
+pub(crate) mod handshakes;
+pub(crate) mod key_reload;
+pub(crate) mod keys;
+pub(crate) mod listeners;
+pub(crate) mod ports;
+pub(crate) mod service;
+pub(crate) mod tls;

@@ -28,7 +28,7 @@ use crate::server::failure::ServerFailure;
 use crate::types::version::FULL_VERSION;
 
 /// A client port that is configured but not bound yet.
-pub struct ClientPort {
+pub(crate) struct ClientPort {
     at: ListenAddress,
     wire: PortSecurity,
     secure: bool,
@@ -36,13 +36,13 @@ pub struct ClientPort {
 
 impl ClientPort {
     /// Returns the port for `clientPort`, if that is set.
-    pub fn plain(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
+    pub(crate) fn plain(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
         let wire = tls.plain_wire(settings.client.port_unification);
         Some(ClientPort { at: plain_address(settings)?, wire, secure: false })
     }
 
     /// Returns the port for `secureClientPort`, if that is set.
-    pub fn secure(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
+    pub(crate) fn secure(settings: &Settings, tls: &SecureClients) -> Option<ClientPort> {
         Some(ClientPort { at: secure_address(settings)?, wire: tls.secure_wire()?, secure: true })
     }
 
@@ -51,7 +51,7 @@ impl ClientPort {
     /// # Errors
     ///
     /// Returns an error that names the address, the cause and a remedy if the port cannot be bound.
-    pub fn bind(self) -> Result<BoundPort, ServerFailure> {
+    pub(crate) fn bind(self) -> Result<BoundPort, ServerFailure> {
         let listener = net::bind(&self.at).map_err(|e| cannot_listen(&self.at, self.secure, &e))?;
         let port = listener.local_addr().map(|a| a.port()).unwrap_or(self.at.port);
         Ok(BoundPort { config: self, listener, port })
@@ -97,7 +97,7 @@ fn cannot_listen(at: &ListenAddress, secure: bool, e: &io::Error) -> ServerFailu
 }
 
 /// Returns the configuration key and the error for each client port that cannot be bound at the moment.
-pub fn unavailable_ports(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
+pub(crate) fn unavailable_ports(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
     let ports = [(plain_address(settings), false), (secure_address(settings), true)];
     ports.into_iter().filter_map(|(at, secure)| {
         let at = at?;
@@ -108,7 +108,7 @@ pub fn unavailable_ports(settings: &Settings) -> impl Iterator<Item = (&'static 
 
 /// A client port that is bound but does not accept connections yet. Clients that connect wait in the listen
 /// backlog.
-pub struct BoundPort {
+pub(crate) struct BoundPort {
     config: ClientPort,
     listener: Listening,
     /// The actual port number, which the operating system chooses if port 0 was configured.
@@ -122,7 +122,7 @@ impl BoundPort {
     /// # Errors
     ///
     /// Returns an error if the socket cannot be registered with the runtime.
-    pub fn open(
+    pub(crate) fn open(
         self,
         settings: &Settings,
         service: &Arc<ClientService>,

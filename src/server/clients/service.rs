@@ -78,7 +78,7 @@ impl Wake for TaskWaker {
 }
 
 /// The service that handles the connections of both client ports.
-pub struct ClientService {
+pub(crate) struct ClientService {
     state: Arc<ServerState>,
     admission: Arc<AdmissionControl>,
     keys: Arc<TlsKeys>,
@@ -94,7 +94,7 @@ pub struct ClientService {
 
 impl ClientService {
     /// Creates a service without SASL. It rejects clients whenever the server is not serving.
-    pub fn new(
+    pub(crate) fn new(
         settings: &Settings,
         state: Arc<ServerState>,
         admission: Arc<AdmissionControl>,
@@ -110,19 +110,19 @@ impl ClientService {
     }
 
     /// Enables SASL authentication. This must be called within the runtime that serves connections.
-    pub fn with_sasl(mut self, mechanisms: Mechanisms) -> ClientService {
+    pub(crate) fn with_sasl(mut self, mechanisms: Mechanisms) -> ClientService {
         self.logins = Some(Arc::new(SaslAuthenticator::new(mechanisms, self.unauthenticated.clone())));
         self
     }
 
     /// Returns the SASL authenticator, if SASL is configured.
-    pub fn logins(&self) -> Option<&Arc<SaslAuthenticator>> {
+    pub(crate) fn logins(&self) -> Option<&Arc<SaslAuthenticator>> {
         self.logins.as_ref()
     }
 
     /// Periodically closes the connections that have not authenticated in time. This runs until its task is
     /// aborted, and returns at once if authentication is not required.
-    pub async fn close_unauthenticated(self: Arc<Self>) {
+    pub(crate) async fn close_unauthenticated(self: Arc<Self>) {
         let Some(unauthenticated) = self.unauthenticated.clone() else { return };
         let mut pause = WITHOUT_LOGIN_SWEEP_MS;
         loop {

@@ -15,10 +15,10 @@ use crate::tls::{ServerTls, TlsError, TlsRole};
 use crate::types::IntervalLimiter;
 
 /// The name of the client ports in logs and metrics.
-pub const CLIENT: &str = "client";
+pub(crate) const CLIENT: &str = "client";
 
 /// The TLS acceptor and the TLS-related settings of the client ports.
-pub struct SecureClients {
+pub(crate) struct SecureClients {
     /// The acceptor, if either client port uses TLS.
     pub(super) tls: Option<Arc<ServerTls>>,
     /// The certificate subject that identifies the superuser.
@@ -36,7 +36,7 @@ impl SecureClients {
     /// # Errors
     ///
     /// Returns an error that names the invalid file or setting, and a remedy.
-    pub fn new(settings: &Settings) -> Result<SecureClients, ServerFailure> {
+    pub(crate) fn new(settings: &Settings) -> Result<SecureClients, ServerFailure> {
         let client = &settings.client;
         let used = client.secure_client_port.is_some() || client.port_unification;
         let scheme = &settings.auth.ssl_auth_provider;
@@ -59,14 +59,14 @@ impl SecureClients {
     }
 
     /// Returns the transport for `secureClientPort`, or `None` if TLS is not configured.
-    pub fn secure_wire(&self) -> Option<PortSecurity> {
+    pub(crate) fn secure_wire(&self) -> Option<PortSecurity> {
         let tls = self.tls.as_ref()?;
         Some(PortSecurity::Tls { tls: Arc::clone(tls), early_drop: self.early_drop })
     }
 
     /// Returns the transport for `clientPort`. If `unified` is set (port unification), the port accepts both
     /// plaintext and TLS.
-    pub fn plain_wire(&self, unified: bool) -> PortSecurity {
+    pub(crate) fn plain_wire(&self, unified: bool) -> PortSecurity {
         match &self.tls {
             Some(tls) if unified => PortSecurity::Unified(Arc::clone(tls)),
             Some(_) => PortSecurity::PlainBesideTls,
@@ -75,12 +75,12 @@ impl SecureClients {
     }
 
     /// Returns the number of handshakes in progress.
-    pub fn handshakes(&self) -> usize {
+    pub(crate) fn handshakes(&self) -> usize {
         self.tls.as_ref().map_or(0, |tls| tls.handshakes())
     }
 
     /// Returns the expiry of the server certificate, as Unix time in seconds.
-    pub fn own_not_after(&self) -> Option<i64> {
+    pub(crate) fn own_not_after(&self) -> Option<i64> {
         self.tls.as_ref().and_then(|tls| tls.own_not_after())
     }
 

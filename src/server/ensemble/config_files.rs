@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 /// The configuration files of one member.
 #[derive(Clone, Debug)]
-pub struct ConfigFiles<D> {
+pub(crate) struct ConfigFiles<D> {
     disk: D,
     zoo_cfg: PathBuf,
     me: u64,
@@ -30,7 +30,7 @@ impl<D: Disk> ConfigFiles<D> {
     /// `zoo_cfg` must be an absolute path without symbolic links, because ZooKeeper writes
     /// `dynamicConfigFile` in that form. `proposed` is the configuration that `.dynamic.next` contained at
     /// startup.
-    pub fn new(disk: D, zoo_cfg: PathBuf, me: u64, proposed: Option<&Ensemble>) -> ConfigFiles<D> {
+    pub(crate) fn new(disk: D, zoo_cfg: PathBuf, me: u64, proposed: Option<&Ensemble>) -> ConfigFiles<D> {
         ConfigFiles { disk, zoo_cfg, me, proposed_version: proposed.map_or(0, |e| e.version) }
     }
 
@@ -40,7 +40,7 @@ impl<D: Disk> ConfigFiles<D> {
     /// # Errors
     ///
     /// Returns the I/O error if the copy fails. Nothing has changed in that case.
-    pub fn back_up(&self) -> io::Result<()> {
+    pub(crate) fn back_up(&self) -> io::Result<()> {
         let bytes = self.disk.read_small(&self.zoo_cfg, CONFIG_MAX_BYTES)?;
         self.disk.replace(&backup_path(&self.zoo_cfg), &bytes).map(drop)
     }
@@ -50,7 +50,7 @@ impl<D: Disk> ConfigFiles<D> {
     /// # Errors
     ///
     /// Returns the I/O error if the write fails. The file keeps its previous content in that case.
-    pub fn write_proposed(&mut self, ensemble: &Ensemble) -> io::Result<()> {
+    pub(crate) fn write_proposed(&mut self, ensemble: &Ensemble) -> io::Result<()> {
         self.proposed_version = ensemble.version;
         let text = dynamic_text(ensemble, true);
         self.disk.replace(&next_path(&self.zoo_cfg), text.as_bytes()).map(drop)
@@ -63,7 +63,7 @@ impl<D: Disk> ConfigFiles<D> {
     ///
     /// Returns an error if a file operation fails or zoo.cfg can no longer be parsed. zoo.cfg is then either
     /// unchanged or completely updated.
-    pub fn write_committed(&self, ensemble: &Ensemble) -> io::Result<()> {
+    pub(crate) fn write_committed(&self, ensemble: &Ensemble) -> io::Result<()> {
         let dynamic = dynamic_path(&self.zoo_cfg, ensemble.version);
         let _durable = self.disk.replace(&dynamic, dynamic_text(ensemble, false).as_bytes())?;
         // If this member's server line has a client port, that replaces `clientPort` in zoo.cfg.

@@ -33,7 +33,7 @@ struct Stall {
 }
 
 /// Updates the ensemble metrics as the member changes roles and exchanges packets.
-pub struct MemberMetrics {
+pub(crate) struct MemberMetrics {
     metrics: Arc<Metrics>,
     role: ServerRole,
     /// When the member stopped serving in a role. `None` while it serves.
@@ -54,7 +54,7 @@ pub struct MemberMetrics {
 
 impl MemberMetrics {
     /// Creates the metrics of a member that starts its first election at `now`.
-    pub fn new(metrics: Arc<Metrics>, now: Instant) -> MemberMetrics {
+    pub(crate) fn new(metrics: Arc<Metrics>, now: Instant) -> MemberMetrics {
         metrics.looking_count.inc();
         let away = Some(now);
         let looking = Some(now);
@@ -75,7 +75,7 @@ impl MemberMetrics {
 
     /// Records a role change. A member reports each role twice: when the election is decided, and again when
     /// it has synchronized and begins to serve.
-    pub fn record_role_change(&mut self, change: &RoleChange, now: Instant) {
+    pub(crate) fn record_role_change(&mut self, change: &RoleChange, now: Instant) {
         let took = |since: Option<Instant>| since.map(|since| (now - since).as_millis() as u64);
         let metrics = &self.metrics;
         self.role = change.role;
@@ -123,7 +123,7 @@ impl MemberMetrics {
 
     /// Counts a packet received from the leader or from a learner.
     #[inline]
-    pub fn record_packet(&self, kind: PacketKind) {
+    pub(crate) fn record_packet(&self, kind: PacketKind) {
         match (self.role, kind) {
             (ServerRole::Follower, PacketKind::Proposal) => {
                 self.metrics.learner_proposal_received_count.inc()
@@ -139,7 +139,7 @@ impl MemberMetrics {
     /// Records that a transaction of `bytes` bytes is appended to the log. On the leader, it counts as a
     /// proposal.
     #[inline]
-    pub fn record_append(&self, bytes: usize) {
+    pub(crate) fn record_append(&self, bytes: usize) {
         if self.role == ServerRole::Leader {
             self.metrics.proposal_count.inc();
             self.metrics.stats.proposals.record(bytes);
@@ -147,7 +147,7 @@ impl MemberMetrics {
     }
 
     /// Updates the gauges of a two-site ensemble. Called after each batch of the core loop.
-    pub fn update_sites(&self, sites: &SiteStatus) {
+    pub(crate) fn update_sites(&self, sites: &SiteStatus) {
         let own = &self.metrics.own;
         let lag = sites.lag.unwrap_or_default();
         // The gauge still has its previous value, so the warning is logged only when the state changes.
@@ -167,7 +167,7 @@ impl MemberMetrics {
 
     /// Records whether the member needs repair, and warns if the repair is stuck for lack of a leader.
     /// Returns `true` if a repair has just completed.
-    pub fn update_repair_state(&mut self, relearns: bool) -> bool {
+    pub(crate) fn update_repair_state(&mut self, relearns: bool) -> bool {
         if relearns && self.take_repair_reminder(clock::mono()) {
             warn!(
                 "this member is not being repaired: it has no trustworthy data, and the other members \
@@ -202,7 +202,7 @@ impl MemberMetrics {
 
     /// Updates the `disk_stalled` gauge. Logs a warning periodically during a stall, and one line when it
     /// ends.
-    pub fn update_disk_stall(&mut self, is_stalled: bool) {
+    pub(crate) fn update_disk_stall(&mut self, is_stalled: bool) {
         if is_stalled {
             let now = clock::mono();
             let stall = self.stall.get_or_insert(Stall { noticed: now, next_warning: now });
@@ -225,13 +225,13 @@ impl MemberMetrics {
     }
 
     /// Records whether the member is refusing to follow a leader that lacks committed transactions.
-    pub fn set_leader_refused(&self, refuses: bool) {
+    pub(crate) fn set_leader_refused(&self, refuses: bool) {
         self.metrics.own.leader_refused.set(refuses.into());
     }
 
     /// Updates the number of damaged file sets that were moved aside. Counting them lists directories, so it
     /// runs on a separate thread.
-    pub fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
+    pub(crate) fn count_damaged_sets<D: Disk>(&self, log: &LogReader<D>) {
         let metrics = Arc::clone(&self.metrics);
         let log = log.clone();
         let count = move || metrics.own.damaged_sets_kept.set(u64::from(log.damaged_sets()));
@@ -241,7 +241,7 @@ impl MemberMetrics {
 
     /// Records that all transactions up to `upto` are committed. Only the leader counts commits.
     #[inline]
-    pub fn record_commits(&mut self, upto: Zxid) {
+    pub(crate) fn record_commits(&mut self, upto: Zxid) {
         // The counter of a zxid restarts in every epoch, so differences are meaningful only within one epoch.
         if self.role == ServerRole::Leader && upto.epoch() == self.committed.epoch() {
             let more = upto.counter().saturating_sub(self.committed.counter());

@@ -31,7 +31,7 @@ use crate::server::state::ServerState;
 use crate::storage::LogReader;
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.
-pub struct MemberIo<D: Disk> {
+pub(crate) struct MemberIo<D: Disk> {
     /// The election and quorum connections. `None` once the member has stopped during shutdown.
     pub net: Option<(ElectionNetwork, Links)>,
     /// The serving state, through which the member closes client connections and moves the client port.
@@ -66,7 +66,7 @@ pub struct MemberIo<D: Disk> {
 
 impl<D: Disk + Sync> MemberIo<D> {
     /// Executes one output. [`MemberOutput::Disk`] is ignored, because the core loop handles disk operations.
-    pub fn execute(&mut self, output: MemberOutput) {
+    pub(crate) fn execute(&mut self, output: MemberOutput) {
         match output {
             MemberOutput::Role(change) => self.apply_role_change(&change),
             MemberOutput::NewConfig { ensemble, active } => self.new_config(ensemble, active),
@@ -179,7 +179,7 @@ impl<D: Disk + Sync> MemberIo<D> {
 
     /// Passes the active and proposed configurations to peer authentication and to the election and quorum
     /// networks.
-    pub fn publish_membership(&self) {
+    pub(crate) fn publish_membership(&self) {
         let active = &self.active;
         let next = self.next.as_ref();
         self.auth.set_ensembles(active, next.map(|next| &**next));
@@ -217,7 +217,7 @@ impl<D: Disk + Sync> MemberIo<D> {
 
     /// Publishes the member's state for four-letter words and metrics. Called after each batch of the core
     /// loop.
-    pub fn publish_state(&mut self, member: &Member) {
+    pub(crate) fn publish_state(&mut self, member: &Member) {
         if let Some((_, links)) = &self.net {
             // Stop reading from a link while the disk installs the snapshot that arrived over it.
             links.pause_reading(member.installing());

@@ -21,14 +21,14 @@ use std::path::{Path, PathBuf};
 /// The two fallback files: `configuration` for the active configuration and `configuration.next` for a
 /// proposed one.
 #[derive(Clone, Debug)]
-pub struct FallbackConfig<D> {
+pub(crate) struct FallbackConfig<D> {
     disk: D,
     folder: PathBuf,
 }
 
 impl<D: Disk> FallbackConfig<D> {
     /// Uses files in `folder`, which is created when the first file is written.
-    pub fn new(disk: D, folder: PathBuf) -> FallbackConfig<D> {
+    pub(crate) fn new(disk: D, folder: PathBuf) -> FallbackConfig<D> {
         FallbackConfig { disk, folder }
     }
 
@@ -41,7 +41,7 @@ impl<D: Disk> FallbackConfig<D> {
     /// # Errors
     ///
     /// Returns the I/O error. The previous file is then left in place.
-    pub fn save(&self, ensemble: &Ensemble, active: bool) -> io::Result<PathBuf> {
+    pub(crate) fn save(&self, ensemble: &Ensemble, active: bool) -> io::Result<PathBuf> {
         self.disk.create_dir_all(&self.folder)?;
         let path = self.path(active);
         let _durable = self.disk.replace(&path, dynamic_text(ensemble, true).as_bytes())?;
@@ -54,7 +54,7 @@ impl<D: Disk> FallbackConfig<D> {
     ///
     /// Returns the I/O error. A leftover file is harmless, because it is ignored unless it is newer than the
     /// files next to `zoo.cfg`.
-    pub fn remove(&self, active: bool) -> io::Result<()> {
+    pub(crate) fn remove(&self, active: bool) -> io::Result<()> {
         let path = self.path(active);
         if self.disk.exists(&path)? { self.disk.remove(&path) } else { Ok(()) }
     }
@@ -65,7 +65,7 @@ impl<D: Disk> FallbackConfig<D> {
     /// # Errors
     ///
     /// Fails if a file cannot be read or parsed. The message includes the remedy.
-    pub fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, String> {
+    pub(crate) fn load_if_newer(&self, quorum: &mut QuorumSettings) -> Result<Option<String>, String> {
         let mut told = None;
         for active in [true, false] {
             let path = self.path(active);

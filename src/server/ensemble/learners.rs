@@ -25,7 +25,7 @@ struct LinkStats {
 
 /// Tracks the connections that learners have opened to this member.
 #[derive(Debug, Default)]
-pub struct LearnerTracker {
+pub(crate) struct LearnerTracker {
     links: BTreeMap<LinkId, LinkStats>,
     /// When the statistics were last published.
     last_published: Option<Instant>,
@@ -33,7 +33,7 @@ pub struct LearnerTracker {
 
 impl LearnerTracker {
     /// Starts or stops tracking a connection. Called with each input before the member handles it.
-    pub fn observe_input(&mut self, input: &MemberInput) {
+    pub(crate) fn observe_input(&mut self, input: &MemberInput) {
         match input {
             MemberInput::LinkAccepted { link, from } => {
                 // The address may be followed by a space and the peer's authenticated name.
@@ -48,26 +48,26 @@ impl LearnerTracker {
 
     /// Stops tracking a connection. This must also be called when the member itself hangs up, because no
     /// `LinkDown` event follows in that case.
-    pub fn remove(&mut self, link: LinkId) {
+    pub(crate) fn remove(&mut self, link: LinkId) {
         self.links.remove(&link);
     }
 
     /// Counts packets received on `link`.
-    pub fn received(&mut self, link: LinkId, packets: usize) {
+    pub(crate) fn received(&mut self, link: LinkId, packets: usize) {
         if let Some(link) = self.links.get_mut(&link) {
             link.received += packets as u64;
         }
     }
 
     /// Counts a packet sent on `link`.
-    pub fn sent(&mut self, link: LinkId) {
+    pub(crate) fn sent(&mut self, link: LinkId) {
         if let Some(link) = self.links.get_mut(&link) {
             link.sent += 1;
         }
     }
 
     /// Publishes the statistics to `status`, unless that was done very recently.
-    pub fn publish(&mut self, member: &Member, status: &EnsembleStatus) {
+    pub(crate) fn publish(&mut self, member: &Member, status: &EnsembleStatus) {
         let now = clock::mono();
         if self
             .last_published

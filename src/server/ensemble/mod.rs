@@ -24,14 +24,14 @@
 //! * Only one thread at a time runs the member, and all of its input arrives through the inbox of the core
 //!   loop.
 
-pub mod config_files;
-pub mod figures;
-pub mod io;
-pub mod kept_config;
-pub mod learners;
-pub mod setup;
-pub mod state_machine;
-pub mod status;
-pub mod store;
+pub(crate) mod config_files;
+pub(crate) mod figures;
+pub(crate) mod io;
+pub(crate) mod kept_config;
+pub(crate) mod learners;
+pub(crate) mod setup;
+pub(crate) mod state_machine;
+pub(crate) mod status;
+pub(crate) mod store;
 
-pub use status::{EnsembleStatus, LearnerSummary, TransferResult};
+pub(crate) use status::{EnsembleStatus, LearnerSummary};

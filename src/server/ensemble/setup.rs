@@ -47,7 +47,7 @@ use crate::zab::quorum::Quorum;
 /// # Errors
 ///
 /// Fails if `myid` is missing or too large, or if there is no matching `server.<id>` line.
-pub fn own_server_id(quorum: &settings::QuorumSettings) -> Result<ServerId, ServerFailure> {
+pub(crate) fn own_server_id(quorum: &settings::QuorumSettings) -> Result<ServerId, ServerFailure> {
     let missing = |text: String| ServerFailure::new(ExitCode::Invocation, text);
     let id = quorum.my_id.ok_or_else(|| {
         missing(
@@ -68,7 +68,7 @@ pub fn own_server_id(quorum: &settings::QuorumSettings) -> Result<ServerId, Serv
 /// # Errors
 ///
 /// Fails if a fallback file exists but cannot be read or parsed.
-pub fn load_fallback_config(settings: &mut Settings) -> Result<(), ServerFailure> {
+pub(crate) fn load_fallback_config(settings: &mut Settings) -> Result<(), ServerFailure> {
     if !(settings.quorum.is_distributed() && settings.quorum.reconfig_enabled) {
         return Ok(());
     }
@@ -84,7 +84,7 @@ fn fallback_config(settings: &Settings) -> FallbackConfig<RealDisk> {
 }
 
 /// Derives the configuration of the member's state machine from the settings.
-pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> MemberConfig {
+pub(crate) fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> MemberConfig {
     let quorum = &settings.quorum;
     let millis = |ms: u32| Duration::from_millis(u64::from(ms));
     let silence = quorum.peer_silence.map(millis);
@@ -127,7 +127,7 @@ pub fn config(settings: &Settings, me: ServerId, replica: ReplicaConfig) -> Memb
 ///
 /// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
 /// others cannot establish which transactions were committed.
-pub fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
+pub(crate) fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
     let settings::QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
     // For a member of the second site, use the voters that the ensemble has once that site is promoted.
     let quorum = match second_site.contains(&me.0.cast_unsigned()) {
@@ -165,7 +165,7 @@ fn config_files(quorum: &settings::QuorumSettings, me: ServerId) -> Option<Confi
 }
 
 /// Returns the settings for the member's disk worker.
-pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberWorkerConfig {
+pub(crate) fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberWorkerConfig {
     MemberWorkerConfig {
         tree: replica.tree,
         window: settings.storage.commit_log_count as usize,
@@ -174,7 +174,7 @@ pub fn rules(settings: &Settings, replica: &ReplicaConfig) -> MemberWorkerConfig
 }
 
 /// Binds the election and quorum ports, starts connecting to the other members, and creates the member.
-pub fn member(
+pub(crate) fn member(
     starting: &mut Starting,
     begin: MemberStart,
     handles: &Handles<EnsembleMember<RealDisk>>,

@@ -25,7 +25,7 @@ use crate::server::runtime::state_machine::StateMachine;
 use crate::types::{Instant, LinkId, Now};
 
 /// The state machine of an ensemble member, together with the I/O that it drives.
-pub struct EnsembleMember<D: Disk> {
+pub(crate) struct EnsembleMember<D: Disk> {
     pub member: Member,
     /// Notified when the member has adopted a database that was reloaded from disk. No snapshot is taken
     /// between the reload and that moment.

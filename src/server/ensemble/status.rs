@@ -27,7 +27,7 @@ use crate::zab::sites::PromotionReport;
 
 /// The most recently reported role.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CurrentRole {
+pub(crate) struct CurrentRole {
     pub role: ServerRole,
     /// The member's leader, which is the member itself if it leads.
     pub leader: Option<ServerId>,
@@ -39,7 +39,7 @@ pub struct CurrentRole {
 
 /// A learner that has synchronized with this leader and may serve clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LearnerSummary {
+pub(crate) struct LearnerSummary {
     /// The learner's server id.
     pub server: ServerId,
     /// Whether the learner is configured as an observer.
@@ -58,7 +58,7 @@ pub struct LearnerSummary {
 
 /// The status of a member, readable from any thread.
 #[derive(Debug)]
-pub struct EnsembleStatus {
+pub(crate) struct EnsembleStatus {
     /// This member's server id.
     pub me: ServerId,
     serving: AtomicBool,
@@ -74,11 +74,11 @@ pub struct EnsembleStatus {
 }
 
 /// The result of a leadership transfer.
-pub type TransferResult = Result<(), TransferError>;
+pub(crate) type TransferResult = Result<(), TransferError>;
 
 impl EnsembleStatus {
     /// Creates the status of a member in the LOOKING state.
-    pub fn new(me: ServerId, ensemble: &Ensemble) -> EnsembleStatus {
+    pub(crate) fn new(me: ServerId, ensemble: &Ensemble) -> EnsembleStatus {
         let role = CurrentRole { role: ServerRole::Looking, leader: None, epoch: 0, since: clock::mono() };
         EnsembleStatus {
             me,
@@ -93,7 +93,7 @@ impl EnsembleStatus {
     }
 
     /// Publishes a role change.
-    pub fn set_role(&self, change: &RoleChange) {
+    pub(crate) fn set_role(&self, change: &RoleChange) {
         let mut role = self.role.lock();
         // A role is reported again when it begins to serve. That does not reset its start time.
         let since = if role.role == change.role { role.since } else { clock::mono() };
@@ -102,23 +102,23 @@ impl EnsembleStatus {
     }
 
     /// Publishes the member's statistics. Called after each batch of the core loop.
-    pub fn set_status(&self, status: MemberStatus) {
+    pub(crate) fn set_status(&self, status: MemberStatus) {
         *self.status.lock() = Some(status);
     }
 
     /// Publishes a newly activated configuration.
-    pub fn set_ensemble(&self, ensemble: &Ensemble) {
+    pub(crate) fn set_ensemble(&self, ensemble: &Ensemble) {
         *self.ensemble.lock() = Arc::new(ensemble.clone());
     }
 
     /// Publishes the list of learners, which is empty unless this member is the leader.
-    pub fn set_learners(&self, learners: Vec<LearnerSummary>) {
+    pub(crate) fn set_learners(&self, learners: Vec<LearnerSummary>) {
         *self.learners.lock() = learners;
     }
 
     /// Calls `ask`, which must queue one transfer or shutdown request for the core loop and return whether it
     /// could. Returns a channel that receives the result.
-    pub fn request_transfer(&self, ask: impl FnOnce() -> bool) -> Receiver<TransferResult> {
+    pub(crate) fn request_transfer(&self, ask: impl FnOnce() -> bool) -> Receiver<TransferResult> {
         let (sender, outcome) = channel();
         // Results are matched to callers by order, as in `request_promotion`.
         let mut waiting = self.transfer_waiters.lock();
@@ -129,7 +129,7 @@ impl EnsembleStatus {
     }
 
     /// Sends the result of a leadership transfer to the caller that requested it.
-    pub fn finish_transfer(&self, outcome: TransferResult) {
+    pub(crate) fn finish_transfer(&self, outcome: TransferResult) {
         // While the oldest request is in progress, the member rejects later ones in the order of their arrival.
         let position = match outcome {
             Err(TransferError::EarlierRequestPending) => 1,
@@ -143,7 +143,7 @@ impl EnsembleStatus {
 
     /// Calls `ask`, which must queue a promotion request for the core loop, and returns a channel that
     /// receives the result.
-    pub fn request_promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
+    pub(crate) fn request_promotion(&self, ask: impl FnOnce()) -> oneshot::Receiver<PromotionReport> {
         let (told, report) = oneshot::channel();
         // Results are matched to callers by order. Holding the lock during `ask` keeps this list in the same
         // order as the requests in the core loop's inbox.
@@ -154,7 +154,7 @@ impl EnsembleStatus {
     }
 
     /// Sends `report` to the caller with the oldest pending promotion request.
-    pub fn finish_promotion(&self, report: PromotionReport) {
+    pub(crate) fn finish_promotion(&self, report: PromotionReport) {
         if let Some(told) = self.promotions.lock().pop_front() {
             // The caller may have stopped waiting.
             let _ = told.send(report);
@@ -163,36 +163,36 @@ impl EnsembleStatus {
 
     /// Returns whether the member is serving clients.
     #[inline]
-    pub fn serves(&self) -> bool {
+    pub(crate) fn serves(&self) -> bool {
         self.serving.load(Ordering::Acquire)
     }
 
-    pub fn role(&self) -> CurrentRole {
+    pub(crate) fn role(&self) -> CurrentRole {
         self.role.lock().clone()
     }
 
     /// Returns the member's statistics, or `None` before the core loop's first batch.
-    pub fn status(&self) -> Option<MemberStatus> {
+    pub(crate) fn status(&self) -> Option<MemberStatus> {
         *self.status.lock()
     }
 
     /// Returns the active configuration as the `conf` command prints it.
-    pub fn membership(&self) -> String {
+    pub(crate) fn membership(&self) -> String {
         self.ensemble().to_string()
     }
 
     /// Returns the active configuration.
-    pub fn ensemble(&self) -> Arc<Ensemble> {
+    pub(crate) fn ensemble(&self) -> Arc<Ensemble> {
         Arc::clone(&self.ensemble.lock())
     }
 
     /// Returns the most recently published list of learners.
-    pub fn learners(&self) -> Vec<LearnerSummary> {
+    pub(crate) fn learners(&self) -> Vec<LearnerSummary> {
         self.learners.lock().clone()
     }
 
     /// Returns the role that `srvr` prints as `Mode`. A member that serves without a leader is read-only.
-    pub fn mode(&self) -> ServerRole {
+    pub(crate) fn mode(&self) -> ServerRole {
         match self.role().role {
             ServerRole::Looking | ServerRole::Stopped => ServerRole::ReadOnly,
             role => role,
@@ -201,7 +201,7 @@ impl EnsembleStatus {
 
     /// Returns the value of `zk_peer_state`: the member's role and its ZAB phase
     /// (`QuorumPeer.getDetailedState`).
-    pub fn peer_state(&self) -> String {
+    pub(crate) fn peer_state(&self) -> String {
         let role = match self.role().role {
             ServerRole::Leader => "leading",
             ServerRole::Follower => "following",

@@ -29,7 +29,7 @@ use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid};
 
 /// Stores the snapshots that a member receives.
-pub struct MemberStore<D: Disk> {
+pub(crate) struct MemberStore<D: Disk> {
     pub medium: D,
     /// The data directories.
     pub dirs: Dirs,
@@ -106,7 +106,7 @@ impl<D: Disk> IncomingSnapshot<D> {
 /// # Errors
 ///
 /// Fails if the thread cannot be spawned.
-pub fn background_thread<D: Disk>(
+pub(crate) fn background_thread<D: Disk>(
     tell: impl Fn(DiskDone) + Send + 'static,
 ) -> io::Result<impl Fn(BackgroundWork<D>) + Send + 'static> {
     let (sender, receiver) = mpsc::channel::<BackgroundWork<D>>();
@@ -128,7 +128,7 @@ pub fn background_thread<D: Disk>(
 
 /// Streams a snapshot to a learner. Holds `None` if the database was replaced before the transfer could
 /// begin.
-pub struct SnapshotChunks(pub Option<SnapshotSender>);
+pub(crate) struct SnapshotChunks(pub Option<SnapshotSender>);
 
 impl Chunks for SnapshotChunks {
     fn next(&mut self, out: &mut Vec<u8>) -> Result<bool, StreamError> {
@@ -139,7 +139,7 @@ impl Chunks for SnapshotChunks {
 
 /// Streams a range of the transaction log to a learner. The log is opened by the first call to `next`, so
 /// that the core loop does no file I/O for it.
-pub struct LogChunks<D: Disk> {
+pub(crate) struct LogChunks<D: Disk> {
     pub log: LogReader<D>,
     /// The last zxid that the learner already has.
     pub after: Zxid,

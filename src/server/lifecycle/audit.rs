@@ -19,7 +19,7 @@ use crate::server::telemetry::audit::{AuditBarrier, Auditor};
 /// # Errors
 ///
 /// Fails if the audit file cannot be opened. The message names the file.
-pub fn open(
+pub(crate) fn open(
     settings: &Settings,
     providers: &Providers,
     state: &Arc<ServerState>,

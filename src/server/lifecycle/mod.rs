@@ -3,10 +3,10 @@
 //!
 //! The server's threads are started and stopped in [`super::runtime`].
 
-pub mod audit;
-pub mod ports;
-pub mod preflight;
-pub mod reload;
-pub mod systemd;
-pub mod warnings;
-pub mod watchdog;
+pub(crate) mod audit;
+pub(crate) mod ports;
+pub(crate) mod preflight;
+pub(crate) mod reload;
+pub(crate) mod systemd;
+pub(crate) mod warnings;
+pub(crate) mod watchdog;

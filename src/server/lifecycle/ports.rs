@@ -16,7 +16,7 @@ use crate::storage::Dirs;
 
 /// Returns the configuration key of each unavailable port, together with a message that gives the cause and
 /// the remedy.
-pub fn unavailable(settings: &Settings) -> Vec<(String, String)> {
+pub(crate) fn unavailable(settings: &Settings) -> Vec<(String, String)> {
     let named = |(key, failure): (&str, ServerFailure)| (key.to_owned(), failure.text);
     let ports = clients::unavailable_ports(settings).chain(admin::unavailable_port(settings));
     ports.chain(metrics::unavailable(settings)).map(named).chain(unavailable_peer_ports(settings)).collect()
@@ -42,7 +42,7 @@ fn unavailable_peer_ports(settings: &Settings) -> Vec<(String, String)> {
 
 /// Returns whether an Oxkeeper server is running on these data directories. If so, its ports are expected to
 /// be in use.
-pub fn is_running(settings: &Settings) -> bool {
+pub(crate) fn is_running(settings: &Settings) -> bool {
     let storage = &settings.storage;
     let lock = Dirs::new(&storage.data_dir, &storage.data_log_dir).oxkeeper().join("lock");
     let (Ok(lock), Ok(locks)) = (fs::metadata(lock), fs::read_to_string("/proc/locks")) else { return false };

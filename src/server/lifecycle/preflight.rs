@@ -31,7 +31,7 @@ use crate::storage::{Dirs, StorageRules};
 /// directories, addresses, key and trust stores, keytabs and name rules.
 ///
 /// Must be called after `krb5.conf` has been selected and before the process has other threads.
-pub fn failures(settings: &Settings) -> Vec<String> {
+pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
     let mut settings = settings.clone();
     // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point it at a
@@ -106,7 +106,7 @@ fn unresolved_addresses(settings: &Settings) -> impl Iterator<Item = ServerFailu
 
 /// A data directory that cannot be created or written to.
 #[derive(Debug, PartialEq, Eq)]
-pub struct UnusableDirectory {
+pub(crate) struct UnusableDirectory {
     /// The configured directory.
     pub directory: PathBuf,
     /// The path that causes the problem: the directory itself, or its nearest existing ancestor.
@@ -117,7 +117,7 @@ pub struct UnusableDirectory {
 }
 
 /// Returns the data directories that the current user cannot use.
-pub fn unusable_directories(settings: &Settings) -> Vec<UnusableDirectory> {
+pub(crate) fn unusable_directories(settings: &Settings) -> Vec<UnusableDirectory> {
     let mut directories = vec![&settings.storage.data_dir, &settings.storage.data_log_dir];
     directories.dedup();
     directories.into_iter().filter_map(|directory| check_directory(directory)).collect()

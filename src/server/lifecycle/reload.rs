@@ -24,7 +24,7 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 
 /// The settings in `zoo.cfg` that a reload applies. All others need a restart.
-pub const RELOADABLE_KEYS: [&str; 5] = [
+pub(crate) const RELOADABLE_KEYS: [&str; 5] = [
     keys::FOUR_LETTER_WHITELIST.id(),
     keys::GLOBAL_OUTSTANDING_LIMIT.id(),
     keys::LIMITS.id(),
@@ -34,7 +34,7 @@ pub const RELOADABLE_KEYS: [&str; 5] = [
 
 /// The result of rereading the configuration.
 #[derive(Debug)]
-pub struct ReloadedConfig {
+pub(crate) struct ReloadedConfig {
     /// The new settings, or `None` if the configuration has errors. The errors have already been logged.
     pub settings: Option<Settings>,
     /// The keys whose values have changed since startup or since the last reload.
@@ -42,7 +42,7 @@ pub struct ReloadedConfig {
 }
 
 /// Applies a reload to the components whose settings or keys can change at run time.
-pub struct Reloader {
+pub(crate) struct Reloader {
     state: Arc<ServerState>,
     admission: Arc<AdmissionControl>,
     keys: Arc<TlsKeys>,
@@ -52,7 +52,7 @@ pub struct Reloader {
 }
 
 impl Reloader {
-    pub fn new(
+    pub(crate) fn new(
         state: Arc<ServerState>,
         admission: Arc<AdmissionControl>,
         keys: Arc<TlsKeys>,
@@ -65,7 +65,7 @@ impl Reloader {
 
     /// Rereads the configuration by calling `read`, and applies what can change at run time. Blocks on
     /// file I/O.
-    pub fn apply(&self, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
+    pub(crate) fn apply(&self, auth: Option<&PeerAuth>, read: &mut dyn FnMut() -> ReloadedConfig) {
         let Some(audit) = &self.audit else { return self.apply_changes(auth, &read()) };
         // The audit record must come first, because reading the configuration already changes the log level.
         if let Err(why) = audit.begin_admin(None, None, "reload", "SIGHUP") {

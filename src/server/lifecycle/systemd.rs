@@ -56,13 +56,13 @@ impl StatusLine {
 }
 
 /// Returns the current status line.
-pub fn status(state: &ServerState) -> String {
+pub(crate) fn status(state: &ServerState) -> String {
     StatusLine::of(state).line()
 }
 
 /// Reports readiness, and then keeps the status line up to date until the task is aborted. If `ready_with_quorum`
 /// is set, readiness waits until clients are served.
-pub async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, with_quorum: bool) {
+pub(crate) async fn report_status(state: Arc<ServerState>, notify: Arc<Notify>, with_quorum: bool) {
     let mut told = StatusLine::of(&state);
     if with_quorum && state.serving().is_none() {
         notify.status(&told.line());

@@ -11,7 +11,7 @@ use crate::os::secrecy::{exposed, forbid_core_dumps, install_redacting_panic_hoo
 use crate::server::failure::ServerFailure;
 
 /// Keeps secrets out of core dumps and panic messages, unless `process.coreDumps` is set.
-pub fn protect_secrets(settings: &Settings) {
+pub(crate) fn protect_secrets(settings: &Settings) {
     install_redacting_panic_hook(settings.safety.core_dumps);
     if settings.safety.core_dumps {
         warn!(
@@ -28,7 +28,7 @@ pub fn protect_secrets(settings: &Settings) {
 /// # Errors
 ///
 /// Fails if other users can read such a file and `secrets.strictPermissions` is set.
-pub fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), ServerFailure> {
+pub(crate) fn warn_all(settings: &Settings, metrics: &Metrics) -> Result<(), ServerFailure> {
     if settings.auth.super_digest.is_some() {
         metrics.own.super_digest_enabled.set(1);
         warn!(

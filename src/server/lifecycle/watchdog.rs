@@ -14,7 +14,7 @@ use crate::types::Instant;
 
 /// Sends keep-alive notifications at a fixed interval. Does nothing if systemd has no watchdog configured.
 #[derive(Debug)]
-pub struct Watchdog {
+pub(crate) struct Watchdog {
     /// The notification socket and the interval in milliseconds.
     watchdog: OnceLock<(Arc<Notify>, u64)>,
     /// When the next notification is due, in milliseconds on the monotonic clock. After startup, only the
@@ -33,7 +33,7 @@ impl Watchdog {
     ///
     /// Returns `false` if the watchdog's timeout is too short for an idle core loop, which wakes only every
     /// [`CORE_TICK_MS`].
-    pub fn enable(&self, notify: &Arc<Notify>) -> bool {
+    pub(crate) fn enable(&self, notify: &Arc<Notify>) -> bool {
         let Some(time) = notify.watchdog() else { return true };
         let every = u64::try_from((time / WATCHDOG_FEEDS).as_millis()).unwrap_or(u64::MAX);
         if self.watchdog.set((Arc::clone(notify), every)).is_ok() {
@@ -44,7 +44,7 @@ impl Watchdog {
 
     /// Sends a notification if one is due. The core loop calls this in every iteration.
     #[inline]
-    pub fn beat(&self, now: Instant) {
+    pub(crate) fn beat(&self, now: Instant) {
         if now.millis() >= self.due.load(Ordering::Relaxed) {
             self.send_keep_alive(now);
         }

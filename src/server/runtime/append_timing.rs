@@ -11,7 +11,7 @@ use crate::metrics::{Metrics, RunLengthRecorder};
 use crate::types::Instant;
 
 /// Transactions that were written and synced together.
-pub struct AppendBatch<'a> {
+pub(crate) struct AppendBatch<'a> {
     /// The number of transactions.
     pub transactions: usize,
     /// When the write began.
@@ -24,7 +24,7 @@ pub struct AppendBatch<'a> {
 }
 
 /// Records the metrics of a batch that has been written and synced.
-pub fn measure(metrics: &Metrics, settings: &StorageSettings, batch: &AppendBatch<'_>) {
+pub(crate) fn measure(metrics: &Metrics, settings: &StorageSettings, batch: &AppendBatch<'_>) {
     let AppendBatch { transactions: count, begun, took, queued_at: since } = *batch;
     let millis = millis(took);
     metrics.sync_processor_batch_size.record_len(count);

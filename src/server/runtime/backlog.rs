@@ -18,30 +18,30 @@ use crate::os::clock;
 use crate::types::Instant;
 
 /// A deadline after which the core loop stops handling messages and flushes its output.
-pub struct TimeSlice(Instant);
+pub(crate) struct TimeSlice(Instant);
 
 impl TimeSlice {
     /// Returns a full slice that starts at `now`.
-    pub fn new(now: Instant) -> TimeSlice {
+    pub(crate) fn new(now: Instant) -> TimeSlice {
         TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS))
     }
 
     /// Returns half a slice, for work that shares a batch with other work.
-    pub fn half(now: Instant) -> TimeSlice {
+    pub(crate) fn half(now: Instant) -> TimeSlice {
         TimeSlice(now + Duration::from_millis(CORE_BUDGET_MS) / 2)
     }
 
     /// Returns whether the deadline has passed. This reads the clock, so callers avoid it when no more work
     /// is waiting.
     #[inline]
-    pub fn is_spent(&self) -> bool {
+    pub(crate) fn is_spent(&self) -> bool {
         clock::mono() >= self.0
     }
 }
 
 /// Messages that the core loop has taken from its inbox but not yet handled.
 #[derive(Default)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     /// Messages from other members and from the disk.
     ensemble: VecDeque<CoreMessage>,
     /// Messages from clients and from the server itself.
@@ -50,7 +50,7 @@ pub struct Backlog {
 
 impl Backlog {
     /// Appends a message to its lane.
-    pub fn push(&mut self, message: CoreMessage) {
+    pub(crate) fn push(&mut self, message: CoreMessage) {
         match message {
             CoreMessage::Disk(_) | CoreMessage::Member(_) | CoreMessage::Packets { .. } => {
                 self.ensemble.push_back(message);
@@ -60,23 +60,23 @@ impl Backlog {
     }
 
     /// Returns the unhandled rest of a message to the front of the ensemble lane.
-    pub fn put_back(&mut self, rest: CoreMessage) {
+    pub(crate) fn put_back(&mut self, rest: CoreMessage) {
         self.ensemble.push_front(rest);
     }
 
     /// Removes the next message from the ensemble lane.
-    pub fn pop_ensemble(&mut self) -> Option<CoreMessage> {
+    pub(crate) fn pop_ensemble(&mut self) -> Option<CoreMessage> {
         self.ensemble.pop_front()
     }
 
     /// Removes the next message from the client lane.
-    pub fn pop_client(&mut self) -> Option<CoreMessage> {
+    pub(crate) fn pop_client(&mut self) -> Option<CoreMessage> {
         self.clients.pop_front()
     }
 
     /// Returns whether both lanes are empty.
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.ensemble.is_empty() && self.clients.is_empty()
     }
 }

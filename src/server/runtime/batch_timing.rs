@@ -12,7 +12,7 @@ use crate::os::clock;
 use crate::types::{Instant, Zxid};
 
 /// Timing state of the core loop.
-pub struct BatchTiming {
+pub(crate) struct BatchTiming {
     metrics: Arc<Metrics>,
     /// The last proposed zxid at the end of the previous batch.
     proposed: Zxid,
@@ -24,17 +24,17 @@ pub struct BatchTiming {
 
 impl BatchTiming {
     /// Creates the timing state of a core loop whose last proposed zxid is `proposed`.
-    pub fn new(metrics: Arc<Metrics>, proposed: Zxid) -> BatchTiming {
+    pub(crate) fn new(metrics: Arc<Metrics>, proposed: Zxid) -> BatchTiming {
         BatchTiming { metrics, proposed, step_start: StepStart::new(clock::mono()), unmeasured: 0 }
     }
 
     /// Starts a step at `now`.
-    pub fn begin(&mut self, now: Instant) {
+    pub(crate) fn begin(&mut self, now: Instant) {
         self.step_start = StepStart::new(now);
     }
 
     /// Records the duration of `step`, and starts the next step.
-    pub fn end(&mut self, step: Step) {
+    pub(crate) fn end(&mut self, step: Step) {
         let now = clock::mono();
         self.metrics.steps.record(step, self.step_start, now.since(self.step_start.at));
         self.begin(now);
@@ -44,7 +44,7 @@ impl BatchTiming {
     ///
     /// `proposed` is the last proposed zxid. `decides` is `true` if this server assigns zxids itself, and
     /// `false` if it receives them from a leader.
-    pub fn record_batch(&mut self, messages: usize, begun: Instant, proposed: Zxid, decides: bool) {
+    pub(crate) fn record_batch(&mut self, messages: usize, begun: Instant, proposed: Zxid, decides: bool) {
         let before = std::mem::replace(&mut self.proposed, proposed);
         if messages > 0 {
             let size = if decides {
@@ -69,7 +69,7 @@ impl BatchTiming {
     }
 
     /// Records how long it took to pass the batch's transactions on to the links and the log.
-    pub fn record_dispatch(&mut self) {
+    pub(crate) fn record_dispatch(&mut self) {
         let made = std::mem::take(&mut self.unmeasured);
         if made > 0 {
             let took = clock::mono().since(self.step_start.at);
@@ -79,7 +79,7 @@ impl BatchTiming {
 
     /// Calls `send`, which writes replies to `connections` connections on this thread, and records its
     /// duration.
-    pub fn time_replies(&mut self, connections: usize, send: impl FnOnce()) {
+    pub(crate) fn time_replies(&mut self, connections: usize, send: impl FnOnce()) {
         if connections == 0 {
             return send();
         }
@@ -90,7 +90,7 @@ impl BatchTiming {
 
     /// Records by how much a sleep that began at `since` exceeded its timeout `patience`. The excess means
     /// that the process or the machine was paused (compare ZooKeeper's `JvmPauseMonitor`).
-    pub fn record_pause(&self, since: Instant, patience: Duration) {
+    pub(crate) fn record_pause(&self, since: Instant, patience: Duration) {
         let pause = clock::mono().since(since).saturating_sub(patience);
         self.metrics.jvm_pause_time_ms.record_ms(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
     }

@@ -51,7 +51,7 @@ use crate::server::state::ServerState;
 use crate::types::{Instant, Now};
 
 /// The state machine, and the handles through which the core loop reaches other threads.
-pub struct Core<M, D: Disk> {
+pub(crate) struct Core<M, D: Disk> {
     pub machine: M,
     /// Incoming messages.
     pub inbox: Arc<Queue<CoreMessage>>,
@@ -73,7 +73,7 @@ pub struct Core<M, D: Disk> {
 }
 
 /// The core loop and the state that it keeps between batches.
-pub struct CoreLoop<M, D: Disk> {
+pub(crate) struct CoreLoop<M, D: Disk> {
     core: Core<M, D>,
     timing: BatchTiming,
     /// Reusable buffer for the messages taken from the inbox.
@@ -102,7 +102,7 @@ pub struct CoreLoop<M, D: Disk> {
 
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
-    pub fn new(core: Core<M, D>) -> CoreLoop<M, D> {
+    pub(crate) fn new(core: Core<M, D>) -> CoreLoop<M, D> {
         let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.node().last_proposed());
         let mut first = CoreLoop {
             core,

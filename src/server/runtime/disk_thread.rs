@@ -34,7 +34,7 @@ use crate::storage::log::format::FRAME;
 use crate::types::{Instant, LinkId};
 
 /// A message to the disk thread.
-pub enum DiskWork<D: Disk> {
+pub(crate) enum DiskWork<D: Disk> {
     /// Execute an operation that was queued at the given time.
     Op(DiskOp, Instant),
     /// Keep a snapshot that was received over a link, until the core loop asks to install it.
@@ -49,7 +49,7 @@ pub enum DiskWork<D: Disk> {
 
 /// The storage of a running server. It is shared because the core thread of a standalone server may also
 /// write to it.
-pub struct DiskService<D: Disk> {
+pub(crate) struct DiskService<D: Disk> {
     /// Work for the disk thread.
     pub inbox: Queue<DiskWork<D>>,
     worker: Mutex<MemberWorker<D>>,
@@ -58,7 +58,7 @@ pub struct DiskService<D: Disk> {
 
 impl<D: Disk> DiskService<D> {
     /// Wraps `worker`, which owns the storage that was recovered at startup.
-    pub fn new(
+    pub(crate) fn new(
         worker: MemberWorker<D>,
         metrics: Arc<Metrics>,
         settings: settings::StorageSettings,
@@ -71,7 +71,7 @@ impl<D: Disk> DiskService<D> {
     ///
     /// Returns `None` and does nothing if the disk is in use, if the appends need more than one write, or if
     /// `flushDelay` is set.
-    pub fn append_now(&self, ops: &mut Vec<DiskOp>) -> Option<Vec<DiskDone>> {
+    pub(crate) fn append_now(&self, ops: &mut Vec<DiskOp>) -> Option<Vec<DiskDone>> {
         if self.activity.settings.flush_delay > 0 || ops_in_first_write(ops) < ops.len() {
             return None;
         }
@@ -85,7 +85,7 @@ impl<D: Disk> DiskService<D> {
     /// # Errors
     ///
     /// Returns the reason for the failure, which is fatal: nothing can be made durable afterwards.
-    pub fn install(&self, staged: StagedSnapshot<D>) -> Result<Box<RecoveredDatabase>, String> {
+    pub(crate) fn install(&self, staged: StagedSnapshot<D>) -> Result<Box<RecoveredDatabase>, String> {
         // A standalone server has no links, so any id will do to match the staged snapshot with the
         // operation.
         let link = LinkId(0);
@@ -114,7 +114,7 @@ impl<D: Disk> LogService for DiskService<D> {
 }
 
 /// The state of the disk thread.
-pub struct DiskThread<D: Disk> {
+pub(crate) struct DiskThread<D: Disk> {
     pub disk: Arc<DiskService<D>>,
     /// Delivers results to the core loop, and runs the loop on this thread if it is idle.
     pub core: Arc<dyn Submit>,
@@ -124,7 +124,7 @@ pub struct DiskThread<D: Disk> {
 
 impl<D: Disk> DiskThread<D> {
     /// Runs until `DiskWork::Finish` is received.
-    pub fn run(self) {
+    pub(crate) fn run(self) {
         let idle = Duration::from_millis(LOG_IDLE_MS);
         let mut work = Vec::new();
         let mut ops = Vec::new();

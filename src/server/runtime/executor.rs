@@ -26,14 +26,14 @@ use crate::os::clock;
 use crate::types::Instant;
 
 /// Delivers messages to the core loop.
-pub trait Submit: Send + Sync {
+pub(crate) trait Submit: Send + Sync {
     /// Queues `message`, and may run the core loop on the calling thread.
     fn submit(&self, message: CoreMessage);
 }
 
 /// The kind of thread that is running the loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LoopThread {
+pub(crate) enum LoopThread {
     /// The dedicated core thread, which may block on the disk.
     CoreThread,
     /// A thread that submitted a message. It has other work to do and must not block.
@@ -41,7 +41,7 @@ pub enum LoopThread {
 }
 
 /// A loop that an executor runs one iteration at a time.
-pub trait EventLoop: Send {
+pub(crate) trait EventLoop: Send {
     /// Handles the messages in the inbox and any work that is due.
     fn run_once(&mut self, caller: LoopThread);
 
@@ -57,7 +57,7 @@ pub trait EventLoop: Send {
 }
 
 /// Runs an event loop on the core thread, or on threads that submit messages.
-pub struct CallerRunsExecutor<L> {
+pub(crate) struct CallerRunsExecutor<L> {
     /// The loop's inbox.
     pub inbox: Arc<Queue<CoreMessage>>,
     /// `None` before the loop starts and after it has finished. The thread that holds this lock runs the
@@ -73,12 +73,12 @@ struct LoopState<L> {
 
 impl<L: EventLoop> CallerRunsExecutor<L> {
     /// Creates an executor. Messages stay in `inbox` until [`CallerRunsExecutor::run`] is called.
-    pub fn new(inbox: Arc<Queue<CoreMessage>>) -> CallerRunsExecutor<L> {
+    pub(crate) fn new(inbox: Arc<Queue<CoreMessage>>) -> CallerRunsExecutor<L> {
         CallerRunsExecutor { inbox, running: Mutex::new(None) }
     }
 
     /// The body of the core thread. Returns when the loop has finished.
-    pub fn run(&self, event_loop: L) {
+    pub(crate) fn run(&self, event_loop: L) {
         *self.running.lock() = Some(LoopState { event_loop, wake_at: Instant::default() });
         loop {
             let asleep = clock::mono();

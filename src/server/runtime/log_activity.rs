@@ -20,7 +20,7 @@ use crate::replica::StorageState;
 use crate::types::Instant;
 
 /// Tracks and times the work on the transaction log.
-pub struct LogActivity {
+pub(crate) struct LogActivity {
     /// The storage settings.
     pub settings: settings::StorageSettings,
     metrics: Arc<Metrics>,
@@ -31,7 +31,7 @@ pub struct LogActivity {
 
 impl LogActivity {
     /// Creates the tracker for an idle log.
-    pub fn new(metrics: Arc<Metrics>, settings: settings::StorageSettings) -> LogActivity {
+    pub(crate) fn new(metrics: Arc<Metrics>, settings: settings::StorageSettings) -> LogActivity {
         LogActivity { settings, metrics, busy: AtomicBool::new(false), unsettled: AtomicBool::new(false) }
     }
 
@@ -39,7 +39,7 @@ impl LogActivity {
     ///
     /// `transactions` is the number of transactions that `work` writes and syncs, or zero if it does
     /// something else. `since` holds the times at which they were queued for the disk thread.
-    pub fn measure<T>(&self, transactions: usize, since: &[Instant], work: impl FnOnce() -> T) -> T {
+    pub(crate) fn measure<T>(&self, transactions: usize, since: &[Instant], work: impl FnOnce() -> T) -> T {
         let step = if transactions > 0 { Step::DiskAppend } else { Step::DiskOther };
         self.busy.store(true, Ordering::Relaxed);
         let (done, begun, took) = self.timed(step, work);
@@ -54,7 +54,7 @@ impl LogActivity {
 
     /// Runs and times maintenance work, such as checking the free space, updating the durable marks or
     /// purging.
-    pub fn maintain<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn maintain<T>(&self, work: impl FnOnce() -> T) -> T {
         self.timed(Step::DiskOther, work).0
     }
 
@@ -76,7 +76,7 @@ impl LogActivity {
     /// This follows ZooKeeper's `SyncRequestProcessor`. There is no delay unless `flushDelay` is set. If it
     /// is, the group is written when `flushDelay` has passed since the previous write, when no request has
     /// arrived for `maxWriteQueuePollTime`, or when it reaches `maxBatchSize`.
-    pub fn group_commit_delay(&self, transactions: usize, flushed: Instant) -> Option<Duration> {
+    pub(crate) fn group_commit_delay(&self, transactions: usize, flushed: Instant) -> Option<Duration> {
         let full = self.settings.max_batch_size.map_or(usize::MAX, |n| n as usize);
         if self.settings.flush_delay == 0 || transactions == 0 || transactions >= full {
             return None;
@@ -87,18 +87,18 @@ impl LogActivity {
     }
 
     /// Returns whether a write is in progress.
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.busy.load(Ordering::Relaxed)
     }
 
     /// Returns whether anything has been written since the last call, in which case the durable marks need to
     /// be made exact.
-    pub fn take_unsettled(&self) -> bool {
+    pub(crate) fn take_unsettled(&self) -> bool {
         self.unsettled.swap(false, Ordering::Relaxed)
     }
 
     /// Logs the result of a purge.
-    pub fn log_purge<W: Display, E: Display>(removed: Result<Vec<W>, E>) {
+    pub(crate) fn log_purge<W: Display, E: Display>(removed: Result<Vec<W>, E>) {
         match removed {
             Ok(removed) => removed.iter().for_each(|what| info!("purge: {what}")),
             Err(why) => error!("purge: {why}"),
@@ -107,7 +107,7 @@ impl LogActivity {
 }
 
 /// Sets `before` to `now` and logs what the change means for clients. Returns whether the state changed.
-pub fn update_storage_state(before: &mut StorageState, now: StorageState) -> bool {
+pub(crate) fn update_storage_state(before: &mut StorageState, now: StorageState) -> bool {
     if std::mem::replace(before, now) == now {
         return false;
     }

@@ -11,7 +11,7 @@ use crate::replica::{Conn, DiskDone, Input};
 use crate::types::LinkId;
 
 /// A message to the core loop.
-pub enum CoreMessage {
+pub(crate) enum CoreMessage {
     /// Input from a client connection.
     Input(Input),
     /// Follows a large request and carries its share of the large-request budget. The core loop holds the

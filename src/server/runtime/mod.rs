@@ -54,25 +54,25 @@
 //! * Only one thread at a time runs the core loop.
 
 mod append_timing;
-pub mod backlog;
+pub(crate) mod backlog;
 mod batch_timing;
-pub mod core_loop;
-pub mod disk_thread;
-pub mod dispose;
+pub(crate) mod core_loop;
+pub(crate) mod disk_thread;
+pub(crate) mod dispose;
 mod drain;
-pub mod executor;
+pub(crate) mod executor;
 mod log_activity;
-pub mod message;
-pub mod queue;
-pub mod restore;
-pub mod snapshot_service;
-pub mod snapshots;
-pub mod standalone;
-pub mod start;
-pub mod state_machine;
-pub mod stop;
-pub mod throttle;
-pub mod vital;
+pub(crate) mod message;
+pub(crate) mod queue;
+pub(crate) mod restore;
+pub(crate) mod snapshot_service;
+pub(crate) mod snapshots;
+pub(crate) mod standalone;
+pub(crate) mod start;
+pub(crate) mod state_machine;
+pub(crate) mod stop;
+pub(crate) mod throttle;
+pub(crate) mod vital;
 
-pub use message::CoreMessage;
-pub use queue::Queue;
+pub(crate) use message::CoreMessage;
+pub(crate) use queue::Queue;

@@ -23,7 +23,7 @@ struct QueueState<T> {
 }
 
 /// A queue with any number of producers and one consumer.
-pub struct Queue<T> {
+pub(crate) struct Queue<T> {
     state: Mutex<QueueState<T>>,
     filled: Condvar,
 }
@@ -37,7 +37,7 @@ impl<T> Default for Queue<T> {
 
 /// The result of [`Queue::take`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TakeOutcome {
+pub(crate) enum TakeOutcome {
     /// At least one item was taken.
     Items,
     /// The wait ended and the queue is still empty.
@@ -48,7 +48,7 @@ pub enum TakeOutcome {
 
 impl<T> Queue<T> {
     /// Appends an item and wakes the consumer. Returns `false` if the queue is closed.
-    pub fn push(&self, item: T) -> bool {
+    pub(crate) fn push(&self, item: T) -> bool {
         let mut state = self.state.lock();
         if state.closed {
             return false;
@@ -60,7 +60,7 @@ impl<T> Queue<T> {
 
     /// Appends an item without waking the consumer, and returns the length of the queue. If the queue is
     /// closed, the item is dropped.
-    pub fn push_silent(&self, item: T) -> usize {
+    pub(crate) fn push_silent(&self, item: T) -> usize {
         let mut state = self.state.lock();
         if !state.closed {
             state.items.push(item);
@@ -69,14 +69,14 @@ impl<T> Queue<T> {
     }
 
     /// Wakes the consumer or, if it is not waiting, makes its next wait return immediately.
-    pub fn notify(&self) {
+    pub(crate) fn notify(&self) {
         let mut state = self.state.lock();
         state.notified = true;
         self.wake(state);
     }
 
     /// Appends all of `items`, leaving the vector empty. Returns `false` if the queue is closed.
-    pub fn push_all(&self, items: &mut Vec<T>) -> bool {
+    pub(crate) fn push_all(&self, items: &mut Vec<T>) -> bool {
         if items.is_empty() {
             return true;
         }
@@ -109,7 +109,7 @@ impl<T> Queue<T> {
 
     /// Moves all items to `into`, which must be empty. If there are none, waits for up to `patience`, or
     /// indefinitely if it is `None`.
-    pub fn take(&self, into: &mut Vec<T>, patience: Option<Duration>) -> TakeOutcome {
+    pub(crate) fn take(&self, into: &mut Vec<T>, patience: Option<Duration>) -> TakeOutcome {
         let mut state = self.state.lock();
         self.sleep(&mut state, patience);
         std::mem::swap(&mut state.items, into);
@@ -121,7 +121,7 @@ impl<T> Queue<T> {
     }
 
     /// Waits like [`Queue::take`], but leaves the items in the queue. Returns `false` if the wait timed out.
-    pub fn wait(&self, patience: Duration) -> bool {
+    pub(crate) fn wait(&self, patience: Duration) -> bool {
         self.sleep(&mut self.state.lock(), Some(patience))
     }
 
@@ -151,7 +151,7 @@ impl<T> Queue<T> {
     }
 
     /// Closes the queue to new items and wakes the consumer.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
         state.asleep = false;
@@ -159,12 +159,12 @@ impl<T> Queue<T> {
     }
 
     /// Returns the number of queued items.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.state.lock().items.len()
     }
 
     /// Returns whether the queue is empty.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }

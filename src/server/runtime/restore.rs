@@ -41,7 +41,7 @@ use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
 
 /// The [`SnapshotService`] of a running server.
-pub struct SnapshotRequests {
+pub(crate) struct SnapshotRequests {
     /// The snapshot thread's inbox.
     pub snapshots: Arc<Queue<()>>,
     /// Callers that are waiting for the next snapshot.
@@ -82,7 +82,7 @@ impl SnapshotService for SnapshotRequests {
 }
 
 /// Restores a standalone server.
-pub struct Restorer {
+pub(crate) struct Restorer {
     /// The state that is currently being served.
     pub shared: Arc<Shared>,
     /// The storage whose contents are replaced.

@@ -17,7 +17,7 @@ use crate::types::{Instant, Now, Zxid};
 
 /// A snapshot that has been written to disk.
 #[derive(Debug, Clone)]
-pub struct WrittenSnapshot {
+pub(crate) struct WrittenSnapshot {
     /// The path of the snapshot file.
     pub path: PathBuf,
     /// The zxid of the last transaction that it contains.
@@ -26,23 +26,23 @@ pub struct WrittenSnapshot {
 
 /// Callers that are waiting for the next snapshot.
 #[derive(Debug, Default)]
-pub struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, String>>>>);
+pub(crate) struct SnapshotWaiters(Mutex<Vec<Sender<Result<WrittenSnapshot, String>>>>);
 
 impl SnapshotWaiters {
     /// Registers a channel that receives the result of the next snapshot.
-    pub fn push(&self, told: Sender<Result<WrittenSnapshot, String>>) {
+    pub(crate) fn push(&self, told: Sender<Result<WrittenSnapshot, String>>) {
         self.0.lock().push(told);
     }
 
     /// Removes and returns all waiters. The snapshot thread calls this before it begins a snapshot, so no
     /// caller gets a snapshot that is older than its request.
-    pub fn take(&self) -> Vec<Sender<Result<WrittenSnapshot, String>>> {
+    pub(crate) fn take(&self) -> Vec<Sender<Result<WrittenSnapshot, String>>> {
         std::mem::take(&mut *self.0.lock())
     }
 }
 
 /// Takes and restores snapshots on demand.
-pub trait SnapshotService: Send + Sync {
+pub(crate) trait SnapshotService: Send + Sync {
     /// Takes a snapshot, and blocks until it has been written.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ pub trait SnapshotService: Send + Sync {
 }
 
 /// A verified and staged snapshot that is waiting for the core loop to install it.
-pub struct PendingRestore {
+pub(crate) struct PendingRestore {
     /// The last zxid of the restored state.
     pub(super) zxid: Zxid,
     /// Replaces the files on disk with the snapshot, and returns the restored database.
@@ -89,7 +89,7 @@ impl std::fmt::Debug for PendingRestore {
 
 /// The outcome of a restore.
 #[derive(Debug, PartialEq, Eq)]
-pub enum RestoreOutcome {
+pub(crate) enum RestoreOutcome {
     /// The database was replaced.
     Replaced,
     /// The restore was refused, and nothing was changed.
@@ -100,19 +100,19 @@ pub enum RestoreOutcome {
 
 impl PendingRestore {
     /// Returns whether the restore has waited too long for the requests in flight.
-    pub fn has_timed_out(&self) -> bool {
+    pub(crate) fn has_timed_out(&self) -> bool {
         clock::mono().since(self.requested_at) > Duration::from_millis(RESTORE_QUIET_MS)
     }
 
     /// Refuses the restore and sends `why` to the caller.
-    pub fn refuse(self, why: &str) -> RestoreOutcome {
+    pub(crate) fn refuse(self, why: &str) -> RestoreOutcome {
         // The caller may have stopped waiting.
         let _ = self.done.send(Err(why.to_owned()));
         RestoreOutcome::Refused
     }
 
     /// Installs the snapshot and replaces the state of `node`, which must have no request in flight.
-    pub fn execute(self, node: &mut Node, now: Now) -> RestoreOutcome {
+    pub(crate) fn execute(self, node: &mut Node, now: Now) -> RestoreOutcome {
         let zxid = self.zxid;
         // The zxid was chosen while the server was still accepting writes, which may have overtaken it since.
         if zxid <= node.last_proposed() {

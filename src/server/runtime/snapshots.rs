@@ -25,7 +25,7 @@ use crate::storage::{Dirs, Result, StorageRules};
 use crate::types::Instant;
 
 /// The operations on the transaction log that the snapshot thread and the shutdown code need.
-pub trait LogService: Send + Sync {
+pub(crate) trait LogService: Send + Sync {
     /// Returns whether the log is being written. Other disk I/O should wait meanwhile.
     fn is_busy(&self) -> bool;
     /// Asks the disk thread to remove old snapshots and logs.
@@ -35,7 +35,7 @@ pub trait LogService: Send + Sync {
 }
 
 /// The state of the snapshot thread.
-pub struct SnapshotThread<D: Disk> {
+pub(crate) struct SnapshotThread<D: Disk> {
     /// The tree and the sessions to write.
     pub shared: Arc<Shared>,
     pub disk: D,
@@ -62,7 +62,7 @@ pub struct SnapshotThread<D: Disk> {
 
 impl<D: Disk> SnapshotThread<D> {
     /// Runs until the inbox is closed. As in ZooKeeper, the first purge happens at startup.
-    pub fn run(self) {
+    pub(crate) fn run(self) {
         let mut due = Vec::new();
         let mut next_purge = self.purge_every.map(|_| clock::mono());
         loop {

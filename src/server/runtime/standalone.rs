@@ -18,7 +18,7 @@ use crate::types::{Instant, Now};
 use crate::zab::Proposal;
 
 /// The state machine of a standalone server.
-pub struct Standalone {
+pub(crate) struct Standalone {
     node: Node,
     server: Arc<ServerState>,
     appends: Vec<Proposal>,
@@ -27,7 +27,7 @@ pub struct Standalone {
 
 impl Standalone {
     /// Wraps a node that holds the recovered database.
-    pub fn new(node: Node, server: Arc<ServerState>) -> Standalone {
+    pub(crate) fn new(node: Node, server: Arc<ServerState>) -> Standalone {
         Standalone { node, server, appends: Vec::new(), failed: false }
     }
 

@@ -76,7 +76,7 @@ use crate::storage::{Dirs, LogReader, StorageError, StorageRules, set_aside};
 use crate::types::decision::{Operation, Outcome};
 
 /// Rejects settings with which the server cannot run, before anything is started.
-pub fn validate(settings: &Settings) -> Result<(), ServerFailure> {
+pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
     let refusal = |text: String| Err(ServerFailure::new(ExitCode::Invocation, text));
     if settings.quorum.is_distributed() {
         ensemble::setup::own_server_id(&settings.quorum)?;
@@ -89,13 +89,13 @@ pub fn validate(settings: &Settings) -> Result<(), ServerFailure> {
 }
 
 /// Builds the tokio runtime on which all connections run.
-pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
+pub(crate) fn runtime() -> io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.thread_name("net").max_blocking_threads(BLOCKING_THREADS).enable_all().build()
 }
 
 /// A server that is listening on its ports but not serving yet.
-pub struct Starting {
+pub(crate) struct Starting {
     pub(in crate::server) settings: Settings,
     pub(in crate::server) state: Arc<ServerState>,
     pub(in crate::server) keys: Arc<TlsKeys>,
@@ -179,7 +179,7 @@ impl Components {
 }
 
 /// The data that was recovered from disk.
-pub enum RecoveredData {
+pub(crate) enum RecoveredData {
     /// The database of a standalone server.
     Standalone(Box<LoadedDatabase<RealDisk>>),
     /// The database and the epochs of an ensemble member.
@@ -187,12 +187,12 @@ pub enum RecoveredData {
 }
 
 /// The result of recovery.
-pub type Recovery = Result<RecoveredData, ServerFailure>;
+pub(crate) type Recovery = Result<RecoveredData, ServerFailure>;
 
 impl Starting {
     /// Returns a closure that records a failed startup in the audit log (ZooKeeper's
     /// `addServerStartFailureAuditLog`). The closure remains usable after `serve` has consumed `self`.
-    pub fn failure_auditor(&self) -> impl FnOnce() + use<> {
+    pub(crate) fn failure_auditor(&self) -> impl FnOnce() + use<> {
         let trail = self.audit.as_ref().map(|audit| Arc::clone(audit.trail()));
         move || {
             if let Some(trail) = trail {
@@ -209,7 +209,7 @@ impl Starting {
     ///
     /// `open_files` is the process's limit on open files. A fatal error that occurs later, while the server
     /// runs, is sent to `failed`.
-    pub fn listen(
+    pub(crate) fn listen(
         settings: Settings,
         open_files: Option<u64>,
         failed: UnboundedSender<ServerFailure>,
@@ -261,7 +261,7 @@ impl Starting {
 
     /// Starts recovering the database on a blocking thread, so that ports and signals are still handled
     /// meanwhile.
-    pub fn recover(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
+    pub(crate) fn recover(&mut self) -> impl Future<Output = Result<Recovery, JoinError>> + use<> {
         let dirs = self.dirs.clone();
         let mut rules = StorageRules::of(&self.settings.storage);
         let tree = self.replica.tree;
@@ -312,7 +312,7 @@ impl Starting {
 
     /// Creates the state machine and starts the server's threads. A standalone server serves from here on,
     /// and a member as soon as it has a role.
-    pub fn serve(self, found: RecoveredData) -> Result<RunningServer, ServerFailure> {
+    pub(crate) fn serve(self, found: RecoveredData) -> Result<RunningServer, ServerFailure> {
         match found {
             RecoveredData::Standalone(start) => self.serve_standalone(*start),
             RecoveredData::Member(files) => self.serve_member(*files),
@@ -454,7 +454,7 @@ impl Starting {
 
 /// The handles that the server's threads share. They are created first, because building the state machine
 /// needs them.
-pub struct Handles<M> {
+pub(crate) struct Handles<M> {
     /// Runs the core loop.
     pub executor: Arc<CallerRunsExecutor<CoreLoop<M, RealDisk>>>,
     pub disk: Arc<DiskService<RealDisk>>,

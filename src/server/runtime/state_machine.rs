@@ -17,7 +17,7 @@ use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
 use crate::types::{Instant, LinkId, Now};
 
 /// The logic of a server, as driven by the core loop.
-pub trait StateMachine: Send {
+pub(crate) trait StateMachine: Send {
     /// Whether the core thread may write the log itself while the disk is idle. This saves a thread switch
     /// per write, but is appropriate only if none of the core loop's work can proceed without the disk.
     const APPENDS_INLINE: bool;

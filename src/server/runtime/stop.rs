@@ -49,7 +49,7 @@ use crate::types::{Instant, ServerRole};
 const _: () = assert!(HAND_OVER_MS + FLUSH_MS + FINISH_MS <= SHUTDOWN_DEADLINE_MS - FLUSH_MS);
 
 /// A running server, with the handles that are needed to stop it.
-pub struct RunningServer {
+pub(crate) struct RunningServer {
     pub state: Arc<ServerState>,
     /// Reports which connections are busy during a drain.
     pub admission: Arc<AdmissionControl>,
@@ -75,7 +75,7 @@ pub struct RunningServer {
 
 /// Why a server stops.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum StopCause {
+pub(crate) enum StopCause {
     /// An operator asked for it. The server is healthy and can take its time.
     Signal,
     /// A fatal error occurred. The server stops without draining.
@@ -93,7 +93,7 @@ impl StopCause {
 
 impl RunningServer {
     /// Shuts the server down gracefully, in the order described in the module documentation.
-    pub fn stop(self, cause: StopCause) {
+    pub(crate) fn stop(self, cause: StopCause) {
         let drains =
             cause == StopCause::Signal && !self.drain_limit.is_zero() && drain::is_worthwhile(&self.state);
         let drain_limit = if drains { self.drain_limit } else { Duration::ZERO };

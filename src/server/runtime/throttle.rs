@@ -19,7 +19,7 @@ use crate::replica::{ConnPhase, Input, Request};
 use crate::types::{Instant, Now};
 
 /// Passes requests to the node, or queues them while it has too many in process.
-pub struct RequestThrottle {
+pub(crate) struct RequestThrottle {
     settings: settings::ThrottleSettings,
     metrics: Arc<Metrics>,
     waiting: VecDeque<Input>,
@@ -28,7 +28,7 @@ pub struct RequestThrottle {
 }
 
 impl RequestThrottle {
-    pub fn new(settings: &settings::ThrottleSettings, metrics: Arc<Metrics>) -> RequestThrottle {
+    pub(crate) fn new(settings: &settings::ThrottleSettings, metrics: Arc<Metrics>) -> RequestThrottle {
         RequestThrottle {
             settings: settings.clone(),
             metrics,
@@ -39,7 +39,7 @@ impl RequestThrottle {
 
     /// Passes `input` to the node, or queues it if the limit is reached.
     #[inline]
-    pub fn offer(&mut self, node: &mut impl StateMachine, input: Input, now: Now) {
+    pub(crate) fn offer(&mut self, node: &mut impl StateMachine, input: Input, now: Now) {
         if self.settings.request_throttle_max_requests.is_none() {
             self.admit(node, input, now);
             return;
@@ -53,7 +53,7 @@ impl RequestThrottle {
 
     /// Passes queued input to the node until the limit is reached. Stale requests are dropped if the settings
     /// say so.
-    pub fn advance(&mut self, node: &mut impl StateMachine, now: Now) {
+    pub(crate) fn advance(&mut self, node: &mut impl StateMachine, now: Now) {
         self.waits.finish(&self.metrics.request_throttle_queue_time_ms);
         let Some(max) = self.settings.request_throttle_max_requests else { return };
         while let Some(next) = self.waiting.front() {
@@ -78,13 +78,8 @@ impl RequestThrottle {
         }
     }
 
-    /// Returns the number of queued inputs.
-    pub fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
     /// Returns whether the queue is empty.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tracing::warn;
 
 /// A thread whose panic aborts the process.
-pub struct VitalThread {
+pub(crate) struct VitalThread {
     name: &'static str,
     /// Disconnects when the thread exits. Unlike a `JoinHandle`, this can be waited for with a timeout.
     exited: Receiver<()>,
 }
 
 /// A guard that aborts the process if its thread panics. A release build aborts on any panic even without it.
-pub struct AbortOnPanic;
+pub(crate) struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {
     fn drop(&mut self) {
@@ -28,7 +28,7 @@ impl Drop for AbortOnPanic {
 
 impl VitalThread {
     /// Spawns a thread called `name` that runs `work`.
-    pub fn spawn(name: &'static str, work: impl FnOnce() + Send + 'static) -> io::Result<VitalThread> {
+    pub(crate) fn spawn(name: &'static str, work: impl FnOnce() + Send + 'static) -> io::Result<VitalThread> {
         let (alive, over) = channel();
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             let _alive = alive;
@@ -39,7 +39,7 @@ impl VitalThread {
     }
 
     /// Waits up to `patience` for the thread to exit, and logs a warning if it does not.
-    pub fn wait(&self, patience: Duration) {
+    pub(crate) fn wait(&self, patience: Duration) {
         if self.exited.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
             warn!(thread = self.name, "a thread did not exit in time; continuing the shutdown without it");
         }

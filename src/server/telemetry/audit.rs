@@ -39,11 +39,11 @@ use crate::types::{Id, SessionId};
 #[error(
     "the audit log cannot be written and audit.required is set: check the disk and the permissions of audit.file"
 )]
-pub struct Unrecorded;
+pub(crate) struct Unrecorded;
 
 /// The server's handle to the audit log.
 #[derive(Clone)]
-pub struct Auditor {
+pub(crate) struct Auditor {
     trail: Arc<Trail>,
     providers: Arc<Providers>,
     /// Present with `audit.required`.
@@ -52,24 +52,24 @@ pub struct Auditor {
 
 impl Auditor {
     /// Wraps an open audit log. `providers` map identities to user names.
-    pub fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<AuditBarrier>>) -> Auditor {
+    pub(crate) fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<AuditBarrier>>) -> Auditor {
         Auditor { trail, providers: Arc::new(providers), hold }
     }
 
     /// Returns the barrier that holds back replies until their audit records have been written, or `None` if
     /// auditing is not required.
     #[inline]
-    pub fn barrier(&self) -> Option<&AuditBarrier> {
+    pub(crate) fn barrier(&self) -> Option<&AuditBarrier> {
         self.hold.as_deref()
     }
 
     /// Returns the underlying audit log.
-    pub fn trail(&self) -> &Arc<Trail> {
+    pub(crate) fn trail(&self) -> &Arc<Trail> {
         &self.trail
     }
 
     /// Records a decision. With `audit.required`, further replies on `conn` wait for the record.
-    pub fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
+    pub(crate) fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
         if let (Some(conn), Some(place)) = (conn, self.record(conn, decision)) {
             conn.wait_for_record(place);
         }
@@ -98,7 +98,7 @@ impl Auditor {
 
     /// Passes a connection's messages to the core loop. With `audit.required`, each write among them is
     /// recorded first, and all of the messages are held back until these records are on disk.
-    pub fn submit(&self, mut messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
+    pub(crate) fn submit(&self, mut messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let Some(hold) = self.hold.as_ref().filter(|_| !messages.is_empty()) else {
             core.push_all(&mut messages);
             return;
@@ -113,7 +113,7 @@ impl Auditor {
     }
 
     /// Waits briefly until all accepted writes have been passed to the core loop. Called at shutdown.
-    pub fn flush_writes(&self) {
+    pub(crate) fn flush_writes(&self) {
         if let Some(hold) = &self.hold {
             // Writes that are still held back never take effect, and their clients get no reply.
             let _ = hold.wait_until_safe(hold.writes.last_place(), Duration::from_millis(FLUSH_MS));
@@ -127,7 +127,7 @@ impl Auditor {
     ///
     /// Fails if the record did not reach the disk. The caller must then not perform the action. The refusal
     /// is recorded if the file becomes writable again.
-    pub fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
+    pub(crate) fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
         let Some(hold) = &self.hold else { return Ok(()) };
         let place = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
         let recorded = hold.wait_until_safe(place.unwrap_or(u64::MAX), Duration::from_millis(AUDIT_WAIT_MS));
@@ -138,7 +138,7 @@ impl Auditor {
     }
 
     /// Records the result of an administrative action. With `audit.required`, blocks until the record is on disk.
-    pub fn end(&self, action: &Decision<'_>) {
+    pub(crate) fn end(&self, action: &Decision<'_>) {
         if let (Some(hold), Some(place)) = (&self.hold, self.record(None, action)) {
             // If this fails the operator still gets the result: the action has happened, and `begin` has recorded it.
             let _ = hold.wait_until_safe(place, Duration::from_millis(AUDIT_WAIT_MS));
@@ -162,7 +162,7 @@ impl Auditor {
     }
 
     /// Records that a session was opened, resumed, refused, closed or expired.
-    pub fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
+    pub(crate) fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
         let (operation, code) = match what {
             SessionEvent::Opened => (Operation::Connect, Code::Ok),
             SessionEvent::Renewed => (Operation::Resume, Code::Ok),
@@ -185,7 +185,7 @@ impl Auditor {
     }
 
     /// Records an authentication attempt on `conn`. `refused` is `None` if it succeeded.
-    pub fn authenticated(
+    pub(crate) fn authenticated(
         &self,
         conn: &Conn,
         scheme: &str,
@@ -204,7 +204,7 @@ impl Auditor {
     }
 
     /// Records that authentication of `peer` failed before it had a session.
-    pub fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &AuthRefusal) {
+    pub(crate) fn refused_at(&self, peer: IpAddr, scheme: &str, refusal: &AuthRefusal) {
         let who = AuditSubject {
             address: Some(peer),
             principal: refusal.who.as_deref(),
@@ -230,7 +230,7 @@ impl Auditor {
     /// # Errors
     ///
     /// Fails if the record did not reach the disk. The caller must then not execute the command.
-    pub fn begin_admin(
+    pub(crate) fn begin_admin(
         &self,
         user: Option<&str>,
         address: Option<IpAddr>,
@@ -241,7 +241,14 @@ impl Auditor {
     }
 
     /// Calls [`Auditor::end`] for a command that was executed or refused.
-    pub fn admin(&self, user: Option<&str>, address: Option<IpAddr>, what: &str, code: Code, detail: &str) {
+    pub(crate) fn admin(
+        &self,
+        user: Option<&str>,
+        address: Option<IpAddr>,
+        what: &str,
+        code: Code,
+        detail: &str,
+    ) {
         with_admin_decision(user, address, what, code, detail, |action| self.end(action));
     }
 }
@@ -265,7 +272,7 @@ fn with_admin_decision<R>(
 /// Delays replies, writes and administrative actions until their audit records are on disk. Exists only for
 /// `audit.required`.
 #[derive(Default)]
-pub struct AuditBarrier {
+pub(crate) struct AuditBarrier {
     /// All records up to this place are on disk.
     safe: AtomicU64,
     /// Connections to wake when `safe` advances.
@@ -297,7 +304,7 @@ impl AuditBarrier {
 
     /// Takes a connection's outgoing bytes if every record about them is on disk. Otherwise arranges for the
     /// connection to be woken when more records are. `may_send` is as in [`Conn::take_chunk`].
-    pub fn take_outgoing(
+    pub(crate) fn take_outgoing(
         &self,
         conn: &Arc<Conn>,
         into: &mut Vec<u8>,
@@ -320,7 +327,7 @@ impl AuditBarrier {
 
     /// Registers a callback that is called with `false` when records can no longer be written, and with
     /// `true` when they can again.
-    pub fn on_service(&self, service: impl Fn(bool) + Send + Sync + 'static) {
+    pub(crate) fn on_service(&self, service: impl Fn(bool) + Send + Sync + 'static) {
         if self.failed.load(Ordering::Acquire) {
             service(false);
         }

@@ -81,11 +81,11 @@ impl Tables {
 
 /// The ended sessions that this member knows about.
 #[derive(Debug, Default)]
-pub struct EndedSessions(Mutex<Tables>);
+pub(crate) struct EndedSessions(Mutex<Tables>);
 
 impl EndedSessions {
     /// Saves the client's details when a connection closes while its session stays alive.
-    pub fn disconnected(&self, conn: &Conn) {
+    pub(crate) fn disconnected(&self, conn: &Conn) {
         if let Some(session) = conn.session() {
             self.0.lock().details_mut(session.id).update_from(conn);
         }
@@ -93,7 +93,7 @@ impl EndedSessions {
 
     /// Saves the identities that the leader has seen for a client of another member, so that they are still
     /// known if that member fails.
-    pub fn identified(&self, id: SessionId, identities: &[Id]) {
+    pub(crate) fn identified(&self, id: SessionId, identities: &[Id]) {
         let mut tables = self.0.lock();
         let notes = tables.details_mut(id);
         if notes.identity.is_none() {
@@ -106,7 +106,7 @@ impl EndedSessions {
     }
 
     /// Notes that this member has decided to end a session, and why.
-    pub fn ending(&self, id: SessionId, cause: SessionEnd, silent_since: Option<Instant>) {
+    pub(crate) fn ending(&self, id: SessionId, cause: SessionEnd, silent_since: Option<Instant>) {
         let mut tables = self.0.lock();
         let notes = tables.details_mut(id);
         notes.cause = Some(cause);
@@ -114,7 +114,7 @@ impl EndedSessions {
     }
 
     /// Records and logs the end of a session.
-    pub fn ended(&self, end: &SessionEnded<'_>) {
+    pub(crate) fn ended(&self, end: &SessionEnded<'_>) {
         let mut tables = self.0.lock();
         let older = tables.older.remove(&end.id);
         let mut notes = tables.newer.remove(&end.id).or(older).unwrap_or_default();
@@ -145,7 +145,7 @@ impl EndedSessions {
 
     /// Returns the first `limit` sessions that `is_wanted` accepts. `by_client` selects the sessions that
     /// their clients closed; otherwise all other sessions are searched.
-    pub fn page(
+    pub(crate) fn page(
         &self,
         by_client: bool,
         limit: usize,
@@ -161,7 +161,7 @@ impl EndedSessions {
 
 /// Returns the name by which an operator knows the client: its principal or, failing that, its first other
 /// authenticated identity.
-pub fn identity_of(conn: &Conn) -> Option<String> {
+pub(crate) fn identity_of(conn: &Conn) -> Option<String> {
     conn.login().map(|login| truncate_name(&login.principal)).or_else(|| first_name(&conn.identities()))
 }
 

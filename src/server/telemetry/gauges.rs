@@ -36,7 +36,7 @@ fn add_ensemble_gauges(gauges: &mut Gauges, metrics: &Metrics, ensemble_status: 
 }
 
 /// Returns the current values of all gauges.
-pub fn gauges(monitor: &ServerMonitor) -> Gauges {
+pub(crate) fn gauges(monitor: &ServerMonitor) -> Gauges {
     let stats = &monitor.metrics().stats;
     let mut gauges = Gauges {
         num_alive_connections: int(monitor.state().listeners().connection_count()),

@@ -10,14 +10,14 @@
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
-pub mod audit;
-pub mod ended_sessions;
-pub mod gauges;
-pub mod monitor;
-pub mod observer;
-pub mod request_metrics;
-pub mod scrape;
-pub mod sessions;
-pub mod source;
-pub mod status;
+pub(crate) mod audit;
+pub(crate) mod ended_sessions;
+pub(crate) mod gauges;
+pub(crate) mod monitor;
+pub(crate) mod observer;
+pub(crate) mod request_metrics;
+pub(crate) mod scrape;
+pub(crate) mod sessions;
+pub(crate) mod source;
+pub(crate) mod status;
 mod write_gate;

@@ -14,7 +14,7 @@ use crate::server::state::ServerState;
 ///
 /// Only the `telemetry` module can reach the observed components through it. Code that acts on one of them
 /// holds that component itself.
-pub struct ServerMonitor {
+pub(crate) struct ServerMonitor {
     state: Arc<ServerState>,
     admission: Arc<AdmissionControl>,
     keys: Arc<TlsKeys>,
@@ -24,7 +24,7 @@ pub struct ServerMonitor {
 }
 
 impl ServerMonitor {
-    pub fn new(
+    pub(crate) fn new(
         settings: &Settings,
         state: Arc<ServerState>,
         admission: Arc<AdmissionControl>,
@@ -36,23 +36,23 @@ impl ServerMonitor {
     }
 
     /// Applies the whitelist of four-letter words after a reload, and updates the settings that are reported.
-    pub fn apply_settings(&self, settings: &Settings) {
+    pub(crate) fn apply_settings(&self, settings: &Settings) {
         self.words.set_whitelist(whitelist(settings));
         self.facts.set_max_client_cnxns(settings.client.max_client_cnxns);
     }
 
-    pub fn metrics(&self) -> &Arc<Metrics> {
+    pub(crate) fn metrics(&self) -> &Arc<Metrics> {
         &self.metrics
     }
 
     /// Returns the mostly static information about the server.
-    pub fn facts(&self) -> &Facts {
+    pub(crate) fn facts(&self) -> &Facts {
         &self.facts
     }
 
     /// Returns the handler of the four-letter words. The admin commands share its trace mask and rate
     /// limiter.
-    pub fn words(&self) -> &FourLetterWords {
+    pub(crate) fn words(&self) -> &FourLetterWords {
         &self.words
     }
 

@@ -30,7 +30,7 @@ use crate::types::decision::Decision;
 use crate::types::{Frequency, IntervalLimiter, SessionId};
 
 /// The server's implementation of [`Observe`].
-pub struct Observer {
+pub(crate) struct Observer {
     metrics: Arc<Metrics>,
     /// The audit log; `None` when it is off.
     audit: Option<Auditor>,
@@ -48,7 +48,7 @@ pub struct Observer {
 
 impl Observer {
     /// Creates an observer that updates `metrics`, and records decisions in `audit` if it is given.
-    pub fn new(
+    pub(crate) fn new(
         metrics: Arc<Metrics>,
         audit: Option<Auditor>,
         ended_sessions: Arc<EndedSessions>,

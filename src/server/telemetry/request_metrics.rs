@@ -27,14 +27,14 @@ use crate::types::stages::StageTimes;
 use crate::types::{Instant, IntervalLimiter, ServerRole};
 
 /// Records the age of `times` transactions, unless it is negative.
-pub fn record_age(summary: &Summary, age_ms: i64, times: usize) {
+pub(crate) fn record_age(summary: &Summary, age_ms: i64, times: usize) {
     if age_ms >= 0 {
         summary.record_many(age_ms, times);
     }
 }
 
 /// Updates the request metrics from the node's events.
-pub struct RequestMetrics {
+pub(crate) struct RequestMetrics {
     metrics: Arc<Metrics>,
     /// Whether this server is an ensemble member. A standalone ZooKeeper has no commit stage and records no
     /// metrics for it.
@@ -65,7 +65,7 @@ fn take_sample_turn() -> bool {
 }
 
 impl RequestMetrics {
-    pub fn new(metrics: Arc<Metrics>, settings: &Settings) -> RequestMetrics {
+    pub(crate) fn new(metrics: Arc<Metrics>, settings: &Settings) -> RequestMetrics {
         let slow = settings.metrics.slow_threshold_ms;
         RequestMetrics {
             metrics,
@@ -80,7 +80,7 @@ impl RequestMetrics {
 
     /// Records a request that has been answered with a frame of `bytes` bytes.
     #[inline]
-    pub fn answered(&self, conn: &Conn, op: OpCode, path: &str, stages: &StageTimes, bytes: usize) {
+    pub(crate) fn answered(&self, conn: &Conn, op: OpCode, path: &str, stages: &StageTimes, bytes: usize) {
         let metrics = &self.metrics;
         let body = bytes.saturating_sub(4); // ZooKeeper does not count the length prefix.
         metrics.stats.packets_sent.inc();
@@ -106,7 +106,7 @@ impl RequestMetrics {
 
     /// Records the size of a read (path, data and stat) under its top-level path (`DataTree.updateReadStat`).
     #[inline]
-    pub fn read_by_namespace(&self, op: OpCode, path: &str, bytes: usize) {
+    pub(crate) fn read_by_namespace(&self, op: OpCode, path: &str, bytes: usize) {
         /// Bytes that precede the data in a reply: the frame length, the reply header and the data length.
         const BEFORE_DATA: usize = 4 + 16 + 4;
         const STAT: usize = 68;
@@ -123,7 +123,7 @@ impl RequestMetrics {
 
     /// Records `times` writes of `bytes` data bytes each, plus the path, under the top-level path
     /// (`DataTree.updateWriteStat`).
-    pub fn written(&self, path: &str, bytes: usize, times: usize) {
+    pub(crate) fn written(&self, path: &str, bytes: usize, times: usize) {
         if let Some(namespace) = top_namespace(path) {
             let sum = i64::try_from(path.len() + bytes).unwrap_or(i64::MAX);
             self.metrics.write_per_namespace.record_many(namespace, sum, times);
@@ -174,7 +174,7 @@ impl RequestMetrics {
     }
 
     /// Records `times` applied transactions that are all described by `applied`.
-    pub fn applied(&self, applied: &AppliedStats, times: usize) {
+    pub(crate) fn applied(&self, applied: &AppliedStats, times: usize) {
         let metrics = &self.metrics;
         let stages = &applied.stages;
         record_age(&metrics.propagation_latency, applied.age_ms, times);
@@ -227,12 +227,12 @@ impl RequestMetrics {
     }
 
     /// Starts timing a piece of work.
-    pub fn begins(&self, _work: TimedWork) {
+    pub(crate) fn begins(&self, _work: TimedWork) {
         self.begun.store(clock::mono().0, Relaxed);
     }
 
     /// Records the time since the matching call to `begins`.
-    pub fn ends(&self, work: TimedWork) {
+    pub(crate) fn ends(&self, work: TimedWork) {
         let nanos = clock::mono().0.saturating_sub(self.begun.load(Relaxed));
         match work {
             TimedWork::Round => self.round_ns.store(nanos, Relaxed),
@@ -243,7 +243,7 @@ impl RequestMetrics {
     }
 
     /// Records a completed round of applying committed transactions.
-    pub fn round(&self, round: &RoundStats) {
+    pub(crate) fn round(&self, round: &RoundStats) {
         let metrics = &self.metrics;
         let nanos = self.round_ns.load(Relaxed);
         metrics.stages.apply.record_share(Duration::from_nanos(nanos), round.writes);
@@ -263,7 +263,7 @@ impl RequestMetrics {
 
     /// Records that the synchronization of a learner begins or ends. `snapshot` distinguishes SNAP from DIFF,
     /// and `in_flight` is the number of such synchronizations in progress.
-    pub fn sync(&self, snapshot: bool, in_flight: usize, begins: bool) {
+    pub(crate) fn sync(&self, snapshot: bool, in_flight: usize, begins: bool) {
         let metrics = &self.metrics;
         let (count, size) = match snapshot {
             true => (&metrics.snap_count, &metrics.inflight_snap_count),

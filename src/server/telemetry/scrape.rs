@@ -6,7 +6,7 @@
 //!   znodes, but not with the size of the tree.
 //! * The keytab is read at most once every [`KEYTAB_CACHE_MS`], and no key material is retained.
 
-pub mod port;
+pub(crate) mod port;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ const DAY: i64 = 86_400;
 type NewestKey = (String, u32, i64);
 
 /// Renders the metrics for each scrape.
-pub struct Scraper {
+pub(crate) struct Scraper {
     monitor: Arc<ServerMonitor>,
     window: Mutex<QuantileWindow>,
     keytab: Option<PathBuf>,
@@ -54,7 +54,7 @@ pub struct Scraper {
 
 impl Scraper {
     /// Creates a scraper. It works even before the server has begun to serve.
-    pub fn new(settings: &Settings, monitor: Arc<ServerMonitor>) -> Scraper {
+    pub(crate) fn new(settings: &Settings, monitor: Arc<ServerMonitor>) -> Scraper {
         let storage = &settings.storage;
         Scraper {
             window: Mutex::new(QuantileWindow::new(monitor.facts().started)),
@@ -69,12 +69,12 @@ impl Scraper {
     }
 
     /// Returns the server's metrics.
-    pub fn metrics(&self) -> &Metrics {
+    pub(crate) fn metrics(&self) -> &Metrics {
         self.monitor.metrics()
     }
 
     /// Returns all metrics in the Prometheus text format.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let gauges = gauges(&self.monitor);
         let beyond = self.server_facts();
         self.window.lock().exposition(self.monitor.metrics(), &gauges, &beyond, clock::mono())
@@ -82,7 +82,7 @@ impl Scraper {
 
     /// Collects the values that are exported in addition to the gauges, such as certificate expiry and disk
     /// space.
-    pub fn server_facts(&self) -> ServerFacts {
+    pub(crate) fn server_facts(&self) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.monitor.state().serving();
         let mode = self
@@ -139,7 +139,7 @@ impl Scraper {
 }
 
 /// Returns the configured limits, and how often each has delayed or refused a request.
-pub fn limits(fair_share: &FairShare) -> Vec<LimitFacts> {
+pub(crate) fn limits(fair_share: &FairShare) -> Vec<LimitFacts> {
     let of = |rule: &Arc<ActiveLimit>| LimitFacts {
         name: rule.limit.name.clone(),
         delayed: rule.delayed.load(Relaxed),

@@ -17,7 +17,7 @@ use crate::server::state::ServerState;
 
 /// One connection with a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SessionRow {
+pub(crate) struct SessionRow {
     /// The session id, formatted as in `cons`.
     pub session: String,
     /// Address and port of the client.
@@ -34,7 +34,7 @@ pub struct SessionRow {
 
 /// The report that is sent to `oxkeeper doctor sessions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sessions {
+pub(crate) struct Sessions {
     /// The server's current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// The connections that have a session.

@@ -26,7 +26,7 @@ use crate::types::{ConnId, ServerRole, SessionId, Zxid};
 use crate::watch::ListingEntry;
 
 /// A view of the running server from one of its client ports.
-pub struct WordSource<'a> {
+pub(crate) struct WordSource<'a> {
     monitor: &'a ServerMonitor,
     /// The connection that sent the command, if it came from a client port.
     requester: Option<&'a Conn>,
@@ -36,13 +36,13 @@ pub struct WordSource<'a> {
 
 impl<'a> WordSource<'a> {
     /// Creates the view for a command that was sent on the connection `asking`.
-    pub fn new(monitor: &'a ServerMonitor, asking: &'a Conn) -> WordSource<'a> {
+    pub(crate) fn new(monitor: &'a ServerMonitor, asking: &'a Conn) -> WordSource<'a> {
         WordSource { monitor, requester: Some(asking), secure: asking.secure }
     }
 
     /// Creates the view for a command that did not arrive on a client port. `secure` selects the port whose
     /// connections are listed.
-    pub fn of_port(monitor: &'a ServerMonitor, secure: bool) -> WordSource<'a> {
+    pub(crate) fn of_port(monitor: &'a ServerMonitor, secure: bool) -> WordSource<'a> {
         WordSource { monitor, requester: None, secure }
     }
 

@@ -12,7 +12,7 @@ use crate::os::clock;
 use crate::types::Instant;
 
 /// Information for `conf`, `dirs` and the gauges.
-pub struct Facts {
+pub(crate) struct Facts {
     /// Absolute path of the `version-2` directory that holds the snapshots.
     pub snapshots: PathBuf,
     /// Absolute path of the `version-2` directory that holds the transaction logs.
@@ -42,7 +42,7 @@ fn or_minus_one(port: Option<u16>) -> i32 {
 }
 
 impl Facts {
-    pub fn new(settings: &Settings) -> Facts {
+    pub(crate) fn new(settings: &Settings) -> Facts {
         let version =
             |dir: &Path| std::path::absolute(dir.join("version-2")).unwrap_or_else(|_| dir.to_owned());
         let client = &settings.client;
@@ -64,28 +64,28 @@ impl Facts {
     }
 
     /// Records the ports that were actually bound. They differ from the settings if port 0 was configured.
-    pub fn set_bound_ports(&self, plain: Option<u16>, secure: Option<u16>) {
+    pub(crate) fn set_bound_ports(&self, plain: Option<u16>, secure: Option<u16>) {
         self.client_port.store(or_minus_one(plain), Ordering::Relaxed);
         self.secure_client_port.store(or_minus_one(secure), Ordering::Relaxed);
     }
 
     /// Records a new value of `maxClientCnxns` after a reload.
-    pub fn set_max_client_cnxns(&self, max_client_cnxns: Option<u32>) {
+    pub(crate) fn set_max_client_cnxns(&self, max_client_cnxns: Option<u32>) {
         self.max_client_cnxns.store(signed(max_client_cnxns, 0), Ordering::Relaxed);
     }
 
     /// Records that a reconfiguration has moved the plain client port.
-    pub fn set_client_port(&self, plain: u16) {
+    pub(crate) fn set_client_port(&self, plain: u16) {
         self.client_port.store(i32::from(plain), Ordering::Relaxed);
     }
 
     /// Returns the plain client port, or -1 if there is none.
-    pub fn client_port(&self) -> i32 {
+    pub(crate) fn client_port(&self) -> i32 {
         self.client_port.load(Ordering::Relaxed)
     }
 
     /// Returns the values that `conf` prints.
-    pub fn conf(&self) -> ConfStatus {
+    pub(crate) fn conf(&self) -> ConfStatus {
         ConfStatus {
             client_port: self.client_port.load(Ordering::Relaxed),
             secure_client_port: self.secure_client_port.load(Ordering::Relaxed),
@@ -103,7 +103,7 @@ impl Facts {
     }
 
     /// Returns the sizes of the snapshot and log directories in bytes.
-    pub fn sizes(&self) -> DirSizes {
+    pub(crate) fn sizes(&self) -> DirSizes {
         DirSizes { data: size_of_dir(&self.snapshots), log: size_of_dir(&self.logs) }
     }
 }

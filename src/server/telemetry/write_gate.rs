@@ -30,12 +30,12 @@ struct GateState {
 
 /// A queue in front of the core loop that releases messages once their audit records are on disk.
 #[derive(Default)]
-pub struct WriteGate(Mutex<GateState>);
+pub(crate) struct WriteGate(Mutex<GateState>);
 
 impl WriteGate {
     /// Passes `messages` to `core` once the record numbered `place` is on disk and all earlier messages have
     /// been passed on. `place` is 0 if they need no record.
-    pub fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
+    pub(crate) fn submit(&self, place: u64, messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
         let mut state = self.0.lock();
         state.waiting.push_back(GatedBatch { place, messages, core: Arc::clone(core) });
         state.release();
@@ -43,14 +43,14 @@ impl WriteGate {
 
     /// Notes that all records up to `place` are on disk, and releases the messages that were waiting for
     /// them.
-    pub fn open_up_to(&self, place: u64) {
+    pub(crate) fn open_up_to(&self, place: u64) {
         let mut state = self.0.lock();
         state.safe = state.safe.max(place);
         state.release();
     }
 
     /// Returns the highest sequence number that a queued write is waiting for, or 0 if there is none.
-    pub fn last_place(&self) -> u64 {
+    pub(crate) fn last_place(&self) -> u64 {
         self.0.lock().waiting.iter().map(|waiting| waiting.place).max().unwrap_or(0)
     }
 }

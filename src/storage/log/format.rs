@@ -6,15 +6,15 @@ use crate::limits::LOG_ENTRY_MIN_BYTES;
 use crate::types::{Zxid, mutant};
 
 /// Size of the segment header, which holds the magic number, the format version and the database id.
-pub const HEADER: usize = 16;
+pub(crate) const HEADER: usize = 16;
 /// Size of the framing around an entry: the checksum, the length and the end-of-record byte.
 pub const FRAME: usize = 13;
 /// Size of the framing before an entry: an 8-byte checksum and a 4-byte length.
-pub const FRAME_HEAD: usize = 12;
+pub(crate) const FRAME_HEAD: usize = 12;
 /// The magic number at the start of a segment.
-pub const MAGIC: [u8; 4] = *b"ZKLG";
+pub(crate) const MAGIC: [u8; 4] = *b"ZKLG";
 /// The only existing format version. ZooKeeper does not check it when reading.
-pub const VERSION: i32 = 2;
+pub(crate) const VERSION: i32 = 2;
 /// The end-of-record byte.
 pub const END: u8 = b'B';
 
@@ -39,20 +39,20 @@ pub fn frame(entry: &[u8], out: &mut Vec<u8>) -> u32 {
 }
 
 /// Returns the zxid of an entry. It follows the session id and the xid in the transaction header.
-pub fn entry_zxid(entry: &[u8]) -> Option<Zxid> {
+pub(crate) fn entry_zxid(entry: &[u8]) -> Option<Zxid> {
     let bytes = entry.get(12..20)?;
     Some(Zxid(i64::from_be_bytes(bytes.try_into().ok()?)))
 }
 
 /// Returns the transaction type of an entry. It follows the zxid and the time in the transaction header.
-pub fn entry_kind(entry: &[u8]) -> Option<i32> {
+pub(crate) fn entry_kind(entry: &[u8]) -> Option<i32> {
     let bytes = entry.get(28..32)?;
     Some(i32::from_be_bytes(bytes.try_into().ok()?))
 }
 
 /// The result of [`parse`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ParsedRecord<'a> {
+pub(crate) enum ParsedRecord<'a> {
     /// A valid record, given as its checksum and its entry.
     Record(u32, &'a [u8]),
     /// The regular end of the segment: zero padding or the end of the file.
@@ -80,7 +80,7 @@ pub enum RecordFlaw {
 
 impl RecordFlaw {
     /// Returns a description for use in error messages.
-    pub fn text(self) -> &'static str {
+    pub(crate) fn text(self) -> &'static str {
         match self {
             RecordFlaw::Short => "the file ends in the middle of a record",
             RecordFlaw::Length => "a record has an invalid length",
@@ -93,7 +93,7 @@ impl RecordFlaw {
 
 /// Parses the record at the start of `bytes`. `left` is the number of bytes from that position to the end of
 /// the file.
-pub fn parse(bytes: &[u8], left: u64) -> ParsedRecord<'_> {
+pub(crate) fn parse(bytes: &[u8], left: u64) -> ParsedRecord<'_> {
     if left == 0 {
         return ParsedRecord::End;
     }
@@ -141,7 +141,7 @@ pub fn parse(bytes: &[u8], left: u64) -> ParsedRecord<'_> {
 ///
 /// The file grows by `step` when `pos` comes within 4096 bytes of its end. A `step` of 0 disables
 /// preallocation.
-pub fn padded_size(pos: u64, size: u64, step: u64) -> u64 {
+pub(crate) fn padded_size(pos: u64, size: u64, step: u64) -> u64 {
     if step == 0 || pos + 4096 < size {
         return size;
     }

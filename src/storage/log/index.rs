@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 /// The position of a record, with the state that a reader needs in order to start there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LogIndexEntry {
+pub(crate) struct LogIndexEntry {
     /// The record's zxid.
     pub zxid: Zxid,
     /// Offset of the record in the file.
@@ -37,7 +37,7 @@ pub struct LogIndex(Arc<Mutex<BTreeMap<Zxid, Vec<LogIndexEntry>>>>);
 
 impl LogIndex {
     /// Returns the last entry at or before `zxid` in the given segment.
-    pub fn find(&self, segment: Zxid, zxid: Zxid) -> Option<LogIndexEntry> {
+    pub(crate) fn find(&self, segment: Zxid, zxid: Zxid) -> Option<LogIndexEntry> {
         let segments = self.0.lock();
         let places = segments.get(&segment).filter(|_| !mutant::on("log-searched-from-start"))?;
         let behind = places.partition_point(|p| p.zxid <= zxid);
@@ -46,7 +46,7 @@ impl LogIndex {
 
     /// Appends an entry for the given segment. It is ignored unless it has a greater zxid than the segment's
     /// last entry and lies at least [`LOG_INDEX_BYTES`] after it.
-    pub fn add(&self, segment: Zxid, place: LogIndexEntry) {
+    pub(crate) fn add(&self, segment: Zxid, place: LogIndexEntry) {
         let mut segments = self.0.lock();
         let places = segments.entry(segment).or_default();
         let far =
@@ -57,7 +57,7 @@ impl LogIndex {
     }
 
     /// Removes the entries of all segments for which `stays` returns `false`.
-    pub fn retain(&self, stays: impl Fn(Zxid) -> bool) {
+    pub(crate) fn retain(&self, stays: impl Fn(Zxid) -> bool) {
         self.0.lock().retain(|segment, _| stays(*segment));
     }
 }

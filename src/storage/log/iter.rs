@@ -17,7 +17,7 @@ use crate::types::Zxid;
 
 /// A handle for reading the logs on any thread while the writer appends. Clones share the same index.
 #[derive(Clone)]
-pub struct LogReader<D: Disk> {
+pub(crate) struct LogReader<D: Disk> {
     pub(in crate::storage) disk: D,
     pub(in crate::storage) dirs: Dirs,
     pub(in crate::storage) index: LogIndex,
@@ -25,12 +25,13 @@ pub struct LogReader<D: Disk> {
 
 impl<D: Disk> LogReader<D> {
     /// Creates a reader for the logs in `dirs`, with an empty index.
-    pub fn new(disk: D, dirs: Dirs) -> LogReader<D> {
+    #[cfg(test)]
+    pub(crate) fn new(disk: D, dirs: Dirs) -> LogReader<D> {
         LogReader { disk, dirs, index: LogIndex::default() }
     }
 
     /// Returns the number of sets of damaged files that have been set aside.
-    pub fn damaged_sets(&self) -> u32 {
+    pub(crate) fn damaged_sets(&self) -> u32 {
         set_aside::count(&self.disk, &self.dirs)
     }
 
@@ -41,7 +42,7 @@ impl<D: Disk> LogReader<D> {
 
     /// Returns an iterator over the transactions after `after`, up to and including `until`. `until` must be
     /// durable.
-    pub fn after(&self, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
+    pub(crate) fn after(&self, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
         let logs = names::logs(&self.disk, &self.dirs.log())?;
         let mut todo = names::logs_after(&logs, after).to_vec();
         todo.reverse();
@@ -71,7 +72,8 @@ pub struct LogIter<D: Disk> {
 
 impl<D: Disk> LogIter<D> {
     /// Shorthand for [`LogReader::after`] on a new reader.
-    pub fn after(disk: &D, dirs: &Dirs, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
+    #[cfg(test)]
+    pub(crate) fn after(disk: &D, dirs: &Dirs, after: Zxid, until: Zxid) -> Result<LogIter<D>> {
         LogReader::new(disk.clone(), dirs.clone()).after(after, until)
     }
 

@@ -14,11 +14,11 @@
 
 pub mod format;
 pub mod index;
-pub mod iter;
-pub mod position;
+pub(crate) mod iter;
+pub(crate) mod position;
 mod range_sum;
 pub mod read;
-pub mod tail;
+pub(crate) mod tail;
 pub mod write;
 
 use crate::types::Zxid;

@@ -24,7 +24,7 @@ use crate::types::{Zxid, mutant};
 
 /// The transactions on either side of a zxid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct LogPosition {
+pub(crate) struct LogPosition {
     /// The last transaction at or before the zxid. It is `None` if the logs start later or are incomplete.
     pub floor: Option<Zxid>,
     /// The first transaction after the zxid.
@@ -43,7 +43,7 @@ impl<D: Disk> LogReader<D> {
     /// # Errors
     ///
     /// Fails if the logs cannot be listed, or if a segment that is needed cannot be opened or read.
-    pub fn position(&self, marks: &[SegmentMark], zxid: Zxid, until: Zxid) -> Result<LogPosition> {
+    pub(crate) fn position(&self, marks: &[SegmentMark], zxid: Zxid, until: Zxid) -> Result<LogPosition> {
         let mut logs = names::logs(&self.disk, &self.dirs.log())?;
         // A mark without a file reveals a removed segment. The remaining file names alone would not show such
         // a gap at an epoch change.
@@ -71,7 +71,7 @@ impl<D: Disk> LogReader<D> {
     /// # Errors
     ///
     /// Fails if the directory or the snapshot cannot be read.
-    pub fn newest_snapshot_len(&self) -> Result<u64> {
+    pub(crate) fn newest_snapshot_len(&self) -> Result<u64> {
         let Some(s) = find_valid(&self.disk, &self.dirs.snap(), 1)?.into_iter().next() else { return Ok(0) };
         let len = self.disk.open_read(&s.path).and_then(|f| f.len());
         len.map_err(|e| StorageError::io("cannot read", &s.path, &e))

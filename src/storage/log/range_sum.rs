@@ -27,12 +27,12 @@ pub(super) struct RangeSums<'a, F> {
 
 impl<'a, F: DiskFile> RangeSums<'a, F> {
     /// Prepares to compute the checksums of ranges that begin at or after `start`.
-    pub fn new(file: &'a F, start: u64) -> Self {
+    pub(crate) fn new(file: &'a F, start: u64) -> Self {
         RangeSums { file, start, prefixes: vec![Adler32::new().finish()] }
     }
 
     /// Returns the checksum of the `len` bytes at `offset`.
-    pub fn checksum(&mut self, offset: u64, len: u64) -> io::Result<u32> {
+    pub(crate) fn checksum(&mut self, offset: u64, len: u64) -> io::Result<u32> {
         let halves = |sum: u32| (u64::from(sum & 0xffff), u64::from(sum >> 16));
         let (a_before, b_before) = halves(self.prefix(offset)?);
         let (a_after, b_after) = halves(self.prefix(offset + len)?);

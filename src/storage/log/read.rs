@@ -32,7 +32,7 @@ pub struct SegmentRecord<'a> {
 
 /// The state of a segment's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum HeaderState {
+pub(crate) enum HeaderState {
     /// The header is complete and has the right magic number.
     Good,
     /// The file is empty.
@@ -106,7 +106,7 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// Opens a segment at the last index entry at or before `zxid`, or at its first record if there is no
     /// such entry. The reader adds entries to `index` as it goes.
-    pub fn near<D: Disk<File = F>>(
+    pub(crate) fn near<D: Disk<File = F>>(
         disk: &D,
         log: &SegmentFile,
         index: &LogIndex,
@@ -130,7 +130,7 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// Opens a segment at its first record. The reader adds entries to `index` as it goes.
-    pub fn from_start<D: Disk<File = F>>(
+    pub(crate) fn from_start<D: Disk<File = F>>(
         disk: &D,
         log: &SegmentFile,
         index: &LogIndex,
@@ -165,21 +165,21 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// Returns the state of the header. The reader returns no records unless it is [`HeaderState::Good`].
-    pub fn header(&self) -> HeaderState {
+    pub(crate) fn header(&self) -> HeaderState {
         self.header
     }
 
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Returns the length of the file, including preallocated space.
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
     /// Returns whether the file has a length of zero.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len == 0
     }
 
@@ -189,12 +189,12 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// Returns the Adler-32 checksum of the file up to [`SegmentReader::position`].
-    pub fn sum(&self) -> u32 {
+    pub(crate) fn sum(&self) -> u32 {
         self.sum.finish()
     }
 
     /// Returns the checksum of the segment's first record, once it is known.
-    pub fn first_checksum(&self) -> Option<u32> {
+    pub(crate) fn first_checksum(&self) -> Option<u32> {
         self.first
     }
 

@@ -18,7 +18,7 @@ use crate::types::Zxid;
 
 /// A valid record that sequential reading cannot reach, because invalid data precedes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct HiddenRecord {
+pub(crate) struct HiddenRecord {
     /// Offset of the record in the file.
     pub offset: u64,
     pub zxid: Zxid,
@@ -26,7 +26,7 @@ pub struct HiddenRecord {
 
 /// The result of [`scan_tail`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct TailScan {
+pub(crate) struct TailScan {
     /// The first valid record in the tail.
     pub first: Option<HiddenRecord>,
     /// The first valid record that starts more than [`LOG_BATCH_BYTES`] into the tail.
@@ -39,7 +39,7 @@ pub struct TailScan {
 }
 
 /// Scans the file from offset `from` for valid records with a zxid greater than `last`.
-pub fn scan_tail<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid) -> Result<TailScan> {
+pub(crate) fn scan_tail<F: DiskFile>(reader: &SegmentReader<F>, from: u64, last: Zxid) -> Result<TailScan> {
     let mut found = TailScan::default();
     let mut at = from;
     let rest = usize::try_from(reader.len().saturating_sub(from)).unwrap_or(usize::MAX);

@@ -124,12 +124,12 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Returns the zxid of the last durable record.
-    pub fn last(&self) -> Zxid {
+    pub(crate) fn last(&self) -> Zxid {
         self.last
     }
 
     /// Returns the size of the live segment without preallocated space, or 0 if no segment is open.
-    pub fn live_bytes(&self) -> u64 {
+    pub(crate) fn live_bytes(&self) -> u64 {
         self.live.as_ref().map_or(0, |l| l.mark.size)
     }
 
@@ -139,11 +139,11 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Returns the current durable marks.
-    pub fn marks_set(&self) -> &MarkSet {
+    pub(crate) fn marks_set(&self) -> &MarkSet {
         self.marks.set()
     }
 
-    pub fn marks(&mut self) -> &mut MarkFiles<D> {
+    pub(crate) fn marks(&mut self) -> &mut MarkFiles<D> {
         &mut self.marks
     }
 
@@ -255,7 +255,7 @@ impl<D: Disk> LogWriter<D> {
     ///
     /// The failed batch may be abandoned and a shorter one written in its place. Complete records of the
     /// failed batch could then remain after the new ones, where recovery would find them.
-    pub fn discard_partial_write(&mut self) -> Result<()> {
+    pub(crate) fn discard_partial_write(&mut self) -> Result<()> {
         let Some(live) = self.live.as_mut().filter(|live| live.has_partial_write) else { return Ok(()) };
         let io = |doing, e: std::io::Error| StorageError::io(doing, &live.path, &e);
         live.file.set_len(live.mark.size).map_err(|e| io("cannot truncate", e))?;
@@ -303,7 +303,7 @@ impl<D: Disk> LogWriter<D> {
     ///
     /// A segment that may end in a partial write stays open, so that the next append can remove those bytes
     /// first.
-    pub fn roll(&mut self) {
+    pub(crate) fn roll(&mut self) {
         if let Some(live) = self.live.take_if(|live| !live.has_partial_write) {
             release(live);
         }
@@ -311,7 +311,7 @@ impl<D: Disk> LogWriter<D> {
 
     /// Makes the next append start a new segment that follows `last`. Used after a truncation or a snapshot
     /// installation.
-    pub fn restart(&mut self, last: Zxid) {
+    pub(crate) fn restart(&mut self, last: Zxid) {
         self.live.take().into_iter().for_each(release);
         self.last = last;
     }

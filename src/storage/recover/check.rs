@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// Checks both data directories, and creates missing ones if that is allowed (the constructor of
 /// `FileTxnSnapLog`).
-pub fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules) -> Result<()> {
+pub(crate) fn check_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules) -> Result<()> {
     prepare(disk, &dirs.log(), "dataLogDir", rules.datadir_autocreate)?;
     prepare(disk, &dirs.snap(), "dataDir", rules.datadir_autocreate)?;
     check_contents(disk, dirs)
@@ -32,7 +32,7 @@ fn check_contents<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
 ///
 /// `alone` is true for a standalone server. A member of an ensemble can fetch lost data from its leader, so
 /// missing snapshots or a lost `dataLogDir` are not errors for it.
-pub fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone: bool) -> Result<()> {
+pub(crate) fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone: bool) -> Result<()> {
     let log = dirs.log();
     let snap = dirs.snap();
     let exists = |dir: &Path| disk.exists(dir).unwrap_or(false);
@@ -54,7 +54,7 @@ pub fn precheck_dirs<D: Disk>(disk: &D, dirs: &Dirs, rules: &StorageRules, alone
 }
 
 /// Locks the data directories for this process, so that a second server cannot use them.
-pub fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
+pub(crate) fn lock_dirs<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     let own = dirs.oxkeeper();
     let io = |e: std::io::Error| StorageError::io("cannot lock", &own, &e);
     if !disk.exists(&own).map_err(io)? {

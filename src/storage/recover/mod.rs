@@ -17,8 +17,8 @@ mod older;
 mod repair;
 mod replay;
 
-pub use check::{check_dirs, lock_dirs, precheck_dirs};
-pub use older::{OlderState, find_older_state, history_metadata_files};
+pub(crate) use check::{check_dirs, lock_dirs, precheck_dirs};
+pub(crate) use older::{OlderState, find_older_state, history_metadata_files};
 
 use super::error::{Notice, Result, StorageError, StorageErrorKind};
 use super::install::remove_replaced_history;
@@ -159,7 +159,7 @@ pub fn recover<D: Disk, L: DatabaseLoader>(
 }
 
 /// The result of the first, read-only phase of recovery.
-pub struct Examined {
+pub(crate) struct Examined {
     /// The snapshot that was loaded, if there was one.
     pub snapshot: Option<SnapshotInfo>,
     /// The last zxid of the database.
@@ -178,7 +178,7 @@ pub struct Examined {
 }
 
 /// Runs the first phase of recovery: loads the database and checks the files, without changing them.
-pub fn examine<D: Disk, L: DatabaseLoader>(
+pub(crate) fn examine<D: Disk, L: DatabaseLoader>(
     disk: &D,
     dirs: &Dirs,
     rules: &StorageRules,

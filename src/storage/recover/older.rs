@@ -21,7 +21,7 @@ use std::path::PathBuf;
 
 /// Describes a database that recovery rejects only because the server previously had a newer one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OlderState {
+pub(crate) struct OlderState {
     /// The last zxid in the snapshots and logs.
     pub last: Zxid,
     /// The highest zxid that the server is known to have had.
@@ -35,7 +35,7 @@ pub struct OlderState {
 /// # Errors
 ///
 /// Fails if there is no snapshot, or if the files are damaged even when the marks are ignored.
-pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderState>> {
+pub(crate) fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderState>> {
     let examine = |marks| {
         examine_against(disk, dirs, &StorageRules::default(), &mut NullLoader, &LogIndex::default(), marks)
     };
@@ -64,7 +64,7 @@ pub fn find_older_state<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<OlderSt
 ///
 /// The marks come last in the list, so that the server still refuses the older state if the removal is
 /// interrupted.
-pub fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
+pub(crate) fn history_metadata_files(dirs: &Dirs) -> Vec<PathBuf> {
     let own = [set_aside::MARKER].into_iter().chain(set_aside::HISTORY_METADATA.into_iter().rev());
     own.map(|name| dirs.oxkeeper().join(name)).collect()
 }

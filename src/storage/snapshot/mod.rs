@@ -12,10 +12,10 @@
 //! * The reader passes nodes to its visitor before it reaches the checksum, so the caller must not use them
 //!   until [`read_snapshot`] has returned `Ok`.
 
-pub mod pack;
-pub mod read;
-pub mod unpack;
-pub mod write;
+pub(crate) mod pack;
+pub(crate) mod read;
+pub(crate) mod unpack;
+pub(crate) mod write;
 
 pub use read::{SnapshotInfo, SnapshotVisitor, read_snapshot};
 pub use write::SnapshotWriter;
@@ -28,9 +28,9 @@ use crate::types::Zxid;
 use std::path::Path;
 
 /// The magic number at the start of an uncompressed snapshot.
-pub const MAGIC: [u8; 4] = *b"ZKSN";
+pub(crate) const MAGIC: [u8; 4] = *b"ZKSN";
 /// The only existing format version.
-pub const VERSION: i32 = 2;
+pub(crate) const VERSION: i32 = 2;
 /// The marker that follows each checksum: the string "/" in Jute encoding.
 pub const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
 /// The first bytes of a gzip stream.
@@ -61,7 +61,7 @@ pub fn header() -> [u8; 16] {
 ///
 /// An uncompressed file must end with [`SEAL`]. A compressed file must start with the magic number of its
 /// compression format.
-pub fn looks_valid<D: Disk>(disk: &D, path: &Path, compression: Compression) -> Result<bool> {
+pub(crate) fn looks_valid<D: Disk>(disk: &D, path: &Path, compression: Compression) -> Result<bool> {
     let io = |e: std::io::Error| StorageError::io("cannot read", path, &e);
     let file = disk.open_read(path).map_err(io)?;
     match compression {
@@ -86,7 +86,7 @@ fn starts_with<F: DiskFile>(file: &F, magic: &[u8]) -> std::io::Result<bool> {
 }
 
 /// Returns up to `n` snapshots that pass [`looks_valid`], newest first. Unreadable files are skipped.
-pub fn find_valid<D: Disk>(disk: &D, dir: &Path, n: usize) -> Result<Vec<SnapshotFile>> {
+pub(crate) fn find_valid<D: Disk>(disk: &D, dir: &Path, n: usize) -> Result<Vec<SnapshotFile>> {
     let all = snapshots(disk, dir)?;
     Ok(all
         .into_iter()

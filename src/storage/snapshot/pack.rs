@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use std::io::{self, Write};
 
 /// Compresses snapshot data into an in-memory buffer, which the caller writes to the file.
-pub enum SnapshotCompressor {
+pub(crate) enum SnapshotCompressor {
     /// No compression.
     Plain(Vec<u8>),
     Gzip(Box<GzEncoder<Vec<u8>>>),
@@ -18,7 +18,7 @@ pub enum SnapshotCompressor {
 }
 
 /// An encoder for the stream format of snappy-java.
-pub struct Snappy {
+pub(crate) struct Snappy {
     encoder: snap::raw::Encoder,
     /// Input that has not been compressed yet.
     block: Vec<u8>,
@@ -28,7 +28,7 @@ pub struct Snappy {
 
 impl SnapshotCompressor {
     /// Creates a compressor for the given method.
-    pub fn new(compression: Compression) -> SnapshotCompressor {
+    pub(crate) fn new(compression: Compression) -> SnapshotCompressor {
         match compression {
             Compression::None => SnapshotCompressor::Plain(Vec::new()),
             // Use the default compression level, as Java does. The level also shows in the gzip header.
@@ -40,7 +40,7 @@ impl SnapshotCompressor {
     }
 
     /// Adds uncompressed bytes to the stream.
-    pub fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             SnapshotCompressor::Plain(out) => out.extend_from_slice(bytes),
             SnapshotCompressor::Gzip(g) => g.write_all(bytes)?,
@@ -50,7 +50,7 @@ impl SnapshotCompressor {
     }
 
     /// Returns the output that is ready to be written. The caller clears the buffer after writing it.
-    pub fn ready(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn ready(&mut self) -> &mut Vec<u8> {
         match self {
             SnapshotCompressor::Plain(out) => out,
             SnapshotCompressor::Gzip(g) => g.get_mut(),
@@ -59,7 +59,7 @@ impl SnapshotCompressor {
     }
 
     /// Ends the stream, and moves all remaining output to the buffer that [`Self::ready`] returns.
-    pub fn finish(&mut self) -> io::Result<()> {
+    pub(crate) fn finish(&mut self) -> io::Result<()> {
         match self {
             SnapshotCompressor::Plain(_) => Ok(()),
             SnapshotCompressor::Gzip(g) => g.try_finish(),

@@ -13,7 +13,7 @@ use flate2::read::MultiGzDecoder;
 use std::io::{self, Read};
 
 /// A reader that yields the uncompressed bytes of a snapshot file.
-pub enum SnapshotDecompressor<F: DiskFile> {
+pub(crate) enum SnapshotDecompressor<F: DiskFile> {
     /// No compression.
     Plain(DiskFileReader<F>),
     /// Gzip. Concatenated gzip members are read as one stream, as in Java.
@@ -24,7 +24,7 @@ pub enum SnapshotDecompressor<F: DiskFile> {
 
 impl<F: DiskFile> SnapshotDecompressor<F> {
     /// Creates a reader that starts at the beginning of `file`.
-    pub fn new(file: F, compression: Compression) -> io::Result<SnapshotDecompressor<F>> {
+    pub(crate) fn new(file: F, compression: Compression) -> io::Result<SnapshotDecompressor<F>> {
         let source = DiskFileReader { file, at: 0 };
         Ok(match compression {
             Compression::None => SnapshotDecompressor::Plain(source),
@@ -45,7 +45,7 @@ impl<F: DiskFile> Read for SnapshotDecompressor<F> {
 }
 
 /// Adapts the positional reads of a [`DiskFile`] to [`Read`].
-pub struct DiskFileReader<F: DiskFile> {
+pub(crate) struct DiskFileReader<F: DiskFile> {
     file: F,
     at: u64,
 }
@@ -62,7 +62,7 @@ impl<F: DiskFile> Read for DiskFileReader<F> {
 /// their compressed length.
 ///
 /// Streams may be concatenated, in which case another header appears in place of a block length.
-pub struct SnappyBlocks<F: DiskFile> {
+pub(crate) struct SnappyBlocks<F: DiskFile> {
     source: io::BufReader<DiskFileReader<F>>,
     packed: Vec<u8>,
     block: Vec<u8>,

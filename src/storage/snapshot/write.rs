@@ -56,7 +56,7 @@ impl<D: Disk> SnapshotWriter<D> {
     ///
     /// `tag` becomes part of the temporary file name. It keeps concurrent writers of the same snapshot apart,
     /// for example when snapshots arrive over several connections.
-    pub fn begin_tagged(
+    pub(crate) fn begin_tagged(
         disk: &D,
         dir: &Path,
         zxid: Zxid,
@@ -92,7 +92,7 @@ impl<D: Disk> SnapshotWriter<D> {
     }
 
     /// Returns the number of bytes written to the file so far, excluding buffered data.
-    pub fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.at
     }
 

@@ -22,7 +22,7 @@ use crate::types::der::{Der, OCTET_STRING, SEQUENCE};
 /// The magic number at the start of a JKS file.
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 /// The magic number at the start of a JCEKS file.
-pub const JCEKS_MAGIC: [u8; 4] = [0xce, 0xce, 0xce, 0xce];
+pub(crate) const JCEKS_MAGIC: [u8; 4] = [0xce, 0xce, 0xce, 0xce];
 
 /// A fixed string that Java includes in the trailing hash.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
@@ -38,7 +38,7 @@ const TRUSTED_ENTRY: u32 = 2;
 ///
 /// Returns [`BadStore::Password`] if the trailing hash does not match. A corrupt file cannot be distinguished
 /// from a wrong password, so it causes the same error.
-pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let (body, hash) =
         bytes.split_last_chunk::<HASH>().ok_or(BadStore::Malformed("is too short to be a JKS file"))?;
     let password = utf16_password(password);

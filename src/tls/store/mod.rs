@@ -16,7 +16,7 @@
 //! * Private keys are zeroed in memory when they are dropped, and passwords are held in [`Secret`]s.
 
 pub mod jks;
-pub mod pem;
+pub(crate) mod pem;
 pub mod pkcs12;
 
 use std::io::Read as _;
@@ -70,7 +70,7 @@ pub enum BadStore {
 
 impl BadStore {
     /// Converts this into an error that names `file`.
-    pub fn with_file(self, file: &Path) -> TlsError {
+    pub(crate) fn with_file(self, file: &Path) -> TlsError {
         match self {
             BadStore::Password => TlsError::file(
                 file,
@@ -98,7 +98,7 @@ impl BadStore {
 /// # Errors
 ///
 /// Returns an error if the file cannot be read or is too large.
-pub fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsError> {
+pub(crate) fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     let cannot = |e: std::io::Error| {
         TlsError::file(
             file,
@@ -123,7 +123,7 @@ pub fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsE
 /// # Errors
 ///
 /// Returns an error if the password file cannot be read or is not valid UTF-8.
-pub fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> {
+pub(crate) fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> {
     let Some(path) = &store.password_path else { return Ok(store.password.clone()) };
     let bytes = read_bounded(path, TLS_PASSWORD_BYTES)?;
     let text = std::str::from_utf8(&bytes)
@@ -139,7 +139,7 @@ pub fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> {
 /// # Errors
 ///
 /// Returns an error if the format cannot be determined or is BCFKS.
-pub fn kind_of(store: &TlsStoreSettings, file: &Path) -> Result<StoreKind, TlsError> {
+pub(crate) fn kind_of(store: &TlsStoreSettings, file: &Path) -> Result<StoreKind, TlsError> {
     let name = file.to_string_lossy().to_ascii_lowercase();
     let by_name = [
         (".jks", StoreKind::Jks),
@@ -169,7 +169,7 @@ pub fn kind_of(store: &TlsStoreSettings, file: &Path) -> Result<StoreKind, TlsEr
 /// # Errors
 ///
 /// Returns an error if the store or its password file cannot be read, or if the store cannot be parsed.
-pub fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, TlsError> {
+pub(crate) fn load(store: &TlsStoreSettings, file: &Path) -> Result<Entries, TlsError> {
     let kind = kind_of(store, file)?;
     let bytes = read_bounded(file, TLS_STORE_BYTES)?;
     let password = password_of(store)?;

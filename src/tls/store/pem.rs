@@ -40,7 +40,7 @@ const REJECTED: u8 = 0xa0;
 /// # Errors
 ///
 /// Returns an error if the file is malformed or too large, or if `password` does not decrypt its key.
-pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     let text = normalize(bytes)?;
     let certificates = certificates(&text)?;
     if !has_key(&text) {
@@ -60,7 +60,7 @@ pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
 /// # Errors
 ///
 /// Returns an error if there is no PEM section. The error describes what the file contains instead.
-pub fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
+pub(crate) fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let lossy = Zeroizing::new(String::from_utf8_lossy(bytes).into_owned());
     if !lossy.contains("-----BEGIN ") {
         return Err(diagnose_non_pem(bytes));
@@ -118,7 +118,7 @@ fn diagnose_non_pem(bytes: &[u8]) -> BadStore {
 }
 
 /// Returns an error if the file is empty or encoded as UTF-16. Either explains why no PEM section was found.
-pub fn diagnose_empty_or_utf16(bytes: &[u8]) -> Option<BadStore> {
+pub(crate) fn diagnose_empty_or_utf16(bytes: &[u8]) -> Option<BadStore> {
     match bytes {
         _ if bytes.trim_ascii().is_empty() => Some(BadStore::Malformed("is empty")),
         // UTF-16 starts with a byte-order mark, or with an ASCII character that is padded with a zero byte.

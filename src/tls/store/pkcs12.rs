@@ -34,7 +34,7 @@ use crate::types::der::{Der, Element, INTEGER, Malformed, OCTET_STRING, OID, SEQ
 ///
 /// Returns an error if the password is wrong, if the file is malformed or too large, or if it needs the
 /// legacy provider and that is not available.
-pub fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
+pub(crate) fn parse(bytes: &[u8], password: &Secret) -> Result<Entries, BadStore> {
     check_structure(bytes)?;
     // The password is passed to OpenSSL as a C string, which cannot contain a NUL.
     if password.reveal().contains('\0') {

@@ -123,7 +123,7 @@ impl Channel {
         self.has_larger_id
     }
 
-    pub fn is_dialling(&self) -> bool {
+    pub(crate) fn is_dialling(&self) -> bool {
         self.dial != Dial::Idle
     }
 

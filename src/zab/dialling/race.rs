@@ -74,7 +74,7 @@ impl<T: Clone + PartialEq> AddressRace<T> {
     }
 
     /// Replaces a name by its addresses.
-    pub fn resolved(&mut self, name: &T, addresses: impl IntoIterator<Item = T>, now: Instant) {
+    pub(crate) fn resolved(&mut self, name: &T, addresses: impl IntoIterator<Item = T>, now: Instant) {
         self.targets.retain(|runner| runner.target != *name);
         self.add(addresses, now);
     }

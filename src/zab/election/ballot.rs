@@ -17,12 +17,12 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    pub fn of(note: &Notification) -> Candidate {
+    pub(crate) fn of(note: &Notification) -> Candidate {
         Candidate { leader: note.leader, zxid: note.zxid, epoch: note.peer_epoch }
     }
 
     /// Whether this candidate ranks higher than `other`.
-    pub fn beats(&self, other: &Candidate) -> bool {
+    pub(crate) fn beats(&self, other: &Candidate) -> bool {
         if mutant::on("vote-by-number") {
             return self.leader > other.leader;
         }
@@ -33,7 +33,7 @@ impl Candidate {
         (self.epoch, self.zxid, self.leader) > (other.epoch, other.zxid, other.leader)
     }
 
-    pub fn vote(&self, round: i64) -> Vote {
+    pub(crate) fn vote(&self, round: i64) -> Vote {
         Vote { leader: self.leader, zxid: self.zxid, peer_epoch: self.epoch, election_epoch: round }
     }
 }
@@ -49,12 +49,12 @@ pub(super) struct ReceivedVote {
 }
 
 impl ReceivedVote {
-    pub fn of(note: &Notification) -> ReceivedVote {
+    pub(crate) fn of(note: &Notification) -> ReceivedVote {
         let vote = Candidate::of(note).vote(note.election_epoch);
         ReceivedVote { vote, state: note.state, versioned: note.config.is_some() }
     }
 
-    pub fn looking(vote: Vote) -> ReceivedVote {
+    pub(crate) fn looking(vote: Vote) -> ReceivedVote {
         ReceivedVote { vote, state: PeerState::Looking, versioned: false }
     }
 
@@ -77,21 +77,21 @@ impl ReceivedVote {
 pub(super) struct VoteSet(BTreeMap<ServerId, ReceivedVote>);
 
 impl VoteSet {
-    pub fn put(&mut self, from: ServerId, heard: ReceivedVote) {
+    pub(crate) fn put(&mut self, from: ServerId, heard: ReceivedVote) {
         self.0.insert(from, heard);
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 
     /// The members whose vote equals `heard`.
-    pub fn agreeing(&self, heard: &ReceivedVote) -> BTreeSet<ServerId> {
+    pub(crate) fn agreeing(&self, heard: &ReceivedVote) -> BTreeSet<ServerId> {
         self.0.iter().filter(|(_, other)| heard.same(other)).map(|(&id, _)| id).collect()
     }
 
     /// Whether member `id` has itself reported that it is LEADING.
-    pub fn is_leading(&self, id: ServerId) -> bool {
+    pub(crate) fn is_leading(&self, id: ServerId) -> bool {
         self.0.get(&id).is_some_and(|heard| heard.state == PeerState::Leading)
     }
 }

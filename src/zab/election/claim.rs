@@ -16,7 +16,7 @@ pub(super) const ABSTAINS: Zxid = Zxid(-1);
 
 /// The vote with which a member enters a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ElectionClaim {
+pub(crate) enum ElectionClaim {
     /// The member votes for itself, with the history that it has on disk.
     Own,
     /// The member votes for this candidate until it hears of a better one.
@@ -30,7 +30,7 @@ pub enum ElectionClaim {
 impl ElectionClaim {
     /// Returns what a notification reveals about the data in the ensemble. The result is never
     /// [`ElectionClaim::Own`].
-    pub fn of(note: &Notification) -> ElectionClaim {
+    pub(crate) fn of(note: &Notification) -> ElectionClaim {
         match (note.zxid, note.peer_epoch) {
             (ABSTAINS | Zxid::ZERO, 0) => ElectionClaim::Empty,
             (ABSTAINS, _) => ElectionClaim::Withheld,

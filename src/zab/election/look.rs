@@ -41,7 +41,7 @@ pub(super) struct ElectionRound {
 }
 
 impl ElectionRound {
-    pub fn new(initial: Candidate, interval: Duration, now: Instant) -> ElectionRound {
+    pub(crate) fn new(initial: Candidate, interval: Duration, now: Instant) -> ElectionRound {
         ElectionRound {
             initial,
             proposed: initial,

@@ -26,7 +26,7 @@ mod claim;
 mod listen;
 mod look;
 
-pub use claim::ElectionClaim;
+pub(crate) use claim::ElectionClaim;
 
 use super::quorum::Quorums;
 use super::types::{DurableState, Vote};
@@ -153,7 +153,7 @@ impl Election {
 
     /// Like [`Election::start_round`], but `claim` lets the member abstain or begin with a vote for another
     /// member.
-    pub fn start_round_with(&mut self, claim: ElectionClaim, promises: DurableState, now: Instant) {
+    pub(crate) fn start_round_with(&mut self, claim: ElectionClaim, promises: DurableState, now: Instant) {
         self.out.clear();
         self.logical_clock = self.logical_clock.saturating_add(1);
         let initial = self.initial_candidate(claim, &promises);
@@ -174,7 +174,7 @@ impl Election {
     ///
     /// Queued notifications are dropped. They may still announce the old role, and would make their
     /// recipients follow a leader that no longer leads.
-    pub fn resign(&mut self) {
+    pub(crate) fn resign(&mut self) {
         if !matches!(self.state, ElectionState::Idle(_)) {
             self.out.clear();
             self.state = ElectionState::Idle(BTreeMap::new());
@@ -190,13 +190,13 @@ impl Election {
     }
 
     /// Replaces the configurations that define a quorum. A round in progress continues with the new ones.
-    pub fn set_quorums(&mut self, quorums: Quorums) {
+    pub(crate) fn set_quorums(&mut self, quorums: Quorums) {
         self.quorums = quorums;
     }
 
     /// Sets whether this member is an observer while the active configuration does not list it. Initially
     /// `peerType` decides.
-    pub fn set_observer(&mut self, observer: bool) {
+    pub(crate) fn set_observer(&mut self, observer: bool) {
         self.config.is_participant = !observer;
     }
 
@@ -272,7 +272,8 @@ impl Election {
     }
 
     /// The state that this member reports to others.
-    pub fn state(&self) -> PeerState {
+    #[cfg(test)]
+    pub(crate) fn state(&self) -> PeerState {
         match &self.state {
             ElectionState::Settled { state, .. } => *state,
             ElectionState::Idle(_) | ElectionState::Looking(_) => PeerState::Looking,
@@ -280,7 +281,7 @@ impl Election {
     }
 
     /// The members that are known to have voted for the winner of the last election.
-    pub fn supporters(&self) -> &BTreeSet<ServerId> {
+    pub(crate) fn supporters(&self) -> &BTreeSet<ServerId> {
         &self.supporters
     }
 
@@ -290,7 +291,8 @@ impl Election {
     }
 
     /// The number of the current round (ZooKeeper's `logicalclock`).
-    pub fn round(&self) -> i64 {
+    #[cfg(test)]
+    pub(crate) fn round(&self) -> i64 {
         self.logical_clock
     }
 

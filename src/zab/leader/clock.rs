@@ -20,7 +20,7 @@ use std::time::Duration;
 
 impl Leader {
     /// When [`Leader::timeout`] has to be called next.
-    pub fn poll_timeout(&self) -> Instant {
+    pub(crate) fn poll_timeout(&self) -> Instant {
         let next = match self.stage {
             LeaderStage::Serving => self.next_half_tick.min(self.rounds.next_regular),
             _ => self.next_half_tick.min(self.stage_deadline),
@@ -90,7 +90,7 @@ impl Leader {
     }
 
     /// Records which members voted for this leader. [`Leader::report_looking_voter`] uses them.
-    pub fn set_supporters(&mut self, voters: BTreeSet<ServerId>) {
+    pub(crate) fn set_supporters(&mut self, voters: BTreeSet<ServerId>) {
         self.supporters = voters;
     }
 
@@ -99,7 +99,7 @@ impl Leader {
     ///
     /// The leader steps down if that member voted for it and no quorum has connected within
     /// `leader.maxTimeToWaitForEpoch`, because a quorum is then unlikely to form.
-    pub fn report_looking_voter(&mut self, voter: ServerId, now: Instant) -> bool {
+    pub(crate) fn report_looking_voter(&mut self, voter: ServerId, now: Instant) -> bool {
         let waited = self.config.max_epoch_wait.is_some_and(|limit| now.since(self.elected_at) > limit);
         let gives_up =
             waited && self.stage == LeaderStage::CollectingEpochs && self.supporters.contains(&voter);

@@ -39,7 +39,7 @@ pub(super) struct FlowControl {
 
 impl FlowControl {
     /// Records a committed transaction.
-    pub fn committed(&mut self, proposal: &Proposal, pace: &LagLimits) {
+    pub(crate) fn committed(&mut self, proposal: &Proposal, pace: &LagLimits) {
         if proposal.bytes.len() < pace.large {
             return;
         }

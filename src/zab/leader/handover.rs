@@ -50,7 +50,7 @@ impl Leader {
     ///
     /// Fails if the leader is not established, writes are already paused, or no suitable follower is
     /// connected.
-    pub fn hand_over(
+    pub(crate) fn hand_over(
         &mut self,
         to: Option<ServerId>,
         wall_ms: i64,
@@ -89,24 +89,24 @@ impl Leader {
     }
 
     /// Pauses writes by holding back the requests of learners. The caller must stop admitting requests too.
-    pub fn pause(&mut self) {
+    pub(crate) fn pause(&mut self) {
         self.paused.get_or_insert_default();
     }
 
     /// Resumes writes, unless a hand-over is in progress.
-    pub fn resume(&mut self) {
+    pub(crate) fn resume(&mut self) {
         if self.hand_over.is_none() {
             self.out.extend(self.paused.take().into_iter().flatten());
         }
     }
 
     /// Whether writes are paused, because a follower or the other site is about to take over.
-    pub fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.paused.is_some()
     }
 
     /// Whether every proposal is committed and no hand-over is in progress.
-    pub fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.outstanding.is_empty() && self.hand_over.is_none()
     }
 

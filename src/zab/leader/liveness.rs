@@ -63,7 +63,7 @@ impl Leader {
     /// During broadcast, a follower counts only if its disk is evidently faster: it must have acknowledged
     /// proposals that the leader has not logged, and must not have kept the leader waiting for `patience`.
     /// Before broadcast nothing is known about a follower's disk, so being connected is enough.
-    pub fn is_dispensable(&self, patience: Duration, now: Instant) -> bool {
+    pub(crate) fn is_dispensable(&self, patience: Duration, now: Instant) -> bool {
         let keeps_up = |peer: &LearnerPeer| {
             peer.stage == At::Active
                 && peer.acked > *self.durable_end().get()

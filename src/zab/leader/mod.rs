@@ -41,11 +41,11 @@ mod tests;
 
 pub use catch_up::LagLimits;
 pub use io::{LeaderInput, LeaderOutput, ToLearner};
-pub use reasons::{
+pub(crate) use reasons::{
     HandOverFailure, HandOverRefusal, HangupReason, LearnerViolation, QuorumLoss, StepDownReason,
-    SuccessorFault,
 };
-pub use rounds::ConfirmedRound;
+#[cfg(test)]
+pub(crate) use rounds::ConfirmedRound;
 pub use syncs::SyncOrigin;
 
 use super::peers::{self, LearnerPeer, LearnerPeers};
@@ -262,13 +262,13 @@ impl Leader {
     }
 
     /// Sets how far learners may lag.
-    pub fn set_lag_limits(&mut self, pace: LagLimits) {
+    pub(crate) fn set_lag_limits(&mut self, pace: LagLimits) {
         self.lag_limits = pace;
     }
 
     /// Sets the highest epoch that this leader may choose. With two sites, higher epochs belong to the other
     /// site.
-    pub fn set_last_epoch(&mut self, last: u32) {
+    pub(crate) fn set_last_epoch(&mut self, last: u32) {
         invariant!(self.epoch <= last, "epoch {} is higher than the last allowed epoch, {last}", self.epoch);
         self.last_epoch = last;
     }
@@ -293,55 +293,50 @@ impl Leader {
         self.stage == LeaderStage::Serving
     }
 
-    /// The configurations in each of which a new proposal needs a quorum.
-    pub fn quorums(&self) -> &Quorums {
-        &self.quorums
-    }
-
     /// The zxid of the last committed transaction.
-    pub fn committed(&self) -> Zxid {
+    pub(crate) fn committed(&self) -> Zxid {
         self.window.end()
     }
 
     /// The learners that have been sent UPTODATE. Each item is the link, the server id, whether the learner
     /// is an observer, and the last zxid that it has acknowledged.
-    pub fn learners(&self) -> impl Iterator<Item = (LinkId, ServerId, bool, Zxid)> {
+    pub(crate) fn learners(&self) -> impl Iterator<Item = (LinkId, ServerId, bool, Zxid)> {
         self.peers.active().map(|(link, p)| (link, p.server, p.observer, p.acked))
     }
 
     /// If the learner on `link` is synchronizing, returns whether it gets a snapshot, and how many learners
     /// are synchronizing in the same way.
-    pub fn sync_status(&self, link: LinkId) -> Option<(bool, usize)> {
+    pub(crate) fn sync_status(&self, link: LinkId) -> Option<(bool, usize)> {
         let peer = self.peers.get(link).filter(|p| p.stage == peers::PeerStage::Syncing)?;
         Some((peer.snapshot, self.peers.syncing(peer.snapshot)))
     }
 
     /// The number of learners that are synchronizing with a snapshot (if `snapshot` is true) or without one.
-    pub fn syncing_count(&self, snapshot: bool) -> usize {
+    pub(crate) fn syncing_count(&self, snapshot: bool) -> usize {
         self.peers.syncing(snapshot)
     }
 
     /// If `link` belongs to a follower that has acknowledged NEWLEADER, returns its id and the last zxid that
     /// it has acknowledged.
-    pub fn acked(&self, link: LinkId) -> Option<(ServerId, Zxid)> {
+    pub(crate) fn acked(&self, link: LinkId) -> Option<(ServerId, Zxid)> {
         let peer = self.peers.get(link).filter(|p| p.stage >= peers::PeerStage::Synced && !p.observer)?;
         Some((peer.server, peer.acked))
     }
 
     /// The members that are known to be in sync: the leader, and the followers that have been sent UPTODATE.
-    pub fn synced(&self) -> BTreeSet<ServerId> {
+    pub(crate) fn synced(&self) -> BTreeSet<ServerId> {
         let with_vote = self.peers.active().filter(|(_, p)| !p.observer).map(|(_, p)| p.server);
         with_vote.chain([self.config.me]).collect()
     }
 
     /// Consumes the leader. Returns the recently committed transactions and the uncommitted proposals that
     /// follow them.
-    pub fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
+    pub(crate) fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
         (self.window, self.outstanding.into_iter().map(|o| o.proposal).collect())
     }
 
     /// The name of the current phase, as ZooKeeper reports it.
-    pub fn phase_name(&self) -> &'static str {
+    pub(crate) fn phase_name(&self) -> &'static str {
         match self.stage {
             LeaderStage::CollectingEpochs | LeaderStage::PersistingEpoch | LeaderStage::ProposingEpoch => {
                 "discovery"
@@ -352,36 +347,36 @@ impl Leader {
     }
 
     /// The links of all connected learners.
-    pub fn links(&self) -> Vec<LinkId> {
+    pub(crate) fn links(&self) -> Vec<LinkId> {
         self.peers.iter().map(|(link, _)| link).collect()
     }
 
     /// Takes one learner that has answered a ping, directly or through a relay, together with the time at
     /// which that ping was sent, if known.
-    pub fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
+    pub(crate) fn pop_response(&mut self) -> Option<(ServerId, Option<Instant>)> {
         self.responses.pop()
     }
 
     /// The number of `sync` requests that are waiting for a commit or for a round of pings.
-    pub fn pending_syncs(&self) -> usize {
+    pub(crate) fn pending_syncs(&self) -> usize {
         self.syncs.len()
     }
 
     /// Replaces the configurations that apply to future proposals. Outstanding proposals keep theirs.
-    pub fn set_quorums(&mut self, quorums: Quorums) {
+    pub(crate) fn set_quorums(&mut self, quorums: Quorums) {
         self.quorums = quorums;
         self.electorate_version += 1;
         self.recheck_commits = true;
     }
 
     /// A counter that is incremented whenever [`Leader::synced`] or [`Leader::quorums`] may have changed.
-    pub fn electorate_version(&self) -> u64 {
+    pub(crate) fn electorate_version(&self) -> u64 {
         self.electorate_version
     }
 
     /// Sends the reply to a learner's session revalidation directly after the commit of `after`. The rules of
     /// [`Leader::sync`] apply.
-    pub fn revalidated(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
+    pub(crate) fn revalidated(&mut self, link: LinkId, answer: Revalidation, after: Zxid) {
         self.revalidations.push_back((after, link, answer));
         self.answer_revalidations();
     }

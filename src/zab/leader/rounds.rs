@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 
 /// A round that a quorum has answered. During a reconfiguration, that is a quorum of both configurations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ConfirmedRound {
+pub(crate) struct ConfirmedRound {
     pub round: PingRound,
     /// When the round began. Its pings were sent at this time or later.
     pub sent: Instant,
@@ -47,7 +47,7 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// The first round that has not begun yet.
-    pub fn upcoming(&self) -> PingRound {
+    pub(crate) fn upcoming(&self) -> PingRound {
         self.last.next()
     }
 }
@@ -57,7 +57,7 @@ impl Leader {
     ///
     /// The round begins immediately, unless a requested round is already in flight. In that case all callers
     /// share the next one.
-    pub fn request_round(&mut self, now: Instant) -> PingRound {
+    pub(crate) fn request_round(&mut self, now: Instant) -> PingRound {
         let round = self.rounds.upcoming();
         match self.rounds.requested {
             _ if self.stage != LeaderStage::Serving => {}
@@ -75,13 +75,13 @@ impl Leader {
 
     /// The last round that a quorum has answered. It is [`PingRound::NEWLEADER`] when the leader has just
     /// been established.
-    pub fn confirmed_round(&self) -> Option<ConfirmedRound> {
+    pub(crate) fn confirmed_round(&self) -> Option<ConfirmedRound> {
         self.rounds.confirmed
     }
 
     /// A time at or after which each member of some quorum still followed this leader. It is `None` until the
     /// leader is established.
-    pub fn confirmed(&self) -> Option<Instant> {
+    pub(crate) fn confirmed(&self) -> Option<Instant> {
         self.rounds.confirmed.map(|confirmed| confirmed.sent)
     }
 

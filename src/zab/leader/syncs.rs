@@ -42,7 +42,7 @@ impl Leader {
     /// The caller must pass syncs in the order of their admission, and before it polls for output again. If
     /// `after` is never proposed, because the leader is stepping down, then neither that transaction nor the
     /// sync is answered.
-    pub fn sync(&mut self, origin: SyncOrigin, after: Zxid, now: Instant) {
+    pub(crate) fn sync(&mut self, origin: SyncOrigin, after: Zxid, now: Instant) {
         let round = (!mutant::on("sync-unconfirmed")).then(|| self.request_round(now));
         self.queue_sync(PendingSync { origin, after, round });
     }

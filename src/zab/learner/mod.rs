@@ -40,8 +40,8 @@ mod relay_tests;
 mod tests;
 
 pub use io::{LearnerInput, LearnerOutput};
-pub use reasons::{LeaderViolation, LeaveReason, ObserverViolation, RelayHangupReason};
-pub use relay::RelayConfig;
+pub(crate) use reasons::{LeaveReason, RelayHangupReason};
+pub(crate) use relay::RelayConfig;
 
 use super::silence::SilenceTimer;
 use super::types::{DurableState, Proposal};
@@ -284,7 +284,7 @@ impl Learner {
     }
 
     /// When [`Learner::timeout`] has to be called next.
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         match self.stage {
             // The learner is waiting for its own disk and not for the leader. If that takes too long, the
             // leader closes the connection.
@@ -333,7 +333,7 @@ impl Learner {
     }
 
     /// Forwards a client's request to the leader.
-    pub fn request(&mut self, request: &ForwardedRequest, auth: Vec<Id>) {
+    pub(crate) fn request(&mut self, request: &ForwardedRequest, auth: Vec<Id>) {
         if let Some(relay) = self.relay.as_mut().filter(|_| request.is_sync()) {
             relay.record_own_sync();
         }
@@ -342,7 +342,7 @@ impl Learner {
     }
 
     /// Asks the leader whether a session is still valid.
-    pub fn revalidate(&mut self, touch: Touch) {
+    pub(crate) fn revalidate(&mut self, touch: Touch) {
         if let Some(relay) = &mut self.relay {
             relay.record_own_revalidation(touch.session);
         }
@@ -351,7 +351,7 @@ impl Learner {
 
     /// Whether the disk is installing a snapshot or truncating the log. No packets from the leader can be
     /// processed until it has finished.
-    pub fn is_installing(&self) -> bool {
+    pub(crate) fn is_installing(&self) -> bool {
         matches!(self.stage, LearnerStage::Reloading { .. })
     }
 
@@ -361,12 +361,13 @@ impl Learner {
     }
 
     /// Whether the learner has received UPTODATE and serves clients.
-    pub fn is_serving(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_serving(&self) -> bool {
         self.stage == LearnerStage::Serving
     }
 
     /// The name of the current phase, as ZooKeeper reports it.
-    pub fn phase_name(&self) -> &'static str {
+    pub(crate) fn phase_name(&self) -> &'static str {
         match self.stage {
             LearnerStage::Registering | LearnerStage::PersistingEpoch { .. } | LearnerStage::Registered => {
                 "discovery"
@@ -378,7 +379,7 @@ impl Learner {
 
     /// Consumes the learner. Returns the recently committed transactions, and the proposals after them that
     /// were appended but are not known to be committed.
-    pub fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
+    pub(crate) fn into_history(self) -> (CommitWindow, VecDeque<Proposal>) {
         (self.window, self.uncommitted)
     }
 

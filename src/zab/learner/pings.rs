@@ -29,7 +29,7 @@ pub(super) struct Pings {
 
 impl Pings {
     /// Records that the answer to `round` is sent at `now` or later.
-    pub fn record_answer(&mut self, round: PingRound, now: Instant) {
+    pub(crate) fn record_answer(&mut self, round: PingRound, now: Instant) {
         if self.answered.back().is_some_and(|(last, at)| *last >= round || now.since(*at) < RESOLUTION) {
             return;
         }
@@ -56,7 +56,7 @@ impl Learner {
     ///
     /// This is known from the first ping, which such a leader sends directly after UPTODATE. If this learner
     /// is connected to a relay, both the relay and the leader must be such servers.
-    pub fn has_native_leader(&self) -> bool {
+    pub(crate) fn has_native_leader(&self) -> bool {
         self.pings.last.is_some()
     }
 
@@ -75,7 +75,7 @@ impl Learner {
     /// UPTODATE, or after three ping intervals through a relay. From then on the value is two to three ping
     /// intervals old, or one interval more through a relay. It is always `None` unless
     /// [`Learner::has_native_leader`] is true.
-    pub fn confirmed(&self) -> Option<Instant> {
+    pub(crate) fn confirmed(&self) -> Option<Instant> {
         self.pings.confirmed
     }
 
@@ -128,7 +128,7 @@ impl Learner {
 
     /// Answers a ping with the sessions that have been active since the last report, split over as many
     /// packets as necessary.
-    pub fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
+    pub(crate) fn pong(&mut self, zxid: Zxid, touches: &[Touch]) {
         let is_native = self.has_native_leader();
         // A relay also reports the sessions of its observers and, to an Oxkeeper leader, which observers have
         // answered.

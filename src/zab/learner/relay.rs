@@ -67,7 +67,7 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    pub fn new(config: RelayConfig, now: Instant) -> Relay {
+    pub(crate) fn new(config: RelayConfig, now: Instant) -> Relay {
         Relay {
             config,
             peers: LearnerPeers::default(),
@@ -81,18 +81,18 @@ impl Relay {
     }
 
     /// Records a `sync` of one of the relay's own clients.
-    pub fn record_own_sync(&mut self) {
+    pub(crate) fn record_own_sync(&mut self) {
         self.syncs.push_back(None);
     }
 
     /// Records a revalidation that the relay requested for one of its own clients.
-    pub fn record_own_revalidation(&mut self, session: SessionId) {
+    pub(crate) fn record_own_revalidation(&mut self, session: SessionId) {
         self.revalidations.entry(session).or_default().push_back(None);
     }
 
     /// Removes the oldest pending `sync`, which the leader has just answered. Returns the observer that sent
     /// it, or `None` if it was the relay's own.
-    pub fn sync_answered(&mut self) -> Option<LinkId> {
+    pub(crate) fn sync_answered(&mut self) -> Option<LinkId> {
         self.syncs.pop_front().flatten()
     }
 
@@ -100,7 +100,7 @@ impl Relay {
     /// the observer that sent it, or `None` if it was the relay's own.
     ///
     /// If an observer asked and the session is valid, the session is also recorded as active.
-    pub fn revalidation_answered(&mut self, word: Revalidation) -> Option<LinkId> {
+    pub(crate) fn revalidation_answered(&mut self, word: Revalidation) -> Option<LinkId> {
         let waiting = self.revalidations.get_mut(&word.session)?;
         let first = waiting.pop_front().flatten();
         if waiting.is_empty() {
@@ -124,7 +124,7 @@ impl Relay {
 
     /// Takes the active sessions of the observers, and merges them with the relay's `own` into one report for
     /// the leader.
-    pub fn add_touches(&mut self, own: &[Touch]) -> Vec<Touch> {
+    pub(crate) fn add_touches(&mut self, own: &[Touch]) -> Vec<Touch> {
         let mut all = std::mem::take(&mut self.touches);
         all.extend(own.iter().map(|touch| (touch.session, touch.timeout)));
         all.into_iter().map(|(session, timeout)| Touch { session, timeout }).collect()
@@ -132,35 +132,35 @@ impl Relay {
 
     /// Takes the entries that report to the leader which observers have answered. They must be sent after the
     /// sessions of those observers.
-    pub fn take_responses(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
+    pub(crate) fn take_responses(&mut self, now: Instant) -> impl Iterator<Item = Touch> + use<> {
         self.responses.take_entries(now).filter(|_| !mutant::on("silent-observer-unreported"))
     }
 
     /// When the observers are next pinged, or `None` if there are none.
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         (self.peers.len() > 0).then_some(self.next_ping)
     }
 }
 
 impl Learner {
     /// Whether this learner currently accepts observers.
-    pub fn serves_observers(&self) -> bool {
+    pub(crate) fn serves_observers(&self) -> bool {
         self.relay.is_some() && self.stage == LearnerStage::Serving
     }
 
     /// The links of all connected observers.
-    pub fn observers(&self) -> Vec<LinkId> {
+    pub(crate) fn observers(&self) -> Vec<LinkId> {
         self.relay.iter().flat_map(|relay| relay.peers.iter().map(|(link, _)| link)).collect()
     }
 
     /// The number of observers that have been sent UPTODATE.
-    pub fn synced_observers(&self) -> usize {
+    pub(crate) fn synced_observers(&self) -> usize {
         self.relay.as_ref().map_or(0, |relay| relay.peers.active().count())
     }
 
     /// Updates the version of the active configuration and the text of the newest one, after a configuration
     /// was proposed or activated.
-    pub fn set_configuration(&mut self, version: i64, text: Arc<str>) {
+    pub(crate) fn set_configuration(&mut self, version: i64, text: Arc<str>) {
         self.config.config_version = version;
         if let Some(relay) = &mut self.relay {
             relay.config.text = text;

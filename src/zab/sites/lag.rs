@@ -26,11 +26,11 @@ pub(super) struct LagTracker {
 }
 
 impl LagTracker {
-    pub fn new(now: Instant) -> LagTracker {
+    pub(crate) fn new(now: Instant) -> LagTracker {
         LagTracker { samples: VecDeque::new(), own: Zxid::ZERO, complete: None, begun: now }
     }
 
-    pub fn leader_is_at(&mut self, last: Zxid, now: Instant) {
+    pub(crate) fn leader_is_at(&mut self, last: Zxid, now: Instant) {
         // The zxid can go backwards, because a new leader may lack transactions that its predecessor had only
         // proposed.
         self.samples.truncate(self.samples.partition_point(|(zxid, _)| *zxid < last));
@@ -41,26 +41,26 @@ impl LagTracker {
         self.samples.push_back((last, now));
     }
 
-    pub fn own_log_is_at(&mut self, last: Zxid) {
+    pub(crate) fn own_log_is_at(&mut self, last: Zxid) {
         self.own = last;
         let reached = self.samples.partition_point(|(zxid, _)| *zxid <= last);
         self.complete = self.samples.drain(..reached).next_back().map(|(_, at)| at).or(self.complete);
     }
 
     /// When the last heartbeat of a leader arrived.
-    pub fn last_contact(&self) -> Option<Instant> {
+    pub(crate) fn last_contact(&self) -> Option<Instant> {
         self.samples.back().map(|(_, at)| *at).or(self.complete)
     }
 
     /// The lag at the time of the leader's last heartbeat, or `None` if the local copy was never known to be
     /// complete.
-    pub fn at_last_contact(&self) -> Option<ReplicationLag> {
+    pub(crate) fn at_last_contact(&self) -> Option<ReplicationLag> {
         self.complete.and(self.last_contact()).map(|contact| self.at(contact))
     }
 
     /// The lag at `now`. The time keeps growing while no leader is reachable. Only transactions of the
     /// leader's epoch are counted.
-    pub fn at(&self, now: Instant) -> ReplicationLag {
+    pub(crate) fn at(&self, now: Instant) -> ReplicationLag {
         let millis = now.since(self.complete.unwrap_or(self.begun)).as_millis();
         let transactions = self.samples.back().map_or(0, |(leader, _)| {
             let own = if leader.epoch() == self.own.epoch() { self.own.counter() } else { 0 };

@@ -26,7 +26,8 @@
 mod lag;
 mod promotion;
 
-pub use promotion::{Promotion, PromotionReport, PromotionVerdict, SiteState};
+pub(crate) use promotion::SiteState;
+pub use promotion::{Promotion, PromotionReport, PromotionVerdict};
 
 use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
@@ -42,7 +43,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
 
 /// One member's view of both sites.
 #[derive(Debug)]
-pub struct Sites {
+pub(crate) struct Sites {
     me: ServerId,
     /// The configuration in which the first site votes, and the one in which the second site votes.
     quorums: [Quorum; 2],
@@ -64,7 +65,7 @@ pub struct Sites {
 
 /// The state of the sites, for the metrics and the console.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SiteStatus {
+pub(crate) struct SiteStatus {
     /// The newest generation that this member knows of.
     pub generation: Generation,
     /// Whether this member is a voter that cannot vote, because the generation has not been confirmed in
@@ -79,7 +80,7 @@ pub struct SiteStatus {
 impl Sites {
     /// Creates the view of member `me`. `ensemble` is the configuration as written, and `second` lists the
     /// observers in it that form the second site.
-    pub fn new(
+    pub(crate) fn new(
         me: ServerId,
         ensemble: &Ensemble,
         second: &BTreeSet<u64>,
@@ -101,12 +102,12 @@ impl Sites {
     }
 
     /// The newest generation that this member knows of.
-    pub fn generation(&self) -> Generation {
+    pub(crate) fn generation(&self) -> Generation {
         self.generation
     }
 
     /// The configuration of the current generation, whose voters are the active site.
-    pub fn active(&self) -> &Quorum {
+    pub(crate) fn active(&self) -> &Quorum {
         &self.quorums[usize::from(self.generation.is_of_second_site())]
     }
 
@@ -116,17 +117,17 @@ impl Sites {
     }
 
     /// Whether this member belongs to the standby site, so that a promotion would make it a voter.
-    pub fn is_standby(&self) -> bool {
+    pub(crate) fn is_standby(&self) -> bool {
         self.standby().is_voter(self.me)
     }
 
     /// Whether the current generation is known to be the newest.
-    pub fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         self.floor.is_some()
     }
 
     /// Whether a member whose history ends at `position` may become leader.
-    pub fn may_lead(&self, position: HistoryPosition) -> bool {
+    pub(crate) fn may_lead(&self, position: HistoryPosition) -> bool {
         // A member that has adopted an epoch of this generation got its history from a leader that already
         // met the floor.
         let adopted = Generation::of(position.epoch) == self.generation;
@@ -134,7 +135,7 @@ impl Sites {
     }
 
     /// Moves to a later generation, which starts out unconfirmed.
-    pub fn enter(&mut self, generation: Generation, now: Instant) {
+    pub(crate) fn enter(&mut self, generation: Generation, now: Instant) {
         invariant!(
             generation > self.generation,
             "generation {generation} is not later than the current generation {}",
@@ -151,7 +152,7 @@ impl Sites {
     }
 
     /// Handles a heartbeat from another member. Senders that belong to neither site are ignored.
-    pub fn handle_heartbeat(&mut self, from: ServerId, heartbeat: Heartbeat, now: Instant) {
+    pub(crate) fn handle_heartbeat(&mut self, from: ServerId, heartbeat: Heartbeat, now: Instant) {
         if !self.quorums.iter().any(|site| site.is_voter(from)) {
             return;
         }
@@ -187,14 +188,14 @@ impl Sites {
     }
 
     /// Reports that the election connection to `peer` has closed.
-    pub fn lost(&mut self, peer: ServerId, now: Instant) {
+    pub(crate) fn lost(&mut self, peer: ServerId, now: Instant) {
         self.members.remove(&peer);
         self.expire(now);
     }
 
     /// Forgets silent members and expired requests, and drops a confirmation that no majority supports any
     /// more.
-    pub fn expire(&mut self, now: Instant) {
+    pub(crate) fn expire(&mut self, now: Instant) {
         let me = self.me;
         self.members.retain(|id, (_, heard)| *id == me || now.since(*heard) < HEARTBEAT_TIMEOUT);
         self.switch_until.take_if(|until| now >= *until);
@@ -210,7 +211,7 @@ impl Sites {
 
     /// Records this member's own state, and fills in the fields of `own` that this type maintains. Returns
     /// the heartbeat if it should be sent now.
-    pub fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
+    pub(crate) fn update(&mut self, mut own: Heartbeat, now: Instant) -> Option<Heartbeat> {
         self.expire(now);
         // Serving clients confirms the generation. However, a voter keeps serving for `syncLimit` after the
         // rest of its site has failed. Its own state therefore counts only when it starts to serve, or while
@@ -241,25 +242,25 @@ impl Sites {
     }
 
     /// When [`Sites::update`] has to be called next.
-    pub fn poll_timeout(&self) -> Instant {
+    pub(crate) fn poll_timeout(&self) -> Instant {
         self.next_heartbeat
     }
 
     /// The recipients of heartbeats. They include observers outside both sites, which need to know the
     /// generation too.
-    pub fn others(&self) -> impl Iterator<Item = ServerId> {
+    pub(crate) fn others(&self) -> impl Iterator<Item = ServerId> {
         self.active().ensemble().members.keys().copied().map(server_id).filter(|id| *id != self.me)
     }
 
     /// Whether a member of the standby site is requesting a planned switch.
-    pub fn wants_switch(&self) -> bool {
+    pub(crate) fn wants_switch(&self) -> bool {
         self.members_of(self.standby()).any(|(_, heartbeat)| heartbeat.wants_switch)
     }
 
     /// Whether a leader whose history ends at `end` may complete a planned switch. A majority of the standby
     /// site must have that history on disk, and a majority of the active site must be reachable so that it
     /// learns of the switch.
-    pub fn may_switch(&self, end: HistoryPosition) -> bool {
+    pub(crate) fn may_switch(&self, end: HistoryPosition) -> bool {
         self.majority(self.standby(), |heartbeat| heartbeat.position >= Some(end))
             && self.majority(self.active(), |_| true)
     }
@@ -268,7 +269,7 @@ impl Sites {
     /// lead and the standby site has a more recent history.
     ///
     /// This happens when the old voters missed a planned switch and elected another leader.
-    pub fn fallback_generation(&self) -> Option<Generation> {
+    pub(crate) fn fallback_generation(&self) -> Option<Generation> {
         let ((own, _), (other, _)) =
             self.most_advanced(self.active()).zip(self.most_advanced(self.standby()))?;
         self.generation
@@ -277,7 +278,7 @@ impl Sites {
     }
 
     /// Whether a member reports that it is the established leader in this generation.
-    pub fn has_leader(&self) -> bool {
+    pub(crate) fn has_leader(&self) -> bool {
         self.members_of(self.active()).any(|(_, heartbeat)| heartbeat.leads)
     }
 
@@ -287,7 +288,7 @@ impl Sites {
     /// A member that is connected directly to the leader is preferred, and then the one with the lowest id.
     /// `failed` is the relay that failed last. It is chosen again only if it is connected to the leader and
     /// still catching up.
-    pub fn relay(&self, failed: Option<ServerId>) -> Option<ServerId> {
+    pub(crate) fn relay(&self, failed: Option<ServerId>) -> Option<ServerId> {
         let usable =
             self.members_of(self.standby()).filter(|(id, h)| Some(*id) != failed || (h.direct && !h.serves));
         let (relay, _) = usable.min_by_key(|(id, heartbeat)| (!heartbeat.direct, *id))?;
@@ -295,7 +296,7 @@ impl Sites {
     }
 
     /// The state of the sites as of the last call to [`Sites::update`].
-    pub fn status(&self) -> SiteStatus {
+    pub(crate) fn status(&self) -> SiteStatus {
         let now = self.members.get(&self.me).map_or(self.entered, |(_, at)| *at);
         let serving = self.members_of(self.standby()).filter(|(_, heartbeat)| heartbeat.serves).count();
         SiteStatus {

@@ -89,7 +89,7 @@ pub struct PromotionReport {
 
 impl PromotionReport {
     /// Creates a report that refuses the request without any findings.
-    pub fn refused(why: &str) -> PromotionReport {
+    pub(crate) fn refused(why: &str) -> PromotionReport {
         PromotionReport {
             findings: Vec::new(),
             verdict: PromotionVerdict::Refused(why.to_owned()),
@@ -175,7 +175,7 @@ impl fmt::Display for WaitReason {
 
 impl Sites {
     /// Makes this member's site the active one, unless there is a reason to refuse.
-    pub fn promote(&mut self, asked: Promotion, now: Instant) -> PromotionReport {
+    pub(crate) fn promote(&mut self, asked: Promotion, now: Instant) -> PromotionReport {
         let Some(site) = self.quorums.iter().find(|site| site.is_voter(self.me)) else {
             return PromotionReport::refused(
                 "this observer belongs to neither site: run the command on a member of the standby site",

@@ -82,7 +82,7 @@ fn row(runtime: &Runtime, cluster: &mut Cluster, times: Times, id: &str) -> io::
     let first = runtime.block_on(cluster.leader())? + 1;
     let addresses: Vec<_> = (first..first + connections).map(|n| cluster.address(n)).collect();
     let pids = cluster.pids();
-    let _alone = (id == "3-writer").then(|| RealtimeGuard::with(&pids));
+    let _alone = (id == "3-writer").then(|| RealtimeGuard::acquire(&pids));
     let (windows, latency) = closed_loop(runtime, &addresses, &pids, operation, depth, times)?;
     let rates: Vec<f64> = windows.iter().map(|window| window.rate).collect();
     let values = match id {

@@ -16,7 +16,7 @@ use crate::config::settings::Settings;
 /// The outcome of one comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ComparisonOutcome {
+pub(crate) enum ComparisonOutcome {
     /// The configuration and the ensemble agree.
     Agrees,
     /// Something could not be compared, or is worth knowing. The check still passes.
@@ -27,7 +27,7 @@ pub enum ComparisonOutcome {
 
 impl ComparisonOutcome {
     /// Returns the label that is printed at the start of the finding's line.
-    pub fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             ComparisonOutcome::Agrees => "ok",
             ComparisonOutcome::Note => "note",
@@ -38,7 +38,7 @@ impl ComparisonOutcome {
 
 /// One finding of the comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct EnsembleFinding {
+pub(crate) struct EnsembleFinding {
     /// Whether the finding is a match, a note or a difference.
     pub weight: ComparisonOutcome,
     /// The message for the operator.
@@ -55,7 +55,7 @@ impl EnsembleFinding {
     }
 
     /// Creates a finding that makes the check fail.
-    pub fn differs(text: String) -> EnsembleFinding {
+    pub(crate) fn differs(text: String) -> EnsembleFinding {
         EnsembleFinding { weight: ComparisonOutcome::Differs, text }
     }
 }
@@ -65,7 +65,7 @@ impl EnsembleFinding {
 /// `settings` is `None` if the local configuration has errors. `members` is the member list of the running
 /// ensemble: `Ok(None)` if the servers do not publish one (ZooKeeper 3.4), and `Err` with the reason if it
 /// could not be read.
-pub fn evaluate(
+pub(crate) fn evaluate(
     settings: Option<&Settings>,
     servers: &[ProbeResult],
     members: &Result<Option<Ensemble>, String>,

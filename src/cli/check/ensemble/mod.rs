@@ -25,14 +25,14 @@ use crate::client::{ClientError, ConnectString, HostPort};
 use crate::config::settings::Settings;
 use plan::MembershipPlan;
 
-pub use judge::{ComparisonOutcome, EnsembleFinding};
+pub(crate) use judge::{ComparisonOutcome, EnsembleFinding};
 
 /// How long a server may take to accept a connection and answer one four-letter word.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options that select the ensemble to compare with.
 #[derive(Debug, Clone, Default, Args)]
-pub struct AgainstArgs {
+pub(crate) struct AgainstArgs {
     /// Compare with the running ensemble at these addresses [default: --server, or all configured members]
     #[arg(long, value_name = "SERVERS", num_args = 0..=1, default_missing_value = "", help_heading = plan::HEADING)]
     pub against: Option<String>,
@@ -48,7 +48,7 @@ impl AgainstArgs {
     /// `properties` are the `-D` properties of the server being checked. Only the property that enables TLS
     /// for a client is passed on directly. The others are server settings, and affect the connection through
     /// `settings`.
-    pub fn connection(&self, settings: Option<Settings>, properties: &[String]) -> ConnectionConfig {
+    pub(crate) fn connection(&self, settings: Option<Settings>, properties: &[String]) -> ConnectionConfig {
         let mut args = self.connection.clone();
         args.server = self.against.clone().filter(|servers| !servers.is_empty()).or(args.server);
         let is_for_client = |property: &&String| property.starts_with(crate::client::SECURE);
@@ -58,7 +58,7 @@ impl AgainstArgs {
 
 /// The replies of the ensemble, and the result of comparing them with the configuration.
 #[derive(Debug, Clone, Serialize)]
-pub struct EnsembleComparison {
+pub(crate) struct EnsembleComparison {
     /// One entry for each server that was queried.
     pub servers: Vec<ProbeResult>,
     /// The findings, in the order in which they are printed.
@@ -67,12 +67,12 @@ pub struct EnsembleComparison {
 
 impl EnsembleComparison {
     /// Returns whether all required information was obtained and no unplanned difference was found.
-    pub fn agrees(&self) -> bool {
+    pub(crate) fn agrees(&self) -> bool {
         self.lines.iter().all(|line| line.weight != ComparisonOutcome::Differs)
     }
 
     /// Prints one line per server, then the findings, then the overall verdict.
-    pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "running ensemble:")?;
         for seen in &self.servers {
             let of = |key: &str| seen.srvr.get(key).map_or("-", String::as_str);
@@ -99,7 +99,7 @@ impl EnsembleComparison {
 
 /// Queries the servers and compares them with `settings`. Returns `None` if neither `--against` nor
 /// `--server` was given.
-pub fn run(
+pub(crate) fn run(
     args: &AgainstArgs,
     connection: &ConnectionConfig,
     settings: Option<&Settings>,

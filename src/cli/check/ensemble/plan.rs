@@ -10,14 +10,14 @@ use crate::zab::Quorum;
 use crate::zab::quorum::server_id;
 
 /// The heading of these options in `--help`.
-pub const HEADING: &str = "Ensemble options";
+pub(crate) const HEADING: &str = "Ensemble options";
 
 /// Maximum number of voters for which `quorums_overlap` enumerates all subsets.
 const MAX_ENUMERATED_VOTERS: usize = 16;
 
 /// The change that is planned for one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MemberChange {
+pub(crate) enum MemberChange {
     Add,
     Remove,
     Replace,
@@ -25,7 +25,7 @@ pub enum MemberChange {
 
 /// Options that list the members which are about to change.
 #[derive(Debug, Clone, Default, Args)]
-pub struct MembershipPlan {
+pub(crate) struct MembershipPlan {
     /// Ids of members that are about to be added
     #[arg(long, value_name = "ID", value_delimiter = ',', requires = "against", help_heading = HEADING)]
     pub adding: Vec<u64>,
@@ -39,7 +39,7 @@ pub struct MembershipPlan {
 
 impl MembershipPlan {
     /// Returns the id and the planned change of each listed member.
-    pub fn changes(&self) -> impl Iterator<Item = (u64, MemberChange)> + '_ {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, MemberChange)> + '_ {
         [
             (&self.adding, MemberChange::Add),
             (&self.removing, MemberChange::Remove),
@@ -50,7 +50,7 @@ impl MembershipPlan {
     }
 
     /// Returns the change that is planned for member `id`, if any.
-    pub fn change_of(&self, id: u64) -> Option<MemberChange> {
+    pub(crate) fn change_of(&self, id: u64) -> Option<MemberChange> {
         self.changes().find(|(other, _)| *other == id).map(|(_, change)| change)
     }
 }
@@ -59,7 +59,7 @@ impl MembershipPlan {
 ///
 /// If not, members that run with different server lines can elect two leaders. Returns `false`, the cautious
 /// answer, if there are too many voters to enumerate.
-pub fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
+pub(crate) fn quorums_overlap(old: &Ensemble, new: &Ensemble) -> bool {
     let voters: BTreeSet<u64> = old.participants().chain(new.participants()).collect();
     if voters.len() > MAX_ENUMERATED_VOTERS {
         return false;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The connections of early learners and their buffered packets. There are at most [`WAITING_LEARNERS`]
 /// links, each with at most [`WAITING_PACKETS`] packets.
 #[derive(Debug, Default)]
-pub struct EarlyLearners {
+pub(crate) struct EarlyLearners {
     links: BTreeMap<LinkId, Vec<Packet>>,
 }
 
@@ -47,12 +47,12 @@ impl EarlyLearners {
     }
 
     /// Returns each link with the packets received on it. Called when this member has become the leader.
-    pub fn into_links(self) -> impl Iterator<Item = (LinkId, Vec<Packet>)> {
+    pub(crate) fn into_links(self) -> impl Iterator<Item = (LinkId, Vec<Packet>)> {
         self.links.into_iter()
     }
 
     /// Closes all links. Called when this member will not become the leader.
-    pub fn hang_up(self, why: &LinkEnd, outbox: &mut MemberOutbox) {
+    pub(crate) fn hang_up(self, why: &LinkEnd, outbox: &mut MemberOutbox) {
         for link in self.links.into_keys() {
             outbox.hang_up(link, why.clone());
         }

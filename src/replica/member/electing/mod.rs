@@ -80,7 +80,7 @@ pub(super) struct Electing {
 }
 
 impl Electing {
-    pub fn new(cause: RoleEnd, inheritance: CarryOver) -> Electing {
+    pub(crate) fn new(cause: RoleEnd, inheritance: CarryOver) -> Electing {
         Electing {
             stage: ElectingStage::Settling,
             cause,
@@ -89,40 +89,40 @@ impl Electing {
         }
     }
 
-    pub fn role(&self) -> ServerRole {
+    pub(crate) fn role(&self) -> ServerRole {
         if self.has_withdrawn() { ServerRole::Stopped } else { ServerRole::Looking }
     }
 
-    pub fn is_looking(&self) -> bool {
+    pub(crate) fn is_looking(&self) -> bool {
         matches!(self.stage, ElectingStage::Looking { .. })
     }
 
     /// Returns whether the disk or the node is still finishing the work of the previous role.
-    pub fn is_settling(&self) -> bool {
+    pub(crate) fn is_settling(&self) -> bool {
         matches!(
             self.stage,
             ElectingStage::Settling | ElectingStage::Replaying { .. } | ElectingStage::Reloading
         )
     }
 
-    pub fn has_withdrawn(&self) -> bool {
+    pub(crate) fn has_withdrawn(&self) -> bool {
         matches!(self.stage, ElectingStage::DiskFull | ElectingStage::Stopped)
     }
 
     /// Returns what the next role starts with: the most recent transactions, and the learners that have
     /// already connected.
-    pub fn finish(&mut self) -> (CommitWindow, EarlyLearners) {
+    pub(crate) fn finish(&mut self) -> (CommitWindow, EarlyLearners) {
         (self.carry_over.window.clone(), std::mem::take(&mut self.early_learners))
     }
 
-    pub fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext) {
+    pub(crate) fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext) {
         if let Some(link) = self.early_learners.handle(input) {
             cx.outbox.hang_up(link, LinkEnd::TooManyEarlyLearners);
         }
     }
 
     /// Returns when [`Electing::timeout`] must be called next.
-    pub fn poll_timeout(&self, cx: &MemberContext) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self, cx: &MemberContext) -> Option<Instant> {
         match self.stage {
             // A deadline in the past requests the next replay step immediately.
             ElectingStage::Replaying { .. } => Some(Instant::default()),
@@ -143,7 +143,7 @@ impl Electing {
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Readiness {
+    pub(crate) fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Readiness {
         match self.stage {
             ElectingStage::Replaying { end } => return self.log_settled(end, cx, now),
             ElectingStage::Pausing { until } if now.mono >= until => self.begin_election(cx, now),
@@ -160,7 +160,7 @@ impl Electing {
     ///
     /// This is called once the disk has completed or dropped every operation of the previous role, and again
     /// for each further replay step.
-    pub fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut MemberContext, now: Now) -> Readiness {
+    pub(crate) fn log_settled(&mut self, last: Durable<Zxid>, cx: &mut MemberContext, now: Now) -> Readiness {
         // A member that has withdrawn in the meantime must not start an election.
         if !matches!(self.stage, ElectingStage::Settling | ElectingStage::Replaying { .. }) {
             return Readiness::NotReady;
@@ -208,7 +208,7 @@ impl Electing {
 
     /// Called after the node has received a rebuilt tree from the disk. `recent` holds the last transactions
     /// of the log.
-    pub fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut MemberContext) -> Readiness {
+    pub(crate) fn reloaded(&mut self, recent: Vec<Proposal>, cx: &mut MemberContext) -> Readiness {
         self.carry_over.window = CommitWindow::new(cx.config.window, *cx.promises.last_zxid.get(), recent);
         self.carry_over.uncommitted.clear();
         // In any other stage, the reload was requested by the previous role. The election must then still
@@ -222,7 +222,7 @@ impl Electing {
 
     /// Called if the disk could not rebuild the tree. The member starts the election anyway, so that it can
     /// find a leader and get a snapshot from it.
-    pub fn reload_failed(&self) -> Readiness {
+    pub(crate) fn reload_failed(&self) -> Readiness {
         if matches!(self.stage, ElectingStage::Reloading) { Readiness::Ready } else { Readiness::NotReady }
     }
 }
@@ -231,7 +231,7 @@ impl Electing {
 impl Electing {
     /// Returns the role that a reconfiguration assigned to this member, if any. The assignment is valid only
     /// once, directly after the previous role.
-    pub fn take_designated_role(&mut self, cx: &MemberContext) -> Option<RoleAssignment> {
+    pub(crate) fn take_designated_role(&mut self, cx: &MemberContext) -> Option<RoleAssignment> {
         // A member whose history may be incomplete must not skip the election, because abstaining in the
         // election is what prevents it from becoming the leader.
         let appointment = self.carry_over.designated.take().filter(|_| !cx.history.needs_repair())?;
@@ -242,12 +242,12 @@ impl Electing {
 
     /// Delays the first election of a member of the standby site, until heartbeats have shown which member of
     /// that site relays the leader's transactions.
-    pub fn await_heartbeats(&mut self, now: Now) {
+    pub(crate) fn await_heartbeats(&mut self, now: Now) {
         self.stage = ElectingStage::Pausing { until: now.mono + 2 * HEARTBEAT };
     }
 
     /// Starts an election, either immediately or after a delay that depends on why the previous role ended.
-    pub fn schedule_election(&mut self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn schedule_election(&mut self, cx: &mut MemberContext, now: Now) {
         // All observers lose their leader at the same time. A random delay spreads out their notifications to
         // the voters.
         let spread = if cx.membership.is_observer() {
@@ -275,7 +275,7 @@ impl Electing {
     }
 
     /// Starts an election now. If a new generation is not on disk yet, it is written first.
-    pub fn begin_election(&mut self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn begin_election(&mut self, cx: &mut MemberContext, now: Now) {
         // A new generation must be on disk before the member votes in it. Once its first epoch is stored as
         // `acceptedEpoch`, the member rejects every leader of an earlier generation, even after a restart.
         // `epoch_accepted` calls this function again when the write has completed.
@@ -296,14 +296,14 @@ impl Electing {
     }
 
     /// Called when the disk has written `acceptedEpoch`.
-    pub fn epoch_accepted(&mut self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn epoch_accepted(&mut self, cx: &mut MemberContext, now: Now) {
         if matches!(self.stage, ElectingStage::Accepting) {
             self.begin_election(cx, now);
         }
     }
 
     /// Starts a new round of the election, if one is running.
-    pub fn restart_round(&self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn restart_round(&self, cx: &mut MemberContext, now: Now) {
         if self.is_looking() {
             begin_round(cx, now);
         }
@@ -311,7 +311,7 @@ impl Electing {
 
     /// Re-evaluates the survey of the other voters, and starts a new round if that changes this member's
     /// initial vote.
-    pub fn reconsider_vote(&self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn reconsider_vote(&self, cx: &mut MemberContext, now: Now) {
         if !self.is_looking() {
             return;
         }
@@ -327,7 +327,7 @@ impl Electing {
     /// Restarts the election because the set of voters has changed, which invalidates the votes received so
     /// far. In the earlier stages there is nothing to restart, because their election will use the new voters
     /// anyway.
-    pub fn restart_election(&mut self, why: RoleEnd, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn restart_election(&mut self, why: RoleEnd, cx: &mut MemberContext, now: Now) {
         if matches!(self.stage, ElectingStage::Looking { .. } | ElectingStage::Pausing { .. }) {
             abandon_election(why, cx, now);
             self.begin_election(cx, now);
@@ -336,7 +336,7 @@ impl Electing {
 
     /// Called if this member has won the election but must not lead. It runs another election after one
     /// heartbeat interval, when it may know more about the other members.
-    pub fn decline(&mut self, why: MustNotLead, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn decline(&mut self, why: MustNotLead, cx: &mut MemberContext, now: Now) {
         abandon_election(why, cx, now);
         self.stage = ElectingStage::Pausing { until: now.mono + HEARTBEAT };
     }
@@ -371,7 +371,7 @@ impl Electing {
 impl Electing {
     /// Stops taking part in the ensemble. After [`RoleEnd::DiskFull`], the member rejoins when disk space is
     /// available again. For any other cause, the withdrawal is permanent.
-    pub fn withdraw(&mut self, cause: RoleEnd, cx: &mut MemberContext) {
+    pub(crate) fn withdraw(&mut self, cause: RoleEnd, cx: &mut MemberContext) {
         // A full disk must not turn a permanent withdrawal into a temporary one.
         let may_return = cause == RoleEnd::DiskFull && !matches!(self.stage, ElectingStage::Stopped);
         let had_withdrawn = self.has_withdrawn();
@@ -391,7 +391,7 @@ impl Electing {
 
     /// Called when there is disk space for the log. A member that withdrew because of a full disk rejoins the
     /// ensemble.
-    pub fn space_available(&mut self, cx: &mut MemberContext) {
+    pub(crate) fn space_available(&mut self, cx: &mut MemberContext) {
         if matches!(self.stage, ElectingStage::DiskFull) {
             // Appends may have been dropped, so the member asks the disk where the log ends before it votes.
             self.stage = ElectingStage::Settling;

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 /// What a learner knows about the leader when synchronization starts.
 #[derive(Clone, Copy, Debug)]
-pub struct SyncOffer {
+pub(crate) struct SyncOffer {
     pub leader: ServerId,
     pub epoch: u32,
     /// The zxid of a TRUNC or SNAP packet from the leader. This is `None` for DIFF, and for packets from a
@@ -39,7 +39,7 @@ pub struct SyncOffer {
 
 /// The result of checking a leader's history against the committed transactions of this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum LeaderVerdict {
+pub(crate) enum LeaderVerdict {
     /// There is no evidence that the leader lacks a committed transaction.
     Follow,
     /// The leader lacks committed transactions, apparently because an operator restored a backup. The learner
@@ -54,7 +54,7 @@ pub enum LeaderVerdict {
 
 /// The highest zxid that this member knows to be committed, and the state needed to check leaders against it.
 #[derive(Debug, Default)]
-pub struct CommittedBound {
+pub(crate) struct CommittedBound {
     /// The bound: every transaction in the local log up to this zxid is committed. Later ones may be
     /// committed too.
     upto: Zxid,
@@ -77,7 +77,7 @@ pub struct CommittedBound {
 impl CommittedBound {
     /// Creates the state after recovery. `recorded` is the bound found on disk, and `last` is the last zxid
     /// of the log.
-    pub fn new(recorded: Zxid, last: Zxid) -> CommittedBound {
+    pub(crate) fn new(recorded: Zxid, last: Zxid) -> CommittedBound {
         // Only a standalone server writes transactions in epoch 0, and it commits every transaction that it
         // logs. Its whole log is therefore committed, even if it did not record a bound (ZooKeeper never
         // does).
@@ -85,12 +85,12 @@ impl CommittedBound {
         CommittedBound { upto, ..CommittedBound::default() }
     }
 
-    pub fn upto(&self) -> Zxid {
+    pub(crate) fn upto(&self) -> Zxid {
         self.upto
     }
 
     /// Raises the bound to `upto`. `source` is the leader and epoch under which the member is serving.
-    pub fn raise(&mut self, upto: Zxid, source: (ServerId, u32)) {
+    pub(crate) fn raise(&mut self, upto: Zxid, source: (ServerId, u32)) {
         self.source = Some(source);
         // A zxid with counter 0 only marks the start of an epoch and is not a transaction. A later leader can
         // have the same history and still report a lower last zxid, so such a zxid must not become the bound.
@@ -101,7 +101,7 @@ impl CommittedBound {
 
     /// Returns the bound if it should be written to disk now. It is written only if it has changed, and at
     /// most once every `COMMIT_RECORD_MS`.
-    pub fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
+    pub(crate) fn take_due_record(&mut self, now: Instant) -> Option<Zxid> {
         if self.upto == self.recorded || now < self.next_record {
             return None;
         }
@@ -111,7 +111,7 @@ impl CommittedBound {
     }
 
     /// Called before the transactions after `to` are removed from the log.
-    pub fn log_truncated(&mut self, to: Zxid) {
+    pub(crate) fn log_truncated(&mut self, to: Zxid) {
         // Truncating below the bound is accepted only after a restore or a site promotion. The transactions
         // that are logged next belong to a different history, to which the old bound does not apply.
         if to < self.upto {
@@ -124,33 +124,33 @@ impl CommittedBound {
 
     /// Called before the log is replaced by a snapshot. The snapshot may belong to a different history, so
     /// the bound is reset.
-    pub fn snapshot_installed(&mut self) {
+    pub(crate) fn snapshot_installed(&mut self) {
         self.upto = Zxid::ZERO;
         self.recorded = Zxid::ZERO;
     }
 
     /// Records that a leader was refused. Returns true if this is the first refusal since the member last
     /// wrote `currentEpoch`.
-    pub fn record_refusal(&mut self, refusal: LeaderRefusal) -> bool {
+    pub(crate) fn record_refusal(&mut self, refusal: LeaderRefusal) -> bool {
         let is_first = self.refusal.is_none();
         self.refusal.get_or_insert(refusal);
         is_first
     }
 
-    pub fn is_refusing(&self) -> bool {
+    pub(crate) fn is_refusing(&self) -> bool {
         self.refusal.is_some()
     }
 
     /// Called when the member has written `currentEpoch`, which means that it has accepted a leader's
     /// history.
-    pub fn epoch_adopted(&mut self) {
+    pub(crate) fn epoch_adopted(&mut self) {
         self.refusal = None;
         self.grace_period = None;
     }
 
     /// If `note` is a leader's notification about itself, records the last zxid that the leader had when it
     /// was elected.
-    pub fn record_notification(&mut self, from: ServerId, note: &Notification) {
+    pub(crate) fn record_notification(&mut self, from: ServerId, note: &Notification) {
         if note.state == PeerState::Leading && note.leader == from && note.zxid >= Zxid::ZERO {
             self.elected_with.insert(from, (note.peer_epoch, note.zxid));
         }
@@ -165,7 +165,7 @@ impl CommittedBound {
     /// Delayed notifications can briefly lead a member to a deposed leader, but such a leader soon steps down
     /// for lack of a quorum. If it is still leading after `patience`, it must have been elected by members
     /// that lost their data.
-    pub fn check_epoch(
+    pub(crate) fn check_epoch(
         &mut self,
         leader: ServerId,
         epoch: u32,
@@ -185,7 +185,7 @@ impl CommittedBound {
 
     /// Returns whether the grace period of length `patience` for the leader of `epoch` has expired. The first
     /// call for an epoch starts the grace period.
-    pub fn poll_grace_period(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
+    pub(crate) fn poll_grace_period(&mut self, epoch: u32, patience: Duration, now: Instant) -> bool {
         // A leader with a different epoch gets a grace period of its own.
         self.grace_period.take_if(|(known, _)| *known != epoch);
         let (_, since) = *self.grace_period.get_or_insert((epoch, now));
@@ -194,7 +194,7 @@ impl CommittedBound {
 
     /// Decides whether the leader has every transaction up to the bound. `own` is this member's
     /// `currentEpoch` and last zxid.
-    pub fn check_offer(&self, offer: SyncOffer, own: HistoryPosition) -> LeaderVerdict {
+    pub(crate) fn check_offer(&self, offer: SyncOffer, own: HistoryPosition) -> LeaderVerdict {
         if mutant::on("lacking-leader-followed") {
             return LeaderVerdict::Follow;
         }

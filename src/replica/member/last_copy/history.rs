@@ -39,7 +39,7 @@ use crate::zab::{DurableState, ElectionClaim};
 
 /// How far the data on a member's disk can be trusted to be complete.
 #[derive(Debug)]
-pub enum HistoryState {
+pub(crate) enum HistoryState {
     /// The disk holds everything that this member ever acknowledged.
     Trusted,
     /// The disk has no transactions and no `currentEpoch`. The member is either new or has had its disk
@@ -67,7 +67,7 @@ impl HistoryState {
     ///
     /// An empty member waits for unresponsive voters until `wait_until`. If that is `None`, it skips the
     /// survey and votes immediately, as a ZooKeeper server does.
-    pub fn from_recovery(
+    pub(crate) fn from_recovery(
         integrity: Integrity,
         promises: &DurableState,
         wait_until: Option<Instant>,
@@ -88,7 +88,7 @@ impl HistoryState {
     }
 
     /// Returns the initial vote with which the member enters an election, or the reason why it abstains.
-    pub fn claim(&self) -> ElectionClaim {
+    pub(crate) fn claim(&self) -> ElectionClaim {
         match self {
             HistoryState::Trusted => ElectionClaim::Own,
             HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => match survey.outcome() {
@@ -105,13 +105,13 @@ impl HistoryState {
 
     /// Returns whether the member abstains. An abstaining member asks its leader for a snapshot, and does not
     /// count towards a quorum until it has synchronized.
-    pub fn abstains(&self) -> bool {
+    pub(crate) fn abstains(&self) -> bool {
         matches!(self.claim(), ElectionClaim::Empty | ElectionClaim::Withheld)
     }
 
     /// Returns whether the member must get its history from a leader. This is false for an empty member of a
     /// new ensemble, because there is no history to get.
-    pub fn needs_repair(&self) -> bool {
+    pub(crate) fn needs_repair(&self) -> bool {
         match self {
             HistoryState::Trusted => false,
             HistoryState::Empty(survey) => survey.knows_of_data(),
@@ -120,7 +120,7 @@ impl HistoryState {
     }
 
     /// Returns the survey of the other voters, in the states that have one.
-    pub fn survey(&mut self) -> Option<&mut VoterSurvey> {
+    pub(crate) fn survey(&mut self) -> Option<&mut VoterSurvey> {
         match self {
             HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => Some(survey),
             _ => None,
@@ -128,7 +128,7 @@ impl HistoryState {
     }
 
     /// Called when the tree or the log has turned out to be wrong.
-    pub fn mark_suspect(&mut self) {
+    pub(crate) fn mark_suspect(&mut self) {
         match self {
             HistoryState::Trusted => *self = HistoryState::Suspect { trust_at: None },
             // `Suspect` eventually votes with its own log. A member in these states has never had a complete
@@ -140,7 +140,7 @@ impl HistoryState {
 
     /// Called when the tree has been rebuilt from the member's own log. A suspect member trusts that log from
     /// now on, because nothing better is available.
-    pub fn reloaded(&mut self, promises: &DurableState) {
+    pub(crate) fn reloaded(&mut self, promises: &DurableState) {
         if let HistoryState::Suspect { .. } = self {
             *self = HistoryState::from_recovery(Integrity::Intact, promises, None);
         }
@@ -150,7 +150,7 @@ impl HistoryState {
     ///
     /// The previous role may have written a leader's transactions to an empty disk and then ended before it
     /// wrote `currentEpoch`. The member then enters the same state as it would after a restart at that point.
-    pub fn election_begins(&mut self, promises: &DurableState, trust_at: Instant) {
+    pub(crate) fn election_begins(&mut self, promises: &DurableState, trust_at: Instant) {
         let was_filled = *promises.last_zxid.get() > Zxid::ZERO;
         match self {
             // This is the same condition as in `from_recovery`: transactions of an ensemble, but no
@@ -175,12 +175,12 @@ impl HistoryState {
     }
 
     /// Returns whether a suspect member has reached the end of its wait for a leader.
-    pub fn is_wait_over(&self, now: Instant) -> bool {
+    pub(crate) fn is_wait_over(&self, now: Instant) -> bool {
         matches!(self, HistoryState::Suspect { trust_at: Some(at) } if now >= *at)
     }
 
     /// Returns the time at which the state may change during an election even if no message arrives.
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         match self {
             HistoryState::Suspect { trust_at } => *trust_at,
             HistoryState::Empty(survey) | HistoryState::Unadopted(survey) => survey.poll_timeout(),

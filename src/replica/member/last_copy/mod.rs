@@ -20,4 +20,5 @@ mod warning;
 
 pub(super) use committed::{CommittedBound, LeaderVerdict, SyncOffer};
 pub(super) use history::HistoryState;
-pub use warning::{LastCopyWarning, LeaderRefusal};
+pub use warning::LastCopyWarning;
+pub(crate) use warning::LeaderRefusal;

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member may vote, given the notifications received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SurveyOutcome {
+pub(crate) enum SurveyOutcome {
     /// The member abstains.
     Waiting,
     /// The member votes normally, because no voter is known to have data. This creates a new ensemble.
@@ -37,7 +37,7 @@ pub enum SurveyOutcome {
 
 /// What a member without data has learned about the data of the other voters.
 #[derive(Debug)]
-pub struct VoterSurvey {
+pub(crate) struct VoterSurvey {
     /// The latest claim of each reachable voter.
     claims: BTreeMap<ServerId, ElectionClaim>,
     /// The end of the wait for unresponsive voters, or `None` once it has passed.
@@ -49,7 +49,7 @@ pub struct VoterSurvey {
 }
 
 impl VoterSurvey {
-    pub fn new(wait_until: Instant) -> VoterSurvey {
+    pub(crate) fn new(wait_until: Instant) -> VoterSurvey {
         VoterSurvey {
             wait_until: Some(wait_until),
             knows_of_data: false,
@@ -58,7 +58,7 @@ impl VoterSurvey {
     }
 
     /// Creates the survey for a member whose own files show that the ensemble is not new.
-    pub fn for_existing_ensemble() -> VoterSurvey {
+    pub(crate) fn for_existing_ensemble() -> VoterSurvey {
         VoterSurvey {
             claims: BTreeMap::new(),
             wait_until: None,
@@ -67,20 +67,26 @@ impl VoterSurvey {
         }
     }
 
-    pub fn outcome(&self) -> SurveyOutcome {
+    pub(crate) fn outcome(&self) -> SurveyOutcome {
         self.outcome
     }
 
-    pub fn knows_of_data(&self) -> bool {
+    pub(crate) fn knows_of_data(&self) -> bool {
         self.knows_of_data
     }
 
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.wait_until
     }
 
     /// Records a voter's notification. `me` is this member's id, and `last` is the last zxid in its log.
-    pub fn record_notification(&mut self, from: ServerId, note: &Notification, me: ServerId, last: Zxid) {
+    pub(crate) fn record_notification(
+        &mut self,
+        from: ServerId,
+        note: &Notification,
+        me: ServerId,
+        last: Zxid,
+    ) {
         let claim = match ElectionClaim::of(note) {
             ElectionClaim::For(_) if mutant::on("emptied-member-votes") => ElectionClaim::Empty,
             ElectionClaim::For(vote) if vote.zxid.epoch() == 0 && mutant::on("standalone-data-ignored") => {
@@ -102,19 +108,24 @@ impl VoterSurvey {
 
     /// Called when the connection to a voter is lost. Its claim is dropped, because it may come back with
     /// different data.
-    pub fn peer_lost(&mut self, peer: ServerId) {
+    pub(crate) fn peer_lost(&mut self, peer: ServerId) {
         self.claims.remove(&peer);
     }
 
     /// Forgets all claims when a role ends, because the voters' data may have changed during that role.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.claims.clear();
         self.outcome = SurveyOutcome::Waiting;
     }
 
     /// Applies the rules to the collected claims. Returns a warning if the operator should know about the
     /// outcome.
-    pub fn decide(&mut self, me: ServerId, quorums: &Quorums, now: Instant) -> Option<LastCopyWarning> {
+    pub(crate) fn decide(
+        &mut self,
+        me: ServerId,
+        quorums: &Quorums,
+        now: Instant,
+    ) -> Option<LastCopyWarning> {
         // `wait_ends` is true in only one call, so the warning about missing voters is logged only once.
         let wait_ends = self.wait_until.take_if(|until| now >= *until).is_some();
         // A reconfiguration may have removed a voter.

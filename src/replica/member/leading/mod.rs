@@ -84,7 +84,7 @@ pub(super) struct Leading {
 impl Leading {
     /// Starts the discovery phase. Clients are served only after a quorum has synchronized with this member's
     /// history.
-    pub fn begin(
+    pub(crate) fn begin(
         vote: Vote,
         window: CommitWindow,
         learners: EarlyLearners,
@@ -129,7 +129,7 @@ impl Leading {
 
     /// Ends the term and closes all links. Also returns the delayed client inputs, which the caller must pass
     /// to the node after it has stopped serving.
-    pub fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> (CarryOver, VecDeque<Input>) {
+    pub(crate) fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> (CarryOver, VecDeque<Input>) {
         // A successful transfer has already been answered, so this reports only a transfer that was
         // interrupted.
         cx.transfer.answer(Err(TransferError::Interrupted(cause.clone())), &mut cx.outbox);
@@ -141,35 +141,35 @@ impl Leading {
     }
 
     #[cfg(test)]
-    pub fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.vote
     }
 
     /// Returns the epoch if the leader is established and the node accepts requests.
-    pub fn serving_epoch(&self) -> Option<u32> {
+    pub(crate) fn serving_epoch(&self) -> Option<u32> {
         matches!(self.stage, LeadingStage::Serving).then(|| self.leader.epoch())
     }
 
     /// Returns whether the followers would form a working quorum without this member. See
     /// [`Leader::is_dispensable`].
-    pub fn is_dispensable(&self, patience: Duration, now: Now) -> bool {
+    pub(crate) fn is_dispensable(&self, patience: Duration, now: Now) -> bool {
         self.leader.is_dispensable(patience, now.mono)
     }
 
-    pub fn delayed_inputs(&self) -> usize {
+    pub(crate) fn delayed_inputs(&self) -> usize {
         self.delayed_inputs.len()
     }
 
-    pub fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
+    pub(crate) fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
         self.leader.learners().collect()
     }
 
-    pub fn sync_source(&mut self) -> SyncSource<'_> {
+    pub(crate) fn sync_source(&mut self) -> SyncSource<'_> {
         SyncSource::Leader(&mut self.leader)
     }
 
     /// Fills in the fields of `status` that apply to a leader.
-    pub fn fill_status(&self, status: &mut MemberStatus, cx: &MemberContext) {
+    pub(crate) fn fill_status(&self, status: &mut MemberStatus, cx: &MemberContext) {
         status.leader = Some(cx.config.me);
         status.epoch = self.leader.epoch();
         status.phase = self.leader.phase_name();
@@ -189,11 +189,11 @@ impl Leading {
 
 /// Inputs.
 impl Leading {
-    pub fn handle(&mut self, input: LeaderInput, now: Now) {
+    pub(crate) fn handle(&mut self, input: LeaderInput, now: Now) {
         self.leader.handle(input, now.mono);
     }
 
-    pub fn handle_client(&mut self, input: Input, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn handle_client(&mut self, input: Input, cx: &mut MemberContext, now: Now) {
         // Any other input may result in a proposal, which a paused leader must not make. A closed connection
         // proposes nothing, so it is handled immediately.
         if self.leader.is_paused() && !matches!(input, Input::Disconnected { .. }) {
@@ -203,7 +203,7 @@ impl Leading {
         }
     }
 
-    pub fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn handle_link(&mut self, input: MemberInput, cx: &mut MemberContext, now: Now) {
         let input = match input {
             MemberInput::LinkAccepted { link, .. } => LeaderInput::Linked { link },
             MemberInput::LinkDown { link, .. } => {
@@ -242,7 +242,7 @@ impl Leading {
 
     /// Called when the local log is durable up to `upto`. This is the leader's own acknowledgement, and
     /// counts towards the quorum like a follower's.
-    pub fn logged(&mut self, previous: Zxid, upto: Durable<Zxid>, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn logged(&mut self, previous: Zxid, upto: Durable<Zxid>, cx: &mut MemberContext, now: Now) {
         cx.node.handle_acknowledged(cx.config.me, previous, *upto.get(), now);
         self.handle(LeaderInput::Logged(upto), now);
     }
@@ -250,13 +250,13 @@ impl Leading {
     /// Called when a voter reports that it is LOOKING, and therefore does not follow this leader. If that
     /// voter helped to elect this member, the leader may stop waiting for a quorum
     /// (`leader.maxTimeToWaitForEpoch`).
-    pub fn voter_is_looking(&mut self, voter: ServerId, cx: &MemberContext, now: Now) {
+    pub(crate) fn voter_is_looking(&mut self, voter: ServerId, cx: &MemberContext, now: Now) {
         if self.leader.report_looking_voter(voter, now.mono) {
             cx.node.note(&Event::LeftByVoter);
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn timeout(&mut self, cx: &mut MemberContext, now: Now) {
         self.leader.timeout(now.mono);
         if self.hold_deadline(cx).is_some_and(|end| now.mono >= end) {
             cx.node.abandon_hold("a follower needs a snapshot before this server can start leading", now);
@@ -271,7 +271,7 @@ impl Leading {
         }
     }
 
-    pub fn poll_timeout(&self, cx: &MemberContext) -> Instant {
+    pub(crate) fn poll_timeout(&self, cx: &MemberContext) -> Instant {
         // A deadline in the past requests another call immediately.
         if self.touches.has_work() || cx.node.is_behind() {
             Instant::default()
@@ -296,7 +296,7 @@ impl Leading {
 /// Outputs of the node and of the ZAB leader.
 impl Leading {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
-    pub fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
+    pub(crate) fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
         self.report_synced_followers(cx);
         let mut progressed = self.forward_node_outputs(cx, now);
         while let Some(output) = self.leader.poll_output() {
@@ -333,7 +333,7 @@ impl Leading {
     }
 
     /// Renews a limited number of the sessions that learners have reported as active.
-    pub fn renew_sessions(&mut self, cx: &mut MemberContext, now: Now) {
+    pub(crate) fn renew_sessions(&mut self, cx: &mut MemberContext, now: Now) {
         self.touches.step(&mut cx.node, now);
     }
 
@@ -514,13 +514,13 @@ impl Leading {
 impl Leading {
     /// Pauses writes and starts a leadership transfer. The ZAB leader reports the outcome later, as one of
     /// its outputs.
-    pub fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), HandOverRefusal> {
+    pub(crate) fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), HandOverRefusal> {
         self.leader.hand_over(to, now.wall_ms, now.mono)
     }
 
     /// Advances a planned switch to the standby site, if one was requested. Returns true if the switch has
     /// happened and the next generation has started.
-    pub fn advance_site_switch(&mut self, cx: &mut MemberContext, now: Now) -> bool {
+    pub(crate) fn advance_site_switch(&mut self, cx: &mut MemberContext, now: Now) -> bool {
         let Some(sites) = cx.second_site.get_mut() else { return false };
         let is_wanted = sites.wants_switch() && self.leader.is_serving();
         let Some(next) = sites.generation().next().filter(|_| is_wanted) else {

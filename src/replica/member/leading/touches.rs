@@ -14,16 +14,16 @@ pub(super) struct TouchBacklog {
 }
 
 impl TouchBacklog {
-    pub fn push(&mut self, learner: ServerId, touches: Vec<Touch>) {
+    pub(crate) fn push(&mut self, learner: ServerId, touches: Vec<Touch>) {
         self.reports.push_back((learner, touches));
     }
 
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         !self.reports.is_empty()
     }
 
     /// Renews up to [`TOUCHES_PER_STEP`] sessions from the oldest report.
-    pub fn step(&mut self, node: &mut Node, now: Now) {
+    pub(crate) fn step(&mut self, node: &mut Node, now: Now) {
         let Some((learner, touches)) = self.reports.front_mut() else { return };
         // The order within a report does not matter, and taking entries from the end avoids moving the
         // others.

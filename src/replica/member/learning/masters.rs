@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// Remembers which masters were tried, from one attempt to follow a leader to the next.
 #[derive(Debug, Default)]
-pub struct MasterSelector {
+pub(crate) struct MasterSelector {
     /// The voters that an observer has not tried yet in the current pass, in the order in which it will try
     /// them.
     untried: VecDeque<ServerId>,
@@ -26,7 +26,7 @@ pub(super) struct MasterChoice {
 }
 
 impl MasterSelector {
-    pub fn set_failed(&mut self, master: Option<ServerId>) {
+    pub(crate) fn set_failed(&mut self, master: Option<ServerId>) {
         self.failed = master;
     }
 

@@ -79,7 +79,7 @@ pub(super) struct Learning {
 
 impl Learning {
     /// Starts to connect to the elected leader, or to a relaying follower.
-    pub fn begin(
+    pub(crate) fn begin(
         appointment: RoleAssignment,
         window: CommitWindow,
         masters: &mut MasterSelector,
@@ -120,7 +120,7 @@ impl Learning {
     }
 
     /// Ends the role, and closes the links to the master and to any observers.
-    pub fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> CarryOver {
+    pub(crate) fn end(self, cause: &RoleEnd, cx: &mut MemberContext) -> CarryOver {
         for link in self.learner.observers().into_iter().chain([self.uplink.link()]) {
             cx.outbox.hang_up(link, LinkEnd::RoleEnded(cause.clone()));
         }
@@ -129,16 +129,16 @@ impl Learning {
     }
 
     #[cfg(test)]
-    pub fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.vote
     }
 
-    pub fn role(&self) -> ServerRole {
+    pub(crate) fn role(&self) -> ServerRole {
         role(self.is_observer)
     }
 
     /// Returns the leader and its epoch if this member is serving clients.
-    pub fn serving_under(&self) -> Option<(ServerId, u32)> {
+    pub(crate) fn serving_under(&self) -> Option<(ServerId, u32)> {
         self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
     }
 
@@ -148,7 +148,7 @@ impl Learning {
     /// This requires an Oxkeeper leader. A ZooKeeper leader does not log when a session moves to another
     /// server, so a connection that stayed open might belong to a client that has already reconnected
     /// elsewhere.
-    pub fn holdable_epoch(&self) -> Option<u32> {
+    pub(crate) fn holdable_epoch(&self) -> Option<u32> {
         (self.is_serving() && self.learner.has_native_leader()).then(|| self.learner.epoch())
     }
 
@@ -157,32 +157,32 @@ impl Learning {
     }
 
     /// Returns whether this member is serving clients and `link` is the link to its master.
-    pub fn serves_through(&self, link: LinkId) -> bool {
+    pub(crate) fn serves_through(&self, link: LinkId) -> bool {
         self.is_serving() && self.uplink.link() == link
     }
 
     /// Returns the master if synchronization with it has not finished yet.
-    pub fn unsynced_master(&self) -> Option<ServerId> {
+    pub(crate) fn unsynced_master(&self) -> Option<ServerId> {
         (self.stage == LearningStage::Synchronizing).then(|| self.uplink.master())
     }
 
     /// Returns whether packets have arrived directly from the leader, rather than through a relaying
     /// follower.
-    pub fn hears_leader_directly(&self) -> bool {
+    pub(crate) fn hears_leader_directly(&self) -> bool {
         self.uplink.has_received() && !self.uplink.is_relayed()
     }
 
     /// Returns the link to the master while the disk is installing a snapshot received on it.
-    pub fn installing(&self) -> Option<LinkId> {
+    pub(crate) fn installing(&self) -> Option<LinkId> {
         self.learner.is_installing().then(|| self.uplink.link())
     }
 
-    pub fn sync_source(&mut self) -> SyncSource<'_> {
+    pub(crate) fn sync_source(&mut self) -> SyncSource<'_> {
         SyncSource::Relay(&mut self.learner)
     }
 
     /// Fills in the fields of `status` that apply to a learner.
-    pub fn fill_status(&self, status: &mut MemberStatus) {
+    pub(crate) fn fill_status(&self, status: &mut MemberStatus) {
         status.leader = Some(self.vote.leader);
         status.master = Some(self.uplink.master());
         status.serves_observers = self.learner.serves_observers();
@@ -194,7 +194,7 @@ impl Learning {
 
 /// Inputs.
 impl Learning {
-    pub fn handle(&mut self, input: LearnerInput, now: Now) {
+    pub(crate) fn handle(&mut self, input: LearnerInput, now: Now) {
         self.learner.handle(input, now.mono);
     }
 
@@ -204,7 +204,7 @@ impl Learning {
     /// Each member decides on its own that an election is over. This member may have elected a candidate just
     /// before that candidate received a better vote. The candidate then follows another member and never
     /// opens its quorum port.
-    pub fn check_notification(&self, from: ServerId, note: &Notification) -> Result<(), RoleEnd> {
+    pub(crate) fn check_notification(&self, from: ServerId, note: &Notification) -> Result<(), RoleEnd> {
         if mutant::on("wrong-leader-kept") {
             return Ok(());
         }
@@ -219,7 +219,7 @@ impl Learning {
         Ok(())
     }
 
-    pub fn handle_link(
+    pub(crate) fn handle_link(
         &mut self,
         input: MemberInput,
         cx: &mut MemberContext,
@@ -323,7 +323,7 @@ impl Learning {
         }
     }
 
-    pub fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
+    pub(crate) fn timeout(&mut self, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         match self.uplink.due(now.mono) {
             UplinkAction::Dial => self.uplink.dial(&mut cx.outbox),
             UplinkAction::GiveUp => return Err(RoleEnd::Unreachable(self.uplink.master())),
@@ -332,7 +332,7 @@ impl Learning {
         Ok(())
     }
 
-    pub fn poll_timeout(&self, cx: &MemberContext) -> Instant {
+    pub(crate) fn poll_timeout(&self, cx: &MemberContext) -> Instant {
         // A deadline in the past requests another call immediately, so that the node can keep applying
         // commits.
         if cx.node.is_behind() {
@@ -346,7 +346,7 @@ impl Learning {
 /// Outputs of the node and of the ZAB learner.
 impl Learning {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
-    pub fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
+    pub(crate) fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
         let mut progressed = self.forward_requests(cx);
         while let Some(output) = self.learner.poll_output() {
             progressed = true;

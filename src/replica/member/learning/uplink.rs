@@ -49,7 +49,7 @@ pub(super) struct Uplink {
 impl Uplink {
     /// Connects immediately, or schedules the first attempt. `is_retry` is true if the previous role failed
     /// to synchronize with the same master.
-    pub fn open(
+    pub(crate) fn open(
         choice: MasterChoice,
         leader: ServerId,
         is_retry: bool,
@@ -78,42 +78,42 @@ impl Uplink {
         uplink
     }
 
-    pub fn master(&self) -> ServerId {
+    pub(crate) fn master(&self) -> ServerId {
         self.master
     }
 
-    pub fn link(&self) -> LinkId {
+    pub(crate) fn link(&self) -> LinkId {
         self.link
     }
 
-    pub fn is_relayed(&self) -> bool {
+    pub(crate) fn is_relayed(&self) -> bool {
         self.is_relayed
     }
 
     /// Returns whether any packet has arrived from the master.
-    pub fn has_received(&self) -> bool {
+    pub(crate) fn has_received(&self) -> bool {
         self.has_received
     }
 
-    pub fn dial(&mut self, outbox: &mut MemberOutbox) {
+    pub(crate) fn dial(&mut self, outbox: &mut MemberOutbox) {
         self.link = outbox.dial(self.master, self.is_relayed);
         self.state = UplinkState::Dialling;
         self.attempts += 1;
     }
 
-    pub fn connected(&mut self, now: Instant) {
+    pub(crate) fn connected(&mut self, now: Instant) {
         if self.state == UplinkState::Dialling {
             self.state = UplinkState::Connected(now);
         }
     }
 
-    pub fn packet_received(&mut self) {
+    pub(crate) fn packet_received(&mut self) {
         self.has_received = true;
     }
 
     /// Called when the link is down. Returns true if another attempt has been scheduled, or false if the role
     /// must end.
-    pub fn schedule_retry(&mut self, longest_delay: Duration, now: Instant) -> bool {
+    pub(crate) fn schedule_retry(&mut self, longest_delay: Duration, now: Instant) -> bool {
         // The master is usually only slightly late, so the delay starts short and doubles with each attempt.
         let delay = Duration::from_millis(DIAL_FIRST_MS << self.attempts.min(16));
         let at = now + delay.min(longest_delay);
@@ -136,7 +136,7 @@ impl Uplink {
         true
     }
 
-    pub fn due(&self, now: Instant) -> UplinkAction {
+    pub(crate) fn due(&self, now: Instant) -> UplinkAction {
         match self.state {
             UplinkState::Waiting(at) if now >= at => UplinkAction::Dial,
             UplinkState::Dialling if now >= self.connect_deadline => UplinkAction::GiveUp,
@@ -146,7 +146,7 @@ impl Uplink {
 
     /// Returns the next deadline. `protocol` is the ZAB learner's deadline, which is ignored between two
     /// connection attempts.
-    pub fn poll_timeout(&self, protocol: Instant) -> Instant {
+    pub(crate) fn poll_timeout(&self, protocol: Instant) -> Instant {
         match self.state {
             UplinkState::Waiting(at) => at,
             UplinkState::Dialling => self.connect_deadline.min(protocol),

@@ -16,7 +16,7 @@ pub struct OpenSnapshot {
 
 impl OpenSnapshot {
     /// Opens a view of the current tree. Returns `None` while a multi is partly applied.
-    pub fn begin(shared: &Arc<Shared>) -> Option<OpenSnapshot> {
+    pub(crate) fn begin(shared: &Arc<Shared>) -> Option<OpenSnapshot> {
         Some(OpenSnapshot { task: Some(shared.begin_snapshot()?), shared: shared.clone() })
     }
 
@@ -27,7 +27,7 @@ impl OpenSnapshot {
     }
 
     /// Returns the zxid of the last transaction in the snapshot.
-    pub fn zxid(&self) -> Zxid {
+    pub(crate) fn zxid(&self) -> Zxid {
         self.task.as_ref().map_or(Zxid::ZERO, SnapshotTask::zxid)
     }
 }

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The outputs that the I/O layer has not polled yet.
 #[derive(Debug, Default)]
-pub struct MemberOutbox {
+pub(crate) struct MemberOutbox {
     ready: VecDeque<MemberOutput>,
     /// The buffered small packets of each link, already encoded.
     packets: BTreeMap<LinkId, Vec<u8>>,
@@ -41,16 +41,16 @@ struct BlockedLink {
 }
 
 impl MemberOutbox {
-    pub fn push(&mut self, output: MemberOutput) {
+    pub(crate) fn push(&mut self, output: MemberOutput) {
         self.ready.push_back(output);
     }
 
-    pub fn disk(&mut self, op: DiskOp) {
+    pub(crate) fn disk(&mut self, op: DiskOp) {
         self.push(MemberOutput::Disk(op));
     }
 
     /// Requests a new link to `to`, and returns its id.
-    pub fn dial(&mut self, to: ServerId, relay: bool) -> LinkId {
+    pub(crate) fn dial(&mut self, to: ServerId, relay: bool) -> LinkId {
         // Outgoing links have odd ids. The I/O layer assigns even ids to incoming links, so the two never
         // collide.
         let link = LinkId(self.dial_count * 2 + 1);
@@ -61,7 +61,7 @@ impl MemberOutbox {
 
     /// Queues a packet. A small packet is copied into the link's buffer, and a large one becomes an item of
     /// its own.
-    pub fn packet(&mut self, link: LinkId, packet: &Packet) {
+    pub(crate) fn packet(&mut self, link: LinkId, packet: &Packet) {
         match packet.data.as_ref().map_or(0, Bytes::len) {
             0..LINK_COPY_BYTES => packet.encode(self.packets.entry(link).or_default()),
             _ => {
@@ -88,26 +88,26 @@ impl MemberOutbox {
     }
 
     /// Queues an item without copying it, after the link's buffered packets.
-    pub fn item(&mut self, link: LinkId, item: LinkItem) {
+    pub(crate) fn item(&mut self, link: LinkId, item: LinkItem) {
         self.flush(link);
         self.send(link, item);
     }
 
     /// Holds back everything that is queued for `link` from now on, until the snapshot at `zxid` can be sent.
-    pub fn block(&mut self, link: LinkId, zxid: Zxid) {
+    pub(crate) fn block(&mut self, link: LinkId, zxid: Zxid) {
         // Packets that were buffered before the snapshot was requested must still be sent before it.
         self.flush(link);
         self.blocked.insert(link, BlockedLink { zxid, queued: Vec::new() });
     }
 
     /// Returns the blocked link whose snapshot has the lowest zxid.
-    pub fn next_blocked(&self) -> Option<(Zxid, LinkId)> {
+    pub(crate) fn next_blocked(&self) -> Option<(Zxid, LinkId)> {
         self.blocked.iter().map(|(link, blocked)| (blocked.zxid, *link)).min()
     }
 
     /// Unblocks a link. Returns the items that were held back, which the caller must queue again after the
     /// snapshot.
-    pub fn unblock(&mut self, link: LinkId) -> Vec<LinkItem> {
+    pub(crate) fn unblock(&mut self, link: LinkId) -> Vec<LinkItem> {
         // Flushing while the link is still blocked moves its buffered packets to the end of the held-back
         // items.
         self.flush(link);
@@ -115,14 +115,14 @@ impl MemberOutbox {
     }
 
     /// Closes a link after its buffered packets. Items that were held back for a snapshot are dropped.
-    pub fn hang_up(&mut self, link: LinkId, why: LinkEnd) {
+    pub(crate) fn hang_up(&mut self, link: LinkId, why: LinkEnd) {
         self.flush(link);
         self.forget(link);
         self.push(MemberOutput::Hangup { link, why });
     }
 
     /// Drops everything that is buffered for a link that has been closed.
-    pub fn forget(&mut self, link: LinkId) {
+    pub(crate) fn forget(&mut self, link: LinkId) {
         self.packets.remove(&link);
         self.blocked.remove(&link);
     }
@@ -141,7 +141,7 @@ impl MemberOutbox {
         }
     }
 
-    pub fn pop(&mut self) -> Option<MemberOutput> {
+    pub(crate) fn pop(&mut self) -> Option<MemberOutput> {
         if self.ready.is_empty() {
             // The batch is over, so the cached packet need not keep its payload alive any longer.
             self.large = None;

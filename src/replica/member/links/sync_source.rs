@@ -16,7 +16,7 @@ use crate::zab::leader::{Leader, LeaderInput, ToLearner};
 use crate::zab::learner::{Learner, LearnerInput};
 
 /// The ZAB state machine on whose behalf data is sent.
-pub enum SyncSource<'a> {
+pub(crate) enum SyncSource<'a> {
     Leader(&'a mut Leader),
     Relay(&'a mut Learner),
     /// The member has no role.
@@ -24,7 +24,7 @@ pub enum SyncSource<'a> {
 }
 
 impl SyncSource<'_> {
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         link: LinkId,
         item: ToLearner,
@@ -54,7 +54,7 @@ impl SyncSource<'_> {
 
     /// Sends every snapshot whose zxid the tree has reached, and makes the node stop applying at the zxid of
     /// the next one.
-    pub fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut MemberOutbox, now: Now) {
+    pub(crate) fn send_due_snapshots(&mut self, node: &mut Node, outbox: &mut MemberOutbox, now: Now) {
         while let Some((zxid, link)) = outbox.next_blocked()
             && node.has_applied(zxid)
         {

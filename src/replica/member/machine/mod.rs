@@ -372,7 +372,7 @@ impl Member {
     }
 
     /// Returns the number of requests and transactions that are still in progress.
-    pub fn in_process(&self) -> usize {
+    pub(crate) fn in_process(&self) -> usize {
         let delayed = match &self.phase {
             MemberPhase::Leading(leading) => leading.delayed_inputs(),
             _ => 0,
@@ -381,13 +381,13 @@ impl Member {
     }
 
     /// Drops a request that never reached the node, and closes its connection.
-    pub fn abandon(&mut self, request: Request) {
+    pub(crate) fn abandon(&mut self, request: Request) {
         self.cx.node.abandon(request);
     }
 
     /// Returns the link that the I/O layer should not read from for now, because the disk is installing the
     /// snapshot received on it.
-    pub fn installing(&self) -> Option<LinkId> {
+    pub(crate) fn installing(&self) -> Option<LinkId> {
         match &self.phase {
             MemberPhase::Learning(learning) => learning.installing(),
             _ => None,
@@ -395,19 +395,20 @@ impl Member {
     }
 
     /// Returns the durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub fn promises(&self) -> &DurableState {
+    #[cfg(test)]
+    pub(crate) fn promises(&self) -> &DurableState {
         &self.cx.promises
     }
 
     /// Returns whether the member's history is missing or cannot be trusted, so that it must get the history
     /// from a leader.
-    pub fn needs_repair(&self) -> bool {
+    pub(crate) fn needs_repair(&self) -> bool {
         self.cx.history.needs_repair()
     }
 
     /// Returns whether the member refuses to follow the leader, because doing so would delete committed
     /// transactions.
-    pub fn refuses_leader(&self) -> bool {
+    pub(crate) fn refuses_leader(&self) -> bool {
         self.cx.committed.is_refusing()
     }
 
@@ -416,7 +417,7 @@ impl Member {
         &self.cx.membership
     }
 
-    pub fn role(&self) -> ServerRole {
+    pub(crate) fn role(&self) -> ServerRole {
         match &self.phase {
             MemberPhase::Electing(electing) => electing.role(),
             MemberPhase::Leading(_) => ServerRole::Leader,
@@ -426,7 +427,7 @@ impl Member {
 
     /// On a leader, returns the synchronized learners. Each entry has the link, the server id, whether the
     /// learner is an observer, and the last zxid that it acknowledged.
-    pub fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
+    pub(crate) fn learners(&self) -> Vec<(LinkId, ServerId, bool, Zxid)> {
         match &self.phase {
             MemberPhase::Leading(leading) => leading.learners(),
             _ => Vec::new(),
@@ -434,7 +435,7 @@ impl Member {
     }
 
     /// Returns `None` if there is no second site.
-    pub fn site_status(&self) -> Option<SiteStatus> {
+    pub(crate) fn site_status(&self) -> Option<SiteStatus> {
         self.cx.second_site.get().map(Sites::status)
     }
 

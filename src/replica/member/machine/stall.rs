@@ -13,7 +13,7 @@ use crate::types::{Now, mutant};
 impl Member {
     /// Returns whether the disk has made no progress on a pending write for longer than the stall timeout,
     /// which is derived from `peerSilenceMs`.
-    pub fn is_disk_stalled(&self) -> bool {
+    pub(crate) fn is_disk_stalled(&self) -> bool {
         self.disk_watchdog.is_stalled()
     }
 

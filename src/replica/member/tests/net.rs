@@ -45,7 +45,7 @@ struct LinkEnd {
     receiver: Option<(SnapshotReceiver<MemDisk>, Zxid)>,
 }
 
-pub struct Server {
+pub(crate) struct Server {
     pub member: Member,
     pub worker: MemberWorker<MemDisk>,
     ops: Vec<DiskOp>,
@@ -57,7 +57,7 @@ pub struct Server {
     pub stalled: bool,
 }
 
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub servers: BTreeMap<i64, Server>,
     pub disks: BTreeMap<i64, MemDisk>,
     pub now: Now,
@@ -75,12 +75,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(voters: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
+    pub(crate) fn new(voters: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
         Cluster::with_observers(voters, 0, adjust)
     }
 
     /// Starts an ensemble of voters and observers. The observers get the ids after those of the voters.
-    pub fn with_observers(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
+    pub(crate) fn with_observers(voters: i64, observers: i64, adjust: fn(&mut MemberConfig)) -> Cluster {
         let role = |i| if i > voters { "observer" } else { "participant" };
         let all = 1..=voters + observers;
         let lines: Vec<String> =
@@ -108,7 +108,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn start(&mut self, id: i64) {
+    pub(crate) fn start(&mut self, id: i64) {
         let disk = self.disks.entry(id).or_default().clone();
         for dir in ["/data", "/log"] {
             disk.create_dir_all(Path::new(dir)).unwrap();
@@ -153,7 +153,7 @@ impl Cluster {
     }
 
     /// Crashes a member. Its unsynced writes are lost, and its connections break.
-    pub fn kill(&mut self, id: i64) {
+    pub(crate) fn kill(&mut self, id: i64) {
         let Some(server) = self.servers.remove(&id) else { return };
         drop(server.worker);
         let disk = self.disks[&id].crash_losing_all();
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Partitions the given members from the others. An empty list heals the partition.
-    pub fn cut_off(&mut self, ids: &[i64]) {
+    pub(crate) fn cut_off(&mut self, ids: &[i64]) {
         self.cut_off = ids.to_vec();
         let ends = self.servers.iter().flat_map(|(id, s)| s.ends.values().map(|end| (*id, end.other)));
         let cut: Vec<_> = ends.filter(|(id, other)| !self.reaches(*id, other.0)).collect();
@@ -186,7 +186,7 @@ impl Cluster {
         }
     }
 
-    pub fn deliver(&mut self, id: i64, input: MemberInput) {
+    pub(crate) fn deliver(&mut self, id: i64, input: MemberInput) {
         let now = self.now;
         if let Some(server) = self.servers.get_mut(&id) {
             server.member.handle(input, now);
@@ -194,7 +194,7 @@ impl Cluster {
     }
 
     /// Delivers messages and executes disk operations until there are none left. No time passes.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         let mut moved = true;
         let mut last = Vec::new();
         for step in 0.. {
@@ -365,7 +365,7 @@ impl Cluster {
     }
 
     /// Advances the clock by `ms`, firing each timeout at its deadline.
-    pub fn advance(&mut self, ms: u64) {
+    pub(crate) fn advance(&mut self, ms: u64) {
         let end = self.now.mono + Duration::from_millis(ms);
         self.settle();
         while self.now.mono < end {
@@ -380,7 +380,7 @@ impl Cluster {
     }
 
     /// Returns the leader that is serving clients, if there is one. Panics if there are two.
-    pub fn leader(&self) -> Option<i64> {
+    pub(crate) fn leader(&self) -> Option<i64> {
         let mut serving = self.servers.iter().filter(|(_, s)| {
             s.member.role() == ServerRole::Leader && s.roles.last().is_some_and(|r| r.serving)
         });
@@ -390,7 +390,7 @@ impl Cluster {
     }
 
     /// Advances the clock until there is a leader and every member is serving clients. Returns the leader.
-    pub fn elect(&mut self) -> i64 {
+    pub(crate) fn elect(&mut self) -> i64 {
         for _ in 0..600 {
             self.advance(100);
             if let Some(leader) = self.leader()

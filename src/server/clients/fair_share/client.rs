@@ -33,7 +33,7 @@ const OVERHEAD_BYTES: usize = 48;
 
 /// The limit-related state of one connection. The atomic fields can be accessed while `state` is locked.
 #[derive(Debug, Default)]
-pub struct LimitedClient {
+pub(crate) struct LimitedClient {
     state: Mutex<ClientState>,
     /// Bytes of replies that were sent but have not been charged yet. They are added to the cost of the next
     /// request.
@@ -47,7 +47,7 @@ pub struct LimitedClient {
 /// The part of a connection's state that depends on the order of its requests, and is therefore protected by
 /// a lock.
 #[derive(Debug, Default)]
-pub struct ClientState {
+pub(crate) struct ClientState {
     /// The rules for which `meters` was computed.
     rules: Option<Arc<ActiveLimits>>,
     /// The identities for which `meters` was computed.
@@ -70,7 +70,7 @@ pub struct ClientState {
 
 /// The decision about when a request may proceed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Turn {
+pub(crate) enum Turn {
     /// The request may proceed immediately.
     Now,
     /// The request has to wait. The caller must ask again at this time.
@@ -85,37 +85,37 @@ pub enum Turn {
 
 impl LimitedClient {
     /// Locks the connection's queue and the related state.
-    pub fn lock(&self) -> MutexGuard<'_, ClientState> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ClientState> {
         self.state.lock()
     }
 
     /// Records that `bytes` bytes of replies were sent. They are charged together with the next request.
-    pub fn record_reply_bytes(&self, bytes: usize) {
+    pub(crate) fn record_reply_bytes(&self, bytes: usize) {
         self.uncharged_reply_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Returns the number of reply bytes that the socket has not accepted yet.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.unsent.load(Ordering::Relaxed)
     }
 
     /// Updates [`LimitedClient::unsent`].
-    pub fn set_unsent(&self, bytes: usize) {
+    pub(crate) fn set_unsent(&self, bytes: usize) {
         self.unsent.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns whether the queue is so long that the server must stop reading from the socket.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) >= QUEUED_BYTES
     }
 
     /// Returns whether any request is queued.
-    pub fn has_waiting(&self) -> bool {
+    pub(crate) fn has_waiting(&self) -> bool {
         self.waiting_bytes.load(Ordering::Relaxed) > 0
     }
 
     /// Appends a request to the queue.
-    pub fn push(&self, state: &mut ClientState, body: &[u8], now: Instant) {
+    pub(crate) fn push(&self, state: &mut ClientState, body: &[u8], now: Instant) {
         if let Some(meter) = &state.bottleneck {
             meter.rule.record_reached(
                 &meter.who,
@@ -133,7 +133,7 @@ impl LimitedClient {
 
     /// Offers the oldest request to `process`, which returns `Ok` if it has consumed the request. After an
     /// error the request stays at the front of the queue. Returns `None` if the queue is empty.
-    pub fn process_oldest<E>(
+    pub(crate) fn process_oldest<E>(
         &self,
         state: &mut ClientState,
         process: impl FnOnce(&mut ClientState, &[u8]) -> Result<(), E>,
@@ -153,13 +153,18 @@ impl LimitedClient {
     }
 
     /// Drops all queued requests.
-    pub fn clear_queue(&self, state: &mut ClientState) {
+    pub(crate) fn clear_queue(&self, state: &mut ClientState) {
         state.waiting.clear();
         self.waiting_bytes.store(0, Ordering::Relaxed);
     }
 
     /// Decides whether the session needs a ping, or should be left to expire, while its requests are queued.
-    pub fn liveness(&self, state: &mut ClientState, session_timeout: Duration, now: Instant) -> Liveness {
+    pub(crate) fn liveness(
+        &self,
+        state: &mut ClientState,
+        session_timeout: Duration,
+        now: Instant,
+    ) -> Liveness {
         let reception = if self.is_full() {
             Reception::Paused
         } else if state.queued_close().is_some() {
@@ -172,7 +177,7 @@ impl LimitedClient {
 
     /// Decides when the oldest request may proceed. The request is charged to its meters unless it has to
     /// wait for longer than [`RESERVED_AHEAD_MS`].
-    pub fn decide_turn(
+    pub(crate) fn decide_turn(
         &self,
         state: &mut ClientState,
         asked: &RequestDemand,
@@ -222,7 +227,7 @@ impl LimitedClient {
 
 /// Returns the first release time after `earliest`. Queued requests are released at multiples of
 /// [`RELEASED_EVERY_MS`], so that they share a wake-up and a sync of the log.
-pub fn next_release(earliest: Instant) -> Instant {
+pub(crate) fn next_release(earliest: Instant) -> Instant {
     Instant::from_millis((earliest.millis() + 1).next_multiple_of(RELEASED_EVERY_MS))
 }
 
@@ -261,19 +266,19 @@ impl ClientState {
     }
 
     /// Returns whether any request is queued.
-    pub fn has_waiting(&self) -> bool {
+    pub(crate) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
     /// Returns the closeSession request if one is queued. Only the last entry is checked, because clients
     /// send nothing after that request.
-    pub fn queued_close(&self) -> Option<&[u8]> {
+    pub(crate) fn queued_close(&self) -> Option<&[u8]> {
         self.waiting.back().map(|body| &**body).filter(|body| operation(body) == Some(OpCode::CloseSession))
     }
 
     /// Returns the turn of the oldest request, if [`LimitedClient::decide_turn`] has already charged or
     /// refused it.
-    pub fn decided_turn(&self, now: Instant) -> Option<Turn> {
+    pub(crate) fn decided_turn(&self, now: Instant) -> Option<Turn> {
         self.decision.map(|turn| match turn {
             Turn::NotBefore(at) if at <= now => Turn::Now,
             turn => turn,
@@ -281,7 +286,7 @@ impl ClientState {
     }
 
     /// Records that the oldest request has been passed to the node.
-    pub fn mark_dispatched(&mut self, now: Instant) {
+    pub(crate) fn mark_dispatched(&mut self, now: Instant) {
         self.decision = None;
         self.keep_alive.replied(now);
     }
@@ -293,7 +298,7 @@ impl ClientState {
     ///
     /// Returns the meter whose connection limit this connection exceeds. That limit is enforced only when the
     /// client connects or gains an identity, so a newly configured limit does not close existing connections.
-    pub fn update_meters(
+    pub(crate) fn update_meters(
         &mut self,
         rules: &Arc<ActiveLimits>,
         identities: Identities,

@@ -21,14 +21,14 @@ thread_local! {
 }
 
 /// Handles to the runtime of the over-limit thread, and to the regular runtime that connections return to.
-pub struct OverLimitExecutor {
+pub(crate) struct OverLimitExecutor {
     over_limit: Handle,
     regular: Handle,
 }
 
 impl OverLimitExecutor {
     /// Starts the thread. This must be called within the regular runtime that serves connections.
-    pub fn start() -> io::Result<OverLimitExecutor> {
+    pub(crate) fn start() -> io::Result<OverLimitExecutor> {
         // Socket wake-ups come from other threads, so they arrive in the global queue. Check that queue
         // often, so that a connection that is never idle cannot starve the others.
         let runtime = Builder::new_current_thread().global_queue_interval(2).enable_time().build()?;
@@ -54,18 +54,18 @@ impl OverLimitExecutor {
 
     /// Returns whether the caller is running on the over-limit thread.
     #[inline]
-    pub fn is_current() -> bool {
+    pub(crate) fn is_current() -> bool {
         IS_CURRENT.get()
     }
 
     /// Returns the runtime of the over-limit thread.
-    pub fn handle(&self) -> &Handle {
+    pub(crate) fn handle(&self) -> &Handle {
         &self.over_limit
     }
 
     /// Returns the runtime that a connection should move to, or `None` if the caller is already running on
     /// the right one.
-    pub fn destination(&self, is_over_limit: bool) -> Option<Handle> {
+    pub(crate) fn destination(&self, is_over_limit: bool) -> Option<Handle> {
         (is_over_limit != Self::is_current())
             .then(|| if is_over_limit { &self.over_limit } else { &self.regular }.clone())
     }

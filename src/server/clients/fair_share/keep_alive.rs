@@ -19,7 +19,7 @@ use crate::types::Instant;
 /// The state of the input from a client that has queued requests. It determines how the client's silence is
 /// interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reception {
+pub(crate) enum Reception {
     /// The socket is being read, so silence means that the client sends nothing.
     Reading,
     /// The queue is full and the socket is not being read.
@@ -30,7 +30,7 @@ pub enum Reception {
 
 /// The action that the caller of [`KeepAlive::check`] has to take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Liveness {
+pub(crate) enum Liveness {
     /// Process the queue.
     Alive,
     /// Ping on the client's behalf, and process the queue.
@@ -41,7 +41,7 @@ pub enum Liveness {
 
 /// The times of the most recent activity on a connection, in each direction.
 #[derive(Debug, Default)]
-pub struct KeepAlive {
+pub(crate) struct KeepAlive {
     /// When a frame was last received from the client.
     heard: Instant,
     /// When a request was last passed on, which leads to a reply.
@@ -55,27 +55,32 @@ pub struct KeepAlive {
 
 impl KeepAlive {
     /// Returns the longest allowed time between two calls of [`KeepAlive::check`].
-    pub fn interval(session_timeout: Duration) -> Duration {
+    pub(crate) fn interval(session_timeout: Duration) -> Duration {
         session_timeout / 8
     }
 
     /// Records that a frame has arrived.
-    pub fn heard(&mut self, now: Instant) {
+    pub(crate) fn heard(&mut self, now: Instant) {
         self.heard = now;
     }
 
     /// Records that a request has been passed on, so the client is about to receive a reply.
-    pub fn replied(&mut self, now: Instant) {
+    pub(crate) fn replied(&mut self, now: Instant) {
         self.replied = now;
     }
 
     /// Records that reading has stopped because the queue is full.
-    pub fn paused(&mut self) {
+    pub(crate) fn paused(&mut self) {
         self.missed_input = true;
     }
 
     /// Decides what the session needs. The caller must send the ping if one is needed.
-    pub fn check(&mut self, reception: Reception, session_timeout: Duration, now: Instant) -> Liveness {
+    pub(crate) fn check(
+        &mut self,
+        reception: Reception,
+        session_timeout: Duration,
+        now: Instant,
+    ) -> Liveness {
         // While the server is not reading, silence says nothing about the client, so assume that it is alive.
         if reception == Reception::Paused {
             self.heard = now;

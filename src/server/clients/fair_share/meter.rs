@@ -23,7 +23,7 @@ use crate::types::{Frequency, Instant, IntervalLimiter, Rate, TokenBucket};
 
 /// The cost of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Cost {
+pub(crate) struct Cost {
     pub reads: u64,
     /// The number of writes. Each operation in a multi counts as one.
     pub writes: u64,
@@ -33,7 +33,7 @@ pub struct Cost {
 
 /// An active limit, with counters of how often it has been reached.
 #[derive(Debug)]
-pub struct ActiveLimit {
+pub(crate) struct ActiveLimit {
     pub limit: Limit,
     /// The number of requests that had to wait.
     pub delayed: AtomicU64,
@@ -52,7 +52,7 @@ impl ActiveLimit {
 
     /// Counts a delay or a refusal for the subject `who`, and logs the message `what` unless a line of the
     /// same kind was logged recently.
-    pub fn record_reached(&self, who: &str, what: &str, refused: bool, now: Instant) {
+    pub(crate) fn record_reached(&self, who: &str, what: &str, refused: bool, now: Instant) {
         if refused { &self.refused } else { &self.delayed }.fetch_add(1, Ordering::Relaxed);
         if !self.log_limiters[usize::from(refused)]
             .allow(Frequency::once_every_ms(LIMIT_LOG_INTERVAL_MS), now)
@@ -100,7 +100,7 @@ struct MeterState {
 
 /// Measures the use by one subject of a limit.
 #[derive(Debug)]
-pub struct Meter {
+pub(crate) struct Meter {
     /// The limit that this meter enforces.
     pub rule: Arc<ActiveLimit>,
     /// The name of the subject, for logs.
@@ -119,7 +119,7 @@ impl Meter {
 
     /// Returns how long a request with this cost has to wait. Only the rates that the request uses are
     /// considered.
-    pub fn wait(&self, cost: &Cost, now: Instant) -> Duration {
+    pub(crate) fn wait(&self, cost: &Cost, now: Instant) -> Duration {
         let allowances = &self.rule.limit.allowances;
         let used = self.used.lock();
         [
@@ -136,13 +136,13 @@ impl Meter {
 
     /// Returns whether the whole allowance is available, so that a new meter would behave the same as this
     /// one.
-    pub fn has_full_allowance(&self, now: Instant) -> bool {
+    pub(crate) fn has_full_allowance(&self, now: Instant) -> bool {
         let used = self.used.lock();
         [used.reads, used.writes, used.bytes].iter().all(|bucket| bucket.time_until_full(now).is_zero())
     }
 
     /// Returns the use per second during the last complete period.
-    pub fn rates(&self, now: Instant) -> Cost {
+    pub(crate) fn rates(&self, now: Instant) -> Cost {
         let recent = &mut self.used.lock().recent;
         recent.advance(now);
         let rate = |total: u64| total.saturating_mul(1000).div_ceil(RATE_WINDOW_MS);
@@ -151,7 +151,7 @@ impl Meter {
     }
 
     /// Charges a request that will proceed, either now or after its wait.
-    pub fn charge(&self, cost: &Cost, now: Instant) {
+    pub(crate) fn charge(&self, cost: &Cost, now: Instant) {
         let figures = &self.rule.limit.allowances;
         let mut used = self.used.lock();
         used.recent.advance(now);

@@ -18,13 +18,13 @@
 //! * If no limit has been configured, the only cost for a request is reading one flag.
 //! * Only the requests of a client that is over a limit wait. Pings and SASL requests skip the queue.
 
-pub mod client;
-pub mod executor;
-pub mod keep_alive;
-pub mod meter;
-pub mod request;
-pub mod rules;
-pub mod watches;
+pub(crate) mod client;
+pub(crate) mod executor;
+pub(crate) mod keep_alive;
+pub(crate) mod meter;
+pub(crate) mod request;
+pub(crate) mod rules;
+pub(crate) mod watches;
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -55,7 +55,7 @@ struct ScheduleKey {
 }
 
 /// The active limits, and the state of the connections that are checked against them.
-pub struct FairShare {
+pub(crate) struct FairShare {
     is_on: AtomicBool,
     rules: RwLock<Arc<ActiveLimits>>,
     clients: [Mutex<HashMap<ConnId, Arc<LimitedClient>>>; SHARDS],
@@ -69,7 +69,7 @@ pub struct FairShare {
 }
 
 impl FairShare {
-    pub fn new(limits: &[Limit]) -> FairShare {
+    pub(crate) fn new(limits: &[Limit]) -> FairShare {
         FairShare {
             is_on: AtomicBool::new(!limits.is_empty()),
             rules: RwLock::new(Arc::new(ActiveLimits::new(limits))),
@@ -84,7 +84,7 @@ impl FairShare {
     ///
     /// Once any limit has been configured, [`FairShare::is_on`] stays true even if all limits are removed.
     /// Requests may still be queued, and later requests must not overtake them.
-    pub fn set_limits(&self, limits: &[Limit]) {
+    pub(crate) fn set_limits(&self, limits: &[Limit]) {
         let mut rules = self.rules.write();
         // New rules start with fresh meters, so keep the current ones if nothing has changed.
         if !rules.all.iter().map(|rule| &rule.limit).eq(limits) {
@@ -97,12 +97,12 @@ impl FairShare {
 
     /// Returns whether any limit has been configured since the server started.
     #[inline]
-    pub fn is_on(&self) -> bool {
+    pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
 
     /// Returns the active limits.
-    pub fn rules(&self) -> Arc<ActiveLimits> {
+    pub(crate) fn rules(&self) -> Arc<ActiveLimits> {
         Arc::clone(&self.rules.read())
     }
 
@@ -111,22 +111,22 @@ impl FairShare {
     }
 
     /// Returns the state of a connection, creating it if necessary.
-    pub fn client(&self, conn: ConnId) -> Arc<LimitedClient> {
+    pub(crate) fn client(&self, conn: ConnId) -> Arc<LimitedClient> {
         Arc::clone(self.shard(conn).lock().entry(conn).or_default())
     }
 
     /// Returns the state of a connection if it has any, without creating it.
-    pub fn existing_client(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
+    pub(crate) fn existing_client(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
         self.shard(conn).lock().get(&conn).cloned()
     }
 
     /// Removes and returns the state of a connection that has closed.
-    pub fn forget(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
+    pub(crate) fn forget(&self, conn: ConnId) -> Option<Arc<LimitedClient>> {
         self.shard(conn).lock().remove(&conn)
     }
 
     /// Schedules the queue of a connection to be processed at the time `at`.
-    pub fn schedule(&self, at: Instant, conn: &Arc<Conn>) {
+    pub(crate) fn schedule(&self, at: Instant, conn: &Arc<Conn>) {
         let rank = BuildHasherDefault::<DefaultHasher>::default().hash_one((at, conn.id));
         let key = ScheduleKey { at, rank, conn: conn.id };
         let mut due = self.due.lock();
@@ -137,17 +137,17 @@ impl FairShare {
     }
 
     /// Returns the earliest time at which a queue is due to be processed.
-    pub fn next_due(&self) -> Option<Instant> {
+    pub(crate) fn next_due(&self) -> Option<Instant> {
         self.due.lock().first_key_value().map(|(first, _)| first.at)
     }
 
     /// Waits until a connection is scheduled earlier than the time that [`FairShare::next_due`] returned.
-    pub async fn wait_for_earlier_deadline(&self) {
+    pub(crate) async fn wait_for_earlier_deadline(&self) {
         self.deadline_moved.notified().await;
     }
 
     /// Removes the next connection that is due from the schedule, and returns it.
-    pub fn take_due(&self, now: Instant) -> Option<Arc<Conn>> {
+    pub(crate) fn take_due(&self, now: Instant) -> Option<Arc<Conn>> {
         let mut due = self.due.lock();
         let first = due.first_entry().filter(|first| first.key().at <= now)?;
         Some(first.remove())

@@ -14,7 +14,7 @@ use crate::watch::WatchKind;
 
 /// The resources that one request uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RequestDemand {
+pub(crate) struct RequestDemand {
     /// The cost that is charged to the client.
     pub cost: Cost,
     /// The cost that is charged to each path that the request refers to. This is empty unless there are
@@ -25,19 +25,19 @@ pub struct RequestDemand {
 }
 
 /// Returns the opcode of a frame, or `None` if the header is incomplete or the opcode is unknown.
-pub fn operation(body: &[u8]) -> Option<OpCode> {
+pub(crate) fn operation(body: &[u8]) -> Option<OpCode> {
     RequestHeader::split(body).and_then(|(header, _)| OpCode::from_number(header.op))
 }
 
 /// Returns whether a request is exempt from all limits, because it keeps a session alive, ends it, or
 /// concerns authentication.
-pub fn is_free(op: Option<OpCode>) -> bool {
+pub(crate) fn is_free(op: Option<OpCode>) -> bool {
     use OpCode::{Auth, CloseSession, Ping, Sasl, WhoAmI};
     matches!(op, Some(Auth | CloseSession | Ping | Sasl | WhoAmI))
 }
 
 /// Computes the demand of a frame. The costs for paths are included only if `with_paths` is set.
-pub fn demand_of(body: &[u8], with_paths: bool) -> RequestDemand {
+pub(crate) fn demand_of(body: &[u8], with_paths: bool) -> RequestDemand {
     // The four additional bytes are the frame's length prefix.
     let bytes = body.len() as u64 + 4;
     let read = Cost { reads: 1, bytes, ..Cost::default() };

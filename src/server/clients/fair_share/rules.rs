@@ -24,7 +24,7 @@ const MIN_SWEEP_SIZE: usize = 1024;
 
 /// The set of active limits, with their meters.
 #[derive(Debug, Default)]
-pub struct ActiveLimits {
+pub(crate) struct ActiveLimits {
     /// All limits, sorted by name.
     pub all: Vec<Arc<ActiveLimit>>,
     /// The meter of each limit that has a single subject, at the same index as in `all`. The entry is `None`
@@ -62,7 +62,7 @@ impl MeterTable {
 
 impl ActiveLimits {
     /// Activates `limits`, with a full allowance for every subject.
-    pub fn new(limits: &[Limit]) -> ActiveLimits {
+    pub(crate) fn new(limits: &[Limit]) -> ActiveLimits {
         let all: Vec<Arc<ActiveLimit>> = limits.iter().cloned().map(ActiveLimit::new).collect();
         let one = all.iter().map(|rule| match &rule.limit.subject {
             LimitSubject::Identity(who) => Some(Meter::new(rule, who.to_string())),
@@ -73,7 +73,7 @@ impl ActiveLimits {
     }
 
     /// Returns the meters that apply to a client with these identities.
-    pub fn of_client(&self, identities: &Identities, providers: &Providers) -> Vec<Arc<Meter>> {
+    pub(crate) fn of_client(&self, identities: &Identities, providers: &Providers) -> Vec<Arc<Meter>> {
         if is_super(identities) {
             return Vec::new();
         }
@@ -98,7 +98,7 @@ impl ActiveLimits {
     }
 
     /// Returns the meters of all subjects.
-    pub fn meters(&self) -> Vec<Arc<Meter>> {
+    pub(crate) fn meters(&self) -> Vec<Arc<Meter>> {
         self.single_meters
             .iter()
             .flatten()
@@ -108,12 +108,12 @@ impl ActiveLimits {
     }
 
     /// Returns whether any limit applies to a path.
-    pub fn has_paths(&self) -> bool {
+    pub(crate) fn has_paths(&self) -> bool {
         self.all.iter().any(|rule| matches!(rule.limit.subject, LimitSubject::Path(_)))
     }
 
     /// Returns the meters of the limits that are set on `path` or on one of its ancestors.
-    pub fn of_path<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Arc<Meter>> {
+    pub(crate) fn of_path<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Arc<Meter>> {
         self.single_meters.iter().flatten().filter(move |meter| match &meter.rule.limit.subject {
             LimitSubject::Path(top) => is_at_or_below(path, top),
             _ => false,

@@ -15,7 +15,7 @@ use crate::limits::RESTORED_WATCHES_FACTOR;
 /// The entries that a request may add to the watch tables. A persistent watch counts twice, because it has an
 /// entry in both the data table and the child table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NewWatches {
+pub(crate) enum NewWatches {
     /// A read with the watch flag, or addWatch. Requests for the same watch have the same `key`.
     Set { entries: u64, key: u64 },
     /// A setWatches request, with the number of entries that it restores.
@@ -24,7 +24,7 @@ pub enum NewWatches {
 
 /// Whether a request's watches are within the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fit {
+pub(crate) enum Fit {
     /// The watches fit, even if all requests in flight set their watches too.
     Yes,
     /// The watches fit only if some of the requests in flight do not add a watch.
@@ -35,7 +35,7 @@ pub enum Fit {
 
 /// The current state of a connection's watches, as seen by the node.
 #[derive(Debug, Clone, Copy)]
-pub struct WatchUsage {
+pub(crate) struct WatchUsage {
     /// Whether all earlier requests were answered before `registered` was read.
     pub is_idle: bool,
     /// The number of entries that the connection has in the watch tables.
@@ -44,7 +44,7 @@ pub struct WatchUsage {
 
 /// An upper bound on the watches that a connection's requests in flight will add.
 #[derive(Debug, Default)]
-pub struct PendingWatches {
+pub(crate) struct PendingWatches {
     entries: u64,
     /// The keys of the watches that are counted in `entries`. Setting one of these watches again adds
     /// nothing.
@@ -53,7 +53,7 @@ pub struct PendingWatches {
 
 impl PendingWatches {
     /// Checks whether the watches of a request fit within `limit`.
-    pub fn fit(&mut self, new: NewWatches, usage: WatchUsage, limit: u64) -> Fit {
+    pub(crate) fn fit(&mut self, new: NewWatches, usage: WatchUsage, limit: u64) -> Fit {
         // With no request in flight, every pending watch has either reached the tables or failed.
         if usage.is_idle {
             *self = PendingWatches::default();
@@ -75,7 +75,7 @@ impl PendingWatches {
     }
 
     /// Counts a request that will be passed to the node.
-    pub fn add(&mut self, new: NewWatches) {
+    pub(crate) fn add(&mut self, new: NewWatches) {
         match new {
             NewWatches::Set { key, .. } if !self.keys.insert(key) => {}
             NewWatches::Set { entries, .. } | NewWatches::Restored(entries) => self.entries += entries,

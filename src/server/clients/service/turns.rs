@@ -187,7 +187,7 @@ impl ClientService {
     }
 
     /// Releases queued requests when their turn comes. This runs for as long as the server does.
-    pub async fn release_delayed(self: Arc<Self>) {
+    pub(crate) async fn release_delayed(self: Arc<Self>) {
         // Start the over-limit thread only when the first request has been queued.
         self.fair_share().wait_for_earlier_deadline().await;
         match OverLimitExecutor::start() {

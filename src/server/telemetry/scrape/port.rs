@@ -37,7 +37,7 @@ const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const ALLOWED: &str = "GET, HEAD, POST, OPTIONS";
 
 /// Metrics ports that are bound but not yet served.
-pub struct MetricsPorts {
+pub(crate) struct MetricsPorts {
     listeners: Vec<HttpListener>,
     tls: Option<Arc<ServerTls>>,
 }
@@ -48,7 +48,7 @@ impl MetricsPorts {
     /// # Errors
     ///
     /// Fails if a port cannot be bound or the TLS stores cannot be used. The message includes the remedy.
-    pub fn bind(settings: &Settings) -> Result<MetricsPorts, ServerFailure> {
+    pub(crate) fn bind(settings: &Settings) -> Result<MetricsPorts, ServerFailure> {
         let metrics = &settings.metrics;
         let mut ports = MetricsPorts { listeners: Vec::new(), tls: None };
         if !metrics.prometheus {
@@ -72,7 +72,7 @@ impl MetricsPorts {
     /// # Errors
     ///
     /// Fails if a socket cannot be registered with the runtime.
-    pub fn open(
+    pub(crate) fn open(
         self,
         settings: &Settings,
         monitor: &Arc<ServerMonitor>,
@@ -103,7 +103,7 @@ impl MetricsPorts {
 /// # Errors
 ///
 /// Fails if the stores cannot be loaded or are invalid.
-pub fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure> {
+pub(crate) fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure> {
     let metrics = &settings.metrics;
     if !metrics.prometheus || metrics.https_port.is_none() {
         return Ok(None);
@@ -135,7 +135,7 @@ fn cannot_listen(key: &str, e: &std::io::Error) -> ServerFailure {
 }
 
 /// Returns the metrics ports that cannot be bound at the moment, each with its configuration key.
-pub fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
+pub(crate) fn unavailable(settings: &Settings) -> impl Iterator<Item = (&'static str, ServerFailure)> {
     let metrics = &settings.metrics;
     let ports = [
         ("metricsProvider.httpPort", "httpPort", metrics.http_port),
