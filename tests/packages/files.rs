@@ -138,7 +138,11 @@ fn every_command_has_a_man_page_and_is_completed() {
         assert!(commands.iter().all(|command| text.contains(command)), "{file}");
     }
     let (status, said) = generate(&["man", "/nowhere"]);
-    assert_eq!((status.code(), said.contains("name a directory that is there")), (Some(1), true), "{said}");
+    assert_eq!(
+        (status.code(), said.contains("check that the directory exists and is writable")),
+        (Some(1), true),
+        "{said}"
+    );
     need!("man pages are read by man", require_tool("man"));
     for command in ["serve", "check", "status"] {
         let mut man = Command::new("man");
@@ -194,9 +198,9 @@ fn every_sample_configuration_passes_check() {
         let lacks = |line: &&str| line.contains("myid") || line.contains("No such file");
         assert!(status.success() || wrong.iter().any(lacks), "{}: {said}", file.display());
         assert!(
-            wrong
-                .iter()
-                .all(|line| lacks(line) || line.contains("may read") || line.contains("the user who checks")),
+            wrong.iter().all(|line| lacks(line)
+                || line.contains("is readable by other users")
+                || line.contains("the current user cannot write")),
             "{}: {wrong:?}",
             file.display()
         );

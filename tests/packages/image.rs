@@ -228,8 +228,10 @@ fn a_container_that_cannot_start_says_why() {
         assert!(!status.success(), "{said}");
         said
     };
-    assert!(says(&[], &[], &[]).contains("mount a volume there that user 1000 may write"));
-    assert!(says(&[], &[], &["bash"]).contains("bash is not in this image"));
+    assert!(says(&[], &[], &[]).contains("mount a volume there that user 1000 can write to"));
+    assert!(says(&[], &[], &["bash"]).contains("bash is not available in this image"));
     let volumes = [("conf", "/conf"), ("data", "/data"), ("datalog", "/datalog")];
-    assert!(says(&volumes, &[("ZOO_TICK_TIME", "1\n2")], &[]).contains("ZOO_TICK_TIME has a line break"));
+    assert!(
+        says(&volumes, &[("ZOO_TICK_TIME", "1\n2")], &[]).contains("ZOO_TICK_TIME contains a line break")
+    );
 }

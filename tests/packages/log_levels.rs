@@ -104,5 +104,5 @@ fn a_reload_to_an_unknown_level_warns_and_uses_info() {
     wait_for(None, "serving");
     fs::write(&logging, "level=loud\n").expect("written");
     wait_for(Some(Signal::HUP), "\"loud\" is not a log level");
-    wait_for(Some(Signal::TERM), "ended");
+    wait_for(Some(Signal::TERM), "server stopped");
 }

@@ -86,7 +86,7 @@ fn readiness_watchdog_pings_and_shutdown_are_reported_to_systemd() {
     manager.until("WATCHDOG=1");
     server.process().signal(Signal::TERM);
     let end = manager.until("STOPPING=1");
-    assert!(status(&end).starts_with("ending"), "{end:?}");
+    assert!(status(&end).starts_with("shutting down"), "{end:?}");
     assert_eq!(server.process().wait(LIMIT).and_then(|status| status.code()), Some(0), "{}", server.log());
 }
 
@@ -150,8 +150,8 @@ fn a_reload_applies_reloadable_settings_and_logs_the_others() {
     manager.until("READY=1");
     assert!(server.ask("wchs").contains("Total watches"), "{}", server.ask("wchs"));
     assert!(server.ask("conf").contains("maxClientCnxns=7"), "{}", server.ask("conf"));
-    server.logged("in force now: 4lw.commands.whitelist, maxClientCnxns");
-    server.logged("at the next start only: tickTime");
+    server.logged("now in effect: 4lw.commands.whitelist, maxClientCnxns");
+    server.logged("only after a restart: tickTime");
     // Invalid files change nothing, and the server keeps serving.
     fs::write(&config, "clientPort=nonsense\n").expect("written");
     fs::write(&logging, "levels=info\n").expect("written");
@@ -159,7 +159,7 @@ fn a_reload_applies_reloadable_settings_and_logs_the_others() {
     manager.until("RELOADING=1");
     manager.until("READY=1");
     assert!(server.ask("wchs").contains("Total watches"));
-    server.logged("the configuration has errors; what was in use stays in use");
-    server.logged("levels is no key of this file");
+    server.logged("the configuration has errors; the previous settings stay in effect");
+    server.logged("unknown key levels;");
     assert_eq!(server.stop().and_then(|status| status.code()), Some(0));
 }

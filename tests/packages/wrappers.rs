@@ -241,7 +241,7 @@ fn each_server_is_stopped_by_its_own_configuration_however_the_key_is_written() 
         let told = nameless.run(&[action], &[]);
         assert_eq!(told.code, Some(1));
         assert!(told.out.ends_with("FAILED: no data directory is known\n"), "{told:?}");
-        assert!(told.err.contains("dataDir: not set"), "{told:?}");
+        assert!(told.err.contains("dataDir: this required key is not set"), "{told:?}");
     }
 }
 

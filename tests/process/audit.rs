@@ -109,7 +109,7 @@ fn files_hold_every_record_in_every_layout_and_verify() {
         let mut verdict = ox::command(&["audit", "verify"]);
         verdict.arg(home.path());
         let (status, said) = process::run(verdict, None, Duration::from_secs(60)).expect("ran");
-        assert!(status.success() && said.contains("the chain is whole"), "{said}");
+        assert!(status.success() && said.contains("the chain is intact"), "{said}");
     }
 }
 
@@ -197,7 +197,7 @@ fn no_reply_leaves_before_its_record_and_none_while_the_file_cannot_be_written()
     }
     let refused = Wire::connect(server.port(), 30_000);
     assert!(refused.is_err(), "a session was opened without an audit file");
-    server.logged("nothing is served until it can");
+    server.logged("does not serve clients until this is fixed");
     std::fs::rename(&away, &folder).expect("renamed");
     let mut again = loop {
         match Wire::connect(server.port(), 30_000) {

@@ -345,7 +345,7 @@ fn a_flood_does_not_push_out_the_records_of_another_user() {
             "{verdict}"
         );
         assert!(
-            coverage("audit.log.kept").is_some_and(|line| line.ends_with("its first record")),
+            coverage("audit.log.kept").is_some_and(|line| line.ends_with("the first record of the chain")),
             "{verdict}"
         );
     }

@@ -324,7 +324,7 @@ fn no_administration_happens_while_it_cannot_be_recorded() {
     let target = site.session("target");
     let mask = site.server.ask("gtmk");
     let away = break_audit_log(&site.folder, site.server.port());
-    site.server.logged("nothing is served until it can");
+    site.server.logged("does not serve clients until this is fixed");
     for (route, ..) in administrative_routes().filter(|(route, ..)| *route != Sigterm) {
         let answer = site.administer(route, "restore", target.session);
         match route {
@@ -337,7 +337,7 @@ fn no_administration_happens_while_it_cannot_be_recorded() {
     }
     assert_eq!(site.server.ask("gtmk"), mask);
     std::fs::rename(away, &site.folder).expect("renamed");
-    site.server.logged("the audit log can be written again");
+    site.server.logged("the audit log is writable again");
     site.server.stop();
     let outcomes = [site.outcomes(("admin", "")), site.outcomes(("rescue", ""))].concat();
     assert!(

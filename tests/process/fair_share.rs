@@ -92,7 +92,7 @@ fn a_client_over_its_rate_is_slowed_down_without_errors_and_no_other_client_is()
     assert!(replies.iter().filter(|reply| reply.xid >= 0).is_sorted_by_key(|reply| reply.xid));
     assert!(replies[..60].iter().any(|reply| reply.xid < 0), "the ping skips the queue");
     assert!(begun.elapsed() >= Duration::from_secs(2), "50 writes were beyond the burst");
-    server.logged("limit.batch: requests have to wait");
+    server.logged("limit.batch: a rate limit was reached");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_long_queue_does_not_block_other_connections_under_the_same_limit() {
     let mut flood = log_in(&server);
     let out = encode_sets(&mut flood, 20_000);
     flood.send(&out).unwrap();
-    server.logged("limit.batch: requests have to wait");
+    server.logged("limit.batch: a rate limit was reached");
     let mut modest = log_in(&server);
     let out = encode_sets(&mut modest, 5);
     modest.send(&out).unwrap();
@@ -227,7 +227,7 @@ fn a_reload_changes_limits_without_closing_connections() {
     let more = config.replace("limit.batch.writes=1", "limit.batch.writes=100000");
     std::fs::write(server.config(), more).unwrap();
     server.process().signal(Signal::HUP);
-    server.logged("in force now: limit.batch.writes");
+    server.logged("now in effect: limit.batch.writes");
     assert_eq!(codes(&mut batch, 500), [0; 500], "the new limit applies to queued requests");
 }
 
@@ -244,7 +244,7 @@ fn the_limit_of_a_path_spares_the_super_user() {
         wire.send(&out).unwrap();
     }
     assert_eq!(codes(&mut root, 500), [0; 500]);
-    server.logged("limit.all: requests have to wait");
+    server.logged("limit.all: a rate limit was reached");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_connection_that_goes_over_its_limit_again_and_again_loses_no_answer() {
         let replies: Vec<_> = (0..count).map(|_| batch.reply().unwrap()).collect();
         assert!(replies.iter().all(|reply| reply.err == 0) && replies.is_sorted_by_key(|reply| reply.xid));
     }
-    server.logged("limit.batch: requests have to wait");
+    server.logged("limit.batch: a rate limit was reached");
 }
 
 /// Appends a request with `extra` bytes after its record.
@@ -336,7 +336,7 @@ fn a_connection_may_restore_twice_its_watches_and_is_closed_beyond_that() {
     assert_eq!(wire.request(OpCode::SetWatches2, &restore(6..10)).unwrap().err, 0);
     assert_eq!(watch_count(&server), 10);
     assert!(wire.request(OpCode::SetWatches2, &restore(10..11)).is_err());
-    server.logged("limit.w: a connection that restores too many watches is closed");
+    server.logged("limit.w: closing a connection that tried to restore more watches");
     let resumed = Wire::resume(server.port(), 30_000, wire.session, wire.password).unwrap();
     assert_eq!(resumed.session, wire.session, "the session survives");
 }

@@ -67,8 +67,8 @@ fn a_fips_build_logs_and_enforces_its_restrictions() {
         .cfg("ssl.clientAuth=none")
         .flag(&format!("-Djava.security.auth.login.config={}", jaas.display()));
     let server = ox::start(&spec).expect("the FIPS build serves");
-    let log = server.logged("DIGEST-MD5 logins are refused");
-    assert!(log.contains("FIPS build") && log.contains("DIGEST-MD5 logins are refused"), "{log}");
+    let log = server.logged("and DIGEST-MD5 authentication");
+    assert!(log.contains("FIPS build") && log.contains("This build rejects"), "{log}");
     assert!(handshake(secure, &["-tls1_3"]), "{}", server.log());
     assert!(handshake(secure, &["-tls1_2", "-cipher", "ECDHE-RSA-AES256-GCM-SHA384"]), "{}", server.log());
     for refused in [

@@ -70,7 +70,10 @@ fn a_port_in_use_is_reported_before_any_data_is_created() {
     let config = zoo_cfg(&data, "").replace("clientPort=", "#");
     let (code, log) = refused(&format!("{config}clientPort={port}\n"));
     assert_eq!(code, Some(1), "{log}");
-    assert!(log.contains(&format!("127.0.0.1:{port}")) && log.contains("another process listens"), "{log}");
+    assert!(
+        log.contains(&format!("127.0.0.1:{port}")) && log.contains("another process is listening"),
+        "{log}"
+    );
     assert!(!data.exists());
 }
 
@@ -78,9 +81,10 @@ fn a_port_in_use_is_reported_before_any_data_is_created() {
 fn an_invalid_configuration_exits_with_status_2() {
     let home = Dir::new("data");
     std::fs::write(home.path().join("myid"), "1\n").expect("written");
-    for (lines, word) in
-        [("tickTime=no\n", "tickTime"), ("secureClientPort=0\n", "ssl.keyStore.location: not set")]
-    {
+    for (lines, word) in [
+        ("tickTime=no\n", "tickTime"),
+        ("secureClientPort=0\n", "ssl.keyStore.location: TLS is enabled, but no key store"),
+    ] {
         let (code, log) = refused(&zoo_cfg(home.path(), lines));
         assert_eq!(code, Some(2), "{log}");
         assert!(log.contains(word), "{log}");
@@ -162,7 +166,7 @@ fn the_log_goes_to_a_rolling_file_on_request_and_as_json() {
         let json: serde_json::Value = serde_json::from_str(line).expect("JSON");
         assert!(json["level"].is_string() && json["message"].is_string(), "{line}");
     }
-    assert!(lines.contains("\"ended\"") && server.log().is_empty());
+    assert!(lines.contains("\"server stopped\"") && server.log().is_empty());
 }
 
 #[test]

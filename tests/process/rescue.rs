@@ -72,7 +72,7 @@ fn root_gives_a_session_super_rights_for_a_time() {
         assert!(begun.elapsed() < Duration::from_secs(60), "the rights outlive their connection");
         std::thread::sleep(Duration::from_millis(50));
     }
-    server.logged("has super rights for a time");
+    server.logged("granted temporary superuser rights");
     server.logged("have ended");
     server.stop();
     let records = std::fs::read_to_string(&audit).expect("a file");

@@ -115,7 +115,10 @@ fn pages_are_escaped_access_controlled_and_read_only() {
     let found = get(port, "/console/tree?path=/&find=CONF").text();
     assert!(found.contains(">/app/config</a>") && !found.contains(">/app/secret</a>"), "{found}");
     let secret = get(port, "/console/tree?path=/app/secret").text();
-    assert!(secret.contains("does not let you read") && !secret.contains("the secret of bob"), "{secret}");
+    assert!(
+        secret.contains("does not allow you to read") && !secret.contains("the secret of bob"),
+        "{secret}"
+    );
     assert!(get(port, "/console/tree?path=/nowhere").text().contains("no such znode"));
 }
 
@@ -124,9 +127,9 @@ fn overview_lists_problems_first_with_their_remedies() {
     let spec = Spec::new().cfg("skipACL=yes").cfg("limit.batch.who=ip:*").cfg("limit.batch.reads=1000");
     let (_server, port) = start(Kind::Oxkeeper, spec).expect("Oxkeeper");
     let overview = get(port, "/").text();
-    let wrong = overview.find("no ACL is checked");
+    let wrong = overview.find("ACLs are not checked");
     let server = overview.find("Last transaction");
-    assert!(wrong.is_some() && wrong < server && overview.contains("drop skipACL"), "{overview}");
+    assert!(wrong.is_some() && wrong < server && overview.contains("remove skipACL"), "{overview}");
     assert!(get(port, "/console/usage").text().contains(">limit.batch.reads<"));
 }
 
@@ -254,7 +257,7 @@ fn a_real_browser_shows_the_console() {
     let url = |path: &str| format!("http://127.0.0.1:{port}{path}");
     let overview = browser.dom(&url("/"));
     assert!(overview.contains("<h1>Overview</h1>") && overview.contains("standalone"), "{overview}");
-    assert!(overview.contains("The next of 1 sessions"), "the next expiry is shown: {overview}");
+    assert!(overview.contains("Next of 1 sessions to expire"), "the next expiry is shown: {overview}");
     let sessions = browser.dom(&url("/console/sessions"));
     assert!(sessions.contains("data-left=") && sessions.contains("127.0.0.1:"), "{sessions}");
     // The server and the page's script format a countdown in the same words, and the script keeps it running

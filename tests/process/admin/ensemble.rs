@@ -109,7 +109,7 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
     consoles.group.wait_all().expect("the others serve");
     let id = SessionId(wire.session);
     consoles.fetch(1, "POST", &format!("/console/end-session?session={id}"), "ops");
-    let missing = format!("Member {victim} has not named its clients");
+    let missing = format!("Member {victim} did not list its clients");
     consoles.wait_for(
         1,
         &format!("/console/sessions?show=ended&find={id}"),
@@ -118,8 +118,12 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
     );
 
     let dead = format!("member {victim}: not running");
-    let problems =
-        ["one more failure takes the quorum", &dead, "member 1: no ACL is checked", "2 of 3 serve"];
+    let problems = [
+        "the ensemble will lose its quorum if one more voter fails",
+        &dead,
+        "member 1: ACLs are not checked",
+        "2 of 3 serving",
+    ];
     for member in [1, survivor] {
         consoles.wait_for(member, "/", "ops", &problems);
     }
@@ -135,8 +139,8 @@ fn clients_are_not_named_over_links_without_authentication() {
         1,
         "/console/sessions",
         "ops",
-        &[&id, "Member 2 has not named its clients: the link"],
+        &[&id, "Member 2 did not list its clients: the link"],
     );
     assert!(!page.contains(&address), "{page}");
-    consoles.wait_for(1, "/", "ops", &["3 of 3 serve"]);
+    consoles.wait_for(1, "/", "ops", &["3 of 3 serving"]);
 }

@@ -110,7 +110,7 @@ fn leader_follower_and_observer_answer_with_javas_fields() {
             let ensemble = ensemble.split("<h2>").next().unwrap_or_default();
             ensemble.matches("3.9.5-oxkeeper").count() == 3
                 && (state != "observer" || page.contains(">follower<"))
-                && !page.contains("no answer")
+                && !page.contains("no response")
         });
     }
 

@@ -121,13 +121,13 @@ fn ensemble_a_silent_address_of_a_name_delays_no_election() {
 /// Waits until member 1, which is running alone, has logged why it cannot connect to each address of member
 /// 2.
 fn reports_both_addresses(group: &mut Group) -> Outcome {
-    let refused = format!("at {} cannot be connected to", group.network().namespace(2).address);
+    let refused = format!("at {} cannot be reached", group.network().namespace(2).address);
     let deadline = std::time::Instant::now() + SETTLE;
     while !group
         .member(1)
         .log()
         .lines()
-        .any(|line| line.contains(&refused) && line.contains("does not answer"))
+        .any(|line| line.contains(&refused) && line.contains("does not respond"))
     {
         if std::time::Instant::now() > deadline {
             return Err(format!("the addresses are not named:\n{}", group.logs()));

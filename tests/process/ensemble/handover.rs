@@ -28,9 +28,13 @@ fn ensemble_leadership_is_transferred_without_losing_sessions() {
         let leader = loaded.leader();
         let follower = loaded.follower();
         let (code, said) = transfer(&mut loaded.group, follower, None);
-        assert_eq!((code, said.contains("does not lead")), (Some(1), true), "{said}");
+        assert_eq!((code, said.contains("is not the leader")), (Some(1), true), "{said}");
         let (code, said) = transfer(&mut loaded.group, leader, Some(9));
-        assert_eq!((code, said.contains("no follower with a vote")), (Some(1), true), "{said}");
+        assert_eq!(
+            (code, said.contains("not a connected follower that can become leader")),
+            (Some(1), true),
+            "{said}"
+        );
         loaded.wait_for_progress();
         loaded.record_event(format!("transfer from {leader} to {follower}"));
         let (code, said) = transfer(&mut loaded.group, leader, Some(follower));

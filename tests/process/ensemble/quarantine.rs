@@ -37,10 +37,10 @@ fn ensemble_a_diverged_member_writes_a_report_and_repairs_itself() {
         loaded.wait_for_progress();
         let log = loaded.group.member(id).log();
         let log = log.get(before..).unwrap_or_default();
-        assert!(log.contains("the evidence of the difference is in"), "{log}");
+        assert!(log.contains("a report on the digest mismatch was saved in"), "{log}");
         let kept = divergence_reports(loaded.group.member(id)).pop().expect("a file");
         let text = std::fs::read_to_string(&kept).expect("the evidence");
-        assert!(text.contains("the digest here is 0x") && text.contains("\ntransaction "), "{text}");
+        assert!(text.contains("this member's digest is 0x") && text.contains("\ntransaction "), "{text}");
     }
     // `finish` checks that all data directories hold the same state again and that their digests are correct.
     loaded.finish(0);

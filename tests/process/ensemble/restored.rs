@@ -152,15 +152,15 @@ fn restore(group: &mut Group, backup: &Path, lost: &LostEnsemble) {
         let args: Vec<&str> =
             from.into_iter().chain(["--myid", &number_of, "--force"]).chain(above).collect();
         let dry = run_ok(&[&args[..], &["--dry-run"]].concat());
-        assert!(dry.contains(&format!("the point is {}", lost.point)), "{dry}");
+        assert!(dry.contains(&format!("restore point: {}", lost.point)), "{dry}");
         assert!(!group.member(id).data_dir().join("version-2").exists(), "a dry run writes nothing");
         let said = run_ok(&args);
         assert_eq!(
-            epoch.unwrap_or(number_after(&said, "give --epoch ")),
-            number_after(&said, "give --epoch "),
+            epoch.unwrap_or(number_after(&said, "pass --epoch ")),
+            number_after(&said, "pass --epoch "),
             "{said}"
         );
-        epoch = Some(number_after(&said, "give --epoch "));
+        epoch = Some(number_after(&said, "pass --epoch "));
         let data = group.member(id).data_dir().to_path_buf();
         assert_eq!(std::fs::read_to_string(data.join("myid")).expect("myid").trim(), number_of);
         run_ok(&["fsck", path_str(&data)]);
@@ -242,7 +242,7 @@ fn ensemble_accepts_a_snapshot_that_another_tool_has_put_into_version_2() {
     for id in group.ids() {
         wait_until(&mut group, "the cause and the remedy are logged", |group| {
             let log = group.member(id).log();
-            log.contains("has an older snapshot") && log.contains("oxkeeper restore --accept-older")
+            log.contains("contains an older snapshot") && log.contains("oxkeeper restore --accept-older")
         });
         assert_eq!(group.member(id).mode(), None);
     }

@@ -129,7 +129,7 @@ fn ensemble_a_planned_switch_of_sites_loses_nothing() {
             site_members(generation).start() + generation as u64 % 3,
             &["--planned"],
         );
-        took.push(word_after(&said, "serves after ").parse().expect("seconds"));
+        took.push(word_after(&said, "is serving after ").parse().expect("seconds"));
         loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
         assert!(site_members(generation).contains(&loaded.leader()));
         loaded.wait_for_progress();
@@ -141,6 +141,11 @@ fn ensemble_a_planned_switch_of_sites_loses_nothing() {
 fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
     let word = text.rsplit_once(before).and_then(|(_, rest)| rest.split_whitespace().next());
     word.unwrap_or_else(|| panic!("no {before:?} in {text}"))
+}
+
+fn word_before<'a>(text: &'a str, after: &str) -> &'a str {
+    let word = text.rsplit_once(after).and_then(|(start, _)| start.split_whitespace().next_back());
+    word.unwrap_or_else(|| panic!("no {after:?} in {text}"))
 }
 
 /// The consequences of losing the active site.
@@ -200,7 +205,7 @@ fn lose_site(loaded: &mut LoadedGroup, wan: &Wan, generation: usize) -> SiteLoss
     }
     SiteLoss {
         last_kept_zxid: kept,
-        reported_loss: word_after(&said, "writes of ").parse().expect("seconds"),
+        reported_loss: word_before(&said, " s of writes may be missing").parse().expect("seconds"),
         outage,
         at,
     }
@@ -331,7 +336,7 @@ fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
     let (mut group, _wan) = start(Security::PLAIN, &[]);
     wait_until(&mut group, "heartbeats show that the standby site has the data", |group| {
         let (_, said) = promote(group, 4, &["--dry-run"]);
-        said.matches("(standby site): up to").count() == 3
+        said.matches("(standby site): has transactions up to").count() == 3
     });
     site_members(0).for_each(|id| group.member(id).signal(Signal::STOP));
     let mut outcome = (None, String::new());
@@ -346,6 +351,6 @@ fn ensemble_promote_waits_for_a_silent_site_to_time_out() {
     // On a slow machine the active site may time out between two runs of `promote`, so the test cannot
     // require a `waiting` line in the output.
     let (code, said) = outcome;
-    assert!(code == Some(0) && said.contains("this site serves"), "{said}\n{}", group.logs());
+    assert!(code == Some(0) && said.contains("this site is serving"), "{said}\n{}", group.logs());
     println!("{said}");
 }

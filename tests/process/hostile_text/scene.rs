@@ -100,7 +100,8 @@ fn retry_while_rate_limited(request: impl Fn() -> String) -> String {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = request();
-        if !answer.contains("asked for too often") {
+        // Four-letter words and the admin server word the refusal differently.
+        if !answer.contains("asked for too often") && !answer.contains("too many requests") {
             return answer;
         }
         assert!(Instant::now() < deadline, "{answer}");
